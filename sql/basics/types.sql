@@ -1,10 +1,15 @@
--- The values that the functions of the claim and of the settle pass to each other.
+-- The composite types that the functions pass to each other. Most belong to the *claim*, which leases jobs to a worker
+-- (sql/claim/claim.sql), or to the *settle*, which records how their calls ended.
+--
+-- A *lane* has the jobs of one queue, upstream, tenant and partition key. A *group* is all lanes of a queue at an
+-- upstream. A *window* is the counter of a rate limit, and *room* its unused quota. A *virtual time* is past usage: the
+-- lowest goes next. A *slot* runs one call. A *ticket* stands for a live call of the gateway. A *target* is an API, or
+-- a part of it, that can fail as a whole. A *pace* spaces calls. To *book* is to lease a job for a later start.
 
 -- How often claims come for lanes that wait, and how long before a start they come at least (beat.sql).
 create type fn.beat as (length_us int, lead_us int);
 
--- Whether a lane, or all lanes of a group, may start a call now, whatever it costs (gates.sql). fn.both combines several
--- gates.
+-- Whether a lane, or a whole group, may start a call now, whatever it costs (gates.sql).
 create type fn.gate as (
   calls bigint,           -- the calls that may still start
   permit_ms float8,       -- how long after its start time a call may leave; null: no rate limit applies
@@ -15,13 +20,13 @@ create type fn.gate as (
   closed_name text,
   tracks_in_flight boolean,  -- something counts the calls in flight, so the leases must be countable
   is_probe boolean,          -- the next call tests a target, and the lane may choose its job (probes.sql)
-  risks_one_job boolean,     -- the next call is the probe of an outage or the try of a stop, so it takes no riders
+  risks_one_job boolean,     -- the next call tests an outage or refused credentials, so it is for one job only
   probe_excludes uuid[],     -- the next call should be for another job than these …
   probe_needs_other_job boolean,  -- … and if there is no other job, no call starts
   probe_any_position boolean,     -- the next call may be for any job, because a probe has failed or a job is invited
   asks_each_lane boolean,    -- an outage lets new jobs pass, so only a lane can say whether it is closed …
   passing_rank int, passing_seq bigint,  -- … and this lane has such a job here
-  probes_path boolean,    -- the next call is a GET of `outage.probe_path`, in the place of a job
+  probes_path boolean,    -- the next call is a GET of `outage.probe_path`, instead of a job's request
   defers uuid[],          -- these jobs are to blame for a cooldown, so they go last, and one at a time
   after_seq bigint,       -- only later jobs may start
   busy boolean,           -- another claim has locked the rows that decide
@@ -29,7 +34,7 @@ create type fn.gate as (
   spacing_s float8        -- … and the time between two calls
 );
 
--- The lanes of one tenant in one group, during a contest (virtual-time.sql).
+-- The lanes of one tenant in one group (virtual-time.sql).
 create type fn.flow as (
   group_id int, tenant text, weight float8,
   lane_tenant text,       -- the column `tenant` of its lanes, which also encodes the next two fields (tickets.sql)
@@ -37,12 +42,12 @@ create type fn.flow as (
   routed_from text,       -- the upstream in the URL of its live calls, if that is another one
   member int,             -- the index of its group in the contest
   contested text[],       -- the windows in which it takes turns
-  is_active boolean,      -- it may get another turn
+  is_active boolean,      -- it may get another visit
   was_served boolean,
   gate fn.gate            -- why it cannot go on
 );
 
--- A lane that only its order or its pace holds back (spaced-lanes.sql).
+-- A lane that only its FIFO order or its pace delays, and for which a window keeps room (spaced-lanes.sql).
 create type fn.waiter as (
   flow fn.flow, lane_id bigint, virtual_time float8,
   next_at timestamptz,    -- when its next call can start …
@@ -55,15 +60,15 @@ create type fn.waiter as (
 create type fn.locked_window as (
   rule sluice.rate_limits, state sluice.rate_windows, is_new boolean, is_changed boolean,
   now_us bigint,          -- the time of `state`
-  permit_ms float8,       -- of the calls of this turn, at most
+  permit_ms float8,       -- of the calls of this visit, at most
   is_awaited boolean,     -- a job whose turn is earlier waits for its next room; null: none does
-  calls_allowed bigint,          -- how many more calls may be in flight; null: any number
+  calls_allowed bigint,   -- how many more calls may be in flight; null: any number
   saved bigint,           -- room for jobs whose turn is earlier
-  budget bigint,          -- the most that a turn takes, unless its first job costs more; null: no bound
+  budget bigint,          -- the most that a visit takes, unless its first job costs more; null: no bound
   rivals fn.flow[],       -- for a partition key: the flows that compete for it
   has_woken boolean,      -- one of them was woken
   waiters fn.waiter[],    -- null: none
-  kept bigint             -- room for the waiters, during the turn of one lane
+  kept bigint             -- room for the waiters, during the visit of one lane
 );
 
 -- Another lane that competes for the window of a partition key (siblings.sql).
@@ -83,10 +88,10 @@ create type fn.wait as (
   needs_call_to_end boolean     -- it waits for a call in flight to end
 );
 
--- What an upstream says about packs (packs.sql).
+-- What an upstream says about bulk calls (packs.sql).
 create type fn.packing as (
   entries jsonb,
-  reconciles boolean      -- after a lost response, a reconcile call asks for each job alone
+  reconciles boolean      -- after a lost response, a lookup asks for each job alone whether it took effect
 );
 
 -- A group in a contest. Its weight is null if it could not be locked.
@@ -94,7 +99,7 @@ create type fn.member as (
   lane_group sluice.lane_groups, weight float8, gate fn.gate, partition_rules sluice.rate_limits[],
   tracks_in_flight boolean,
   has_lane_gates boolean, -- windows, targets, tokens or an order may close single lanes
-  may_close boolean,      -- the claim holds the lock of the group (wake.sql)
+  may_close boolean,      -- the claim has locked the group (wake.sql)
   has_tokens boolean,     -- the upstream or one of its accounts has OAuth credentials (token.sql)
   has_sizes boolean,      -- accounts may size its windows (account-limits.sql)
   has_hosts boolean,      -- accounts of the upstream have addresses of their own
@@ -105,6 +110,7 @@ create type fn.member as (
   is_paced boolean        -- all its lanes share the pace of the whole upstream
 );
 
+-- The groups that compete for the same windows or pace, while a claim divides slots among them (contest.sql).
 create type fn.contest as (
   members fn.member[], windows fn.locked_window[], flows fn.flow[],
   times jsonb,            -- the virtual times of the flows, by the names in their `contested`
@@ -121,9 +127,10 @@ create type fn.position as (rank int, seq bigint);
 -- The positions from one to another, including both (spans.sql).
 create type fn.span as (first fn.position, last fn.position);
 
+-- Where in a lane's index the ready jobs can be, so that a search skips dead entries (spans.sql).
 create type fn.mark as (
   spans fn.span[],
-  rest_from int,          -- from this rank on, jobs can be anywhere; null: the spans hold all that it saw
+  rest_from int,          -- from this rank on, jobs can be anywhere; null: the spans contain all that it saw
   unseen xid8[],          -- transactions that were in progress
   unseen_from xid8,       -- this transaction and all later ones had not ended either
   server_start timestamptz
@@ -132,7 +139,7 @@ create type fn.mark as (
 -- A ready job that a claim may take.
 create type fn.candidate as (
   at tid, rank int, seq bigint, job_id uuid, cost int, bytes int, costs jsonb, expires_at timestamptz, sealed_pack uuid,
-  asks_first boolean
+  asks_first boolean      -- its next request is a poll, or a lookup that asks whether a lost call took effect
 );
 
 -- What a job costs in its windows (cost.sql).
@@ -149,7 +156,8 @@ create type fn.pack_element as (
   bytes int               -- that it adds to a pack, with its comma
 );
 
--- The jobs of one call (packs.sql). Without an id, it is an ordinary call.
+-- The jobs of one bulk call (packs.sql). The first job *leads*, and the others *ride*. A *sealed* pack must be repeated
+-- unchanged. Without an id, it is an ordinary call.
 create type fn.pack as (
   id uuid, entry jsonb, is_sealed boolean, job_ids uuid[], riders tid[], price fn.price,
   costs jsonb,            -- by rate limit; null: it has only one job
@@ -162,15 +170,13 @@ create type fn.pack as (
 -- The next jobs of a lane (search.sql).
 create type fn.search as (
   jobs fn.candidate[],
-  has_all boolean,        -- the lane has no other job, and the turn may take all of these
+  has_all boolean,        -- the lane has no other job, and the visit may take all of these
   has_seal boolean,       -- it has read a job of a sealed pack
   sealed fn.pack,         -- for which its only job stands (sealed-packs.sql)
   retry_at timestamptz    -- it has left jobs that may be able to start then
 );
 
--- A ready job that a claim takes.
--- settle_from: JSON pointers by rate limit, to where the response says what the call has cost. null: it does not say
--- it.
+-- A ready job that a claim takes. settle_from: by rate limit, a JSON pointer to the real cost in the response, if any.
 create type fn.picked_job as (
   at tid, permit_ms float8, charges text, settle_from jsonb, starts_at timestamptz,
   probes_path boolean,
@@ -178,10 +184,10 @@ create type fn.picked_job as (
   pack_id uuid, pack_size int, rides boolean  -- as in running_jobs; fn.with_riding_picks sets them
 );
 
--- What holds for all lanes in the turn of a flow (visit.sql).
+-- One pass of a claim over the lanes of a flow (visit.sql).
 create type fn.visit as (
   member fn.member, flow fn.flow, gate fn.gate,
-  windows fn.locked_window[],  -- as they were before the turn
+  windows fn.locked_window[],  -- as they were before the visit
   wanted_permit_ms float8,   -- the permit that the worker needs
   now_us bigint,
   has_several_lanes boolean,
@@ -189,7 +195,7 @@ create type fn.visit as (
   closable bigint[]       -- lanes whose jobs no other transaction is changing (wake.sql)
 );
 
--- What holds for one lane in a turn (serve-lane.sql).
+-- The gate and the windows of one lane in a visit (serve-lane.sql).
 create type fn.judged_lane as (
   gate fn.gate,           -- of the flow and of the lane
   windows fn.locked_window[],  -- of its partition key
@@ -202,7 +208,7 @@ create type fn.slot_shares as (
   are_in_force boolean, upstream text,
   lane_loads jsonb,       -- as in the claim
   slow_lanes jsonb,       -- SlowLanes (src/engine/io/claim/claim-jobs.ts); null: no lane is slow
-  full_targets text[],    -- their lanes get none (full-targets.sql); null: no target is full
+  full_targets text[],    -- as in the claim; their lanes get no slots
   for_one_lane int,       -- including the jobs that it has
   for_slow int,           -- for all slow lanes together
   for_unknown int         -- for all slow lanes and all lanes of unknown speed together
@@ -214,7 +220,7 @@ create type fn.room as (
   free bigint[],          -- for jobs that start now
   budgets bigint[],       -- the most that the lane takes, unless its first job costs more; null: no bound
   jobs int,
-  share int,              -- of the jobs of the turn
+  share int,              -- of the jobs of the visit
   calls bigint,           -- that the gate and `max_in_flight` allow
   left_tickets int,       -- tickets of other workers, for which all this has been reduced
   estimates boolean,      -- a window estimates the cost from the body
@@ -225,11 +231,11 @@ create type fn.room as (
 create type fn.booking as (
   start_us bigint, permit_ms float8,
   is_possible boolean,    -- this claim may book that start
-  is_for_next_visit boolean,  -- if this turn has no slot for the job, another turn could book it
+  is_for_next_visit boolean,  -- if this visit has no slot for the job, another visit could book it
   retry_at timestamptz    -- the job expires, or a fixed window ends, before its start
 );
 
--- How much one lane may take in a turn.
+-- How much one lane may take in a visit.
 create type fn.allowance as (
   jobs int, bytes bigint,
   bookings int,           -- how many of the jobs have a slot, and so may start later
@@ -239,30 +245,30 @@ create type fn.allowance as (
   tickets uuid[]          -- in a lane of tickets: those that this claim may take; null: it is a lane of jobs
 );
 
--- What a turn takes from one lane. Costs have one element per window: first the shared ones, then the lane's.
+-- What a visit takes from one lane. Costs have one element per window: first the shared ones, then the lane's.
 create type fn.lane_result as (
   picks fn.picked_job[], costs bigint[],
   windows fn.locked_window[],  -- with these costs charged
-  can_book boolean,       -- another turn could book the next job
+  can_book boolean,       -- another visit could book the next job
   next_costs bigint[],    -- of the first job that is left; null: none was seen
   virtual_cost float8,    -- what the jobs add to the virtual time of the lane
   bytes bigint, is_drained boolean, is_closed boolean, tracks_in_flight boolean, busy boolean, retry_at timestamptz,
-  is_spaced boolean,   -- its order or its pace has closed it
+  is_spaced boolean,      -- its order or its pace has closed it
   left_tickets int        -- tickets of other workers whose turn it is, and for which `windows` have saved room
 );
 
--- What a turn takes from a flow.
+-- What a visit takes from a flow.
 create type fn.flow_result as (
   picks fn.picked_job[], windows fn.locked_window[], costs bigint[], bytes bigint, tracks_in_flight boolean,
-  has_more boolean,       -- another turn may get more jobs
+  has_more boolean,       -- another visit may get more jobs
   busy boolean,
-  lanes_read int,            -- lanes
+  lanes_read int,
   gate fn.gate, retry_at timestamptz,
-  emptied bigint[],       -- lanes without a ready job after this turn
-  lane_loads jsonb,       -- as in the claim, after this turn
+  emptied bigint[],       -- lanes without a ready job after this visit
+  lane_loads jsonb,       -- as in the claim, after this visit
   needs_slots boolean,    -- a lane has had its share of the slots
   left_tickets int,       -- tickets of other workers for which `windows` have saved room
-  -- The other fields matter only during the turn.
+  -- The other fields matter only during the visit.
   blocked int,            -- lanes whose first job does not fit
   stays_open boolean,     -- a lane must not be closed, although it gives no more jobs
   next_time float8,       -- the lowest virtual time of the lanes that were served and have more jobs
@@ -281,7 +287,7 @@ create type fn.leased as (
 -- A claim in progress.
 create type fn.claim_state as (
   worker_id uuid,
-  claim_id uuid,          -- marks the prefetched jobs until the worker starts them
+  claim_id uuid,          -- identifies the prefetched jobs until the worker starts them
   permit_ms float8,       -- how long the worker needs from the claim to the start of a call
   beat fn.beat,
   size int,               -- all slots of the worker
@@ -294,7 +300,7 @@ create type fn.claim_state as (
   prefetch jsonb,         -- how many jobs the worker takes beyond its free slots, by group
   prefetching jsonb,      -- by group: 1 if its calls are fast enough for that
   lane_loads jsonb, slow jsonb, -- `lanes` and `slow` of Shares (src/engine/io/claim/claim-jobs.ts)
-  full_targets text[],    -- see full-targets.sql; null: none
+  full_targets text[],    -- targets that have filled their memory for responses (slow-lanes.sql); null: none
   bytes bigint,           -- memory for request bodies; the first job may be larger
   takes_riders boolean,   -- false: each pack has only one job, unless it is sealed
   memory jsonb,           -- what the worker keeps between its claims: its buckets, its slots' times, its recent checks
@@ -323,7 +329,7 @@ create type fn.outcome as (
   job_id uuid, epoch int, upstream text,
   next text,              -- done, ready, scheduled or held
   state text, reason text, evidence text, delay_ms float8,
-  time_left_ms float8,    -- with the next two: Turn (src/engine/decisions/outcome/settlement.ts); null: no turns
+  time_left_ms float8,    -- with the next two: bounds on the wait for a repeat (repeats.sql); null: no budget applies
   key_left_ms float8, longest_ms float8,
   outcome text,           -- null: no attempt is recorded
   charged text, status int, sent_after_ms float8, ended_after_ms float8, retry_after_ms float8, capped boolean,
@@ -334,8 +340,8 @@ create type fn.outcome as (
   counts_as_sent boolean, -- its Effect (src/engine/decisions/outcome/effect.ts) is not `none`
   unknown boolean,        -- the effect of the call is unknown
   unused boolean,         -- the call surely never left, so its permit goes back
-  verdict text,           -- for a search for the job's record: its result
-  is_uncounted boolean,   -- that search brings the job no nearer to a hold
+  verdict text,           -- the result of a lookup
+  is_uncounted boolean,   -- that lookup brings the job no nearer to a hold
   has_answer boolean,     -- the response is to be stored
   operation jsonb,        -- NewOperation (src/engine/model/jobs/job.ts), which the call has begun
   concludes text,         -- of a poll that has ended its operation: the new outcome of the accepted call
@@ -361,13 +367,13 @@ create type fn.needed_lock as (
 -- A lease that a settle has ended.
 create type fn.ended as (
   job_id uuid, epoch int, lane_id bigint, group_id int, next text, admitted_at timestamptz, tracked boolean, cost int,
-  charges text,           -- fn.charge_marks; null: none
+  charges text,           -- what it has charged to which windows (book.sql); null: nothing
   costs jsonb,            -- what the call has cost, by rate limit, if the response says it
   unused boolean,         -- the call surely never left
   sent_at timestamptz, ended_at timestamptz,  -- not before the real times, unless `sent_at` is `admitted_at`
   status int,
   is_cancelled boolean,   -- during its call
-  latest_at timestamptz,  -- the job may wait for its turn until then; null: it takes no turns
+  latest_at timestamptz,  -- the job may wait for its repeat until then; null: no budget for repeats applies
   patient_at timestamptz, -- … but under a short limit or in an outage, only until then; null: not at all
   is_excused boolean,     -- the call has spent no attempt
   failed_for interval,    -- of a job that has succeeded after a failure
@@ -404,7 +410,7 @@ create type fn.done_job as (
 -- An unsuccessful job that is not dismissed.
 create type fn.failure as (job_id uuid, state text, reason text, status smallint, cause bigint, at timestamptz);
 
--- A lane whose obstacles are wanted (obstacles.sql). It need not exist, and a field that is null is not judged.
+-- A lane for which a report asks why it waits (obstacles.sql). It need not exist, and a null field is not judged.
 create type fn.lane_ref as (
   id bigint, queue text, upstream text, partition_key text, tenant text,
   scope text, host text,  -- as in fn.route_of

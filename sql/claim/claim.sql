@@ -1,13 +1,22 @@
--- The claim decides which jobs a worker may start now. It is one statement in one transaction, so the counts of the
--- rate windows are committed together with the leases. It skips rows that another claim has locked, and reports that.
--- It can wait only when it moves due or expired jobs (due.sql).
+-- A *claim* picks the jobs that a worker may start, charges their rate limits, and leases them to that worker. Ready
+-- jobs wait in *lanes*, one for each queue, upstream, tenant and partition key. A *group* is the lanes of one queue at
+-- one upstream, and a *flow* is one tenant's lanes in a group. The numbered folders follow the steps:
 --
--- It offers the free slots to the groups that are due (offers.sql). Each offer starts a contest (contest.sql), which
--- decides whose turn it is. A claim does not read closed or empty lanes, so its cost depends only on the jobs that it
--- takes. docs/internals/scheduler.md lists the steps, and docs/internals/architecture.md has the lock order and the
--- idioms.
+--   1-due      makes due jobs ready, which opens their lanes. fn.claim then reads the groups that are due.
+--   2-slots    offers each of these groups a share of the worker's free slots. A slot runs one call.
+--   3-contest  gives the offered slots to the flows that compete for the same rate limits, in fair order.
+--   4-visit    goes through the lanes of one flow, and runs steps 5 to 7 for each.
+--   5-gates    says whether a pause, a cooldown or a FIFO order forbids a call, and locks the limits' counters.
+--   6-room     sets quota aside for jobs that come earlier in the fair order, but cannot start yet.
+--   7-take     picks the lane's jobs while they fit.
+--   8-lease    moves the picked jobs to running_jobs after each visit. At the end, it returns them to the worker.
+--
+-- A claim is one statement, so the charges and the leases commit together. It skips rows that another claim has locked,
+-- and reports that as `busy`. Only step 1 can wait for a lock. Lanes that are empty or must wait are *closed*, and
+-- claims skip them, so a backlog makes no claim slower. docs/internals/architecture.md has the lock order and idioms.
 
--- p_request: ClaimRequest (src/engine/io/claim/claim-jobs.ts).
+-- Returns a row for each leased job, and a last row about the claim. Its caller, src/engine/io/claim/claim-jobs.ts,
+-- defines p_request as ClaimRequest.
 create function fn.claim(p_request jsonb) returns setof fn.claimed language plpgsql
 set sluice.plan = 'lookups generic no_bitmaps' as $$
 declare
@@ -55,44 +64,45 @@ begin
 end $$;
 
 -- The state of a claim that has taken nothing. Its size is null if the worker has lost its lease.
-create function fn.new_claim(p jsonb, p_now timestamptz) returns fn.claim_state language plpgsql stable as $$
+create function fn.new_claim(p_request jsonb, p_now timestamptz) returns fn.claim_state language plpgsql stable as $$
 declare
   -- For one claim. The gateway bounds the calls that are open, so every ticket may start.
   k_max_tickets constant int := 2048;
-  c fn.claim_state;
+  v_claim fn.claim_state;
 begin
-  c.worker_id := p ->> 'workerId';
-  c.claim_id := p ->> 'claimId';
-  c.permit_ms := p ->> 'permitMs';
-  c.beat := row((p #>> '{beat,lengthMs}')::float8 * 1000, (p #>> '{beat,leadMs}')::float8 * 1000);
-  c.free := p ->> 'slots';
-  c.tickets := coalesce(translate(p ->> 'tickets', '[]', '{}'), '{}');
-  c.live_slots := case when c.tickets = '{}' then 0 else k_max_tickets end;
-  c.used := p -> 'used';
-  c.prefetch := p -> 'prefetch';
-  c.prefetching := p -> 'prefetching';
-  c.lane_loads := coalesce(p -> 'lanes', '{}');
-  c.slow := p -> 'slow';
-  if p -> 'fullTargets' <> '[]' then
-    c.full_targets := array(select jsonb_array_elements_text(p -> 'fullTargets'));
+  v_claim.worker_id := p_request ->> 'workerId';
+  v_claim.claim_id := p_request ->> 'claimId';
+  v_claim.permit_ms := p_request ->> 'permitMs';
+  v_claim.beat := row(
+    (p_request #>> '{beat,lengthMs}')::float8 * 1000, (p_request #>> '{beat,leadMs}')::float8 * 1000);
+  v_claim.free := p_request ->> 'slots';
+  v_claim.tickets := coalesce(translate(p_request ->> 'tickets', '[]', '{}'), '{}');
+  v_claim.live_slots := case when v_claim.tickets = '{}' then 0 else k_max_tickets end;
+  v_claim.used := p_request -> 'used';
+  v_claim.prefetch := p_request -> 'prefetch';
+  v_claim.prefetching := p_request -> 'prefetching';
+  v_claim.lane_loads := coalesce(p_request -> 'lanes', '{}');
+  v_claim.slow := p_request -> 'slow';
+  if p_request -> 'fullTargets' <> '[]' then
+    v_claim.full_targets := array(select jsonb_array_elements_text(p_request -> 'fullTargets'));
   end if;
-  c.bytes := p ->> 'bytes';
-  c.takes_riders := coalesce((p ->> 'takesRiders')::boolean, true);
-  c.memory := p -> 'memory';
+  v_claim.bytes := p_request ->> 'bytes';
+  v_claim.takes_riders := coalesce((p_request ->> 'takesRiders')::boolean, true);
+  v_claim.memory := p_request -> 'memory';
   -- A claim that reads many more lanes can outlast its own permits.
-  c.lanes_left := 160;
-  c.leases := '{}';
-  c.upstreams := '{}';
-  c.partitioned := '{}';
-  c.finished := '{}';
-  c.has_more := false;
-  c.needs_slots := false;
-  c.busy := false;
+  v_claim.lanes_left := 160;
+  v_claim.leases := '{}';
+  v_claim.upstreams := '{}';
+  v_claim.partitioned := '{}';
+  v_claim.finished := '{}';
+  v_claim.has_more := false;
+  v_claim.needs_slots := false;
+  v_claim.busy := false;
   select w.concurrency, fn.slots_of_one_upstream(w.concurrency),
          exists (select from sluice.queues q where (q.definition->>'reserved_slots')::int > 0)
-    into c.size, c.upstream_slots, c.has_reserved
-    from sluice.workers w where w.id = c.worker_id and w.lease_expires_at > p_now;
-  return c;
+    into v_claim.size, v_claim.upstream_slots, v_claim.has_reserved
+    from sluice.workers w where w.id = v_claim.worker_id and w.lease_expires_at > p_now;
+  return v_claim;
 end $$;
 
 -- More groups may be due than a claim reads. So the next claim reads these last. Returns how many are still due.

@@ -1,4 +1,21 @@
--- Makes scheduled jobs ready when they are due, and ends expired jobs. Each claim first does a part of this work.
+-- Step 1 of fn.claim: the changes that the passing of time causes. It makes scheduled jobs ready, ends expired jobs,
+-- and releases the next jobs of ordering keys. Each claim does a bounded part of this work before it picks jobs. The
+-- table parked_jobs contains the jobs that wait for a time, for an earlier job, or for a person (`held`).
+
+-- Returns whether there is more to do at once.
+create function fn.move_due_jobs(p_now timestamptz) returns boolean language plpgsql as $$
+declare
+  k_max constant int := 500;
+  has_due boolean;
+  has_expired boolean;
+begin
+  select exists (select 1 from sluice.parked_jobs p where p.due_at <= p_now),
+         exists (select 1 from sluice.ready_jobs r where r.expires_at <= p_now)
+         or exists (select 1 from sluice.parked_jobs p where p.expires_at <= p_now and p.state <> 'held')
+    into has_due, has_expired;
+  return has_due and fn.promote_due_jobs(p_now, k_max) >= k_max
+      or has_expired and fn.expire_jobs(p_now, k_max) >= k_max;
+end $$;
 
 -- When the next job becomes due, or expires after p_after. null: none does.
 create function fn.next_job_time(p_after timestamptz) returns timestamptz language plpgsql stable as $$
@@ -8,20 +25,6 @@ begin
     (select r.expires_at from sluice.ready_jobs r where r.expires_at > p_after order by r.expires_at limit 1),
     (select p.expires_at from sluice.parked_jobs p where p.expires_at > p_after and p.state <> 'held'
       order by p.expires_at limit 1));
-end $$;
-
--- Returns whether there is more to do at once.
-create function fn.move_due_jobs(p_now timestamptz) returns boolean language plpgsql as $$
-declare
-  k_max constant int := 500;
-  due boolean;
-  late boolean;
-begin
-  select exists (select 1 from sluice.parked_jobs p where p.due_at <= p_now),
-         exists (select 1 from sluice.ready_jobs r where r.expires_at <= p_now)
-         or exists (select 1 from sluice.parked_jobs p where p.expires_at <= p_now and p.state <> 'held')
-    into due, late;
-  return due and fn.promote_due_jobs(p_now, k_max) >= k_max or late and fn.expire_jobs(p_now, k_max) >= k_max;
 end $$;
 
 -- Makes scheduled jobs ready that are due, and returns how many: the oldest p_max, and a few of the newest. Otherwise,
@@ -48,46 +51,51 @@ begin
   return cardinality(due);
 end $$;
 
--- Returns how many jobs were late. sql/actions/last-lookups.sql decides what becomes of them.
+-- Returns how many jobs have expired. sql/actions/last-lookups.sql decides what becomes of them.
 create function fn.expire_jobs(p_now timestamptz, p_max int) returns int language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
-  late uuid[];
+  expired uuid[];
 begin
-  late := array(select r.job_id from sluice.ready_jobs r where r.expires_at <= p_now limit p_max for update skip locked)
-       || array(select p.job_id from sluice.parked_jobs p where p.expires_at <= p_now and p.state <> 'held'
-                 limit p_max for update skip locked);
-  perform fn.call_off(nullif(late, '{}'), p_now);
-  return cardinality(late);
+  expired := array(select r.job_id from sluice.ready_jobs r where r.expires_at <= p_now
+                    limit p_max for update skip locked)
+          || array(select p.job_id from sluice.parked_jobs p where p.expires_at <= p_now and p.state <> 'held'
+                    limit p_max for update skip locked);
+  perform fn.call_off(nullif(expired, '{}'), p_now);
+  return cardinality(expired);
 end $$;
 
--- A part of each claim: advances the keys whose checks are due, and notes when the next check is.
-create function fn.check_orders(c fn.claim_state) returns fn.claim_state language plpgsql as $$
+-- Runs the due *checks*: stored requests to release the next job of an ordering key (sql/order/checks.sql). An open
+-- snapshot keeps deleted checks in the index. So after a long search, the worker reads only the checks from
+-- `recentChecks.fromUs` on, for two seconds.
+create function fn.check_orders(p_claim fn.claim_state) returns fn.claim_state language plpgsql as $$
 declare
   k_long_search constant int := 1000;
   -- Another transaction has locked an ordering key. A small intake takes about this long.
   k_pause constant interval := interval '10 milliseconds';
   k_commit_time constant interval := interval '1 second';
   v_now timestamptz := fn.at_us(fn.clock_us());
-  v_until timestamptz := fn.at_us((c.memory #>> '{recentChecks,untilUs}')::bigint);
-  v_from timestamptz := case when v_until > v_now then fn.at_us((c.memory #>> '{recentChecks,fromUs}')::bigint) end;
+  recent_until timestamptz := fn.at_us((p_claim.memory #>> '{recentChecks,untilUs}')::bigint);
+  recent_from timestamptz :=
+    case when recent_until > v_now then fn.at_us((p_claim.memory #>> '{recentChecks,fromUs}')::bigint) end;
   read_before bigint := fn.checks_read();
-  v_next timestamptz := fn.next_check_at(v_from);
+  next_check timestamptz := fn.next_check_at(recent_from);
 begin
-  if v_from is null then
-    v_until := case when fn.checks_read() - read_before > k_long_search then v_now + interval '2 seconds' end;
+  if recent_from is null then
+    recent_until := case when fn.checks_read() - read_before > k_long_search then v_now + interval '2 seconds' end;
   end if;
-  if v_next <= v_now then
-    c.has_more := (fn.advance_checked_orders(v_next, v_now)).has_more or c.has_more;
-    v_next := fn.next_check_at(v_next);
+  if next_check <= v_now then
+    p_claim.has_more := (fn.advance_checked_orders(next_check, v_now)).has_more or p_claim.has_more;
+    next_check := fn.next_check_at(next_check);
     -- A job that was released can be scheduled.
-    c.retry_at := fn.next_job_time(v_now);
+    p_claim.retry_at := fn.next_job_time(v_now);
   end if;
-  c.retry_at := least(c.retry_at, v_until, case when v_next <= v_now then v_now + k_pause else v_next end);
-  c.memory := c.memory - 'recentChecks';
-  if v_until is not null then
-    c.memory := c.memory || jsonb_build_object('recentChecks', jsonb_build_object(
-      'fromUs', fn.us_of(least(v_next - k_pause, v_now - k_commit_time)), 'untilUs', fn.us_of(v_until)));
+  p_claim.retry_at := least(
+    p_claim.retry_at, recent_until, case when next_check <= v_now then v_now + k_pause else next_check end);
+  p_claim.memory := p_claim.memory - 'recentChecks';
+  if recent_until is not null then
+    p_claim.memory := p_claim.memory || jsonb_build_object('recentChecks', jsonb_build_object(
+      'fromUs', fn.us_of(least(next_check - k_pause, v_now - k_commit_time)), 'untilUs', fn.us_of(recent_until)));
   end if;
-  return c;
+  return p_claim;
 end $$;

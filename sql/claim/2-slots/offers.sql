@@ -1,9 +1,9 @@
--- Divides the free slots of a worker among the groups of lanes. A queue can have reserved slots. Queues share the other
--- slots by their weights. One upstream leaves an eighth of the slots to the others, so that calls that never end do not
--- take all of them. slow-lanes.sql divides the slots of an upstream.
+-- Step 2 of fn.claim: divides a worker's free slots, so that a busy queue cannot starve the others. A *slot* runs one
+-- call, and a *group* is the jobs of one queue at one upstream. Each queue gets its reserved slots, and a share of the
+-- rest by its weight: weights of 3 and 1 divide 32 slots into 24 and 8. fn.run_contest then fills each offer with jobs.
+-- A *prefetched* job is leased without a slot, and waits in the worker. A *ticket* is a gateway call, which needs none.
 
--- Offers the free slots to these groups until no slot or no job is left. A share that a group leaves goes to the
--- others.
+-- Makes offers to these groups until no slot or no job is left. An unused share goes to the others.
 create function fn.offer_slots(p_claim fn.claim_state, p_due int[]) returns fn.claim_state language plpgsql as $$
 declare
   contending int[] := p_due;
@@ -12,6 +12,7 @@ declare
   v_group int;
   free_before int;
   groups_before int;
+  used_before int;
   starts int;
   may_take_tickets boolean;
 begin
@@ -25,15 +26,15 @@ begin
       starts := least(offer.starts, p_claim.free);
       may_take_tickets := is_first and p_claim.live_slots > 0;
       continue when starts = 0 and fn.count_of(p_claim.prefetch, offer.id) = 0 and not may_take_tickets;
-      starts := fn.count_of(p_claim.used, offer.id);
-      p_claim := fn.run_contest(p_claim, offer.id, least(offer.starts, p_claim.free), cardinality(p_due) > 1);
-      starts := fn.count_of(p_claim.used, offer.id) - starts;
+      used_before := fn.count_of(p_claim.used, offer.id);
+      p_claim := fn.run_contest(p_claim, offer.id, starts, cardinality(p_due) > 1);
+      starts := fn.count_of(p_claim.used, offer.id) - used_before;
       if starts > 0 and cardinality(p_due) > 1 then
         p_claim.memory := jsonb_set(p_claim.memory, '{slots}', fn.advance_time(
           p_claim.memory -> 'slots', offer.id::text, p_due::text[], starts / offer.weight / fn.nominal_capacity()));
       end if;
     end loop;
-    -- A rival can finish again in each contest, so only fewer contending groups are progress.
+    -- A contest also serves other groups, so `finished` can list a group twice. Progress is measured by `contending`.
     foreach v_group in array p_claim.finished loop
       contending := array_remove(contending, v_group);
     end loop;
@@ -47,13 +48,13 @@ begin
 end $$;
 
 -- How many calls each of these groups may start. First each gets the whole slots of its share. A slot that remains goes
--- to the group that has had the fewest calls for its weight, so that shares such as 4.5 and 1.5 hold over time. A group
+-- to the group that has had the fewest calls for its weight, so that shares such as 4.5 and 1.5 average out. A group
 -- above its share gets no prefetched jobs, because they would keep its slots from becoming free.
 create function fn.slot_offers(c fn.claim_state, p_groups int[]) returns fn.offer[] language plpgsql as $$
 begin
   if cardinality(p_groups) = 1 then return array[row(p_groups[1], c.free, 1, true)::fn.offer]; end if;
   return array(
-    with open as (  -- groups of one queue share what it has
+    with open as (  -- groups of one queue share its reserved slots and its weight
       select g.id, o.nth, fn.count_of(c.used, g.id) as used,
              coalesce((q.definition->>'reserved_slots')::float8, 0) / count(*) over (partition by g.queue) as own,
              fn.weight_of(q.definition) / count(*) over (partition by g.queue) as weight

@@ -1,13 +1,11 @@
--- A contest gives slots to the flows of one group (virtual-time.sql). If a window of the group lacks room, all groups
--- that wait for this window take part, so the turn belongs to the window. The same holds for the groups that share a
--- pace.
+-- Step 3 of a claim: a *contest* decides whose jobs get the slots that fn.offer_slots has offered to a *group* (one
+-- queue at one upstream). The competitors are *flows*: the lanes of one tenant in one group. If a rate limit lacks
+-- room, or calls must be spaced (a *pace*), the other groups that wait for it compete too. Each group is a *member*.
 --
--- Flows are served in turn. A flow whose next job does not fit saves room for that job (saved-room.sql), and the later
--- flows get only the rest. Nothing about this is stored: each contest derives it again, so a cancelled job leaves
--- nothing behind.
---
--- This file has the turns. open.sql and close.sql come before and after them, and scan-budget.sql
--- bounds them.
+-- The loop *visits* the flow that has used the least quota (next-flow.sql): it takes some jobs, and leases them. If the
+-- flow's next job does not fit, room is saved for it (saved-room.sql), and later flows get only the rest. Saved room is
+-- not stored, so a cancelled job leaves nothing to undo. A *window* is the counter of a rate limit. A *live* flow has
+-- no jobs, but *tickets*, which stand for the gateway's waiting calls.
 
 -- p_starts: the slots on offer. p_has_others: other groups are due too.
 create function fn.run_contest(p_claim fn.claim_state, p_group int, p_starts int, p_has_others boolean)
@@ -15,8 +13,8 @@ returns fn.claim_state language plpgsql as $$
 declare
   v_contest fn.contest := fn.open_contest(p_claim, p_group, p_has_others);
   v_now timestamptz := fn.at_us(v_contest.now_us);
-  active int := cardinality(v_contest.flows);
-  quantum int := ceil((p_starts + fn.count_of(p_claim.prefetch, p_group))::float8 / greatest(1, active));
+  active_flows int := cardinality(v_contest.flows);
+  visit_size int := ceil((p_starts + fn.count_of(p_claim.prefetch, p_group))::float8 / greatest(1, active_flows));
   nth int;
   v_flow fn.flow;
   v_member fn.member;
@@ -27,7 +25,7 @@ declare
 begin
   p_claim.busy := p_claim.busy or v_contest.busy;
   p_claim.finished := p_claim.finished || v_contest.left_out;
-  while active > 0 and p_claim.bytes > 0 and p_claim.lanes_left > 0 loop
+  while active_flows > 0 and p_claim.bytes > 0 and p_claim.lanes_left > 0 loop
     nth := case when cardinality(v_contest.flows) = 1 and not only_live then 1
                 else fn.next_flow(v_contest.flows, v_contest.times, only_live) end;
     exit when nth is null;
@@ -35,8 +33,7 @@ begin
     v_member := v_contest.members[v_flow.member];
     starts := fn.visit_starts(p_claim, v_member, v_flow, p_starts);
     jobs := starts + fn.visit_prefetch(p_claim, v_member, v_flow, starts);
-    -- The flow keeps its turn until the next offer. Live calls do not wait for that, because they have slots of their
-    -- own.
+    -- The offered slots are used up, so this flow waits for the next offer. Only live flows can go on.
     if jobs = 0 and p_starts = 0 then
       exit when p_claim.live_slots = 0;
       only_live := true;
@@ -45,16 +42,17 @@ begin
     if jobs = 0 then
       p_claim.needs_slots := true;
       v_contest.flows[nth].is_active := false;
-      active := active - 1;
+      active_flows := active_flows - 1;
       continue;
     end if;
 
     v_result := fn.serve_flow(
-      v_member, v_flow, fn.windows_of(v_contest.windows, v_member.lane_group, active, v_flow.is_live),
-      case when active = 1 then jobs else least(jobs, greatest(1, quantum)) end, starts, p_claim, v_contest.now_us);
+      v_member, v_flow, fn.windows_of(v_contest.windows, v_member.lane_group, active_flows, v_flow.is_live),
+      case when active_flows = 1 then jobs else least(jobs, greatest(1, visit_size)) end,
+      starts, p_claim, v_contest.now_us);
     starts := least(starts, cardinality(v_result.picks));
     p_claim := fn.lease_visit(p_claim, v_member, v_flow, v_result, starts, v_now);
-    -- Lanes that an intake is filling stay open, and the next turn would find the same ones.
+    -- Lanes that an intake is filling stay open, and the next visit would find the same ones.
     if v_result.emptied <> '{}' and fn.close_empty_lanes(v_result.emptied, v_now) = 0 and v_result.picks = '{}' then
       v_result.has_more := false;
     end if;
@@ -62,9 +60,9 @@ begin
     if fn.must_spare_lanes(p_claim, v_result) then
       p_claim := fn.spare_lanes(p_claim, v_result, v_now);
       v_contest.flows := fn.stop_scanning(v_contest.flows, nth, v_result, v_now);
-      active := (select count(*) from unnest(v_contest.flows) f where f.is_active);
+      active_flows := (select count(*) from unnest(v_contest.flows) f where f.is_active);
     elsif not v_result.has_more then
-      active := active - 1;
+      active_flows := active_flows - 1;
     end if;
     if v_flow.is_live then
       -- The next paced start is for the ticket of another worker.
@@ -76,14 +74,14 @@ begin
   return fn.close_contest(p_claim, v_contest);
 end $$;
 
--- The slots that a turn may fill. Tickets get their turn without a slot too, so that room is left for the tickets of
--- other workers. PostgreSQL inlines this function and the next, so they copy no argument.
+-- The slots that a visit may fill. A live flow is always visited, so that room is left for the tickets of other
+-- workers. PostgreSQL inlines this function and the next, so they copy no argument.
 create function fn.visit_starts(c fn.claim_state, m fn.member, f fn.flow, p_offered int) returns int
 language sql stable as $$
   select case when f.is_live then greatest(1, c.live_slots) else least(p_offered, fn.slots_open_to(c, m.lane_group)) end
 $$;
 
--- The jobs that a turn may take beyond its slots. They wait for a slot of their group, so the group must have one.
+-- The jobs that a visit may take beyond its slots. They wait for a slot of their group, so the group must have one.
 -- Jobs that can share a call wait in their lane, where more can join them.
 create function fn.visit_prefetch(c fn.claim_state, m fn.member, f fn.flow, p_starts int) returns int
 language sql stable as $$
@@ -93,7 +91,7 @@ language sql stable as $$
               else fn.count_of(c.prefetch, f.group_id) end
 $$;
 
--- Leases the jobs of a turn, and returns the claim without what the turn has used. p_starts of these jobs have a slot.
+-- Leases the jobs of a visit, and subtracts them from the claim's budgets. p_starts of these jobs have a slot.
 create function fn.lease_visit(
   p_claim fn.claim_state, m fn.member, p_flow fn.flow, p_result fn.flow_result, p_starts int, p_now timestamptz
 ) returns fn.claim_state language plpgsql as $$
@@ -126,8 +124,7 @@ begin
   return p_claim;
 end $$;
 
--- The windows of a group, or of one of its flows. With several flows, each gets a budget, so that no turn takes much of
--- the capacity.
+-- The windows that a group or flow obeys. If several flows compete, `budget` bounds what one visit takes.
 create function fn.windows_of(
   p_windows fn.locked_window[], g sluice.lane_groups, p_flows int, p_is_live boolean default false
 ) returns fn.locked_window[] language plpgsql immutable as $$
@@ -143,7 +140,8 @@ begin
   return windows;
 end $$;
 
--- Takes over the windows as a turn has left them, and moves the flow back by what it took.
+-- Copies a visit's charges into the contest. It adds them to the flow's usage (its virtual time), which decides the
+-- fair order, and which each window stores in its column `turns`.
 create function fn.record_visit(p_contest fn.contest, p_nth int, p_result fn.flow_result) returns fn.contest
 language plpgsql stable as $$
 declare

@@ -1,8 +1,10 @@
--- Chooses the flow that a contest visits next: the one with the lowest virtual time (sql/windows/virtual-time.sql).
+-- Tells fn.run_contest which *flow* (one tenant's jobs in one queue at one upstream) to serve next, by fair queuing.
+-- Each *window* (the counter of a rate limit) records how much each flow has used, as its *virtual time*
+-- (sql/windows/virtual-time.sql). The tenant with the lowest time goes first, and within it the flow with the lowest.
 
--- The index of the active flow whose turn it is. If a flow competes for several windows, its largest lead counts. Among
--- equals, the flow that was served least recently is first in the array. p_times: by the names in `contested`.
--- null: p_only_live is set, and no flow of tickets is active.
+-- The index of the next flow. A flow's *lead* in a window is its time less the lowest time there, and its largest lead
+-- counts: leads of (0.2, 0.2) go before (0, 0.3). A tie goes to the earlier element, which was served least recently.
+-- p_times: by the names in `contested`. null: p_only_live is set, and no flow of gateway calls is active.
 create function fn.next_flow(p_flows fn.flow[], p_times jsonb, p_only_live boolean) returns int
 language plpgsql stable as $$
 begin
@@ -18,9 +20,9 @@ begin
      group by x.nth order by max(x.tenant_lead), max(x.group_lead), x.nth limit 1);
 end $$;
 
--- The windows in which a flow takes turns: those that lack room. If none does, the fullest one. A paced flow, and a
--- flow without a window, then takes turns under fn.own_times. The parent stands for a job limit, because it counts
--- every flow.
+-- The windows whose times order the flows of a group: the full ones, or else the fullest. If none is full and the
+-- group's calls are spaced (`is_paced`), or if it has no window, fn.own_times names the times. The part of a limit that
+-- `live_reserve` leaves to jobs uses the times of the whole limit (its parent), which counts every flow.
 create function fn.contested_windows(m fn.member, p_windows fn.locked_window[], p_now timestamptz) returns text[]
 language plpgsql stable as $$
 begin
@@ -32,7 +34,7 @@ begin
     array[fn.own_times(m)]);
 end $$;
 
--- The name under which a worker remembers the times at the pace of an upstream, or at the slots of a group.
+-- The key in the worker's memory for virtual times that belong to no window.
 create function fn.own_times(m fn.member) returns text language sql stable as $$
   select case when m.is_paced then '@' || (m.lane_group).upstream else '#' || (m.lane_group).id end
 $$;

@@ -1,18 +1,19 @@
--- The start of a contest (contest.sql): which groups, windows and flows take part. A group that is closed, or that
--- another claim has locked, is left out.
+-- The first part of fn.run_contest: finds and locks all that competes for the quota of one *group* (a queue at an
+-- upstream). Its *rivals* are the groups that wait for the same full *window* (the counter of a rate limit), or share
+-- its *pace* (the spacing of calls). Each group becomes a *member* of the contest, with a *flow* for each tenant that
+-- has open lanes. A group is left out if it is locked, or if its *gate* forbids calls, as in a pause or a cooldown.
 
--- Locks the group, its rivals and their windows, and finds their flows. The clock is read after the locks, so each
--- admission is later than all that are counted.
+-- Reads the clock after it has the locks, so a new charge is later than every charge in the windows.
 create function fn.open_contest(p_claim fn.claim_state, p_group int, p_has_others boolean) returns fn.contest
 language plpgsql as $$
 declare
   v_contest fn.contest;
   groups int[] := array[p_group];
-  names text[] := '{}';
+  locked_limits text[] := '{}';
   v_member fn.member;
   limits text[];
   new_windows fn.locked_window[];
-  locked int[] := '{}';
+  busy_groups int[] := '{}';
   rival sluice.lane_groups;
 begin
   v_contest := fn.new_contest(
@@ -21,20 +22,23 @@ begin
     exit when nth > cardinality(groups);
     v_member := fn.try_lock_member(groups[nth]);
     limits := (v_member.lane_group).shared_limits || (v_member.lane_group).process_limits;
-    new_windows := case when v_member.weight is not null and not (v_member.gate).busy and (v_member.gate).opens_at is null
-                 then fn.try_lock_windows(fn.rules_of(limits, names), '', p_claim.memory) end;
+    new_windows := case
+      when v_member.weight is not null and not (v_member.gate).busy and (v_member.gate).opens_at is null
+      then fn.try_lock_windows(fn.rules_of(limits, locked_limits), '', p_claim.memory) end;
     if new_windows is null then
       if (v_member.gate).opens_at is null then
-        locked := locked || groups[nth];
+        busy_groups := busy_groups || groups[nth];
       else
         perform fn.close_group(groups[nth], v_member.gate);
       end if;
       v_contest.left_out := v_contest.left_out || groups[nth];
       continue;
     end if;
-    if p_has_others and nth = 1 and new_windows <> '{}' then new_windows := fn.expect_full(new_windows, v_member, p_claim.size); end if;
+    if p_has_others and nth = 1 and new_windows <> '{}' then
+      new_windows := fn.expect_full(new_windows, v_member, p_claim.size);
+    end if;
     for v_index in 1 .. cardinality(new_windows) loop
-      names := names || (new_windows[v_index].rule).name::text;
+      locked_limits := locked_limits || (new_windows[v_index].rule).name::text;
       if (new_windows[v_index].state).full_until > fn.at_us(fn.clock_us()) then
         groups := groups || fn.rivals_among(fn.groups_under(array[(new_windows[v_index].rule).name::text]), groups);
       end if;
@@ -48,9 +52,9 @@ begin
   end loop;
   v_contest.now_us := fn.clock_us();
   v_contest.windows := fn.roll_windows(v_contest.windows, v_contest.now_us);
-  v_contest.busy := locked <> '{}';
+  v_contest.busy := busy_groups <> '{}';
   if v_contest.busy and v_contest.windows <> '{}' then
-    for rival in select * from sluice.lane_groups x where x.id = any (locked) loop
+    for rival in select * from sluice.lane_groups x where x.id = any (busy_groups) loop
       v_contest.windows := fn.add_waiters(
         v_contest.windows, rival.shared_limits || rival.process_limits, rival,
         fn.spaced_lanes(rival.id) || fn.front_lanes(rival.id, fn.open_tenants(rival)), fn.at_us(v_contest.now_us));
@@ -59,8 +63,7 @@ begin
   return fn.find_flows(v_contest, p_claim.memory);
 end $$;
 
--- The other groups among these that are due, wait for room or are held back. The one that was served least recently is
--- first.
+-- The groups, other than p_known, that are due or wait only for room, a pace or a FIFO order.
 create function fn.rivals_among(p_groups int[], p_known int[]) returns int[] language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
@@ -75,6 +78,7 @@ begin
      order by g.served_at, g.id limit fn.max_groups());
 end $$;
 
+-- Adds the flows of each member, and their past usage (`times`, from the windows' column `turns`).
 create function fn.find_flows(p_contest fn.contest, p_memory jsonb) returns fn.contest language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(p_contest.now_us);

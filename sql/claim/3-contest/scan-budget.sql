@@ -1,13 +1,12 @@
--- A claim reads a limited number of lanes (`lanes_left`). A flow whose lanes give no job must not use them all, or the
--- flows after it would never get a turn (contest.sql).
+-- Keeps jobs that cannot start from using up a claim. A claim reads about 160 lanes at most (`lanes_left`).
+-- fn.run_contest spends them on *visits*, each to one *flow* (one tenant's lanes in a *group*, which is a queue at an
+-- upstream). Once fewer than 80 are left, a flow whose visit takes no job drops out, so that later flows are reached.
 
--- Turns that take no job leave the last 80 lanes of the claim to the other flows.
 create function fn.must_spare_lanes(c fn.claim_state, r fn.flow_result) returns boolean language sql immutable as $$
   select r.picks = '{}' and c.lanes_left < 80
 $$;
 
--- The claim after such a turn. The next claim reads the rest of the flow's lanes. A turn that decides for its whole
--- group gets a few lanes back.
+-- Asks for another claim if the flow has unread lanes. If its whole group drops out, up to four lanes are refunded.
 create function fn.spare_lanes(p_claim fn.claim_state, p_result fn.flow_result, p_now timestamptz)
 returns fn.claim_state language plpgsql immutable as $$
 begin
@@ -18,7 +17,7 @@ begin
   return p_claim;
 end $$;
 
--- The flows after such a turn of the flow p_nth, which gets no further turn.
+-- Makes the flow p_nth drop out, and the rest of its group too if fn.decides_for_group says so.
 create function fn.stop_scanning(p_flows fn.flow[], p_nth int, p_result fn.flow_result, p_now timestamptz)
 returns fn.flow[] language plpgsql immutable as $$
 begin
@@ -33,8 +32,8 @@ begin
   return p_flows;
 end $$;
 
--- If the flow must wait, the later flows of its group wait with it. Otherwise, each claim would end before it has
--- judged them all.
+-- Whether the flow must wait, rather than having no open lane (`rest`). The other flows of its group then wait with it,
+-- unread. Otherwise, each claim would end before it had read them all.
 create function fn.decides_for_group(r fn.flow_result, p_now timestamptz) returns boolean language sql immutable as $$
   select not r.has_more and ((r.gate).closed_by <> 'rest' or r.retry_at > p_now)
 $$;

@@ -1,18 +1,19 @@
--- How many of a worker's free slots a group may use. A *slot* runs one call at a time. A queue can reserve slots, and
--- one upstream leaves an eighth of them to the others, so that calls that never end do not take all.
+-- How many of a worker's free slots a *group* (one queue at one upstream) may use. A *slot* runs one call at a time. A
+-- queue can reserve slots. If there are several upstreams, each may use only seven eighths of all slots (28 of 32), so
+-- that calls that hang at one API do not block the others. fn.run_contest asks before it takes jobs.
 
 -- The most calls that a group may start now, whatever its share is.
 create function fn.slots_open_to(c fn.claim_state, g sluice.lane_groups) returns int language plpgsql stable as $$
 declare
-  own int := 0;
-  of_upstream int := 0;
+  reserved int := 0;
+  used_by_upstream int := 0;
 begin
   if not c.has_reserved and (c.upstream_slots = c.size or c.free = 0) then return c.free; end if;
   if c.has_reserved then
-    own := coalesce((select r.slots from fn.reserved_slots(c) r where r.queue = g.queue), 0);
+    reserved := coalesce((select r.slots from fn.reserved_slots(c) r where r.queue = g.queue), 0);
   end if;
-  select coalesce(sum(u.slots), 0) into of_upstream from fn.used_slots(c) u where u.upstream = g.upstream;
-  return least(c.free, own + greatest(0, least(fn.shared_slots(c), c.upstream_slots - of_upstream)));
+  select coalesce(sum(u.slots), 0) into used_by_upstream from fn.used_slots(c) u where u.upstream = g.upstream;
+  return least(c.free, reserved + greatest(0, least(fn.shared_slots(c), c.upstream_slots - used_by_upstream)));
 end $$;
 
 -- The free slots that no queue has reserved.

@@ -1,18 +1,21 @@
--- One lane in the turn of its flow (visit.sql): judges the gates that only this lane has, takes its jobs (take.sql),
--- and stores the windows of its partition key.
+-- Takes the jobs of one lane for fn.serve_flow, whose *visit* has already judged the rules that a tenant's lanes share.
+-- This file adds the lane's own rules, such as its FIFO order, its OAuth token and the rate limits of its partition
+-- key. A *gate* is the verdict of such rules: `opens_at` is set if the lane must wait, and `busy` if a row is locked.
+-- A *window* is the counter of a rate limit. This file stores the lane's own windows, but not the shared ones.
 
--- Closes the lane if one of its own gates holds the next job. Its row is locked. p_shared: the windows of all lanes.
-create function fn.serve_lane(v fn.visit, p_lane sluice.lanes, p_shared fn.locked_window[], p_allowance fn.allowance)
-returns fn.lane_result language plpgsql as $$
+-- Closes the lane, whose row the caller has locked, if its own rules delay the next job. p_shared: the shared windows.
+create function fn.serve_lane(
+  p_visit fn.visit, p_lane sluice.lanes, p_shared fn.locked_window[], p_allowance fn.allowance
+) returns fn.lane_result language plpgsql as $$
 declare
-  judged fn.judged_lane := fn.new_judged_lane(gate => v.gate, windows => '{}', now_us => v.now_us);
+  judged fn.judged_lane := fn.new_judged_lane(gate => p_visit.gate, windows => '{}', now_us => p_visit.now_us);
   taken fn.lane_result;
 begin
   for nth in 1 .. cardinality(p_shared) loop
     continue when p_shared[nth].waiters is null;
-    p_shared[nth] := fn.keep_room(p_shared[nth], v.flow, p_lane, fn.lane_time_unit(p_shared), v.now_us);
+    p_shared[nth] := fn.keep_room(p_shared[nth], p_visit.flow, p_lane, fn.lane_time_unit(p_shared), p_visit.now_us);
   end loop;
-  if (v.member).has_lane_gates then judged := fn.judge_own_gates(v, p_lane); end if;
+  if (p_visit.member).has_lane_gates then judged := fn.judge_own_gates(p_visit, p_lane); end if;
   if (judged.gate).busy then
     taken := fn.nothing_taken(p_shared);
     taken.busy := true;
@@ -22,14 +25,14 @@ begin
   if (judged.gate).opens_at is not null then
     taken := fn.nothing_taken(p_shared);
   else
-    if judged.windows <> '{}' then judged := fn.yield_to_siblings(judged, v.flow, p_lane); end if;
-    taken := fn.take(p_lane, judged.gate, p_shared || judged.windows, p_allowance, v.now_us);
+    if judged.windows <> '{}' then judged := fn.yield_to_siblings(judged, p_visit.flow, p_lane); end if;
+    taken := fn.take(p_lane, judged.gate, p_shared || judged.windows, p_allowance, p_visit.now_us);
     if (judged.gate).starts_at is not null and taken.picks <> '{}' then
       perform fn.charge_paces(
-        v.member, p_lane, taken.picks[cardinality(taken.picks)].starts_at, fn.at_us(judged.now_us));
+        p_visit.member, p_lane, taken.picks[cardinality(taken.picks)].starts_at, fn.at_us(judged.now_us));
     end if;
     if judged.windows <> '{}' then
-      judged := fn.charge_own_windows(judged, v, taken, cardinality(p_shared));
+      judged := fn.charge_own_windows(judged, p_visit, taken, cardinality(p_shared));
       taken.windows := taken.windows[:cardinality(p_shared)];
       taken.retry_at := least(taken.retry_at, judged.retry_at);
     end if;
@@ -42,7 +45,7 @@ begin
   if (judged.gate).opens_at is not null then
     taken.is_closed := true;
     taken.is_spaced := fn.is_spacing((judged.gate).closed_by);
-    perform fn.close_judged_lane(v, p_lane, judged, taken);
+    perform fn.close_judged_lane(p_visit, p_lane, judged, taken);
   end if;
   return taken;
 end $$;
@@ -53,10 +56,11 @@ create function fn.nothing_taken(p_windows fn.locked_window[]) returns fn.lane_r
     is_closed => false, tracks_in_flight => false, busy => false, is_spaced => false, left_tickets => 0)
 $$;
 
--- Locks the windows of the lane's partition key, and adds the lane's own gates to the gate of its flow.
+-- Locks the windows of the lane's partition key, and adds the lane's own gates to the gate of the visit.
 create function fn.judge_own_gates(v fn.visit, l sluice.lanes) returns fn.judged_lane language plpgsql as $$
 declare
-  own fn.locked_window[] := fn.try_lock_windows(fn.partition_rules(v.member, l, (v.flow).is_live), l.partition_key, null);
+  own fn.locked_window[] := fn.try_lock_windows(
+    fn.partition_rules(v.member, l, (v.flow).is_live), l.partition_key, null);
   v_now_us bigint := greatest(v.now_us, fn.clock_us());
   gate fn.gate;
 begin
@@ -87,10 +91,10 @@ begin
   return p_judged;
 end $$;
 
--- The visit with its windows as the taken jobs have left them. Its gate closes if they lack room for the next job.
--- p_shared: how many windows of all lanes come first in p_taken.
-create function fn.charge_own_windows(p_judged fn.judged_lane, v fn.visit, p_taken fn.lane_result, p_shared int) returns fn.judged_lane
-language plpgsql as $$
+-- Copies the charges of the taken jobs into the lane's own windows, and closes its gate if the next job does not fit.
+-- p_shared: how many shared windows come first in p_taken.
+create function fn.charge_own_windows(p_judged fn.judged_lane, v fn.visit, p_taken fn.lane_result, p_shared int)
+returns fn.judged_lane language plpgsql as $$
 declare
   own fn.locked_window[] := p_taken.windows[p_shared + 1:];
   next_costs bigint[] := p_taken.next_costs[p_shared + 1:];
@@ -113,11 +117,11 @@ declare
   gate fn.gate := p_judged.gate;
   v_time float8 := l.virtual_time + p_taken.virtual_cost;
 begin
-  -- Another transaction is changing the jobs of the lane (wake.sql).
+  -- Another transaction is changing the lane's jobs, so close it only briefly (sql/lanes/wake.sql).
   if l.id <> all (v.closable) then
     gate.opens_at := least(gate.opens_at, fn.recheck_after_waker(gate, fn.at_us(p_judged.now_us)));
   end if;
-  -- A lane that is held back keeps its lag, up to two capacities.
+  -- A lane that only its FIFO order or its pace delays may catch up later, but by two windows' worth at most.
   if p_taken.is_spaced then
     v_time := greatest(v_time, fn.back_time(l.group_id, l.tenant) - 2 * fn.lane_time_unit(v.windows));
   end if;

@@ -1,12 +1,11 @@
--- Divides a worker's slots for one upstream among the lanes of its targets. One lane leaves an eighth of these slots,
--- and slow lanes leave the slots that fast ones need. The worker reports its calls (src/engine/worker/slot-shares.ts).
+-- Keeps one account's slow calls or large responses from blocking a worker. A *slot* runs one call. A *target* is an
+-- upstream, or one of its partitions that has its own limit or address. fn.serve_flow applies three rules to each lane:
+-- - If an upstream has several targets, one lane gets at most seven eighths of the upstream's slots.
+-- - Slow lanes leave the slots that fast lanes need. The worker measures both (src/engine/worker/slot-shares.ts).
+-- - A target is *full* if it has filled its memory for responses in this worker (src/engine/worker/answer-memory.ts).
+--   The worker takes none of its jobs, but its lanes stay open for other workers.
 
--- Calls that take less time hold up no other target.
-create function fn.slow_s() returns float8 language sql immutable as $$
-  select 0.25::float8
-$$;
-
--- The shares at the start of a turn. Live calls have slots of their own.
+-- The slots that one tenant's lanes may still get. No rule applies to live calls, which have slots of their own.
 create function fn.slot_shares_of(c fn.claim_state, m fn.member, f fn.flow) returns fn.slot_shares
 language plpgsql stable as $$
 declare
@@ -29,7 +28,7 @@ create function fn.seven_eighths(p_slots int) returns int language sql immutable
 $$;
 
 -- Hundreds of new lanes can turn out slow at once, so slow and unknown lanes together leave an eighth of the slots to
--- the fast ones. If very few slow lanes hold the rest, new lanes may try one call at a time. Otherwise they could not
+-- the fast ones. If very few slow lanes use the rest, new lanes may try one call at a time. Otherwise they could not
 -- show that they are fast.
 create function fn.limit_slow_lanes(p_shares fn.slot_shares, p_slots int) returns fn.slot_shares
 language plpgsql stable as $$
@@ -56,6 +55,11 @@ begin
   return p_shares;
 end $$;
 
+-- A call that takes fewer seconds never counts as slow.
+create function fn.slow_s() returns float8 language sql immutable as $$
+  select 0.25::float8
+$$;
+
 -- `slow`, `fast`, or `unknown` if no call of the lane has ended.
 create function fn.speed_of(s fn.slot_shares, p_lane bigint, p_call_s float8) returns text language sql stable as $$
   select case
@@ -73,7 +77,7 @@ language sql stable as $$
   select case fn.speed_of(s, p_lane, p_call_s) when 'slow' then s.for_slow when 'unknown' then s.for_unknown end
 $$;
 
--- Unknown lanes never run out before the slow ones, so most turns need not ask for the speed.
+-- `for_unknown` is never below `for_slow`, so the lane's speed matters only once `for_slow` is used up.
 create function fn.has_used_share(s fn.slot_shares, p_lane bigint, p_call_s float8) returns boolean
 language sql stable as $$
   select (s.for_slow < 1) is true and (fn.left_for_speed(s, p_lane, p_call_s) < 1) is true
@@ -129,6 +133,7 @@ begin
               or m.has_targets and starts_with(f.name, (m.lane_group).upstream || '/'));
 end $$;
 
+-- Must give the same names as `targetOf` (src/engine/worker/seen-responses.ts).
 create function fn.target_name(g sluice.lane_groups, p_partition text) returns text language plpgsql stable as $$
 begin
   return (select g.upstream || case when r.scope = '' then '' else '/' || p_partition end

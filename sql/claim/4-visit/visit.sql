@@ -1,5 +1,9 @@
--- One turn of a flow: takes jobs from its open lanes in the order of their virtual times (lanes.sql), and charges the
--- windows. serve-lane.sql serves each lane. The contest stores the windows that all lanes share.
+-- Step 4 of a claim: a *visit* takes jobs from one *flow*, the lanes of one tenant in one queue at one upstream.
+-- fn.run_contest chooses the flow. The lane that has used the least (has the lowest *virtual time*) goes first, and
+-- serve-lane.sql takes its jobs. They are charged to *windows*, the counters of rate limits, which the caller stores.
+--
+-- A *gate* says how many calls may start, or until when none may. A *pace* spaces calls evenly. A *probe* is a call
+-- that tests an API after a cooldown or in an outage. A *ticket* stands for a gateway call, and belongs to one worker.
 
 -- The gate of the result says why the flow cannot go on. It is open if the flow can, or if only this worker must wait.
 -- p_slots: how many of the jobs get a slot at once.
@@ -64,12 +68,12 @@ begin
   return fn.end_visit(result, visit);
 end $$;
 
--- Lanes behind this many blocked ones do not get the room that those cannot use.
+-- A visit ends after this many lanes whose first job does not fit, even if a later lane has a cheaper job.
 create function fn.max_blocked_lanes() returns int language sql immutable as $$
   select 4
 $$;
 
--- Begins a turn with the gate that all lanes of the flow share.
+-- Begins a visit with the gate that all lanes of the flow share.
 create function fn.judge_flow(
   p_member fn.member, p_flow fn.flow, p_windows fn.locked_window[], p_claim fn.claim_state, p_now_us bigint
 ) returns fn.visit language plpgsql as $$
@@ -82,7 +86,7 @@ begin
     p_member.has_tokens := true;
     p_member.has_lane_gates := true;
   end if;
-  -- An earlier turn may have used the calls that a cooldown allows, and the gate of the member leaves out an outage.
+  -- Judge again: an earlier visit may have used the calls that a cooldown allows, and p_member.gate ignores outages.
   if gate.tracks_in_flight then
     gate := fn.judge_group(p_member, v_now, p_flow.is_live);
     p_member.gate := gate;
@@ -105,12 +109,13 @@ end $$;
 create function fn.nothing_served(v fn.visit, s fn.slot_shares) returns fn.flow_result language sql immutable as $$
   select fn.new_flow_result(
     picks => '{}', windows => v.windows, costs => array_fill(0, array[cardinality(v.windows)]), bytes => 0,
-    tracks_in_flight => false, has_more => false, busy => false, lanes_read => 0, gate => fn.open_gate(), emptied => '{}',
-    lane_loads => s.lane_loads, needs_slots => coalesce(s.for_slow < 1, false) or s.full_targets is not null,
+    tracks_in_flight => false, has_more => false, busy => false, lanes_read => 0, gate => fn.open_gate(),
+    emptied => '{}', lane_loads => s.lane_loads,
+    needs_slots => coalesce(s.for_slow < 1, false) or s.full_targets is not null,
     left_tickets => 0, blocked => 0, stays_open => false, shares_probes => false, is_over => false)
 $$;
 
--- The result of a turn whose gate is closed. A flow that only a pace or a lock holds back keeps room (spaced-lanes.sql).
+-- Takes no job. If only a pace or a lock delays the flow, room is kept for its first lanes (spaced-lanes.sql).
 create function fn.skip_visit(p_result fn.flow_result, v fn.visit) returns fn.flow_result language plpgsql as $$
 begin
   p_result.busy := (v.gate).busy;
@@ -139,7 +144,6 @@ begin
        for no key update skip locked);
 end $$;
 
--- The turn with what it must know about the lanes that it has locked.
 create function fn.with_lanes(p_visit fn.visit, p_lanes sluice.lanes[]) returns fn.visit language plpgsql as $$
 declare
   v_ids bigint[] := '{}';
@@ -158,7 +162,7 @@ begin
   return p_visit;
 end $$;
 
--- Whether the lanes before this one have ended the turn. Only the next turn can judge when the paced calls of this
+-- Whether the lanes before this one have ended the visit. Only the next visit can judge when the paced calls of this
 -- lane start, and how many probes are left for it.
 create function fn.belongs_to_next_visit(l sluice.lanes, r fn.flow_result, v fn.visit) returns boolean
 language sql immutable as $$
@@ -177,7 +181,7 @@ begin
   return false;
 end $$;
 
--- The result with what one lane has given. A lane that its order, its pace or a lock holds back keeps room.
+-- Adds one lane's jobs to the result. Room is kept for a lane that a FIFO order or a pace delays (spaced-lanes.sql).
 create function fn.add_taken(p_result fn.flow_result, v fn.visit, l sluice.lanes, p_taken fn.lane_result)
 returns fn.flow_result language plpgsql as $$
 begin
@@ -202,7 +206,7 @@ begin
   return p_result;
 end $$;
 
--- Notes why a lane has given no more jobs, and moves it back by the jobs that it has given.
+-- Notes why a lane has given no more jobs, and adds the cost of its taken jobs to its virtual time.
 create function fn.leave_lane(p_result fn.flow_result, v fn.visit, l sluice.lanes, p_taken fn.lane_result)
 returns fn.flow_result language plpgsql as $$
 begin
@@ -229,7 +233,7 @@ begin
     -- The lane has left the probe to another lane, or has only jobs that must wait for a running one.
     p_result.retry_at := least(p_result.retry_at, fn.recheck_at(fn.at_us(v.now_us)));
   else
-    -- The lane has ended jobs that were too large, or has parked the jobs of a sealed pack.
+    -- The lane has ended jobs that were too large, or has parked the jobs of a bulk call (sealed-packs.sql).
     p_result.retry_at := least(p_result.retry_at, fn.at_us(v.now_us));
   end if;
   return p_result;
@@ -241,7 +245,7 @@ language plpgsql as $$
 declare
   wait fn.wait;
 begin
-  -- A lane can save room only in the turn of its flow, and this flow has had its turn.
+  -- The flow has taken jobs, so another flow may now be first in the fair order. Only its next visit may save room.
   if p_result.picks <> '{}' then
     p_result.has_more := true;
     p_result.is_over := true;
@@ -258,13 +262,13 @@ begin
   return p_result;
 end $$;
 
--- Decides whether the flow gets another turn, and what it waits for otherwise.
+-- Decides whether the flow gets another visit, and what it waits for otherwise.
 create function fn.end_visit(p_result fn.flow_result, v fn.visit) returns fn.flow_result language plpgsql as $$
 begin
   if p_result.picks = '{}' and (p_result.blocked > 0 or p_result.busy or p_result.retry_at is not null) then
     p_result.has_more := false;
   end if;
-  -- The next turn of the flow finds these tickets again.
+  -- The next visit of the flow finds these tickets again.
   if p_result.has_more and p_result.left_tickets > 0 then
     p_result.windows := fn.without_tickets(p_result.windows, v.windows, p_result.left_tickets);
     p_result.left_tickets := 0;
@@ -280,9 +284,10 @@ begin
   return p_result;
 end $$;
 
--- A lane that uses the room which the front lane cannot use gets at most two capacities ahead.
-create function fn.advance_lane(l sluice.lanes, p_virtual_cost float8, p_front_time float8, p_windows fn.locked_window[])
-returns void language plpgsql as $$
+-- Adds to a lane's virtual time. A lane that overtakes a blocked first lane gets at most two windows' worth ahead.
+create function fn.advance_lane(
+  l sluice.lanes, p_virtual_cost float8, p_front_time float8, p_windows fn.locked_window[]
+) returns void language plpgsql as $$
 begin
   update sluice.lanes x
      set virtual_time = least(

@@ -1,9 +1,10 @@
--- The gate says whether a lane may start a call now. Pauses, targets, paces, stops and the order of a queue each have a
--- gate, and fn.both combines them. A claim first judges what all lanes of a group share, and then each lane. Whether a
--- window has room depends on the cost of the job; saved-room.sql judges that.
+-- Step 5 of a claim: may a lane start a call, whatever the call costs? Each rule returns a *gate*, which says how many
+-- calls may start, or until when none may. fn.both combines two gates. The rules are pauses, FIFO order, a *stop* (as
+-- after a 401), a *pace* (the spacing of calls), and the cooldown or outage of a *target* (an API, or a partition).
+-- fn.open_contest asks once for a whole *group* (one queue at one upstream), and fn.serve_lane then asks for each lane.
 
--- The group, with locks that keep its definitions and cooldowns unchanged until the commit, and with the gate of all
--- its lanes.
+-- Reads a group's settings and the gate of all its lanes, under locks that keep its definitions and cooldowns unchanged
+-- until the commit. All fields are null if it cannot get a lock, or the group's limits have just changed.
 create function fn.try_lock_member(p_group int) returns fn.member language plpgsql as $$
 declare
   v_member fn.member;
@@ -20,7 +21,7 @@ begin
   select y as lane_group, q.definition as queue, fn.is_paused(u.definition) as is_paused,
          fn.pace_mode(u) as pace_mode, fn.packing_of(u.definition, y.fifo) as packing,
          (select t.name from sluice.targets t where t.name = any (y.upstream || y.shared_limits || y.partition_limits)
-           limit 1) is not null as has_rows,
+           limit 1) is not null as has_target_rows,
          (select a.upstream from sluice.accounts a where a.upstream = y.upstream and a.base_url is not null
            limit 1) is not null as has_hosts,
          (select t.partition_key from sluice.tokens t where t.upstream = y.upstream
@@ -41,15 +42,15 @@ begin
     v_member.gate := fn.closed_gate('infinity', 'queue_paused', v_group.queue);
   elsif v_found.is_paused then
     v_member.gate := fn.closed_gate('infinity', 'upstream_paused', v_group.upstream);
-  elsif v_found.has_rows then
-    -- An outage holds only the flows of jobs, so fn.judge_flow judges it.
+  elsif v_found.has_target_rows then
+    -- An outage delays jobs but not live calls, so it is left out here. fn.judge_flow adds it for jobs.
     v_member.gate := fn.judge_group(v_member, fn.at_us(fn.clock_us()), p_is_live => true);
   else
     v_member.gate := fn.open_gate();
   end if;
   if v_found.pace_mode = 'even' then
     v_member.pace_mode := 'even';
-  elsif v_found.has_rows and v_found.pace_mode <> 'off' then
+  elsif v_found.has_target_rows and v_found.pace_mode <> 'off' then
     v_member.pace_mode := (
       select v_found.pace_mode from sluice.targets t where t.name = v_group.upstream and t.pace_since is not null
        order by t.name limit 1);
@@ -69,7 +70,7 @@ begin
   return v_member;
 end $$;
 
--- The rows of targets that all lanes of a group obey.
+-- The gate of the targets that all lanes of a group share.
 create function fn.judge_group(m fn.member, p_now timestamptz, p_is_live boolean, p_lane bigint default null)
 returns fn.gate language sql as $$
   select fn.judge_targets(
@@ -77,27 +78,28 @@ returns fn.gate language sql as $$
     p_now, p_lane, p_is_live)
 $$;
 
--- The stop and the order of a lane, and the rows and the pace that its group has not judged.
+-- The gate of a lane's stop and FIFO order, and of the targets and the pace that fn.judge_group does not cover.
 create function fn.judge_lane(m fn.member, l sluice.lanes, p_is_live boolean, p_now timestamptz, p_wanted_ms float8)
 returns fn.gate language plpgsql as $$
 declare
-  g sluice.lane_groups := m.lane_group;
+  v_group sluice.lane_groups := m.lane_group;
   gate fn.gate := fn.open_gate();
-  s sluice.stops;
+  v_stop sluice.stops;
   v_scope text := fn.partition_scope(l.partition_key);
   v_host text;
 begin
-  select * into s from sluice.stops x where x.lane_id = l.id;
-  if found then gate := fn.judge_stop(g, s, p_now); end if;
-  if g.fifo then gate := fn.both(gate, fn.judge_order(g, l.id, gate, p_now)); end if;
-  -- The group may send one probe, but perhaps not from this lane.
+  select * into v_stop from sluice.stops x where x.lane_id = l.id;
+  if found then gate := fn.judge_stop(v_group, v_stop, p_now); end if;
+  if v_group.fifo then gate := fn.both(gate, fn.judge_order(v_group, l.id, gate, p_now)); end if;
+  -- The group may send one call to test its target, but perhaps not from this lane.
   if (m.gate).calls = 1 then gate := fn.both(gate, fn.judge_group(m, p_now, p_is_live, l.id)); end if;
   if not m.has_targets then return gate; end if;
   if m.has_hosts then
-    select r.scope, r.host into v_scope, v_host from fn.route_of(g.upstream, g.partition_limits, l.partition_key) r;
+    select r.scope, r.host into v_scope, v_host
+      from fn.route_of(v_group.upstream, v_group.partition_limits, l.partition_key) r;
   end if;
   gate := fn.both(
-    gate, fn.judge_targets(g, v_scope, v_host, fn.partition_scope(l.partition_key), p_now, l.id, p_is_live));
+    gate, fn.judge_targets(v_group, v_scope, v_host, fn.partition_scope(l.partition_key), p_now, l.id, p_is_live));
   if m.pace_mode is not null and not (m.is_paced and v_scope = '') then
     gate := fn.both(gate, fn.judge_pace(m, v_scope, p_now, p_wanted_ms));
   end if;
@@ -129,7 +131,7 @@ begin
   return gate;
 end $$;
 
--- Whether the lanes of a group can book without harm to others. p_windows: those that they share.
+-- Whether a group may *book*: lease jobs now that start a moment later. p_windows: the counters of its shared limits.
 -- - A booked call counts as in flight, so it would waste the room of `max_in_flight`.
 -- - A pace or a small bucket loses the time until a booked start. That is harmless only if all its jobs wait for the
 --   same gates: all limits cover just one whole upstream.

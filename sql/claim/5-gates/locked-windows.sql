@@ -1,11 +1,11 @@
--- The rate windows during a claim: it locks them, rolls them to its time, and judges their pauses and permits.
--- sql/windows has the algorithms.
+-- Locks the counters of rate limits (*windows*) for a claim, and brings them up to date. fn.open_contest does so for
+-- shared limits, and fn.serve_lane for limits by partition key. sql/windows has the algorithms. This file also computes
+-- the *permit*: how many milliseconds a worker has to send a call, so that the call leaves while its charge counts.
 
--- The windows of these limits, with their rows locked. A window that has admitted nothing yet has no row; charging it
--- creates one. The window of a limit with the scope `process` is in the memory of the worker. null: another claim holds
--- one of them, or has just rewritten it.
-create function fn.try_lock_windows(p_rules sluice.rate_limits[], p_partition text, p_memory jsonb) returns fn.locked_window[]
-language plpgsql as $$
+-- Locks the windows of these limits. A window has no row until its first charge, and a window with the scope `process`
+-- is in the worker's memory. null: another transaction has locked one of them, or has just rewritten it.
+create function fn.try_lock_windows(p_rules sluice.rate_limits[], p_partition text, p_memory jsonb)
+returns fn.locked_window[] language plpgsql as $$
 declare
   windows fn.locked_window[] := '{}';
   r sluice.rate_limits;
@@ -21,7 +21,7 @@ begin
       select * into w from sluice.rate_windows x where x.ctid = (select n.at from fn.find_window(r.name, p_partition) n)
          for no key update skip locked;
       is_new := not found;
-      -- No index prevents a second row. Only the holder of this lock creates the row, after it has checked again.
+      -- No index prevents a second row. Only the claim with this lock creates the row, after it has checked again.
       if is_new and not fn.try_lock_new_window(r.name, p_partition) then return null; end if;
       if is_new and fn.has_window(r.name, p_partition) then return null; end if;
     end if;
@@ -34,9 +34,8 @@ begin
   return windows;
 end $$;
 
--- The windows with their room for calls in flight. A claim counts after it has tried to lock the lane or the group that
--- it may close. Otherwise, it would miss a call that ends in between, and that wakes nothing because nothing is closed
--- yet.
+-- Sets `calls_allowed` under `max_in_flight`. Call it after trying to lock the lane or group that may be closed.
+-- Otherwise, a call could end between the count and the closing, and would find nothing to wake.
 create function fn.count_in_flight(p_windows fn.locked_window[]) returns fn.locked_window[] language plpgsql as $$
 declare
   r sluice.rate_limits;
@@ -57,7 +56,6 @@ create function fn.keep_bucket(p_memory jsonb, h fn.locked_window) returns jsonb
       'limit', (h.rule)."limit", 'per', (h.rule).per_seconds, 'size', fn.bucket_size(h.rule))))
 $$;
 
--- The windows at this time.
 create function fn.roll_windows(p_windows fn.locked_window[], p_now_us bigint) returns fn.locked_window[]
 language plpgsql as $$
 begin
@@ -68,7 +66,8 @@ begin
   return p_windows;
 end $$;
 
--- Pauses and permits. p_wanted_ms: the permit that the worker needs. The windows must have been rolled to p_now_us.
+-- Returns the shortest permit of these windows, or a verdict (*gate*) that forbids all calls if a limit is paused.
+-- p_wanted_ms: the permit that the worker needs. The windows must have been rolled to p_now_us.
 create function fn.judge_windows(p_windows fn.locked_window[], p_now_us bigint, p_wanted_ms float8) returns fn.gate
 language plpgsql as $$
 declare

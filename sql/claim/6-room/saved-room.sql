@@ -1,8 +1,10 @@
--- What happens if the job whose turn it is does not fit. It saves room in all its windows, so that neither cheaper jobs
--- nor jobs under only some of its limits can keep it waiting. Later jobs may still use the room that does not delay it
--- (backfilling). `full_until` of a window says that jobs wait for its room, so claims must look for rivals.
+-- Step 6 of a claim: keeps cheap jobs, or jobs under fewer limits, from starving a job that does not fit. A *window* is
+-- the counter of a rate limit, and *room* is its unused quota. If the next job in the fair order lacks room,
+-- fn.block_lane *saves* room for it in all its windows. Later jobs get only room that does not delay it (backfilling).
+-- For example, a job costs 10, a window has room for 6, and 7 more return at once. Then 3 are saved, and 3 stay free.
+-- A window's `full_until` tells later claims that jobs wait for it, so that they compare all queues under that limit.
 
--- What a job with these costs waits for. Its gate is open if it fits, or waits only for a bucket of this worker.
+-- Why and until when a job with these costs waits. `gate` applies to all workers, and `retry_at` only to this one.
 create function fn.wait_for_room(
   p_windows fn.locked_window[], p_costs bigint[], p_now_us bigint, p_beat fn.beat default null
 ) returns fn.wait language plpgsql immutable as $$
@@ -43,7 +45,7 @@ begin
     if (v_window.rule).scope = 'process' and p_costs[nth] > 1 then
       gate.opens_at := least(gate.opens_at, v_now + k_saved_recheck);
     end if;
-    -- Each worker has its own virtual times in its buckets, so another worker may not save this room.
+    -- Each worker has its own fair order in its `process` buckets, so another worker might not save this room.
     if (v_window.rule).scope = 'process' or gate.closed_by = 'saved' and has_bucket then
       wait.retry_at := greatest(wait.retry_at, gate.opens_at);
     else
@@ -65,7 +67,7 @@ declare
   starts_us bigint;
   room_then bigint;
   reserved text[] := '{}';
-  h fn.locked_window;
+  v_window fn.locked_window;
 begin
   p_windows := fn.note_full(p_windows, p_costs, p_now_us);
   if p_wait.starts_at = 'infinity' or p_wait.needs_call_to_end and not is_overdue then return p_windows; end if;
@@ -76,17 +78,18 @@ begin
        where fn.is_job_limit((w.rule).name) and w.calls_allowed < 1);
   end if;
   for i in 1 .. cardinality(p_windows) loop
-    h := p_windows[i];
-    -- While a job limit has all its calls in flight, the rest of its parent is the reserve.
-    if is_overdue and p_wait.starts_at = v_now and (h.rule).name <> all (reserved) then
-      h.calls_allowed := h.calls_allowed - 1;
+    v_window := p_windows[i];
+    -- Save a call in flight too, except where the remaining calls are the limit's `live_reserve`.
+    if is_overdue and p_wait.starts_at = v_now and (v_window.rule).name <> all (reserved) then
+      v_window.calls_allowed := v_window.calls_allowed - 1;
     end if;
-    if fn.still_counts(h, p_now_us, starts_us) then
-      h.is_awaited := true;
-      room_then := fn.window_room(fn.window_roll(h.state, h.rule, starts_us), h.rule);
-      h.saved := greatest(h.saved, fn.window_room(h.state, h.rule) + p_costs[i] - room_then);
+    if fn.still_counts(v_window, p_now_us, starts_us) then
+      v_window.is_awaited := true;
+      room_then := fn.window_room(fn.window_roll(v_window.state, v_window.rule, starts_us), v_window.rule);
+      v_window.saved := greatest(
+        v_window.saved, fn.window_room(v_window.state, v_window.rule) + p_costs[i] - room_then);
     end if;
-    p_windows[i] := h;
+    p_windows[i] := v_window;
   end loop;
   return p_windows;
 end $$;
@@ -100,35 +103,35 @@ begin
     fn.window_ends_us(h.state, h.rule, p_now_us), fn.full_window_ends_us(h.rule, p_now_us) + 1000);
 end $$;
 
--- Marks the windows that lack room for these costs. The mark outlasts the wait by a period, because the jobs that
--- waited then compete for the new room.
+-- Sets `full_until` of the windows that lack room for these costs. It outlasts the wait by a period, because the jobs
+-- that waited then compete for the new room.
 create function fn.note_full(p_windows fn.locked_window[], p_costs bigint[], p_now_us bigint) returns fn.locked_window[]
 language plpgsql immutable as $$
 begin
   for i in 1 .. cardinality(p_windows) loop
     if fn.free_room(p_windows[i]) < p_costs[i] or p_windows[i].calls_allowed < 1 then
-      p_windows[i] := fn.mark_full(
+      p_windows[i] := fn.extend_full_until(
         p_windows[i], fn.opens_at(p_windows[i].state, p_windows[i].rule, p_now_us, p_costs[i]));
     end if;
   end loop;
   return p_windows;
 end $$;
 
-create function fn.mark_full(h fn.locked_window, p_opens timestamptz) returns fn.locked_window
+create function fn.extend_full_until(h fn.locked_window, p_opens timestamptz) returns fn.locked_window
 language plpgsql immutable as $$
 declare
   v_period interval := greatest(2, (h.rule).per_seconds) * interval '1 second';
 begin
   if p_opens = 'infinity' or (h.state).full_until >= p_opens + v_period then return h; end if;
-  -- With a margin, so that not every claim writes the row.
+  -- A second more, so that not every claim writes the row.
   h.state.full_until := p_opens + v_period + interval '1 second';
   h.is_changed := true;
   return h;
 end $$;
 
--- Marks the windows that one worker could fill at once with jobs like the next one of this group. Otherwise, the group
--- that is offered slots first would take all their room. A FIFO or paced group takes room slowly, so it marks its
--- tightest window early.
+-- Treats a window as full if one worker could fill it at once with jobs like the next one of m. Otherwise, the queue
+-- that is offered slots first would take all the room. FIFO or paced lanes take room slowly, so their tightest window
+-- always counts as full.
 create function fn.expect_full(p_windows fn.locked_window[], m fn.member, p_slots int) returns fn.locked_window[]
 language plpgsql as $$
 declare
@@ -145,7 +148,7 @@ begin
   for i in 1 .. cardinality(jobs) loop
     is_tightest := jobs[i] <= all (jobs) and (p_windows[i].rule)."limit" is not null;
     if jobs[i] < p_slots or fn.may_space_calls(m) and is_tightest then
-      p_windows[i] := fn.mark_full(p_windows[i], fn.at_us(now_us));
+      p_windows[i] := fn.extend_full_until(p_windows[i], fn.at_us(now_us));
     end if;
   end loop;
   return p_windows;

@@ -1,11 +1,11 @@
--- Siblings are lanes of other tenants or groups with the same partition key, and so with the same window. They take
--- turns in this window, although they need not meet in a contest.
+-- Shares a rate limit by partition key fairly. *Siblings* are lanes of different tenants, queues or upstreams with the
+-- same key, so they charge the same counter (*window*). A claim serves them separately, and the first would take all
+-- the room. So fn.serve_lane first sets room aside for each sibling that has used less. The window's column `turns` has
+-- the usage of each *flow* (one tenant in one queue at one upstream). A *lead* is the difference, in capacities: under
+-- a limit of 100, a lane that leads by 0.2 leaves 20 to its sibling. spaced-lanes.sql explains *waiters*.
 
--- ---------------------------------------------------------------------------------------------- windows of partition
--- keys
-
--- Saves room for the siblings whose turn is earlier than that of p_lane, and wakes them.
--- p_is_paced: the lane's partition has a pace, at which the siblings of the same upstream take turns too.
+-- Saves room for the siblings that p_lane leads, and wakes them. p_own: all windows of the lane's partition key.
+-- p_is_paced: the calls of the partition are spaced, so siblings at the same upstream also take turns at the starts.
 create function fn.leave_room_to_siblings(
   p_window fn.locked_window, p_own fn.locked_window[], p_flow fn.flow, p_lane sluice.lanes, p_is_paced boolean,
   p_now_us bigint
@@ -34,14 +34,14 @@ begin
     p_window.budget := fn.fair_capacity(p_window.rule) / 8;
     lead := fn.lead_over_sibling(p_own, p_flow, v_waiter.flow, v_sibling.partition_limits);
     if v_waiter.pace = own_pace then
-      -- The next start is the sibling's, unless it lets the time pass.
+      -- The sibling gets the next start, unless it has used no less, or has left its start unused.
       continue when lead <= 0 or fn.recheck_at(v_waiter.next_at) <= v_now;
       p_window.calls_allowed := least(p_window.calls_allowed, 1);
     else
       continue when ((p_window.state).full_until > v_now) is not true;
       if v_waiter.next_at > v_now then p_window.waiters := p_window.waiters || v_waiter; end if;
       continue when lead <= 0 or v_waiter.next_at > v_now;
-      -- Another window keeps the sibling waiting for longer than this one remembers.
+      -- Save nothing if another limit delays the sibling until a call of this moment no longer counts here.
       lane_opens := case when v_sibling.closed_by = 'window' then v_sibling.opens_at end;
       group_opens := case when v_sibling.group_closed_by = 'window' then v_sibling.group_opens_at end;
       continue when not fn.could_need(p_window, p_now_us, lane_opens, group_opens, v_waiter.cost);
@@ -81,14 +81,14 @@ returns setof fn.sibling language sql stable as $$
                         where y.group_id = g.id and y.partition_key = p_lane.partition_key offset 0) x
    where x.id <> p_lane.id and coalesce(x.closed_by = any (fn.waits_for_room()) or fn.is_spacing(x.closed_by), true)
      and coalesce(g.closed_by = any (fn.waits_for_room() || array['rest', 'pace']), true)
-     -- Jobs leave no room in a job limit to live calls, and live calls leave none to jobs that have used their share.
+     -- Under `live_reserve`, the jobs' part of a limit neither serves nor delays live calls.
      and fn.obeys(fn.is_live(x.tenant), (p_window.rule).name)
      and fn.obeys(p_flow.is_live, coalesce(x.closed_name, g.closed_name))
    limit fn.max_groups()
 $$;
 
--- How far a flow is ahead of a sibling that obeys p_limits. All windows that the two share have one order: that of the
--- widest ones. Otherwise, each could wait for the other in a different window, or three could wait in a circle.
+-- The lead of a flow over a sibling that obeys p_limits. Of their common windows, only those with the most lane groups
+-- decide. Otherwise, each could wait for the other in a different window, or three could wait in a circle.
 create function fn.lead_over_sibling(p_own fn.locked_window[], p_flow fn.flow, p_sibling fn.flow, p_limits text[])
 returns float8 language plpgsql as $$
 begin

@@ -1,83 +1,11 @@
--- A lane is held back if only its FIFO order or its pace keeps its next job waiting. It cannot take its share of a
--- window at once, as other lanes can. So lanes that are ahead in the turn leave it the room that it can use before more
--- room returns. A slow lane keeps little room, and a lane that has had its share keeps none.
+-- Keeps a fair share of a rate limit for lanes that cannot take it at once. A lane is *spaced* if only its FIFO order
+-- or its *pace* (a minimum time between calls) delays its next job. Other lanes would use up the limit meanwhile. So a
+-- claim lists it as a *waiter* of the limit's counter (*window*), and fn.serve_lane keeps room for it. For example, a
+-- lane with one call a second keeps 5 calls if the window resets in 5 s. It never keeps more than its *lag*: how much
+-- less it has used than the lane being served. A *group* is a queue at an upstream; a *flow* is one tenant in a group.
 
-create function fn.may_space_calls(m fn.member) returns boolean language sql immutable as $$
-  select (m.lane_group).fifo or m.pace_mode is not null
-$$;
-
--- How soon and how often a lane can start calls. `spacing_s` is null if it has neither an order nor a pace.
-create function fn.waiter_of(g sluice.lane_groups, l sluice.lanes, p_weight float8, p_now timestamptz) returns fn.waiter
-language plpgsql stable as $$
-declare
-  w fn.waiter;
-  running_s float8;
-begin
-  w.flow := fn.flow_of(g.id, l.tenant, p_weight);
-  w.lane_id := l.id;
-  w.virtual_time := l.virtual_time;
-  select p.next_at, 1 / p.per_second, p.upstream || '/' || p.partition_key into w.next_at, w.spacing_s, w.pace
-    from fn.paces_in_force(p_now) p
-   where p.upstream = g.upstream and p.partition_key collate "C" = any (array['', fn.partition_scope(l.partition_key)])
-     and (p.status is null
-          or p.partition_key = (select r.scope from fn.route_of(g.upstream, g.partition_limits, l.partition_key) r))
-   order by p.per_second, p.partition_key desc limit 1;
-  if not g.fifo then return w; end if;
-  w.spacing_s := greatest(w.spacing_s, l.call_s, 0.001);
-  select date_part('epoch', p_now - r.admitted_at) into running_s from sluice.running_jobs r
-   where r.counted and r.group_id = g.id and r.lane_id = l.id limit 1;
-  if not found then
-    -- An older job is scheduled or held, so the lane cannot use its next start.
-    if l.closed_by = 'fifo' then w.next_at := null; end if;
-    return w;
-  end if;
-  -- A call that has outlasted the one before it is expected to take as long again.
-  w.pace := null;
-  w.spacing_s := greatest(w.spacing_s, 2 * running_s * (running_s >= w.spacing_s)::int);
-  w.next_at := greatest(w.next_at, p_now + (w.spacing_s - running_s) * interval '1 second');
-  return w;
-end $$;
-
--- The lanes of a group that wait for their order or for the pace of their partition. It reads only those that open
--- first.
-create function fn.spaced_lanes(p_group int) returns sluice.lanes[] language plpgsql stable
-set sluice.plan = 'no_sorts' as $$
-begin
-  return array(
-    select x.lane
-      from (select l as lane from sluice.lanes l
-             where l.group_id = p_group and l.closed_by <> 'empty'
-             order by l.opens_at limit fn.max_groups() / 2) x
-     where fn.is_spacing((x.lane).closed_by));
-end $$;
-
--- The windows with these lanes of a group as waiters, in those that p_contested names. A lane that is open counts too:
--- its flow waits for a pace, or could not be judged because a settle has locked it.
-create function fn.add_waiters(
-  p_windows fn.locked_window[], p_contested text[], g sluice.lane_groups, p_lanes sluice.lanes[], p_now timestamptz
-) returns fn.locked_window[] language plpgsql as $$
-declare
-  weight float8 := fn.weight_of((select q.definition from sluice.queues q where q.name = g.queue));
-  l sluice.lanes;
-  w fn.waiter;
-begin
-  foreach l in array p_lanes loop
-    w := fn.waiter_of(g, l, weight, p_now);
-    continue when w.spacing_s is null or l.closed_by is not null and (w.next_at > p_now) is not true;
-    w.next_at := greatest(w.next_at, p_now);
-    for i in 1 .. cardinality(p_windows) loop
-      continue when fn.parent_limit((p_windows[i].rule).name) <> all (p_contested)
-                 or not fn.obeys((w.flow).is_live, (p_windows[i].rule).name)
-                 or cardinality(p_windows[i].waiters) >= 2 * fn.max_groups();
-      w.cost := (fn.next_costs(l.id, p_windows[i:i]))[1];
-      if w.cost is not null then p_windows[i].waiters := p_windows[i].waiters || w; end if;
-    end loop;
-  end loop;
-  return p_windows;
-end $$;
-
--- The window with the room that lane l of flow f leaves to the waiters. It is the most that they would lack at any
--- moment: what they can use until then, up to their lag, less the room that returns until then.
+-- Sets `kept`, the room that p_lane leaves to the waiters. It is their largest shortfall at a few future moments: what
+-- they can use until then, up to their lag, less the room that returns until then. p_unit: fn.lane_time_unit.
 create function fn.keep_room(
   p_window fn.locked_window, p_flow fn.flow, p_lane sluice.lanes, p_unit bigint, p_now_us bigint
 ) returns fn.locked_window language plpgsql stable as $$
@@ -91,7 +19,7 @@ declare
 begin
   p_window.kept := 0;
   if p_window.waiters is null or coalesce((p_window.rule)."limit", 0) = 0 then return p_window; end if;
-  -- In small turns, because the lag grows with each.
+  -- Take few jobs at a time, because each job adds to the lag of the waiters.
   p_window.budget := least(p_window.budget, capacity / 8);
   select least(p_flow.weight, min((w.flow).weight)), greatest(1, min(w.cost))
     into least_weight, cost from unnest(p_window.waiters) w;
@@ -127,4 +55,78 @@ begin
   select coalesce(greatest(0, max(x.lack)), 0) into p_window.kept
     from (select ceil(sum(n.room) - 1e-6) - n.returned as lack from need n group by n.nth, n.returned) x;
   return p_window;
+end $$;
+
+-- Adds these lanes as waiters to the windows that p_contested names. An open lane counts too: its flow waits for a
+-- pace, or could not be judged because another transaction has locked it.
+create function fn.add_waiters(
+  p_windows fn.locked_window[], p_contested text[], g sluice.lane_groups, p_lanes sluice.lanes[], p_now timestamptz
+) returns fn.locked_window[] language plpgsql as $$
+declare
+  weight float8 := fn.weight_of((select q.definition from sluice.queues q where q.name = g.queue));
+  l sluice.lanes;
+  w fn.waiter;
+begin
+  foreach l in array p_lanes loop
+    w := fn.waiter_of(g, l, weight, p_now);
+    continue when w.spacing_s is null or l.closed_by is not null and (w.next_at > p_now) is not true;
+    w.next_at := greatest(w.next_at, p_now);
+    for i in 1 .. cardinality(p_windows) loop
+      continue when fn.parent_limit((p_windows[i].rule).name) <> all (p_contested)
+                 or not fn.obeys((w.flow).is_live, (p_windows[i].rule).name)
+                 or cardinality(p_windows[i].waiters) >= 2 * fn.max_groups();
+      w.cost := (fn.next_costs(l.id, p_windows[i:i]))[1];
+      if w.cost is not null then p_windows[i].waiters := p_windows[i].waiters || w; end if;
+    end loop;
+  end loop;
+  return p_windows;
+end $$;
+
+create function fn.may_space_calls(m fn.member) returns boolean language sql immutable as $$
+  select (m.lane_group).fifo or m.pace_mode is not null
+$$;
+
+-- How soon and how often a lane can start calls. `spacing_s` is null if it has neither an order nor a pace.
+create function fn.waiter_of(g sluice.lane_groups, l sluice.lanes, p_weight float8, p_now timestamptz) returns fn.waiter
+language plpgsql stable as $$
+declare
+  waiter fn.waiter;
+  running_s float8;
+begin
+  waiter.flow := fn.flow_of(g.id, l.tenant, p_weight);
+  waiter.lane_id := l.id;
+  waiter.virtual_time := l.virtual_time;
+  select p.next_at, 1 / p.per_second, p.upstream || '/' || p.partition_key
+    into waiter.next_at, waiter.spacing_s, waiter.pace
+    from fn.paces_in_force(p_now) p
+   where p.upstream = g.upstream and p.partition_key collate "C" = any (array['', fn.partition_scope(l.partition_key)])
+     and (p.status is null
+          or p.partition_key = (select r.scope from fn.route_of(g.upstream, g.partition_limits, l.partition_key) r))
+   order by p.per_second, p.partition_key desc limit 1;
+  if not g.fifo then return waiter; end if;
+  waiter.spacing_s := greatest(waiter.spacing_s, l.call_s, 0.001);
+  select date_part('epoch', p_now - r.admitted_at) into running_s from sluice.running_jobs r
+   where r.counted and r.group_id = g.id and r.lane_id = l.id limit 1;
+  if not found then
+    -- An older job is scheduled or held, so the lane cannot use its next start.
+    if l.closed_by = 'fifo' then waiter.next_at := null; end if;
+    return waiter;
+  end if;
+  -- A call that has outlasted the one before it is expected to take as long again.
+  waiter.pace := null;
+  waiter.spacing_s := greatest(waiter.spacing_s, 2 * running_s * (running_s >= waiter.spacing_s)::int);
+  waiter.next_at := greatest(waiter.next_at, p_now + (waiter.spacing_s - running_s) * interval '1 second');
+  return waiter;
+end $$;
+
+-- The spaced lanes of a group. It reads only the closed lanes that open first.
+create function fn.spaced_lanes(p_group int) returns sluice.lanes[] language plpgsql stable
+set sluice.plan = 'no_sorts' as $$
+begin
+  return array(
+    select x.lane
+      from (select l as lane from sluice.lanes l
+             where l.group_id = p_group and l.closed_by <> 'empty'
+             order by l.opens_at limit fn.max_groups() / 2) x
+     where fn.is_spacing((x.lane).closed_by));
 end $$;

@@ -1,24 +1,18 @@
--- A pack is one call to a bulk endpoint for many jobs. Its first job leads: it passes the gates and the windows as any
--- other job does, and is charged for the call. Then later jobs of its lane join as riders, as far as the room allows.
--- Riders are leased without a charge, and do not count as in flight. So all that counts leases counts calls.
+-- Combines jobs into a *pack*: one call to a bulk endpoint, which an *entry* of the upstream's `packs` describes.
+-- fn.take admits the first job, the *leader*, like any other. Later jobs of its lane then join as *riders*, while the
+-- rate limits (*windows*) have room. The leader is charged for the whole call, and only it counts as in flight.
 --
--- Nothing about packs is stored with a job that waits, except after a seal (sealed-packs.sql) or a split. So a new
--- entry of `packs` also applies to a backlog. src/engine/decisions/packs makes the call, and reads its results.
-
--- Whether a job must be an ordinary call: a reconcile call comes first, or the API may know the job's own key.
-create function fn.shuns_packs(r sluice.ready_jobs, p fn.packing) returns boolean language sql stable as $$
-  select r.outcome_unknown and p.reconciles
-      or r.first_sent_at is not null and fn.has_own_effect(r.job_id, r.first_sent_at)
-$$;
+-- A waiting job belongs to no pack, unless its pack must be repeated unchanged (sealed-packs.sql) or was split. So a
+-- new entry also applies to a backlog. src/engine/decisions/packs builds the call, and reads its results.
 
 -- Makes a pack of a job that fn.take has admitted. If no entry applies, the result has only the price and the bytes of
--- the job. p_taken: the costs of the earlier calls of this turn.
+-- the job. p_taken: the costs of the earlier calls of this visit.
 create function fn.form_pack(
   p_job fn.candidate, p_price fn.price, p_gate fn.gate, p_allowance fn.allowance, p_room fn.room, p_taken bigint[],
   p_booking fn.booking, p_now_us bigint
 ) returns fn.pack language plpgsql as $$
 declare
-  -- Permits age while a claim reads riders. After this time, the next claim goes on.
+  -- Claimed calls must leave soon, and reading riders is slow. After this time, the claim ends.
   k_long_claim constant interval := '25 milliseconds';
   pack fn.pack := fn.new_pack(price => p_price, bytes => p_job.bytes, ends_visit => false);
   leader sluice.jobs;
@@ -32,7 +26,7 @@ begin
   if leader.asks_first then return pack; end if;
   v_element := fn.pack_element_of(leader.body, fn.path_of_pointer(v_entry ->> 'items'), fn.key_path_of(v_entry));
   if v_element.bytes is null
-     or (select fn.shuns_packs(r, p_allowance.packing) from sluice.ready_jobs r where r.ctid = p_job.at) then
+     or (select fn.must_go_alone(r, p_allowance.packing) from sluice.ready_jobs r where r.ctid = p_job.at) then
     return pack;
   end if;
   pack.id := gen_random_uuid();
@@ -60,6 +54,13 @@ begin
   end if;
   return pack;
 end $$;
+
+-- Whether a job must go alone: it needs a *lookup* (a GET that asks whether its lost call took effect), or the API may
+-- know the job's own idempotency key. `jobs.asks_first` also means that a lookup or a poll comes before any call.
+create function fn.must_go_alone(r sluice.ready_jobs, p fn.packing) returns boolean language sql stable as $$
+  select r.outcome_unknown and p.reconciles
+      or r.first_sent_at is not null and fn.has_own_effect(r.job_id, r.first_sent_at)
+$$;
 
 -- Adds the next ready jobs that can share the call of this leader, and locks them. Of the price, it sets only the
 -- costs. The jobs of a split pack stay among themselves, so that they make no other job's pack smaller.
@@ -101,7 +102,7 @@ begin
            is not distinct from (leader.method, leader.path, leader.timeout_ms, leader.supersede,
                                  leader.payload_version, leader.pack_cap, leader.headers::jsonb)
        and j.sealed_pack is null and not j.body_is_text and not fn.is_callback(j.key_source, j.idempotency_key)
-       and not j.asks_first and not fn.shuns_packs(r, p_packing)
+       and not j.asks_first and not fn.must_go_alone(r, p_packing)
      order by r.rank, r.seq
        for update of r skip locked
   loop
@@ -127,8 +128,8 @@ begin
   return p_pack;
 end $$;
 
--- How long a claim may read riders. A permit lasts half a period at most (fn.window_permit_ms). If a pack took longer
--- to claim, it would return unsent, and each later claim would form it again. null: there is no permit.
+-- How long a claim may read riders. A claimed call must leave within half a period (fn.window_permit_ms). A pack that
+-- took longer to claim would return unsent, and each later claim would form it again. null: no rate limit applies.
 create function fn.time_for_riders(p_windows fn.locked_window[]) returns interval language sql immutable as $$
   select min((h.rule).per_seconds) * interval '125 milliseconds' from unnest(p_windows) h
    where (h.rule)."limit" is not null
@@ -144,7 +145,7 @@ begin
      order by x.rank desc, x.seq desc limit 1);
 end $$;
 
--- The picks of a turn, with the riders of each pack behind their leader.
+-- The picked jobs, with the riders of each pack behind their leader.
 create function fn.with_riding_picks(p_picks fn.picked_job[]) returns fn.picked_job[] language plpgsql immutable as $$
 declare
   picks fn.picked_job[] := '{}';
@@ -162,8 +163,8 @@ begin
   return picks;
 end $$;
 
--- Lets the jobs that wait for the same operation ride with the poll of this one. A job that another transaction has
--- locked joins a later poll.
+-- The API has accepted a pack, and finishes it later. One poll then asks for all its jobs, so they ride with this one.
+-- A job that another transaction has locked joins a later poll.
 create function fn.join_poll(p_pack fn.pack, leader sluice.jobs, p_entry jsonb) returns fn.pack language plpgsql as $$
 declare
   stored sluice.packs := (select p from sluice.packs p where p.id = (leader.operation ->> 'pack')::uuid);

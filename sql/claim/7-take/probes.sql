@@ -1,10 +1,11 @@
--- Which job of a lane is the probe: the single call that tests a target after a cooldown or in an outage.
--- sql/targets/target-gate.sql decides when a probe may leave and from which lane, and says so in the gate.
--- A stopped lane has a probe of another kind, which tests its credentials. sql/targets/stop.sql chooses that job by
--- excluding the others. The tests of this file are in test/integration/engine/outage.test.ts.
+-- Chooses the job for a *probe*: the single call that tests an API after a cooldown or in an outage. A job that always
+-- fails would make a healthy API look down, so fn.search_jobs tries another job after a failed probe. The *gate* is the
+-- verdict of sql/targets/target-gate.sql: whether a probe may leave, and which jobs to avoid. For a lane whose
+-- credentials were refused (a *stop*), sql/targets/stop.sql chooses the job by excluding the others.
+-- A *position* is a job's (rank, seq) in its lane. The tests are in test/integration/engine/outage.test.ts.
 
 -- Chooses the probe, and returns the position just before it. null: the first job that the gate does not exclude.
--- A FIFO lane never asks, because it keeps its order.
+-- It is not called for a FIFO lane, which keeps its order.
 create function fn.position_before_probe(p_lane bigint, p_gate fn.gate) returns fn.position language plpgsql as $$
 declare
   v_failed uuid := p_gate.probe_excludes[1];
@@ -14,7 +15,7 @@ begin
   -- The first probe keeps the order of the lane. So does a probe for which a stop has excluded several jobs, because
   -- the choice below can pass over only one.
   if not p_gate.probe_any_position or cardinality(p_gate.probe_excludes) <> 1 then return null; end if;
-  -- A probe has failed, so the first jobs of the lane may all fail. Or a new job was invited to probe.
+  -- A probe has failed, so the first jobs of the lane may all fail. Or a newly submitted job may probe at once.
   v_random := fn.random_position(p_lane, v_failed);
   chosen := fn.uncalled_job(p_lane, v_random);
   if chosen.seq is null then chosen := fn.longest_rested_job(p_lane, v_random, v_failed); end if;
@@ -103,7 +104,7 @@ begin
   return p_search;
 end $$;
 
--- The search without the jobs that the gate defers. If it has no other job, one of them stays, unless one is running.
+-- Drops the jobs that are to blame for a cooldown. If no other job was found, one stays, unless one is running.
 create function fn.without_deferred(p_search fn.search, p_gate fn.gate, p_now timestamptz) returns fn.search
 language plpgsql stable as $$
 declare

@@ -1,9 +1,9 @@
--- A pack is sealed if the API may have applied it under its idempotency key. Its jobs then wait as usual, but each has
--- the id of the pack in `jobs.sealed_pack`, and no claim takes one without the others. The same jobs in the same order
--- give the same bytes.
+-- Repeats a *pack* (one bulk call for many jobs) byte for byte. If the API may have applied a pack under its
+-- idempotency key, only the same jobs in the same order are safe to send. Such a pack is *sealed*: its jobs wait as
+-- usual, but have its id in `jobs.sealed_pack`. Its first job is the *leader*, and the others are *riders*.
 --
--- Cancels, receipts, expiry and new definitions know nothing of seals. The claim that meets a sealed job finds out
--- whether its pack can still be repeated. If not, the seal breaks.
+-- Cancels, receipts, expiry and new definitions ignore seals. So when fn.search_jobs meets a sealed job, this file
+-- checks that the pack is still complete and its definition unchanged. If not, it *breaks* the seal.
 
 -- The search up to its first sealed job. If that is the first job, the result has only one candidate, which stands for
 -- the whole pack. It has none if the pack cannot go.
@@ -19,7 +19,7 @@ begin
   if nth > 1 then return p_search; end if;
   p_search.sealed := fn.gather_pack(job, p_packing, p_windows, p_now);
   if (p_search.sealed).id is null then return p_search; end if;
-  -- It keeps the position of the job that was found, for the mark of the lane.
+  -- The candidate now stands for the leader's row, but keeps the rank and seq of the job that was found.
   job.at := (p_search.sealed).riders[1];
   job.costs := (p_search.sealed).costs;
   job.bytes := (p_search.sealed).bytes;
@@ -31,8 +31,9 @@ end $$;
 
 -- Makes all jobs in the sealed pack of this job ready, and locks them. `riders` of the result also has the leader.
 -- null: the pack cannot go, and the job has been parked or has lost its seal.
-create function fn.gather_pack(p_job fn.candidate, p_packing fn.packing, p_windows fn.locked_window[], p_now timestamptz)
-returns fn.pack language plpgsql as $$
+create function fn.gather_pack(
+  p_job fn.candidate, p_packing fn.packing, p_windows fn.locked_window[], p_now timestamptz
+) returns fn.pack language plpgsql as $$
 declare
   stored sluice.packs := (select p from sluice.packs p where p.id = p_job.sealed_pack);
   v_entry jsonb := (select fn.pack_entry_of(j, p_packing.entries) from sluice.jobs j where j.id = p_job.job_id);
@@ -104,8 +105,8 @@ begin
       from sluice.jobs j where j.id = any (p_jobs));
 end $$;
 
--- These locked jobs cannot be repeated as they were sent. A job goes on by itself if it is repeatable, or if a person
--- has retried it while it was held. A lookup comes first, and takes the place of a hold. The others are held.
+-- Unseals each of these locked jobs that is safe to repeat, that a person has retried while it was held, or that has a
+-- *lookup*: a GET that asks whether its call took effect (`asks_first` requests it). The others are held for a person.
 create function fn.break_seal(p_jobs uuid[], p_is_repeatable boolean) returns void language plpgsql as $$
 declare
   freed uuid[];
@@ -113,14 +114,15 @@ declare
 begin
   with job as materialized (
     select j.id, (p_is_repeatable or j.supersede) is true as is_repeatable, j.key_age_from > last.at as is_released,
-           fn.has_lookup(j, last.at) as looks
+           fn.has_lookup(j, last.at) as has_lookup
       from sluice.jobs j
      cross join lateral (select max(a.started_at) as at from sluice.attempts a
                           where a.job_id = j.id and fn.may_be_handled(a)) last
      where j.id = any (p_jobs)),
   unsealed as (
-    update sluice.jobs j set sealed_pack = null, asks_first = j.asks_first or x.looks is true and not x.is_repeatable
-      from job x where j.id = any (array[x.id]) and (x.is_repeatable or x.is_released or x.looks)
+    update sluice.jobs j
+       set sealed_pack = null, asks_first = j.asks_first or x.has_lookup is true and not x.is_repeatable
+      from job x where j.id = any (array[x.id]) and (x.is_repeatable or x.is_released or x.has_lookup)
     returning j.id)
   select coalesce(array_agg(u.id), '{}') into freed from unsealed u;
   held := fn.take_waiting(array(select unnest(p_jobs) except select unnest(freed)));

@@ -1,12 +1,13 @@
--- Finds and locks the next ready jobs of a lane. They are the first entries of its index, except for a probe
--- (probes.sql). A question goes before the calls of its rank, because the API may forget what it asks about.
--- spans.sql says which parts of the index can hold jobs.
+-- Finds and locks the next ready jobs of a lane for fn.take, by `rank` (priority) and `seq` (age), with two exceptions:
+-- - A *probe*, the call that tests a failing API, may come from the middle of the lane. p_gate says so (probes.sql).
+-- - A *question*, which is a poll or a lookup of a lost call, goes first in its rank, before the API forgets that call.
+-- To skip dead index entries, the lane's *mark* lists the ranges (*spans*) that can contain jobs (sql/lanes/spans.sql).
 
 -- Finds one job more than the lane may give, to show whether it has more, and what the next job costs.
 create function fn.search_jobs(l sluice.lanes, p_gate fn.gate, p_room fn.room, a fn.allowance, p_now timestamptz)
 returns fn.search language plpgsql as $$
 declare
-  -- So many tickets of other workers are read in addition. Their workers take them within milliseconds.
+  -- In a lane of gateway calls (tickets), it reads past this many of other workers, which take them in milliseconds.
   k_other_tickets constant int := 64;
   search fn.search;
   v_entries_before bigint := fn.entries_read();
@@ -23,7 +24,7 @@ begin
     v_after := fn.position_before_probe(l.id, p_gate);
   end if;
   search.has_all := v_after.seq is null and p_gate.after_seq is null;
-  -- An outage or a stop needs a call to end it.
+  -- Only a real call can end an outage, or show that refused credentials work again.
   prefers_questions := search.has_all and p_gate.risks_one_job is not true;
   v_first := fn.new_position(rank => coalesce(v_after.rank, -2147483648), seq => coalesce(v_after.seq + 1, 0));
   select coalesce(array_agg(c.job), '{}'), bool_or((c.job).sealed_pack is not null) into search.jobs, search.has_seal
@@ -35,8 +36,8 @@ begin
         from unnest(fn.spans_by_mark(l.id, l.mark)) s
        cross join lateral (
          select * from (
-           select x.rank, prefers_questions and x.question_rank is null as waits, x.seq, x.ctid as at, x.job_id, x.cost,
-                  x.expires_at
+           select x.rank, prefers_questions and x.question_rank is null as goes_later, x.seq, x.ctid as at, x.job_id,
+                  x.cost, x.expires_at
              from sluice.ready_jobs x
             where fn.is_between(x, l.id, greatest(s.first, v_first), s.last)
               and (x.expires_at is null or x.expires_at > p_now) and x.seq > coalesce(p_gate.after_seq, -1)
@@ -51,7 +52,7 @@ begin
               and (x.expires_at is null or x.expires_at > p_now)
             order by x.question_rank, x.seq limit v_wanted
               for update skip locked) questions
-          order by rank, waits, seq limit v_wanted) r
+          order by rank, goes_later, seq limit v_wanted) r
        cross join lateral (select x.body, x.costs, x.sealed_pack, x.asks_first
                              from sluice.jobs x where x.id = r.job_id offset 0) j
        limit v_wanted) c;

@@ -1,6 +1,9 @@
--- Takes ready jobs of one lane, in their order: as many as the gate, the windows, the slots and the memory of the
--- worker allow. search.sql finds the jobs. A job starts now if its windows have room, or else at a booked time. A job
--- that is taken may lead a pack (packs.sql).
+-- Step 7 of a claim: picks the ready jobs of one lane for fn.serve_lane, in order, until one does not fit. The bounds
+-- are the *gate* (how many calls may start), the room in the *windows* (the counters of rate limits), and the
+-- *allowance* (the lane's part of the worker's slots and memory in this *visit*, one pass over a tenant's lanes).
+--
+-- A job without room is *booked* if room returns before the gate's *horizon*: it is picked now, with a later start. A
+-- picked job may take others along in one bulk call (packs.sql). other-tickets.sql covers the gateway's calls.
 
 -- p_windows: all windows of the lane, which the result has with their charges. The loop runs for every job, so it
 -- calls a function only for what most jobs do not need.
@@ -15,19 +18,19 @@ declare
   bytes bigint := 0;
   virtual_cost float8 := 0;
   job fn.candidate;
-  priced fn.candidate;  -- most jobs cost the same as the one before
+  last_priced fn.candidate;  -- most jobs cost the same as the one before
   price fn.price;
-  marks text;
+  charges text;
   pack fn.pack;
   booking fn.booking;   -- of the last job; no job is booked before `is_booking`
   is_booking boolean := false;
   fits boolean := true;
 begin
   foreach job in array search.jobs loop
-    if room.estimates or not fn.costs_the_same(job, priced) then
-      priced := job;
+    if room.estimates or not fn.costs_the_same(job, last_priced) then
+      last_priced := job;
       price := fn.price_of(fn.costs_of(job, room.windows), room.windows);
-      if p_gate.permit_ms is not null then marks := fn.charge_marks(room.windows, null, price.costs); end if;
+      if p_gate.permit_ms is not null then charges := fn.charge_marks(room.windows, null, price.costs); end if;
     end if;
     if price.is_too_large then
       perform fn.end_jobs(fn.take_ready(array[job.job_id]), 'failed', 'cost_exceeds_limit', fn.at_us(p_now_us));
@@ -56,17 +59,17 @@ begin
     if (p_allowance.packing).entries is not null then
       pack := coalesce(search.sealed, fn.form_pack(job, price, p_gate, p_allowance, room, costs, booking, p_now_us));
       price := pack.price;
-      if p_gate.permit_ms is not null then marks := fn.charge_marks(room.windows, null, price.costs); end if;
+      if p_gate.permit_ms is not null then charges := fn.charge_marks(room.windows, null, price.costs); end if;
     end if;
     for nth in 1 .. cardinality(costs) loop
       costs[nth] := costs[nth] + price.costs[nth];
     end loop;
     if is_booking then
-      marks := fn.charge_marks(room.windows, booking.start_us, price.costs);
+      charges := fn.charge_marks(room.windows, booking.start_us, price.costs);
       room.windows := fn.charge(room.windows, booking.start_us, price.costs, 1);
     end if;
     picks := picks || fn.new_picked_job(
-      at => job.at, charges => marks, settle_from => room.settle_from,
+      at => job.at, charges => charges, settle_from => room.settle_from,
       starts_at => fn.at_us(booking.start_us), permit_ms => coalesce(booking.permit_ms, p_gate.permit_ms),
       probes_path => p_gate.probes_path, pack => pack);
     virtual_cost := virtual_cost + price.virtual_cost;
@@ -74,7 +77,7 @@ begin
     exit when pack.ends_visit;
   end loop;
   if not is_booking then room.windows := fn.charge_starts_now(room.windows, costs, cardinality(picks)); end if;
-  -- The memory of the claim is used up. Otherwise this job would be the first of the next turn.
+  -- The memory of the claim is used up. Otherwise this job would be the first of the next visit.
   if fits is not true and bytes > 0 and bytes + job.bytes > p_allowance.bytes then bytes := p_allowance.bytes; end if;
   return fn.new_lane_result(
     picks => picks, costs => costs, windows => room.windows, virtual_cost => virtual_cost, bytes => bytes,
@@ -89,8 +92,8 @@ create function fn.costs_the_same(a fn.candidate, b fn.candidate) returns boolea
   select (a.cost, a.costs, a.asks_first) is not distinct from (b.cost, b.costs, b.asks_first)
 $$;
 
--- Whether a lane that has given p_jobs may give one more. It takes its share of the jobs, or more while it is behind
--- the next lane. The first job may have any size. PostgreSQL inlines this function.
+-- Whether a lane that has given p_jobs may give one more. It takes its share, or more while it has used less than the
+-- next lane (`lead` is the difference). The first job may have any size. PostgreSQL inlines this function.
 create function fn.is_within_visit(
   room fn.room, a fn.allowance, p_jobs int, p_virtual_cost float8, p_bytes bigint, p_next_bytes int
 ) returns boolean language sql immutable as $$
@@ -107,20 +110,21 @@ declare
     share => ceil(p_allowance.jobs::float8 / p_allowance.lanes)::int);
   wanted bigint := least(p_allowance.jobs, p_gate.calls, room.share + coalesce(p_allowance.lead, 0));
   budgets bigint[] := '{}';
-  h fn.locked_window;
+  v_window fn.locked_window;
 begin
   room.jobs := fn.jobs_with_room(p_windows, wanted, p_gate.horizon_us);
-  foreach h in array p_windows loop
-    room.free := room.free || fn.free_room(h);
-    room.calls := least(room.calls, h.calls_allowed);
-    room.estimates := room.estimates or (h.rule).cost_from is not null;
+  foreach v_window in array p_windows loop
+    room.free := room.free || fn.free_room(v_window);
+    room.calls := least(room.calls, v_window.calls_allowed);
+    room.estimates := room.estimates or (v_window.rule).cost_from is not null;
     -- While other lanes wait, each gets only a small part of a window that they share.
-    if not (h.rule).by_partition and p_allowance.lead is not null then
-      h.budget := least(h.budget, fn.fair_capacity(h.rule) / (4 * p_allowance.lanes));
+    if not (v_window.rule).by_partition and p_allowance.lead is not null then
+      v_window.budget := least(v_window.budget, fn.fair_capacity(v_window.rule) / (4 * p_allowance.lanes));
     end if;
-    budgets := budgets || h.budget;
-    if (h.rule).settle_from is not null then
-      room.settle_from := coalesce(room.settle_from, '{}') || jsonb_build_object((h.rule).name, (h.rule).settle_from);
+    budgets := budgets || v_window.budget;
+    if (v_window.rule).settle_from is not null then
+      room.settle_from := coalesce(room.settle_from, '{}')
+        || jsonb_build_object((v_window.rule).name, (v_window.rule).settle_from);
     end if;
   end loop;
   if array_remove(budgets, null) <> '{}' then room.budgets := budgets; end if;
@@ -141,8 +145,8 @@ begin
 end $$;
 
 -- The jobs that start now are charged all together.
-create function fn.charge_starts_now(p_windows fn.locked_window[], p_costs bigint[], p_jobs int) returns fn.locked_window[]
-language sql immutable as $$
+create function fn.charge_starts_now(p_windows fn.locked_window[], p_costs bigint[], p_jobs int)
+returns fn.locked_window[] language sql immutable as $$
   select case when p_jobs = 0 then p_windows else fn.charge(p_windows, null, p_costs, p_jobs) end
 $$;
 
@@ -164,8 +168,7 @@ begin
     retry_at => case when from_us >= ends_us then fn.at_us(ends_us) end);
 end $$;
 
--- Whether one more job keeps the lane within its budgets. A lane that is behind the next may use the budgets
--- of its flow.
+-- Whether one more job fits the lane's budgets. A lane that has used less than the next gets the whole visit's budgets.
 create function fn.is_within_budgets(
   p_budgets bigint[], p_windows fn.locked_window[], p_taken bigint[], p_costs bigint[], p_is_behind boolean
 ) returns boolean language plpgsql immutable as $$

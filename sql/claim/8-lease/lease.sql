@@ -1,6 +1,10 @@
--- Leases the jobs that a claim has taken, and returns them to the worker.
+-- Step 8 of a claim: leases the picked jobs to the worker. fn.lease_visit calls fn.lease, which moves them from
+-- ready_jobs to running_jobs. Each gets a new `epoch`, by which the outcome of an older lease is recognised. At its
+-- end, fn.claim returns their requests (fn.leased_jobs), and their upstreams and credentials (fn.upstreams_of).
+-- sql/basics/types.sql and ClaimedJob (src/engine/model/jobs/job.ts) explain the fields.
 
--- Jobs after the first p_starts are prefetched, and have the mark of the claim. null: none is.
+-- Jobs after the first p_starts (null: none) are prefetched: they wait in the worker, and `claim_ahead` names their
+-- claim. p_tracks: the calls count as in flight. A job that `rides` in another job's bulk call never counts.
 create function fn.lease(
   p_worker uuid, p_claim uuid, p_group int, p_picks fn.picked_job[], p_tracks boolean, p_starts int, p_now timestamptz
 ) returns fn.leased[] language plpgsql as $$
@@ -34,29 +38,6 @@ begin
     ) order by x.nth)
     into leases from gone x;
   return leases;
-end $$;
-
--- The upstreams of these jobs that have accounts, or had some. Jobs of other upstreams need no look-up.
-create function fn.upstreams_with_accounts(p_leases fn.leased[]) returns text[] language plpgsql stable as $$
-declare
-  v_groups int[] := array(select distinct x.group_id from unnest(p_leases) x);
-begin
-  return array(
-    select g.upstream from sluice.lane_groups g
-     where g.id = any (v_groups) and coalesce(
-       (select true from sluice.accounts a where a.upstream = g.upstream and a.partition_key > ''
-         order by a.partition_key limit 1),
-       (select true from sluice.deleted_accounts d where d.upstream = g.upstream order by d.partition_key limit 1)));
-end $$;
-
--- Whether a job must not be sent without an account: it has one, or it is older than the deletion of one. The first
--- case counts because the account can be deleted before fn.accounts_of reads it.
-create function fn.needs_account(p_upstream text, p_partition text, p_created timestamptz) returns boolean
-language plpgsql stable as $$
-begin
-  return exists (select from sluice.accounts a where a.upstream = p_upstream and a.partition_key = p_partition)
-      or coalesce((select d.deleted_at from sluice.deleted_accounts d
-                    where d.upstream = p_upstream and d.partition_key = p_partition) >= p_created, false);
 end $$;
 
 -- The jobs with their requests. p_slots: how many calls each group may have at once.
@@ -101,6 +82,29 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
       offset 0) job
 $$;
 
+-- The upstreams of these jobs that have accounts, or had some. Only their jobs need fn.needs_account.
+create function fn.upstreams_with_accounts(p_leases fn.leased[]) returns text[] language plpgsql stable as $$
+declare
+  v_groups int[] := array(select distinct x.group_id from unnest(p_leases) x);
+begin
+  return array(
+    select g.upstream from sluice.lane_groups g
+     where g.id = any (v_groups) and coalesce(
+       (select true from sluice.accounts a where a.upstream = g.upstream and a.partition_key > ''
+         order by a.partition_key limit 1),
+       (select true from sluice.deleted_accounts d where d.upstream = g.upstream order by d.partition_key limit 1)));
+end $$;
+
+-- Whether a job must not be sent without an account: it has one, or it is older than the deletion of one. The first
+-- case counts because the account can be deleted before fn.accounts_of reads it.
+create function fn.needs_account(p_upstream text, p_partition text, p_created timestamptz) returns boolean
+language plpgsql stable as $$
+begin
+  return exists (select from sluice.accounts a where a.upstream = p_upstream and a.partition_key = p_partition)
+      or coalesce((select d.deleted_at from sluice.deleted_accounts d
+                    where d.upstream = p_upstream and d.partition_key = p_partition) >= p_created, false);
+end $$;
+
 -- The accounts that the jobs name at this upstream, and its own credentials: ClaimedAccount
 -- (src/engine/model/jobs/job.ts).
 create function fn.accounts_of(p_upstream text, p_leases fn.leased[]) returns json language plpgsql stable as $$
@@ -136,7 +140,7 @@ begin
      where u.name = any (p_names));
 end $$;
 
--- ClaimedPack (src/engine/model/jobs/job.ts), without its riders. null: the call is an ordinary one.
+-- ClaimedPack (src/engine/model/jobs/job.ts), for the first job of a bulk call. null: an ordinary call.
 create function fn.claimed_pack(p fn.pack) returns jsonb language sql stable as $$
   select case when p.id is not null
               then jsonb_build_object(

@@ -4,7 +4,7 @@
 -- A *lane* has the jobs of one queue, upstream, tenant and partition key. A *group* is all lanes of a queue at an
 -- upstream. A *window* is the counter of a rate limit, and *room* its unused quota. A *virtual time* is past usage: the
 -- lowest goes next. A *slot* runs one call. A *ticket* stands for a live call of the gateway. A *target* is an API, or
--- a part of it, that can fail as a whole. A *pace* spaces calls. To *book* is to lease a job for a later start.
+-- a partition, that can fail as a whole. A *pace* spaces calls. To *book* is to lease a job for a later start.
 
 -- How often claims come for lanes that wait, and how long before a start they come at least (beat.sql).
 create type fn.beat as (length_us int, lead_us int);

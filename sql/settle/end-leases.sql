@@ -1,6 +1,9 @@
--- The main step of a settle (settle.sql): one statement ends the leases, and puts each job into its next state.
+-- The main step of fn.settle, which writes the outcomes of a worker's calls. One statement deletes the jobs from
+-- running_jobs, writes their attempts, and puts each job into the table of its next state.
+--
+-- A lease can also be for a "question": a poll of work that the API has accepted, or a lookup, the GET that asks
+-- whether a lost call took effect. Its result is in `verdict`, where `absent` means that the call had no effect.
 
--- Moves the jobs out of running_jobs and writes their attempts.
 create function fn.end_leases(p_worker uuid, p_outcomes fn.outcome[], p_now timestamptz) returns fn.ended[]
 language plpgsql as $$
 declare
@@ -82,8 +85,8 @@ begin
   return written.ended;
 end $$;
 
--- The state that a job gets. If the call may have had its effect, and the upstream has moved since, a person must
--- decide. null: a ticket goes into no table (tickets.sql). PostgreSQL inlines this function and the next four.
+-- The state that a job gets. If the call may have had its effect, and its address or key header has changed, a
+-- person must decide. null: a call through the gateway, which has no job. PostgreSQL inlines this and the next four.
 create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns text language sql stable as $$
   select case
     when r.rank = fn.ticket_rank() then null
@@ -98,7 +101,7 @@ create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns
   end
 $$;
 
--- How many reconcile calls in a row have given no clear verdict.
+-- How many lookups in a row have given no clear verdict.
 create function fn.reconcile_failures_after(r sluice.running_jobs, o fn.outcome) returns int language sql stable as $$
   select case
     when o.verdict is null or o.is_uncounted or o.reason = 'following' then r.reconcile_failures
@@ -118,8 +121,8 @@ create function fn.first_sent_after(r sluice.running_jobs, o fn.outcome) returns
   end
 $$;
 
--- When the first failed call began. A throttle is no failure, unless it is a 503. Nor is a split, unless at a 5xx.
--- A lookup that is refused or has to wait is one, so that its pauses grow.
+-- When the first failed call began. A throttle is a failure only at a 503, and a bulk call that is split (`pack_cap`)
+-- only at a 5xx. A lookup that is refused or has to wait is a failure, so that its pauses grow.
 create function fn.failing_since_after(r sluice.running_jobs, o fn.outcome) returns timestamptz
 language sql stable as $$
   select coalesce(

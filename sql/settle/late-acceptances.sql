@@ -1,7 +1,8 @@
--- A worker that has lost its lease may still report that the API has accepted its call. The job then follows that
--- operation, unless it has ended or was sent again.
+-- An API can accept a call, as with a 202, and do the work later. The job then "follows" that operation: it polls for
+-- the result. Here, the acceptance comes from a worker that has lost its lease, so the attempt is already recorded as
+-- `unknown`. The job still begins to poll, unless it has ended or was sent again.
 
--- A step of a settle, before the leases end. Returns the lanes that the settle must wake.
+-- fn.settle calls this before it ends the leases. Returns the lanes of these jobs, which the caller must wake.
 create function fn.follow_late_acceptances(p_worker uuid, p_outcomes fn.outcome[], p_now timestamptz) returns bigint[]
 language plpgsql as $$
 declare
@@ -53,8 +54,8 @@ begin
   perform fn.adopt_operations(jsonb_build_object(o.job_id, o.operation));
 end $$;
 
--- Takes a locked job out of its state, with the ledger of a job that follows. A running search loses its lease. A job
--- that a person has cancelled or dismissed, or that is blocked, stays: it polls after a retry, or at its turn.
+-- Takes a locked job out of its state, and prepares it for polling. A running lookup of the lost call loses its lease.
+-- A cancelled or dismissed job stays, and polls after a retry. A job behind its ordering key polls when it is first.
 create function fn.take_for_poll(p_job uuid, p_state text) returns fn.waiting_job language plpgsql as $$
 declare
   job fn.waiting_job;
@@ -66,7 +67,7 @@ begin
     job := (fn.take_waiting(array[p_job]))[1];
   end if;
   if job.job_id is null then return null; end if;
-  -- The sweep has charged an attempt for the call.
+  -- The sweep of dead workers has charged an attempt for the call.
   job.attempts_used := greatest(0, job.attempts_used - 1);
   job.outcome_unknown := true;
   job.first_sent_at := coalesce(job.first_sent_at, fn.last_doubt_at(p_job));

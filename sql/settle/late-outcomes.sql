@@ -1,8 +1,8 @@
--- Outcomes that a worker reports after it has lost its lease, or for the second time. They move no job.
--- An acceptance is the exception (late-acceptances.sql).
+-- fn.settle calls this for outcomes that match no lease. They move no job (but see late-acceptances.sql).
+-- - The worker lost its lease, and the attempt was recorded as `unknown`. The real outcome is added to that attempt.
+-- - The worker sends an outcome again, because it did not get the result of its first settle.
 
--- Records outcomes of jobs that were taken over, with the attempts that were given up as unknown. If the result of a
--- settle was lost, the worker sends it again. So this returns the jobs that an earlier settle has written.
+-- Returns the jobs that an earlier settle has written. p_settled: the jobs whose leases this settle has ended.
 create function fn.keep_late_outcomes(p_worker uuid, p_outcomes fn.outcome[], p_settled uuid[]) returns uuid[]
 language plpgsql as $$
 begin

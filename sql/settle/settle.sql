@@ -1,10 +1,12 @@
--- The settle writes the outcomes of many calls at once. A row leaves running_jobs only if job, worker and epoch match,
--- and appears in exactly one other table in the same transaction. A job that goes back keeps its position. If the
--- worker has lost its lease on a job, its outcome is only recorded with the attempt, which is `unknown`.
+-- The "settle": the transaction in which a worker (src/engine/io/settle) writes the outcomes of many calls. A row
+-- leaves running_jobs only if job, worker and epoch match, and moves to exactly one other table. A job that goes back
+-- keeps its position in its lane (the jobs of one tenant, queue, upstream and account).
+--
+-- An outcome such as a 429 or a 401 affects other jobs too. The "controller" (src/engine/decisions/targets) decides
+-- how. If its decision (p_changes) is needed but missing, fn.settle only returns the `state` to decide on.
 
--- Returns `ids`, the jobs that this worker still had. It writes nothing and returns `state` if the controller must
--- decide first: because it has not seen these outcomes (p_changes null) and they can change something, or because its
--- state is outdated. `needs_claim`: a job that waited for its ordering key or its turn may be able to start.
+-- `ids`: the jobs that this worker still had leased. `state` is also returned if p_changes rest on an outdated state.
+-- `needs_claim`: a job that waited for its ordering key or for the budget for repeats may be able to start.
 -- p_request: SettleRequest (src/engine/io/settle/settle-jobs.ts).
 create function fn.settle(
   p_request jsonb, outcomes fn.outcome[], p_bodies bytea[], p_changes jsonb,
@@ -14,16 +16,16 @@ set sluice.plan = 'lookups generic' as $$
 declare
   v_worker uuid := p_request ->> 'workerId';
   v_lanes bigint[] := translate(p_request ->> 'lanes', '[]', '{}');
-  -- A change of the address holds the jobs that return after a possible effect, so it must wait for this settle.
+  -- A change of the upstream's address must see the returning jobs that may have had an effect, so it waits for these.
   v_returning text[] := array(
     select distinct o.upstream from unnest(outcomes) o where o.next in ('ready', 'scheduled') and o.counts_as_sent);
   needs_decision boolean;
   v_now timestamptz;
   ended fn.ended[];
   settled uuid[];
-  late uuid[];
+  late_jobs uuid[];
   departed uuid[];
-  following bigint[];
+  polling_lanes bigint[];
   has_recovered boolean;
   has_repeats boolean;
 begin
@@ -46,7 +48,7 @@ begin
   v_now := fn.at_us(fn.clock_us());
   if (p_request ->> 'hasOperations')::boolean then
     departed := fn.settle_operations(v_worker, outcomes, v_now);
-    following := fn.follow_late_acceptances(v_worker, outcomes, v_now);
+    polling_lanes := fn.follow_late_acceptances(v_worker, outcomes, v_now);
   end if;
   ended := fn.end_leases(v_worker, outcomes, v_now);
   select coalesce(array_agg(e.job_id), '{}'), count(e.failed_for) > 0, count(e.latest_at) > 0
@@ -56,17 +58,17 @@ begin
     perform fn.store_stops(p_changes);
   end if;
   perform fn.settle_side_effects(ended, v_now);
-  if following is not null then perform fn.wake_rivals(following); end if;
+  if polling_lanes is not null then perform fn.wake_rivals(polling_lanes); end if;
   if p_changes is not null then
     perform fn.store_targets(p_changes);
     if (p_changes ->> 'overwrites')::boolean then perform fn.erase_outdated_evidence(p_changes); end if;
   end if;
   if cardinality(settled) < cardinality(outcomes) then
-    late := array(select o.job_id from unnest(outcomes) o where o.job_id <> all (settled));
+    late_jobs := array(select o.job_id from unnest(outcomes) o where o.job_id <> all (settled));
     settled := settled || fn.keep_late_outcomes(v_worker, outcomes, settled);
   end if;
   if cardinality(p_bodies) > 0 then perform fn.store_bodies(v_worker, outcomes, p_bodies); end if;
-  if late || departed is not null then perform fn.erase_late_outcomes(late || departed); end if;
+  if late_jobs || departed is not null then perform fn.erase_late_outcomes(late_jobs || departed); end if;
   needs_claim := fn.check_new_orders(v_now);
   if has_repeats or has_recovered then perform fn.book_repeats(ended, v_now); end if;
   if has_recovered then needs_claim := fn.release_repeats(ended, v_now) or needs_claim; end if;
@@ -127,7 +129,8 @@ begin
       on conflict (job_id, number) do nothing;
 end $$;
 
--- What the ended calls mean for other jobs. Most calls mean nothing for them, so this reads only the outcomes.
+-- Corrects the rate windows, wakes lanes that may now go on, and applies cancels that came during a call. Most calls
+-- need none of this, which their outcomes show without a query. `tracked`: a limit on calls in flight counted the call.
 create function fn.settle_side_effects(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
 declare
   returned bigint[];
@@ -177,7 +180,8 @@ begin
    where x.id = any (array[c.id]);
 end $$;
 
--- Stores seals and the caps of a split, and deletes new packs whose call was never made.
+-- A pack is a bulk call for several jobs. Stores whether they must be repeated together (`sealed_pack`) or in smaller
+-- packs (`pack_cap`), and deletes new packs whose call was never made.
 create function fn.settle_packs(p_ended fn.ended[]) returns void language plpgsql as $$
 begin
   update sluice.jobs j

@@ -1,5 +1,8 @@
--- Stores the cooldowns, outages, paces and stops that the controller has decided, in the transaction of the settle.
--- The parameter `p` has these changes (src/engine/decisions/targets/stored-state.ts).
+-- Stores, within fn.settle, what responses such as a 429, 503 or 401 mean for other jobs. The "controller"
+-- (src/engine/decisions/targets) has decided that from target-state.sql. `p` has its changes (stored-state.ts there):
+-- - `targets`: the cooldown, outage, pace and quota of an upstream, account, host or limit.
+-- - `stops`: lanes (the jobs of one tenant, queue, upstream and account) whose credentials the API refuses.
+-- - `refunds`, `failed`, `tokens`: see fn.store_verdicts.
 
 -- Takes the locks of a settle, each kind in the order of its keys, so that two settles never wait for each other. A change that
 -- claims must obey waits for the claims in progress, so that none admits a call after its commit. p_shared: more upstreams.
@@ -34,6 +37,7 @@ begin
                       where c.version is distinct from (select s.xmin::text from sluice.stops s where s.lane_id = c.lane_id));
 end $$;
 
+-- Replaces each row, or deletes it if the target is healthy. After repeated conflicts, `p` may rest on an old version.
 create function fn.store_targets(p jsonb) returns void language plpgsql as $$
 declare
   change jsonb;
@@ -65,7 +69,8 @@ begin
   end loop;
 end $$;
 
--- What the changes mean for jobs and tokens.
+-- Gives back the attempts that an outage has cost, fails the refused jobs that turned out to be at fault themselves,
+-- and drops or confirms OAuth tokens.
 create function fn.store_verdicts(p jsonb, p_now timestamptz) returns void language plpgsql as $$
 declare
   x record;
@@ -81,8 +86,8 @@ begin
     perform fn.give_back_attempts(x.job_id, x.first_call);
   end loop;
   if v_failed <> '{}' then
-    -- The refusal of a pack may be the fault of any of its jobs. If it is refused again, it is split.
-    -- The refusal of a question says nothing about the job's call.
+    -- Two kinds of jobs do not fail. A refused bulk call may be the fault of any of its jobs, and is split if it is
+    -- refused again. A refused lookup or poll says nothing about the job's own call.
     v_failed := array(
       select f.id from unnest(v_failed) f (id)
        where (select a.pack_size > 1 or fn.question_message(a) is not null
@@ -137,6 +142,7 @@ begin
   end if;
 end $$;
 
+-- A change without `state` ends the stop. `holds` lists jobs: the stop applies up to the end of their batches.
 create function fn.store_stops(p jsonb) returns void language plpgsql as $$
 begin
   delete from sluice.stops s where s.lane_id = any (array(select (c ->> 'lane_id')::bigint from jsonb_array_elements(p -> 'stops') c));

@@ -1,12 +1,14 @@
--- Reads the state that the controller (src/engine/decisions/targets) needs to decide on cooldowns, outages, paces and
--- stops. target-changes.sql stores its decisions. A healthy target has no row, so its settles skip the controller.
+-- Reads, for fn.settle, the input of the "controller" (src/engine/decisions/targets), which decides what a response
+-- means for other jobs. It may slow or close a "target" (an upstream or one account) after a 429 or failures. After a
+-- 401, it may "stop" a lane (the jobs of one tenant, queue, upstream and account). Its state.ts explains each JSON
+-- field, and target-changes.sql stores its decisions. Healthy targets have no row, and mostly skip all this.
 
 -- Whether the outcomes of these lanes can change anything, even if no call was refused.
--- p_quota: more slots than this can overrun a quota that they report. p_has_tokens: a call had an OAuth token.
+-- p_quota: more worker slots than this can overrun a reported quota. p_has_tokens: a call had an OAuth token.
 create function fn.has_state(p_lanes bigint[], p_quota int, p_has_tokens boolean) returns boolean language plpgsql stable as $$
 begin
   if exists (select from sluice.stops s where s.lane_id = any (p_lanes)) then return true; end if;
-  -- To begin the search of the rows takes longer than to find that the table is empty.
+  -- The table is usually empty, and this test is faster than fn.targets_over.
   if (select t.name from sluice.targets t order by t.name limit 1) is not null then
     if exists (select from fn.targets_over(p_lanes)) then return true; end if;
   end if;
@@ -56,7 +58,7 @@ begin
       'targets', array(select distinct on (t.name, t.partition_key, t.kind) t from lane x cross join lateral fn.targets_over(x.ids) t)));
 end $$;
 
--- One query for all lanes, because to start it costs far more than a lane. p_refused: the lanes with a refused call.
+-- The `lanes` of that state. One query, because its start costs far more than a lane. p_refused: lanes with a refusal.
 create function fn.lane_states(p_lanes bigint[], p_refused bigint[], p_jobs uuid[], p_now timestamptz) returns json[]
 language plpgsql stable as $$
 begin
@@ -97,7 +99,7 @@ begin
       left join lateral (select x as stop, x.xmin::text as version from sluice.stops x where x.lane_id = l.id) s on true);
 end $$;
 
--- `probeBudgets` of a Lease (src/engine/decisions/targets/state.ts). The targets that are down divide a shared limit.
+-- In an outage, the budgets that limit the test calls (sql/windows/repeats.sql). Failing targets divide a shared one.
 create function fn.probe_budgets(p_lane bigint, p_charges text) returns json language plpgsql stable strict as $$
 declare
   v_upstream text := (select t.name from fn.targets_over(array[p_lane]) t where t.outage_since is not null limit 1);

@@ -1,5 +1,6 @@
--- What the end of a call changes in its rate windows. A claim charges an estimate, for all times at which the call could arrive.
--- The settle knows more: whether the call left, what it has cost, and when it had arrived at the latest.
+-- Corrects the rate windows when calls end (fn.settle). The claim has charged an estimated cost. A sliding window also
+-- counts the call for an extra time, the "margin", because it could arrive late. Now the facts are known: an unsent
+-- call is refunded, a reported cost replaces the estimate, and the unused part of the margin is given back.
 --
 -- Each lease ends once, so each charge changes once at most. A settle that is repeated, or that follows a takeover, finds no lease.
 
@@ -31,7 +32,7 @@ begin
   end loop;
 end $$;
 
--- A permit that was surely not used goes back. If the response says what a call has cost, this replaces the estimate in full.
+-- Refunds the calls that surely never left, and replaces estimates with the costs that the responses report.
 create function fn.correct_costs(w sluice.rate_windows, p_charges fn.ended_charge[]) returns sluice.rate_windows language plpgsql as $$
 declare
   change record;
@@ -50,9 +51,7 @@ begin
   return w;
 end $$;
 
--- ---------------------------------------------------------------------------------------------- margins
-
--- Whether a window of these leases returns margins. The jobs of one turn have the same charges, so this reads little.
+-- Whether a window of these leases returns margins. Jobs claimed together have equal charges, so this reads little.
 create function fn.has_margins(p_ended fn.ended[], p_now timestamptz) returns boolean language plpgsql stable as $$
 begin
   return exists (
@@ -62,23 +61,23 @@ begin
      where fn.returns_margins(named.name, coalesce((select l.partition_key from sluice.lanes l where l.id = named.lane_id), ''), p_now));
 end $$;
 
--- The sliding window in which these calls count only as long as their times demand. docs/internals/design.md has the proof.
+-- Moves each charge to the earliest slot that the real times of its call allow. docs/internals/design.md has the proof.
 create function fn.release_margins(w sluice.rate_windows, p_charges fn.ended_charge[]) returns sluice.rate_windows language plpgsql stable as $$
 declare
   moved record;
 begin
   for moved in
-    select c.charged_us / w.width_us as from_step,
+    select c.charged_us / w.width_us as from_slot,
            -- A gateway can respond with a 5xx, and pass the call on later.
            fn.sliding_proven_us(w, fn.us_of(e.sent_at), case when e.status < 500 then fn.us_of(greatest(e.sent_at, e.ended_at)) end)
-             / w.width_us as to_step,
+             / w.width_us as to_slot,
            sum(coalesce(c.actual, c.estimate))::bigint as cost
       from unnest(p_charges) c cross join lateral (select (c.lease).*) e
-     -- A start of 0 was not measured. In a ring that is newer than the charge, the step holds the charges of other calls.
+     -- Equal times mean an unmeasured start. In a ring built after the charge, the slot contains other calls' charges.
      where e.sent_at > e.admitted_at and e.admitted_at >= coalesce(w.anchor_at, '-infinity')
      group by 1, 2
   loop
-    w := fn.sliding_move(w, moved.from_step, moved.to_step, moved.cost);
+    w := fn.sliding_move(w, moved.from_slot, moved.to_slot, moved.cost);
   end loop;
   return w;
 end $$;

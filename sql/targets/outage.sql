@@ -1,7 +1,10 @@
--- What ends the pause of an outage early. src/engine/decisions/targets/outage.ts decides what an outage is. While `reason` is `outage`, no
--- Retry-After is in force, so the pause may be shortened.
+-- Lets new jobs through during an outage, because a few bad jobs can look like an API that is down. In an outage
+-- (src/engine/decisions/targets/outage.ts), an upstream or account gets only single test calls, "probes", with pauses
+-- between them. While `reason` is `outage`, no Retry-After is in force, so two rules may shorten a pause:
+-- - In a "small" outage, few jobs have failed, and only they wait. The claim lets others pass (target-gate.sql).
+-- - Otherwise, the intake "invites" a newly submitted job to be the next probe.
+-- A lane is the jobs of one tenant, queue, upstream and account.
 
--- Whether the outage holds back only jobs that have failed.
 create function fn.is_small_outage(t sluice.targets) returns boolean language sql immutable as $$
   select t.reason = 'outage' and t.ramp is not null and t.memory ? 'isSmall' is true
 $$;
@@ -32,13 +35,13 @@ begin
    limit 1;
 end $$;
 
--- No job of such a lane passes a small outage, because the stop chooses which job may try.
+-- Whether the lane is stopped, as after a 401. Then stop.sql chooses which job may try, also in a small outage.
 create function fn.has_stop(p_lane bigint) returns boolean language plpgsql stable as $$
 begin
   return exists (select from sluice.stops s where s.lane_id = p_lane);
 end $$;
 
--- How many calls may be in flight in a small outage: few if a failed call can hold its job. null: any number.
+-- How many calls may be in flight in a small outage: few if a lost response needs a person. null: any number.
 create function fn.calls_in_small_outage(p_upstream text) returns int language plpgsql stable as $$
 begin
   return (select 3 from sluice.upstreams u
@@ -46,7 +49,7 @@ begin
              and coalesce(u.definition ->> 'on_unknown' = 'hold', u.definition ->> 'idempotency_header' is null));
 end $$;
 
--- Bad jobs can look like an outage. So a job that is accepted in one of these lanes is the next probe, and need not wait.
+-- The intake has stored jobs in these lanes. Makes such a job the next probe, and brings that probe forward.
 create function fn.invite_probes(p_lanes bigint[]) returns void language plpgsql as $$
 declare
   -- In a real outage, a steady stream of jobs must not become a stream of calls.

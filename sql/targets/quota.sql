@@ -1,8 +1,10 @@
--- How many calls a reported quota allows. The controller stores the reports (src/engine/decisions/targets/quota.ts).
+-- How many calls may start under the quota that an API reports in its headers, such as `RateLimit-Remaining`.
+-- src/engine/decisions/targets/quota.ts puts the last report into `t`, the row of the upstream or account. Claims obey
+-- it through target-gate.sql. A lane is the jobs of one tenant, queue, upstream and account.
 --
--- One rule holds for calls and for tokens: what the last report has left may be used, less the running calls that it may not
--- include. A reset does not say how much returns. So after it, one call asks, and its response is the next report.
--- Only where the controller expects a full quota does it allow more (`quota_size`).
+-- For calls and for (LLM) tokens alike, running calls that the report may not include count against it: with 10 left
+-- and 3 running, 7 may start. A reset does not say how much returns. So after it, one call "asks": it goes alone, and
+-- its response is the next report. More may go only if a full quota is expected (`quota_size`).
 
 -- null: any number. p_groups and p_lanes contain the running calls of the target.
 create function fn.calls_within_quota(t sluice.targets, p_groups int[], p_lanes bigint[]) returns bigint language plpgsql stable as $$
@@ -37,7 +39,7 @@ create function fn.asking_calls(t sluice.targets, p_running sluice.running_jobs[
 language plpgsql stable as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
-  -- Each such wait has given at least one call back. The upper bound keeps one hung call from holding a long window.
+  -- Each such wait has given at least one call back. The upper bound keeps one hung call from wasting a long window.
   wait_s float8 := least(10, greatest(1, extract(epoch from p_reset - t.quota_at)));
   asking bigint;
   waited_s float8;
@@ -76,12 +78,12 @@ begin
             from sluice.jobs j where j.id = p_job);
 end $$;
 
--- For each number of jobs that a turn may take, the largest cost among them, whichever lanes it serves. So small jobs do not
+-- For each number of jobs that may go next, the largest cost among them, from any lanes. So small jobs do not
 -- use up the tokens that a large job at the front of another lane waits for. A lane that cannot run before the reset saves none.
 create function fn.next_tokens(t sluice.targets, p_limit text, p_reset timestamptz) returns table (jobs int, largest bigint)
 language plpgsql stable as $$
 declare
-  -- These keep the claim short. The next turn reads on.
+  -- These keep the claim short. Later jobs are read after these have been taken.
   k_max_lanes constant int := 8;
   k_max_jobs constant int := 32;
 begin
@@ -137,7 +139,7 @@ begin
   return least(coalesce(fn.quota_opens_at(t), fn.recheck_at(p_now)), p_now + interval '1 second');
 end $$;
 
--- The target as obstacles show it: a wait for the reset is a cooldown, also if smaller jobs could run.
+-- The target as reports show it: a wait for the reset is a cooldown, also if smaller jobs could run.
 create function fn.with_quota_wait(t sluice.targets) returns sluice.targets language plpgsql stable as $$
 declare
   v_at timestamptz := fn.quota_opens_at(t);

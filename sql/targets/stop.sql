@@ -1,13 +1,18 @@
--- The gate of a stopped lane, and how the API shows it. src/engine/decisions/targets/stop.ts explains the states.
+-- Which job a claim may take from a lane (the jobs of one tenant, queue, upstream and account) that has a "stop". A
+-- response such as a 401 begins a stop, because the credentials may be wrong. Single jobs then try, to show whether the
+-- job or the credentials are at fault. src/engine/decisions/targets/stop.ts sets the `state`:
+-- - `asking`: a job outside `refused` may try. The `suspects`, which were refused with older credentials, go last.
+-- - `stopped`: it was refused too. A job tries at `probe_at` (the "probe"). A new job with other headers may try.
+-- - `resumed`: the credentials may be new, so one call goes at a time until one succeeds.
 
--- One job may try. It is one that was never refused, if there is one. The job that caused a cooldown comes last, because
--- each of its tries may pause the whole target again.
+-- Returns the "gate": how many calls may start, and which jobs to avoid. It prefers a job that was never refused. The
+-- job that caused a cooldown comes last, because each of its tries may cause another.
 create function fn.judge_stop(g sluice.lane_groups, s sluice.stops, p_now timestamptz) returns fn.gate language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
   v_cooled uuid[];
 begin
-  -- The successor of a refused job tries only if no other record can.
+  -- The next job with the ordering key of a refused job is a suspect too.
   s.suspects := s.suspects || array(
     select h from unnest(fn.heads_of(s.refused || s.suspects)) h where h <> all (s.refused || s.suspects));
   if s.state <> 'stopped' and not g.fifo then
@@ -60,20 +65,20 @@ begin
   gate.tracks_in_flight := true;
   if exists (select 1 from sluice.running_jobs r
               where r.counted and r.group_id = g.id and r.lane_id = s.lane_id and r.admitted_at >= s.at) then
-    -- Not for ever, because the settle of that call may be ending the stop right now.
+    -- The lane closes only briefly, because the settle of that call may be ending the stop right now.
     gate := fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'stopped', g.upstream));
   end if;
   return gate;
 end $$;
 
--- Whether the lane has a ready job that can go without these.
+-- Whether the lane has a ready job besides these and the jobs that must be repeated in one bulk call with them.
 create function fn.has_other_job(p_lane bigint, p_jobs uuid[]) returns boolean language plpgsql stable as $$
 begin
   p_jobs := fn.with_sealed_fellows(p_jobs);
   return exists (select from sluice.ready_jobs r where r.lane_id = p_lane and r.job_id <> all (p_jobs));
 end $$;
 
--- Whether the stop of this lane has refused an earlier job of the same record.
+-- Whether the stop of this lane has refused an earlier job with the same ordering key.
 create function fn.has_refused_record(p_lane bigint, p_job sluice.ordered_jobs) returns boolean
 language plpgsql stable as $$
 begin

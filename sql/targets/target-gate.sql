@@ -1,7 +1,11 @@
--- The gates of targets and stops. They only read what the controller has stored (targets.sql).
+-- Tells a claim (sql/claim/5-gates/gates.sql) how many calls may start after a 429, in an outage or under a reported
+-- quota. The result is a "gate": a number of calls, or a time until which none may start. It comes from the rows of
+-- `targets`, each for an upstream, account, host or limit (targets.sql). No call starts before a row's `until`. After
+-- that, `ramp` calls may be in flight. At a ramp of 1, the single call is the "probe", which tests the API.
+-- A group is a queue at an upstream, and a lane is its jobs of one tenant and account.
 
--- The rows with these keys (fn.target_keys). A claim judges once what all lanes of a group share, and the rest for each lane.
--- p_lane null: the group. p_is_live: for live calls, which neither an outage nor its ramp holds back.
+-- Combines the rows with these keys (fn.target_keys). A claim calls it once for the rows of the whole group (p_lane
+-- null), and then for each lane. p_is_live: for calls through the gateway, which ignore an outage and its ramp.
 create function fn.judge_targets(p_group sluice.lane_groups, p_scope text, p_host text, p_limit_scope text, p_now timestamptz,
   p_lane bigint, p_is_live boolean) returns fn.gate
 language plpgsql as $$
@@ -25,6 +29,7 @@ begin
       gate.tracks_in_flight := gate.tracks_in_flight or v_target.ramp is not null;
       v_target.ramp := null;
     elsif fn.is_small_outage(v_target) and (p_lane is null or passes_at <= p_now) then
+      -- Only jobs that have failed wait in such an outage (outage.sql), so each lane offers one job that may pass.
       gate.calls := least(gate.calls, 1);
       gate.tracks_in_flight := true;
       gate.asks_each_lane := p_lane is null;
@@ -35,18 +40,20 @@ begin
       v_target.ramp := fn.calls_in_small_outage(p_group.upstream);
       gate.risks_one_job := gate.risks_one_job or v_target.ramp is not null;
     elsif v_target.until > p_now then
-      -- New jobs and live calls wake nothing that a `cooldown` has closed (wake.sql).
+      -- An outage closes as `probing`, because new jobs and live calls wake nothing that a `cooldown` has closed.
       gate := fn.both(gate, fn.closed_gate(
         least(v_target.until, passes_at), case v_target.reason when 'outage' then 'probing' else 'cooldown' end,
         v_target.name));
       continue;
     end if;
     if v_target.kind = 'upstream' and v_target.failed_job is not null and p_scope <> '' and not p_is_live then
-        gate := fn.both(gate, fn.yield_probe(p_group, p_scope, p_now)); end if;
+      gate := fn.both(gate, fn.yield_probe(p_group, p_scope, p_now));
+    end if;
     if v_target.memory ? 'blamed' and not p_group.fifo then
       gate.defers := gate.defers || fn.deferred_jobs(v_target, p_now);
     end if;
     continue when not fn.limits_calls(v_target) and v_target.pace_in_flight is null;
+    -- If another lane has a better job for the probe, this lane waits for a moment.
     if p_lane is not null and v_target.ramp = 1 and v_target.kind <> 'host' and fn.recheck_at(v_target.until) > p_now
         and coalesce(fn.invited_lane(v_target) <> p_lane, fn.leaves_probe(v_target, p_group.fifo, p_lane)) then
       gate := fn.both(gate, fn.closed_gate(fn.recheck_at(v_target.until), 'probing', v_target.name));
@@ -78,7 +85,7 @@ create function fn.probes_path(t sluice.targets, p_now timestamptz) returns bool
   select t.ramp = 1 and t.outage_since is not null and (t.memory ->> 'jobProbeMs')::float8 > fn.ms_of(p_now)
 $$;
 
--- The jobs that were to blame for a Retry-After, until the others have had as long as the last cooldown lasted.
+-- The jobs that go last because they caused a Retry-After. After the cooldown, that lasts as long again.
 create function fn.deferred_jobs(t sluice.targets, p_now timestamptz) returns uuid[] language plpgsql stable as $$
 begin
   if p_now >= t.until + (t.until - t.at) then return null; end if;
@@ -144,7 +151,7 @@ begin
             from sluice.running_jobs j where j.counted and j.group_id = any (v_groups) and j.lane_id = any (v_lanes));
 end $$;
 
--- Whether other lanes use the same probes or quota. fn.calls_left sees the calls of a turn only after it has ended.
+-- Whether other lanes use the same probes or quota. fn.calls_left sees picked jobs only after they are leased.
 create function fn.shares_probes(p_lane bigint) returns boolean language plpgsql stable as $$
 begin
   return exists (select from fn.targets_over(array[p_lane]) t

@@ -1,17 +1,17 @@
--- Targets: what an answer says something about. The target of a lane is its account if that has an origin of its own, else its
--- partition if a limit counts by partition, else its upstream. A lane also obeys the rows of its host and of its limits.
+-- Finds the rows of `targets` that apply to a lane (the jobs of one tenant, queue, upstream and account). A "target" is
+-- the calls that wait together after a 429 or in an outage. It is one account if that has its own origin or a limit
+-- counts by partition, and otherwise the whole upstream. A lane also obeys the rows of its host and its limits.
 --
--- The controller (src/engine/decisions/targets) decides what the rows say. These functions read its state and store its changes, always
--- by key. A healthy target has no row, so its settles skip the controller.
+-- A healthy target has no row. src/engine/decisions/targets decides what the rows say, sql/settle/target-changes.sql
+-- stores them, and claims obey them through target-gate.sql. A "scope" is the `partition_key` of a row.
 
--- The `partition_key` of the row of one partition. An empty one stands for the whole, so jobs without a key get a space, which
--- no key can be.
-create function fn.partition_scope(p_partition_key text) returns text language sql immutable as $$
-  select case when p_partition_key = '' then ' ' else p_partition_key end
-$$;
-
-create function fn.origin_of(p_url text) returns text language sql immutable as $$
-  select regexp_replace(lower(substring(p_url from '^[^/]*//[^/?#]*')), '^(https://.*):443$|^(http://.*):80$', '\1\2')
+-- The rows that these lanes obey. A row can occur several times.
+create function fn.targets_over(p_lanes bigint[]) returns setof sluice.targets language sql stable as $$
+  select t.* from fn.lanes_by_id(p_lanes) l join sluice.lane_groups g on g.id = any (array[l.group_id])
+   cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
+   cross join lateral fn.target_keys(g.upstream, r.scope, r.host, g.shared_limits || g.partition_limits,
+                                     array['', fn.partition_scope(l.partition_key)]) k
+   cross join lateral fn.target(k.kind, k.name, k.partition_key) t
 $$;
 
 -- The `partition_key` of the target of a lane, and that of its host, which is empty for the origin of the upstream. Returns a
@@ -38,13 +38,14 @@ create function fn.target(p_kind text, p_name text, p_partition text) returns se
   select * from sluice.targets t where t.name = p_name collate "C" and t.partition_key = p_partition collate "C" and t.kind = p_kind offset 0
 $$;
 
--- The rows that these lanes obey. A row can occur several times.
-create function fn.targets_over(p_lanes bigint[]) returns setof sluice.targets language sql stable as $$
-  select t.* from fn.lanes_by_id(p_lanes) l join sluice.lane_groups g on g.id = any (array[l.group_id])
-   cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
-   cross join lateral fn.target_keys(g.upstream, r.scope, r.host, g.shared_limits || g.partition_limits,
-                                     array['', fn.partition_scope(l.partition_key)]) k
-   cross join lateral fn.target(k.kind, k.name, k.partition_key) t
+-- The `partition_key` of the row of one partition. An empty one stands for the whole, so jobs without a key get a space, which
+-- no key can be.
+create function fn.partition_scope(p_partition_key text) returns text language sql immutable as $$
+  select case when p_partition_key = '' then ' ' else p_partition_key end
+$$;
+
+create function fn.origin_of(p_url text) returns text language sql immutable as $$
+  select regexp_replace(lower(substring(p_url from '^[^/]*//[^/?#]*')), '^(https://.*):443$|^(http://.*):80$', '\1\2')
 $$;
 
 -- The rows as the API shows them: an outage of the upstream's own host is one of the whole upstream.
@@ -59,7 +60,7 @@ create function fn.cooldowns() returns table (kind text, name text, partition_ke
    where x.kind <> 'host' or x.partition_key = ''
 $$;
 
--- Closes a limit, or one of its partitions. A longer cooldown stays. p_ramp: 1 if a probe follows.
+-- Begins a cooldown of a limit or of one partition. A longer one stays. p_ramp: 1 if a single test call follows.
 create function fn.close_limit(p_limit text, p_partition text, p_until timestamptz, p_reason text, p_ramp int) returns void
 language sql as $$
   insert into sluice.targets as t (kind, name, partition_key, version, until, ramp, reason, at)
@@ -72,7 +73,7 @@ language sql as $$
 $$;
 
 -- A limit by partition has begun or ceased to cover a group of this upstream, so its jobs have other targets. A throttle of the old
--- ones still holds: for the whole host, or for the whole upstream.
+-- ones still applies: for the whole host, or for the whole upstream.
 create function fn.carry_throttles(p_upstream text, p_to_partitions boolean) returns void language sql as $$
   insert into sluice.targets as x (kind, name, version, until, ramp, reason, status, header, job_id, at)
   select case when p_to_partitions then 'host' else 'upstream' end, t.name, txid_current(), t.until, 1, t.reason, t.status, t.header, t.job_id, t.at

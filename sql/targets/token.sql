@@ -1,8 +1,37 @@
--- OAuth tokens. A lane without a usable token is closed, and its claim notes that a token is wanted. So an idle account is never
--- refreshed. A worker fetches the token under a lease (src/engine/io/tokens), stores it and wakes the lanes.
+-- Fetches OAuth tokens on demand, so that an idle account is never refreshed. If a lane (the jobs of one tenant, queue,
+-- upstream and account) has no usable token, the claim closes it and sets `fetch_at` (fn.judge_token). A worker
+-- (src/engine/io/tokens) leases the fetch (fn.lease_tokens), then stores the token and wakes the lanes (fn.end_fetch).
 --
--- A claim closes a lane only while it holds the row of the token, and the worker that stores a token holds that row before it looks for
--- closed lanes. So no wake-up is lost.
+-- Both lock the row of the token before they close or wake lanes, so no wake-up is lost.
+
+-- Whether the token lets a lane start calls that nothing else delays. Asks for a token if it is missing or ends soon.
+create function fn.judge_token(g sluice.lane_groups, l sluice.lanes, p_now timestamptz) returns fn.gate language plpgsql as $$
+declare
+  t sluice.tokens := fn.token_of(g.upstream, l.partition_key, l.tenant);
+  was_usable boolean := fn.is_usable(t, p_now);
+  v_job uuid;
+begin
+  if was_usable and fn.awaits_refresh(t, l.id) then
+    return fn.closed_gate(fn.recheck_at(p_now), 'token', t.partition_key);
+  end if;
+  if t.upstream is null or was_usable and (t.refresh_at > p_now or t.fetch_at is not null) then return fn.open_gate(); end if;
+  select r.job_id into v_job from fn.first_jobs(l.id, 1) r;
+  if not found then return fn.open_gate(); end if;
+  select * into t from sluice.tokens x where x.upstream = t.upstream and x.partition_key = t.partition_key for no key update skip locked;
+  if not found then return case when was_usable then fn.open_gate() else fn.busy_gate() end; end if;
+  if t.refused_at is not null then
+    if fn.is_live(l.tenant) then return fn.closed_gate(fn.recheck_at(p_now), 'token', t.partition_key); end if;
+    return fn.stop_for_refusal(g, l, t, v_job);
+  end if;
+  if t.fetch_at is null and (t.access_token is null or t.refresh_at <= p_now) then
+    update sluice.tokens x set fetch_at = greatest(p_now, t.retry_at) where x.upstream = t.upstream and x.partition_key = t.partition_key;
+    -- The claim reports this to its worker.
+    perform set_config('sluice.wants_token', 'on', true);
+  end if;
+  if fn.is_usable(t, p_now) then return fn.open_gate(); end if;
+  -- A new token wakes only the lanes of its own upstream, and so no routed calls.
+  return fn.closed_gate(case when t.upstream = g.upstream then 'infinity' else fn.recheck_at(p_now) end, 'token', t.partition_key);
+end $$;
 
 -- The token for the lanes of a partition key: that of the account's credentials, or else of the upstream's. All null: they are not OAuth.
 -- A lane that names the account of another tenant has none. p_tenant null: the account's own.
@@ -51,41 +80,10 @@ begin
   end if;
 end $$;
 
--- ---------------------------------------------------------------------------------------------- the gate
-
 -- A refresh that is in progress may have ended the old token. Further tries would only be refused, as fast as the API answers.
 create function fn.awaits_refresh(t sluice.tokens, p_lane bigint) returns boolean language plpgsql stable as $$
 begin
   return t.lease_id is not null and fn.has_refused_try(p_lane);
-end $$;
-
--- For a lane whose other gates are open. Asks for a token if the lane has none, or will soon have none.
-create function fn.judge_token(g sluice.lane_groups, l sluice.lanes, p_now timestamptz) returns fn.gate language plpgsql as $$
-declare
-  t sluice.tokens := fn.token_of(g.upstream, l.partition_key, l.tenant);
-  was_usable boolean := fn.is_usable(t, p_now);
-  v_job uuid;
-begin
-  if was_usable and fn.awaits_refresh(t, l.id) then
-    return fn.closed_gate(fn.recheck_at(p_now), 'token', t.partition_key);
-  end if;
-  if t.upstream is null or was_usable and (t.refresh_at > p_now or t.fetch_at is not null) then return fn.open_gate(); end if;
-  select r.job_id into v_job from fn.first_jobs(l.id, 1) r;
-  if not found then return fn.open_gate(); end if;
-  select * into t from sluice.tokens x where x.upstream = t.upstream and x.partition_key = t.partition_key for no key update skip locked;
-  if not found then return case when was_usable then fn.open_gate() else fn.busy_gate() end; end if;
-  if t.refused_at is not null then
-    if fn.is_live(l.tenant) then return fn.closed_gate(fn.recheck_at(p_now), 'token', t.partition_key); end if;
-    return fn.stop_for_refusal(g, l, t, v_job);
-  end if;
-  if t.fetch_at is null and (t.access_token is null or t.refresh_at <= p_now) then
-    update sluice.tokens x set fetch_at = greatest(p_now, t.retry_at) where x.upstream = t.upstream and x.partition_key = t.partition_key;
-    -- The claim reports this to its worker.
-    perform set_config('sluice.wants_token', 'on', true);
-  end if;
-  if fn.is_usable(t, p_now) then return fn.open_gate(); end if;
-  -- A new token wakes only the lanes of its own upstream, and so no routed calls.
-  return fn.closed_gate(case when t.upstream = g.upstream then 'infinity' else fn.recheck_at(p_now) end, 'token', t.partition_key);
 end $$;
 
 -- The provider has refused the credentials, so no other job needs to try. p_job: the first job of the lane.
@@ -102,7 +100,7 @@ create function fn.waits_for_token(g sluice.lane_groups, l sluice.lanes, p_now t
   select t.fetch_at is not null and not fn.is_usable(t, p_now) from fn.token_of(g.upstream, l.partition_key, l.tenant) t
 $$;
 
--- The caller holds the row of the token.
+-- The caller has locked the row of the token.
 create function fn.wake_token_lanes(p_upstream text, p_partition text) returns void language plpgsql as $$
 declare
   v_groups int[] := array(select g.id from sluice.lane_groups g where g.upstream = p_upstream);
@@ -118,8 +116,6 @@ begin
        where l.closed_by = 'token'));
   end if;
 end $$;
-
--- ---------------------------------------------------------------------------------------------- the fetch
 
 -- The time limit of a token call. It is never short, because a response that is given up can cost the grant.
 create function fn.token_timeout_ms(u sluice.upstreams) returns int language sql immutable as $$
@@ -156,7 +152,7 @@ begin
        order by x.fetch_at limit 1 for no key update skip locked;
       exit when not found;
       if v_token.lease_until is not null then
-        -- The lease is over. If the database was away, its holder is still trying to write a rotated token, and gets time for that.
+        -- The lease is over. If the database was away, its worker may still need time to write a rotated token.
         update sluice.tokens x set lease_until = null, fetch_at = v_now + interval '2 seconds'
          where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
         continue;
@@ -246,7 +242,7 @@ begin
   return false;
 end $$;
 
--- For how long a token that may soon expire counts as new, so that its refusal blames the job.
+-- For how long a token that may soon expire counts as new. If a new token is refused, its age is not the cause.
 create function fn.token_trial() returns interval language sql immutable as $$
   select interval '5 seconds'
 $$;

@@ -1,13 +1,5 @@
--- An account can give a limit with `by_partition` its own size. Whatever reads the rule of a partition's window asks fn.sized.
-
--- The rule with the size that one account states. What the account omits is that of the limit. A limit of 0 pauses all accounts.
-create function fn.with_size(r sluice.rate_limits, p_size jsonb) returns sluice.rate_limits language plpgsql immutable as $$
-begin
-  if r."limit" = 0 then return r; end if;
-  r."limit" := coalesce(fn.share_of(r, (p_size ->> 'limit')::int), r."limit");
-  r.burst := coalesce(fn.share_of(r, (p_size ->> 'burst')::int), r.burst);
-  return r;
-end $$;
+-- A rate limit with `by_partition` counts each partition key (account) in a window of its own. An account can override
+-- the size of that window: its `limit` and `burst`. So claims, settles and reports read the limit through fn.sized.
 
 -- The rule of the window of a partition key. The window belongs to no upstream. So if accounts of several upstreams size it, the
 -- smallest limit and the smallest burst apply. An account counts only if the limit can cover its upstream.
@@ -34,6 +26,15 @@ begin
   end loop;
   if least_rule.name is null then return r; end if;
   return least_rule;
+end $$;
+
+-- The rule with the size that one account states. Omitted fields keep their value. A limit of 0 pauses all accounts.
+create function fn.with_size(r sluice.rate_limits, p_size jsonb) returns sluice.rate_limits language plpgsql immutable as $$
+begin
+  if r."limit" = 0 then return r; end if;
+  r."limit" := coalesce(fn.share_of(r, (p_size ->> 'limit')::int), r."limit");
+  r.burst := coalesce(fn.share_of(r, (p_size ->> 'burst')::int), r.burst);
+  return r;
 end $$;
 
 -- The rule of a limit, and the rule with each size that an account gives it. Reads all accounts that have sizes.

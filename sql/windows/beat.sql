@@ -1,6 +1,7 @@
--- Claims for lanes that wait for a rate window or a pace come on a beat, which all lanes and replicas share. Each books
--- the starts that the next one would be too late for (book.sql). So one statement serves many calls, and its time costs
--- no quota.
+-- When a worker claims jobs that wait for a rate limit. One claim for each call would be expensive. So all replicas
+-- claim on a common "beat": at each multiple of `length_us` on the database's clock. A claim books future starts
+-- (book.sql) until `lead_us` after the next beat, so no quota stays unused while the next claim runs.
+-- For example, with a length of 100 ms and a lead of 80 ms, a claim at 205 ms books the starts before 380 ms.
 
 -- A start lies at most this long after its claim.
 create function fn.max_booking_us() returns int language sql immutable as $$
@@ -16,9 +17,8 @@ create function fn.horizon_us(b fn.beat, p_now_us bigint) returns bigint languag
   select fn.next_beat_us(b.length_us, p_now_us) + least(b.lead_us, fn.max_booking_us() - b.length_us)
 $$;
 
--- When to claim for a start at this time: at the first beat that can book it, or at the start itself if that is
--- earlier.
--- p_margin_us: the start may still move forward by this much.
+-- When to claim for a start at p_start: at the first beat that can book it, or at the start itself if that is earlier.
+-- p_margin_us: the window may have room this much earlier (fn.pending_margin_us).
 create function fn.claim_at(b fn.beat, p_start timestamptz, p_now_us bigint, p_margin_us bigint default 0)
 returns timestamptz language plpgsql immutable as $$
 declare

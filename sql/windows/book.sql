@@ -1,30 +1,11 @@
--- Books starts: finds the earliest time at which a job fits into all its windows and its pace, and charges the windows for that
--- time. A call that starts now is a booking without a delay.
+-- Lets a claim (sql/claim/7-take/take.sql) "book" a call: find the earliest time at which all rate windows of the job
+-- have room, and charge them for that time. The worker waits until then, and must send the call within a short time,
+-- its "permit". For example, an empty bucket that gains a token every 50 ms can book starts in 50 and 100 ms.
 --
--- A window stays at the time of the claim. A booking overdraws it by room that surely returns until the start. So a later claim
--- finds no room before that start, also if its version knows no bookings. docs/internals/design.md has the proof.
+-- The window is stored as of the claim, overdrawn by room that surely returns before the start: here, with -2 tokens.
+-- So no later claim finds room before that start, even in a release without bookings (docs/internals/design.md).
 
--- Whether room that has yet to return can be booked. A fixed window returns all its room at once, so one claim serves it anyway.
-create function fn.is_bookable(r sluice.rate_limits) returns boolean language sql immutable as $$
-  select r.algorithm in ('sliding_window', 'token_bucket') and r.scope = 'fleet' and r."limit" is not null
-$$;
-
--- The next room is not for this turn if other jobs wait for it. Nor can it be known after the clock was set back.
-create function fn.can_book(h fn.locked_window) returns boolean language plpgsql immutable as $$
-begin
-  return fn.is_bookable(h.rule) and h.saved = 0 and h.is_awaited is null and h.waiters is null and coalesce(cardinality(h.rivals), 0) <= 1
-     and ((h.state).anchor_at > fn.at_us(h.now_us)) is not true;
-end $$;
-
--- The most that a turn can take from a window, if it books up to this time. null: it books nothing.
-create function fn.room_until(h fn.locked_window, p_horizon_us bigint) returns bigint language plpgsql immutable as $$
-begin
-  if p_horizon_us is null or not fn.can_book(h) then return fn.free_room(h); end if;
-  if (h.rule).algorithm = 'token_bucket' then return floor((h.state).level + fn.bucket_inflow(h.rule, h.now_us, p_horizon_us)); end if;
-  return (h.rule)."limit" - (fn.sliding_roll(h.state, h.rule, p_horizon_us)).used;
-end $$;
-
--- The earliest start, from p_from_us on, at which all windows have room for these costs. null: this turn cannot book it.
+-- The earliest start, from p_from_us on, at which all windows have room for these costs. null: it cannot be booked.
 create function fn.next_start_us(p_windows fn.locked_window[], p_costs bigint[], p_from_us bigint) returns bigint
 language plpgsql immutable as $$
 declare
@@ -37,6 +18,31 @@ begin
     p_from_us := greatest(p_from_us, fn.window_frees_us(h.state, h.rule, h.now_us, p_costs[i]));
   end loop;
   return p_from_us;
+end $$;
+
+-- The room that the window has now, less the room that is reserved for other jobs (sql/claim/6-room).
+create function fn.free_room(h fn.locked_window) returns bigint language sql immutable as $$
+  select fn.window_room(h.state, h.rule) - h.saved - h.kept
+$$;
+
+-- Future room cannot be booked if other jobs compete for it, or after the clock was set back.
+create function fn.can_book(h fn.locked_window) returns boolean language plpgsql immutable as $$
+begin
+  return fn.is_bookable(h.rule) and h.saved = 0 and h.is_awaited is null and h.waiters is null and coalesce(cardinality(h.rivals), 0) <= 1
+     and ((h.state).anchor_at > fn.at_us(h.now_us)) is not true;
+end $$;
+
+-- Whether room that has yet to return can be booked. A fixed window returns all its room at once, so one claim serves it anyway.
+create function fn.is_bookable(r sluice.rate_limits) returns boolean language sql immutable as $$
+  select r.algorithm in ('sliding_window', 'token_bucket') and r.scope = 'fleet' and r."limit" is not null
+$$;
+
+-- The total cost that a window can admit with bookings up to this time. p_horizon_us null: without bookings.
+create function fn.room_until(h fn.locked_window, p_horizon_us bigint) returns bigint language plpgsql immutable as $$
+begin
+  if p_horizon_us is null or not fn.can_book(h) then return fn.free_room(h); end if;
+  if (h.rule).algorithm = 'token_bucket' then return floor((h.state).level + fn.bucket_inflow(h.rule, h.now_us, p_horizon_us)); end if;
+  return (h.rule)."limit" - (fn.sliding_roll(h.state, h.rule, p_horizon_us)).used;
 end $$;
 
 -- The windows after these calls were admitted. p_start_us null: they start now.
@@ -56,7 +62,7 @@ begin
   return p_windows;
 end $$;
 
--- A fixed window opens with the claim, because another lane may start a call before the booked one.
+-- From when a call counts. A fixed window opens with the claim, because another call may start before the booked one.
 create function fn.counted_from_us(h fn.locked_window, p_start_us bigint) returns bigint language sql immutable as $$
   select case when (h.rule).algorithm in ('sliding_window', 'token_bucket') then greatest(h.now_us, p_start_us) else h.now_us end
 $$;
@@ -67,7 +73,7 @@ $$;
 create function fn.charge_marks(p_windows fn.locked_window[], p_start_us bigint, p_costs bigint[]) returns text
 language plpgsql immutable as $$
 declare
-  marks text;
+  charges text;
   h fn.locked_window;
   v_from_us bigint;
 begin
@@ -75,11 +81,19 @@ begin
     h := p_windows[i];
     continue when (h.rule).scope <> 'fleet' or (h.rule)."limit" is null;
     v_from_us := fn.counted_from_us(h, p_start_us);
-    marks := concat_ws(',', marks, concat_ws(':', case when (h.rule).by_partition then 'p' else 's' end,
-                                             fn.window_charged_us(h.rule, v_from_us, h.permit_ms), (h.rule).name, p_costs[i]));
+    charges := concat_ws(',', charges, concat_ws(
+      ':', case when (h.rule).by_partition then 'p' else 's' end,
+      fn.window_charged_us(h.rule, v_from_us, h.permit_ms), (h.rule).name, p_costs[i]));
   end loop;
-  return marks;
+  return charges;
 end $$;
+
+-- The charges of a lease (fn.charge_marks) as rows. p_cost: the cost in windows for which the charge names none.
+create function fn.read_charges(p_charges text, p_cost int)
+returns table (name text, of_partition boolean, us bigint, cost bigint) language sql immutable as $$
+  select split_part(x, ':', 3), x like 'p:%', split_part(x, ':', 2)::bigint, coalesce(nullif(split_part(x, ':', 4), '')::bigint, p_cost)
+    from string_to_table(p_charges, ',') x
+$$;
 
 -- For how long after p_now_us a call with this start may leave, in milliseconds. null: no rate limit applies.
 create function fn.booked_permit_ms(p_gate fn.gate, p_start_us bigint, p_now_us bigint) returns float8 language sql immutable as $$
@@ -96,8 +110,8 @@ create function fn.permits_last_ms(w sluice.rate_windows) returns int language s
   select w.permit_ms + fn.ms_until_booked(w.booked_until)
 $$;
 
--- Makes all workers return the booked calls that this closure may cover (src/db/notices.ts). null: any. PostgreSQL sends the
--- notification with the commit, so that it also arrives if the writer dies.
+-- Makes all workers return their unsent booked calls to these upstreams, of this partition key and of this lane
+-- (src/db/notices.ts). null: any. The notification is sent with the commit, so it also arrives if the writer dies.
 create function fn.recall(p_upstreams text[], p_partition text, p_lane bigint) returns void language plpgsql as $$
 begin
   -- A payload has at most 8,000 bytes.
@@ -105,7 +119,7 @@ begin
     'upstreams', case when cardinality(p_upstreams) <= 64 then p_upstreams end, 'partitionKey', p_partition, 'laneId', p_lane))::text);
 end $$;
 
--- After a cooldown of this row of `targets` has begun or grown.
+-- Recalls the calls that a row of `targets` covers, after its cooldown has begun or grown.
 create function fn.recall_target(p_kind text, p_name text, p_scope text) returns void language plpgsql as $$
 declare
   v_groups int[] := case when p_kind = 'limit' then fn.groups_under(array[p_name collate "default"]) end;
@@ -115,12 +129,9 @@ begin
                     case when p_kind = 'host' or p_scope = '' then null when p_scope = ' ' then '' else p_scope end, null);
 end $$;
 
-create function fn.free_room(h fn.locked_window) returns bigint language sql immutable as $$
-  select fn.window_room(h.state, h.rule) - h.saved - h.kept
-$$;
-
--- The margin of a sliding window costs quota only while jobs wait for its room. A window that was full counts as full for another
--- minute, because a pace just below the limit fills it only while the margins stay in it.
+-- A sliding window counts a call for longer than its period, because the call may arrive late. This says whether that
+-- extra time, the "margin", is given back when the call ends (sql/settle/window-charges.sql). That helps only a full
+-- window. It goes on for another minute, because a rate just below the limit fills the window only through margins.
 create function fn.returns_margins(w sluice.rate_windows, p_now timestamptz) returns boolean language sql stable as $$
   select coalesce(w.algorithm = 'sliding_window' and w.full_until > p_now - interval '1 minute', false)
 $$;
@@ -135,11 +146,4 @@ create function fn.pending_margin_us(w sluice.rate_windows, r sluice.rate_limits
 language sql immutable as $$
   select case when r.algorithm = 'sliding_window' and p_opens > fn.at_us(fn.us_of(p_now) + r.per_seconds * 500000::bigint)
               then (w.permit_ms + r.slack_ms) * 1000::bigint else 0 end
-$$;
-
--- The charges of a lease (fn.charge_marks) as rows. p_cost: the cost in windows for which the charge names none.
-create function fn.read_charges(p_charges text, p_cost int)
-returns table (name text, of_partition boolean, us bigint, cost bigint) language sql immutable as $$
-  select split_part(x, ':', 3), x like 'p:%', split_part(x, ':', 2)::bigint, coalesce(nullif(split_part(x, ':', 4), '')::bigint, p_cost)
-    from string_to_table(p_charges, ',') x
 $$;

@@ -1,7 +1,46 @@
--- The cost of a job: a vector with one element for each of its windows, in their order. The bucket of a worker is one of them.
+-- What a job costs under each of its rate limits: for example, 1 under a limit on calls and 800 under one on tokens.
+-- Claims and reports get the costs as an array in the order of p_windows, which includes the worker's own buckets.
 
--- A job adds to the virtual time of its lane the largest share that it takes from any window of all lanes, in units of
--- the smallest such window. Without such a window, it adds 1.
+-- For each limit, the cost that the job names applies, then the estimate of the limit, then the `cost` of the job.
+-- Estimates are made when a job is stored (src/engine/decisions/items/estimate-cost.ts), and here for jobs that are older than
+-- the rule. With `asks_first`, the job's next call is only a GET about an earlier call, and costs 1.
+create function fn.costs_of(j fn.candidate, p_windows fn.locked_window[]) returns bigint[] language plpgsql as $$
+declare
+  r sluice.rate_limits;
+  costs bigint[] := '{}';
+  v_cost bigint;
+begin
+  if j.asks_first then return array_fill(1, array[cardinality(p_windows)]); end if;
+  for i in 1 .. cardinality(p_windows) loop
+    r := p_windows[i].rule;
+    v_cost := (j.costs ->> fn.parent_limit(r.name))::bigint;
+    if v_cost is null and r.cost_from is not null then
+      v_cost := (select fn.estimate_cost(r.cost_from, fn.body_bytes(x), fn.window_largest_cost(r))
+                   from sluice.jobs x where x.id = j.job_id);
+    end if;
+    costs := costs || least(coalesce(v_cost, j.cost), fn.highest_charge(r));
+  end loop;
+  return costs;
+end $$;
+
+-- Caps the cost under the part of a limit that `live_reserve` leaves to jobs, so that every job fits. null: no cap.
+create function fn.highest_charge(r sluice.rate_limits) returns bigint language sql immutable as $$
+  select case when fn.is_job_limit(r.name) then fn.window_largest_cost(r) end
+$$;
+
+-- The costs of the first ready job of a lane (the jobs of one tenant, queue, upstream and account). null: it has none.
+create function fn.next_costs(p_lane bigint, p_windows fn.locked_window[]) returns bigint[] language plpgsql as $$
+declare
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  j fn.candidate;
+begin
+  select x.job_id, x.cost into j.job_id, j.cost from fn.first_jobs(p_lane, 1, v_now) x;
+  select y.costs, y.asks_first into j.costs, j.asks_first from sluice.jobs y where y.id = j.job_id;
+  return case when found then fn.costs_of(j, p_windows) end;
+end $$;
+
+-- Adds to the costs whether the job can never fit, and its cost in fair queuing among lanes. That is its largest share
+-- of any window that all lanes use, times the smallest capacity of these windows, and at least 1.
 create function fn.price_of(p_costs bigint[], p_windows fn.locked_window[]) returns fn.price language plpgsql as $$
 declare
   price fn.price := row(p_costs, 1, false);
@@ -24,39 +63,6 @@ begin
     if not (p_windows[i].rule).by_partition then unit := least(unit, fn.fair_capacity(p_windows[i].rule)); end if;
   end loop;
   return coalesce(unit, fn.nominal_capacity());
-end $$;
-
--- The costs of the first job of a lane. null: it has none.
-create function fn.next_costs(p_lane bigint, p_windows fn.locked_window[]) returns bigint[] language plpgsql as $$
-declare
-  v_now timestamptz := fn.at_us(fn.clock_us());
-  j fn.candidate;
-begin
-  select x.job_id, x.cost into j.job_id, j.cost from fn.first_jobs(p_lane, 1, v_now) x;
-  select y.costs, y.asks_first into j.costs, j.asks_first from sluice.jobs y where y.id = j.job_id;
-  return case when found then fn.costs_of(j, p_windows) end;
-end $$;
-
--- For each limit, the cost that the job names applies, then the estimate of the limit, then the `cost` of the job.
--- Estimates are made when a job is stored (src/engine/decisions/items/estimate-cost.ts), and here for jobs that are older than
--- the rule.
-create function fn.costs_of(j fn.candidate, p_windows fn.locked_window[]) returns bigint[] language plpgsql as $$
-declare
-  r sluice.rate_limits;
-  costs bigint[] := '{}';
-  v_cost bigint;
-begin
-  if j.asks_first then return array_fill(1, array[cardinality(p_windows)]); end if;
-  for i in 1 .. cardinality(p_windows) loop
-    r := p_windows[i].rule;
-    v_cost := (j.costs ->> fn.parent_limit(r.name))::bigint;
-    if v_cost is null and r.cost_from is not null then
-      v_cost := (select fn.estimate_cost(r.cost_from, fn.body_bytes(x), fn.window_largest_cost(r))
-                   from sluice.jobs x where x.id = j.job_id);
-    end if;
-    costs := costs || least(coalesce(v_cost, j.cost), fn.highest_charge(r));
-  end loop;
-  return costs;
 end $$;
 
 -- The bytes of `body`, `body_text` or `body_base64`. The last two are stored as JSON strings.
@@ -135,8 +141,3 @@ begin
 exception when data_exception or program_limit_exceeded then
   return 0;
 end $$;
-
--- The highest charge for one job, so that no job is too large for a job limit. null: any.
-create function fn.highest_charge(r sluice.rate_limits) returns bigint language sql immutable as $$
-  select case when fn.is_job_limit(r.name) then fn.window_largest_cost(r) end
-$$;

@@ -1,4 +1,6 @@
--- What a pack costs (sql/claim/7-take/packs.sql): in each window, as much as its most expensive job, or the sum of its jobs.
+-- The cost of a pack: one call to a bulk endpoint that carries several jobs. The claim uses these functions while it
+-- fills a pack (sql/claim/7-take/packs.sql). A limit on items or on estimated costs is charged the sum of the jobs, and
+-- any other limit the cost of the most expensive job. Each array has one element for each rate window.
 
 create function fn.sums_items(r sluice.rate_limits) returns boolean language sql immutable as $$
   select r.per_item is true or r.cost_from is not null
@@ -23,8 +25,8 @@ begin
   return p_pack;
 end $$;
 
--- The most that a call may cost in each window. p_taken: by the calls of this turn. p_start_us: the booked start of the
--- call, in which case the windows have been charged for those calls. null: it starts now.
+-- The most that a pack may cost in each window. p_start_us: its future start (book.sql); null: it starts now.
+-- p_taken: the cost of the calls that were picked before it. With a future start, the windows already include that.
 create function fn.room_for_pack(p_room fn.room, p_taken bigint[], p_start_us bigint) returns bigint[]
 language plpgsql immutable as $$
 begin

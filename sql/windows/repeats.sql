@@ -1,9 +1,52 @@
--- The budget for repeats. Under `retry.for_s`, a bad job is tried for hours, and must leave the quota to the good ones.
--- Each rate window has a token bucket for repeats. While it has tokens, a job keeps its usual pause. Otherwise, it
--- waits for its turn. A short limit soon has room again, so a job uses its attempts first. A long limit, per hour or
--- more, stays spent. So its budget books every repeat, and gets back those that succeed.
+-- Keeps failing jobs from using up a rate limit. Under `retry.for_s`, a job is tried for hours. So each rate window has
+-- a "budget": a token bucket for "repeats", the next calls of failed jobs. For example, a limit of 600 an hour earns
+-- 100 repeats an hour, and saves up to 60. If the budget is in debt, fn.settle delays the job until its repeat is
+-- earned. A budget is stored as the time at which it is full again. It only moves `due_at`, and no claim reads it.
 --
--- A budget only moves the time at which a job is due. The claim reads no budget.
+-- A "short" limit soon has room again, so its budget applies only after a job has used its attempts. A "long" limit,
+-- per hour or more, stays spent. So its budget is charged for every repeat, and gets back those that succeed.
+
+-- Charges the budgets for the repeat of each failed call, and delays its jobs: until `latest_at` at most, or until
+-- `patient_at` under a short limit or in an outage. Budgets are the last locks that a settle waits for, by id.
+create function fn.book_repeats(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
+declare
+  booking record;
+  v_due timestamptz;
+begin
+  for booking in
+    select b.*, c.*
+      from (select e.lane_id, max(e.charges) as charges, min(e.latest_at) as latest_at, min(e.patient_at) as patient_at,
+                   bool_or(e.is_excused) as is_excused,
+                   array_agg(e.job_id) filter (where e.latest_at is not null) as jobs,
+                   -- `asks_first`: a GET checks the effect of this call before the repeat, and costs too.
+                   1 + count(*) filter (where e.asks_first) as calls
+              from unnest(p_ended) e
+             group by e.lane_id, coalesce(e.pack_id, e.job_id)
+            having count(e.latest_at) + count(e.failed_for) > 0) c
+     cross join lateral fn.budgets_of(c.lane_id, c.charges) b
+     where b.is_long or c.patient_at is not null
+     order by b.id, c.latest_at nulls first
+  loop
+    if booking.jobs is null then
+      -- A success pays for itself and for one failure, so an API that fails at random leaves no debt.
+      update sluice.repeat_budgets b set full_at = b.full_at - 2 * booking.cost
+       where b.id = booking.id and b.full_at > p_now;
+      continue;
+    end if;
+    v_due := fn.spend_budget(booking.id, booking.cost * booking.calls, booking.savings, p_now);
+    continue when v_due <= p_now;
+    if booking.is_long and not booking.is_excused then
+      v_due := fn.repeat_in_debt(booking.id, booking.cost * booking.calls, booking.savings, booking.jobs[1],
+                                 booking.patient_at is null, v_due, p_now);
+    else
+      -- An outage spaces its probes itself.
+      v_due := least(v_due, coalesce(booking.patient_at, p_now));
+    end if;
+    v_due := least(v_due, booking.latest_at);
+    update sluice.parked_jobs p set due_at = v_due, budget_id = booking.id
+     where p.job_id = any (booking.jobs) and (p.due_at <= v_due) is true;
+  end loop;
+end $$;
 
 -- The budgets of the windows that a call was charged to. `cost`: how long the budget needs to earn such a call.
 -- `savings`: how much of that time it can save. A budget earns a sixth of its limit, and saves a tenth.
@@ -22,8 +65,55 @@ returns table (id bigint, is_shared boolean, is_long boolean, cost interval, sav
    where r."limit" > 0 and c.cost > 0
 $$;
 
--- Until when the job may wait for its turn. It gets a call shortly before its time, its key or its `expires_at` is up.
--- After that call, it waits only for the end of its time or its key, if that ends the job.
+-- Books one more call, and returns when the budget has earned it.
+create function fn.spend_budget(p_budget bigint, p_cost interval, p_savings interval, p_now timestamptz)
+returns timestamptz language plpgsql set sluice.plan = 'no_sorts' as $$
+declare
+  -- A job cannot always wait for the budget, and jobs get cancelled. The resulting debt must not last for days.
+  -- With max(), a plan that was made for a small table reads the index of all scheduled jobs.
+  v_latest timestamptz := p_savings + greatest(
+    p_now + p_savings,
+    (select p.due_at from sluice.parked_jobs p where p.budget_id = p_budget order by 1 desc limit 1));
+  v_full timestamptz;
+begin
+  insert into sluice.repeat_budgets as b (id, full_at) values (p_budget, p_now + p_cost)
+      on conflict (id) do update set full_at = greatest(p_now, least(b.full_at, v_latest)) + p_cost
+  returning b.full_at into v_full;
+  return v_full - p_savings;
+end $$;
+
+-- When a job is due under a long limit whose budget earns its repeat only at p_due. That can take hours, and the job
+-- may be a good one. So some repeats go earlier, mostly while the debt is within the savings. They stay charged.
+create function fn.repeat_in_debt(
+  p_budget bigint, p_cost interval, p_savings interval, p_job uuid, p_has_attempts boolean, p_due timestamptz,
+  p_now timestamptz
+) returns timestamptz language plpgsql set sluice.plan = 'no_sorts' as $$
+declare
+  is_small_debt constant boolean := p_due <= p_now + p_savings;
+  own sluice.parked_jobs := (select p from sluice.parked_jobs p where p.job_id = p_job);
+  ahead sluice.parked_jobs := (
+    select p from sluice.parked_jobs p where p.budget_id = p_budget order by p.due_at limit 1);
+  v_at timestamptz := greatest(own.due_at, p_now + (p_now - least(own.failing_since, ahead.failing_since)) / 4);
+begin
+  -- The API may be down, so one of the waiting jobs keeps trying.
+  if is_small_debt and (ahead.due_at <= v_at + interval '1 minute') is not true then
+    return least(p_due, v_at);
+  end if;
+  -- Most failures pass, so the first three repeats do not wait.
+  if is_small_debt and p_has_attempts and own.attempts_used <= 3 then return p_now; end if;
+  -- A second call does not queue behind the bad jobs of other lanes, while a reserve lasts. The reserve earns a
+  -- thirtieth of the limit. It is the row with the id `~ p_budget`, and the lock of the budget covers it.
+  if own.attempts_used is distinct from 1
+     or exists (select from sluice.parked_jobs p where p.lane_id = own.lane_id and p.budget_id is not null)
+     or exists (select from sluice.repeat_budgets b where b.id = ~ p_budget and b.full_at > p_now + p_savings) then
+    return p_due;
+  end if;
+  perform fn.spend_budget(~ p_budget, 5 * p_cost, p_savings, p_now);
+  return p_now;
+end $$;
+
+-- Until when a budget may delay the job. It gets a call shortly before `for_s`, its idempotency key or `expires_at`
+-- runs out. After that call, it waits only for the end of `for_s` or of the key, if that ends the job.
 create function fn.latest_repeat(r sluice.running_jobs, o fn.outcome, p_now timestamptz) returns timestamptz
 language plpgsql stable as $$
 declare
@@ -43,91 +133,6 @@ begin
     if v_end > p_now then v_latest := least(v_latest, v_end); end if;
   end loop;
   return v_latest;
-end $$;
-
--- Books the repeat of each failed call, and gives it its turn. After it has locked a budget, a settle waits for no lock
--- but that of a later budget.
-create function fn.book_repeats(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
-declare
-  x record;
-  v_due timestamptz;
-begin
-  for x in
-    select b.*, c.*
-      from (select e.lane_id, max(e.charges) as charges, min(e.latest_at) as latest_at, min(e.patient_at) as patient_at,
-                   bool_or(e.is_excused) as is_excused,
-                   array_agg(e.job_id) filter (where e.latest_at is not null) as jobs,
-                   -- The lookup that comes before the next call costs too.
-                   1 + count(*) filter (where e.asks_first) as calls
-              from unnest(p_ended) e
-             group by e.lane_id, coalesce(e.pack_id, e.job_id)
-            having count(e.latest_at) + count(e.failed_for) > 0) c
-     cross join lateral fn.budgets_of(c.lane_id, c.charges) b
-     where b.is_long or c.patient_at is not null
-     order by b.id, c.latest_at nulls first
-  loop
-    if x.jobs is null then
-      -- A success pays for itself and for one failure, so an API that fails at random leaves no debt.
-      update sluice.repeat_budgets b set full_at = b.full_at - 2 * x.cost where b.id = x.id and b.full_at > p_now;
-      continue;
-    end if;
-    v_due := fn.spend_budget(x.id, x.cost * x.calls, x.savings, p_now);
-    continue when v_due <= p_now;
-    if x.is_long and not x.is_excused then
-      v_due := fn.repeat_in_debt(x.id, x.cost * x.calls, x.savings, x.jobs[1], x.patient_at is null, v_due, p_now);
-    else
-      -- An outage spaces its probes itself.
-      v_due := least(v_due, coalesce(x.patient_at, p_now));
-    end if;
-    v_due := least(v_due, x.latest_at);
-    update sluice.parked_jobs p set due_at = v_due, budget_id = x.id
-     where p.job_id = any (x.jobs) and (p.due_at <= v_due) is true;
-  end loop;
-end $$;
-
--- The turns of a long limit are far apart, and a job that has failed may be a good one. So some calls go before their
--- turn, mostly while the debt is no larger than the savings. They stay booked.
-create function fn.repeat_in_debt(
-  p_budget bigint, p_cost interval, p_savings interval, p_job uuid, p_has_attempts boolean, p_due timestamptz,
-  p_now timestamptz
-) returns timestamptz language plpgsql set sluice.plan = 'no_sorts' as $$
-declare
-  is_small constant boolean := p_due <= p_now + p_savings;
-  own sluice.parked_jobs := (select p from sluice.parked_jobs p where p.job_id = p_job);
-  ahead sluice.parked_jobs := (
-    select p from sluice.parked_jobs p where p.budget_id = p_budget order by p.due_at limit 1);
-  v_at timestamptz := greatest(own.due_at, p_now + (p_now - least(own.failing_since, ahead.failing_since)) / 4);
-begin
-  -- The API may be down, so one of the waiting jobs keeps asking.
-  if is_small and (ahead.due_at <= v_at + interval '1 minute') is not true then return least(p_due, v_at); end if;
-  -- Most failures pass, so the first three repeats do not wait.
-  if is_small and p_has_attempts and own.attempts_used <= 3 then return p_now; end if;
-  -- A second call does not queue behind the bad jobs of other lanes, while a reserve lasts. The reserve earns a
-  -- thirtieth of the limit, and the lock of the budget covers it.
-  if own.attempts_used is distinct from 1
-     or exists (select from sluice.parked_jobs p where p.lane_id = own.lane_id and p.budget_id is not null)
-     or exists (select from sluice.repeat_budgets b where b.id = ~ p_budget and b.full_at > p_now + p_savings) then
-    return p_due;
-  end if;
-  perform fn.spend_budget(~ p_budget, 5 * p_cost, p_savings, p_now);
-  return p_now;
-end $$;
-
--- Books one more call, and returns when the budget has earned it.
-create function fn.spend_budget(p_budget bigint, p_cost interval, p_savings interval, p_now timestamptz)
-returns timestamptz language plpgsql set sluice.plan = 'no_sorts' as $$
-declare
-  -- A job cannot always wait for its turn, and jobs get cancelled. The debt that this leaves must not last for days.
-  -- With max(), a plan that was made for a small table reads the index of all scheduled jobs.
-  v_latest timestamptz := p_savings + greatest(
-    p_now + p_savings,
-    (select p.due_at from sluice.parked_jobs p where p.budget_id = p_budget order by 1 desc limit 1));
-  v_full timestamptz;
-begin
-  insert into sluice.repeat_budgets as b (id, full_at) values (p_budget, p_now + p_cost)
-      on conflict (id) do update set full_at = greatest(p_now, least(b.full_at, v_latest)) + p_cost
-  returning b.full_at into v_full;
-  return v_full - p_savings;
 end $$;
 
 -- A job has succeeded after it had been failing, so the cause may be gone. Each such job ends the wait of a few others,
@@ -150,7 +155,7 @@ begin
          cross join lateral (select z.job_id from sluice.parked_jobs z where z.budget_id = b.id
                               order by z.due_at limit 4 for no key update skip locked) y);
     else
-      -- A passing failure says nothing about jobs that have been failing for long. The youngest have the last turns.
+      -- A passing failure says nothing about jobs that have been failing for long. The youngest are due last.
       v_jobs := array(
         select y.job_id
           from fn.budgets_of(e.lane_id, e.charges) b
@@ -185,7 +190,7 @@ begin
    where p.job_id = any (array(select unnest(fn.lock_next_repeats(l.id)) from unnest(v_lanes) l (id)));
 end $$;
 
--- The few jobs of a lane whose turns come first.
+-- The first few jobs that a budget delays in a lane (the jobs of one tenant, queue, upstream and account).
 create function fn.lock_next_repeats(p_lane bigint) returns uuid[] language plpgsql set sluice.plan = 'no_sorts' as $$
 begin
   return array(select p.job_id from sluice.parked_jobs p where p.lane_id = p_lane and p.budget_id is not null

@@ -1,7 +1,8 @@
--- The row of a rate window. Each claim rewrites it, and PostgreSQL keeps all its versions while another session keeps a
--- snapshot open. So these functions use the idiom for such rows (docs/internals/architecture.md).
+-- Reads, locks and writes the row of a rate window, for claims and settles. Each claim rewrites the row, and an open
+-- snapshot keeps all old versions, which a read with `=` would visit. The newest version mostly has the last index
+-- entry, so `between … order by … desc limit 1` finds it first. Locks and updates then use its ctid.
 
--- The version that this statement sees, and its place. It takes no lock, so only a window without a row has none.
+-- The version that this statement sees, and its ctid. It takes no lock, so only a window without a row has none.
 -- PostgreSQL inlines this function.
 create function fn.find_window(p_limit text, p_partition text) returns table (at tid, state sluice.rate_windows)
 language sql stable as $$
@@ -24,7 +25,7 @@ begin
   loop
     select * into w from sluice.rate_windows x where x.ctid = (select n.at from fn.find_window(p_limit, p_partition) n)
        for no key update;
-    -- If another transaction has rewritten the row meanwhile, it has a new place.
+    -- If another transaction has rewritten the row meanwhile, it has a new ctid.
     exit when found or not fn.has_window(p_limit, p_partition);
   end loop;
   return w;

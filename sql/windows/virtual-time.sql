@@ -1,14 +1,55 @@
--- Whose turn it is: start-time fair queuing, with one set of virtual times for each rate window.
+-- Start-time fair queuing: the arithmetic by which a claim (sql/claim/3-contest) shares a rate window among "flows". A
+-- flow is the jobs of one tenant in one "group", which is a queue at an upstream. The tenant's live calls (those
+-- through the gateway) are a separate flow.
 --
--- A flow is the lanes of one tenant in one group. A turn adds to a flow's virtual time the share of the window's
--- capacity that its jobs took, divided by the weight of its queue. The flow with the lowest time is next. The times are
--- stored relative to the lowest one, so a flow without an entry is at the front, and has no credit for the time in
--- which it was idle.
+-- The flow with the lowest virtual time goes next. Its time then grows by the share of the window that it took, divided
+-- by the relative weight of its queue: by 0.1 for 10 calls of 100, or by 0.05 at twice the lowest weight. Times are
+-- stored relative to the lowest. So a flow without an entry is at the front, but has no credit for idling.
 --
--- The times of a window are in its column `turns`. They have two levels:
--- {"": {tenant: time}, tenant: {group: time}}. So tenants take turns, and then the
--- groups of each tenant. lanes.sql orders the lanes of a flow. The tickets of a tenant in a group are a flow of their
--- own (tickets.sql), which takes turns on the second level.
+-- The column `turns` of a window has the times on two levels: {"": {tenant: time}, tenant: {flow name: time}}. So
+-- tenants take turns, and then the flows of each tenant. sql/lanes/lanes.sql orders the accounts within a flow.
+
+-- The times of a window after flow f has taken this share. p_rivals: the competing flows, including f.
+create function fn.advance_flow(p_times jsonb, f fn.flow, p_rivals fn.flow[], p_share float8) returns jsonb
+language plpgsql immutable as $$
+declare
+  tenants text[];
+  groups text[];
+  amount float8;
+begin
+  select array_agg(r.tenant), array_agg(fn.flow_name(r.group_id, r.is_live)) filter (where r.tenant = f.tenant),
+         p_share * min(r.weight) / f.weight
+    into tenants, groups, amount from unnest(p_rivals) r;
+  return (
+    select coalesce(jsonb_object_agg(e.key, e.value), '{}') from jsonb_each(p_times) e where e.key = any (tenants)
+  ) || jsonb_build_object(
+    '', fn.advance_time(p_times -> '', f.tenant, tenants, amount),
+    f.tenant, fn.advance_time(p_times -> f.tenant, fn.flow_name(f.group_id, f.is_live), groups, amount));
+end $$;
+
+-- The times of one level after p_who has taken p_amount. p_rivals: all that compete now, including p_who. No time is
+-- over two capacities ahead, which bounds how long others go first. Only the highest times are kept, to bound the row.
+create function fn.advance_time(p_times jsonb, p_who text, p_rivals text[], p_amount float8) returns jsonb
+language plpgsql immutable as $$
+declare
+  k_max_ahead constant float8 := 2;
+  k_max_kept constant int := 128;
+  own float8 := fn.virtual_time(p_times, p_who) + p_amount;
+  front float8 := greatest(own - k_max_ahead, (select min(fn.virtual_time(p_times, r)) from unnest(p_rivals) r));
+begin
+  return (select coalesce(jsonb_object_agg(x.key, x.time - front), '{}')
+            from (select e.key, e.value::float8 as time
+                    from jsonb_each_text(coalesce(p_times, '{}') || jsonb_build_object(p_who, own)) e
+                   where e.value::float8 > front order by 2 desc limit k_max_kept) x);
+end $$;
+
+-- How far flow a is ahead of flow b in a window, as a share of its capacity.
+create function fn.lead_over(p_times jsonb, a fn.flow, b fn.flow) returns float8 language sql stable as $$
+  select case when a.tenant = b.tenant
+              then fn.virtual_time(p_times -> a.tenant, fn.flow_name(a.group_id, a.is_live))
+                   - fn.virtual_time(p_times -> a.tenant, fn.flow_name(b.group_id, b.is_live))
+              else fn.virtual_time(p_times -> '', a.tenant) - fn.virtual_time(p_times -> '', b.tenant) end
+$$;
 
 -- The flow of the lanes that have this value in their column `tenant`. A claim decodes that value only here.
 create function fn.flow_of(p_group int, p_lane_tenant text, p_weight float8) returns fn.flow
@@ -28,55 +69,11 @@ create function fn.virtual_time(p_times jsonb, p_who text) returns float8 langua
   select coalesce((p_times ->> p_who)::float8, 0)
 $$;
 
--- Stands for the capacity where turns are taken without a limit on starts.
-create function fn.nominal_capacity() returns bigint language sql immutable as $$
-  select 1024::bigint
-$$;
-
--- The times of one level after a turn of p_who. p_rivals: all that compete now, including p_who. No time is more than
--- two capacities ahead, which bounds how long another flow can go first. Only the highest times are kept, to bound the
--- row.
-create function fn.advance_time(p_times jsonb, p_who text, p_rivals text[], p_amount float8) returns jsonb
-language plpgsql immutable as $$
-declare
-  k_max_ahead constant float8 := 2;
-  k_max_kept constant int := 128;
-  own float8 := fn.virtual_time(p_times, p_who) + p_amount;
-  front float8 := greatest(own - k_max_ahead, (select min(fn.virtual_time(p_times, r)) from unnest(p_rivals) r));
-begin
-  return (select coalesce(jsonb_object_agg(x.key, x.time - front), '{}')
-            from (select e.key, e.value::float8 as time
-                    from jsonb_each_text(coalesce(p_times, '{}') || jsonb_build_object(p_who, own)) e
-                   where e.value::float8 > front order by 2 desc limit k_max_kept) x);
-end $$;
-
--- The times of a window after flow f has taken this share of its capacity. p_rivals: the flows that compete for it,
--- including f.
-create function fn.advance_flow(p_times jsonb, f fn.flow, p_rivals fn.flow[], p_share float8) returns jsonb
-language plpgsql immutable as $$
-declare
-  tenants text[];
-  groups text[];
-  amount float8;
-begin
-  select array_agg(r.tenant), array_agg(fn.flow_name(r.group_id, r.is_live)) filter (where r.tenant = f.tenant),
-         p_share * min(r.weight) / f.weight
-    into tenants, groups, amount from unnest(p_rivals) r;
-  return (
-    select coalesce(jsonb_object_agg(e.key, e.value), '{}') from jsonb_each(p_times) e where e.key = any (tenants)
-  ) || jsonb_build_object(
-    '', fn.advance_time(p_times -> '', f.tenant, tenants, amount),
-    f.tenant, fn.advance_time(p_times -> f.tenant, fn.flow_name(f.group_id, f.is_live), groups, amount));
-end $$;
-
--- How far flow a is ahead of flow b in a window, as a share of its capacity.
-create function fn.lead_over(p_times jsonb, a fn.flow, b fn.flow) returns float8 language sql stable as $$
-  select case when a.tenant = b.tenant
-              then fn.virtual_time(p_times -> a.tenant, fn.flow_name(a.group_id, a.is_live))
-                   - fn.virtual_time(p_times -> a.tenant, fn.flow_name(b.group_id, b.is_live))
-              else fn.virtual_time(p_times -> '', a.tenant) - fn.virtual_time(p_times -> '', b.tenant) end
-$$;
-
 create function fn.fair_capacity(r sluice.rate_limits) returns bigint language sql immutable as $$
   select case when r."limit" > 0 then fn.window_capacity(r) else coalesce(r.max_in_flight, fn.nominal_capacity()) end
+$$;
+
+-- Stands for the capacity if no limit gives one.
+create function fn.nominal_capacity() returns bigint language sql immutable as $$
+  select 1024::bigint
 $$;

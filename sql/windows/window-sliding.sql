@@ -1,10 +1,10 @@
--- sliding_window: at most `limit` starts in every interval of one period, wherever it lies.
+-- sliding_window (called by window.sql): at most `limit` starts in every interval of one period, wherever it lies.
 --
--- The period is cut into 100 slots, and `ring` has the cost that was admitted in each. An admission is recorded 40 ms before
--- its permit ends, so a start leaves at most 40 ms after the recorded time. A recorded time counts for the period + 40 ms +
--- the slack for arrival. So when a start is admitted, all starts that could share an interval of one period with it count.
---
--- When the times of a call are known, its charge can move to an earlier slot (window-charges.sql). `anchor_at` is when the ring was built.
+-- The period is cut into 100 slots of `width_us`. `ring` has the cost that was admitted in each, from slot `tail` to
+-- slot `head`, and was built at `anchor_at`. A call is recorded 40 ms before its permit (the time in which it may
+-- leave) ends. It counts for `horizon_us`: the period plus a "margin" of 40 ms and the slack for arrival. So when a
+-- start is admitted, all starts that could share an interval of one period with it count.
+-- When the real times of a call are known, its charge can move to an earlier slot (sql/settle/window-charges.sql).
 
 create function fn.sliding_charged_us(now_us bigint, permit_ms float8) returns bigint language sql immutable as $$
   select now_us + (greatest(0, permit_ms - 40) * 1000)::bigint

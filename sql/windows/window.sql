@@ -1,15 +1,66 @@
--- Rate windows: how much a limit has admitted, how much room is left, and when there is more.
+-- Rate windows: how much a limit has admitted, how much room is left, and when there is more. Claims, settles and
+-- reports call these pure functions with a limit `r` and its counter `w`, which they first "roll" to the present. An
+-- admitted call must leave within a short time, its "permit". Times are microseconds since 1970.
 --
--- This file has the rules that all algorithms share, and chooses the functions of each algorithm by its name. Each
--- algorithm has its own file. Times are microseconds since 1970 on the database's clock. src/engine/model/windows/rate-window.ts
--- does the same in TypeScript. A property test compares the two.
+-- Each algorithm has its own file. A property test compares them with src/engine/model/windows/rate-window.ts.
 
-create function fn.no_algorithm(name text, result anyelement) returns anyelement language plpgsql immutable as $$
+-- The window at now_us: without what no longer counts, and under the rule of r if that has changed.
+create function fn.window_roll(w sluice.rate_windows, r sluice.rate_limits, now_us bigint)
+returns sluice.rate_windows language plpgsql immutable as $$
+declare
+  fresh sluice.rate_windows;
 begin
-  raise exception 'there is no rate limit algorithm "%"', name;
+  if w.algorithm <> r.algorithm then
+    -- An interval that spans the change is bounded by the old limit plus the new one.
+    fresh := fn.window_empty(r, w.partition_key, now_us);
+    fresh.paused := w.paused;
+    fresh.permit_ms := w.permit_ms;
+    fresh.booked_until := w.booked_until;
+    return case when w.used > 0 then fn.window_add(fresh, r, now_us, w.used) else fresh end;
+  end if;
+  return case r.algorithm
+    when 'sliding_window' then fn.sliding_roll(w, r, now_us)
+    when 'fixed_window' then fn.fixed_roll(w, r, now_us)
+    when 'calendar_window' then fn.fixed_roll(w, r, now_us)
+    when 'token_bucket' then fn.bucket_roll(w, r, now_us)
+    else fn.no_algorithm(r.algorithm, w) end;
 end $$;
 
--- The most that the window holds.
+-- The cost that a rolled window admits now.
+create function fn.window_room(w sluice.rate_windows, r sluice.rate_limits) returns bigint language sql immutable as $$
+  select case when r."limit" is null then 2147483647
+              when r."limit" = 0 then 0
+              else greatest(0, fn.window_capacity(r) - w.used) end
+$$;
+
+-- When a rolled window admits `need`: now_us if it does already, null if it never will.
+create function fn.window_opens_us(w sluice.rate_windows, r sluice.rate_limits, now_us bigint, need bigint) returns bigint
+language sql immutable as $$
+  select case when fn.window_room(w, r) >= need then now_us
+              when r."limit" = 0 or fn.window_capacity(r) < need then null
+              else fn.window_frees_us(w, r, now_us, need) end
+$$;
+
+-- The same as a timestamp; infinity: never.
+create function fn.opens_at(w sluice.rate_windows, r sluice.rate_limits, p_now_us bigint, p_cost bigint)
+returns timestamptz language sql immutable as $$
+  select coalesce(fn.at_us(fn.window_opens_us(w, r, p_now_us, p_cost)), 'infinity')
+$$;
+
+-- A rolled window after an admission.
+create function fn.window_charge(w sluice.rate_windows, r sluice.rate_limits, now_us bigint, permit_ms float8, cost bigint)
+returns sluice.rate_windows language plpgsql immutable as $$
+declare
+  -- PostgreSQL inlines fn.window_add only if its arguments are simple. So this variable saves 20 µs.
+  v_charged_us bigint := fn.window_charged_us(r, now_us, permit_ms);
+begin
+  if r."limit" is null then return w; end if;
+  -- While a sliding window has a later charge, an earlier permit can outlast this one.
+  w.permit_ms := greatest(ceil(permit_ms), case when (w.head + 1) * w.width_us > v_charged_us then w.permit_ms end);
+  return fn.window_add(w, r, v_charged_us, cost);
+end $$;
+
+-- The total cost that an empty window admits at once.
 create function fn.window_capacity(r sluice.rate_limits) returns bigint language sql immutable as $$
   select case r.algorithm
     when 'sliding_window' then r."limit"::bigint
@@ -63,28 +114,6 @@ returns sluice.rate_windows language sql immutable as $$
     else fn.no_algorithm(w.algorithm, w) end
 $$;
 
--- The window at now_us: without what no longer counts, and under the rule of r if that has changed.
-create function fn.window_roll(w sluice.rate_windows, r sluice.rate_limits, now_us bigint)
-returns sluice.rate_windows language plpgsql immutable as $$
-declare
-  fresh sluice.rate_windows;
-begin
-  if w.algorithm <> r.algorithm then
-    -- An interval that spans the change is bounded by the old limit plus the new one.
-    fresh := fn.window_empty(r, w.partition_key, now_us);
-    fresh.paused := w.paused;
-    fresh.permit_ms := w.permit_ms;
-    fresh.booked_until := w.booked_until;
-    return case when w.used > 0 then fn.window_add(fresh, r, now_us, w.used) else fresh end;
-  end if;
-  return case r.algorithm
-    when 'sliding_window' then fn.sliding_roll(w, r, now_us)
-    when 'fixed_window' then fn.fixed_roll(w, r, now_us)
-    when 'calendar_window' then fn.fixed_roll(w, r, now_us)
-    when 'token_bucket' then fn.bucket_roll(w, r, now_us)
-    else fn.no_algorithm(r.algorithm, w) end;
-end $$;
-
 -- A window that has admitted nothing.
 create function fn.window_empty(r sluice.rate_limits, p_partition text, now_us bigint)
 returns sluice.rate_windows language plpgsql immutable as $$
@@ -109,21 +138,6 @@ create function fn.window_largest_cost(r sluice.rate_limits) returns bigint lang
   select case when coalesce(r."limit", 0) = 0 then 2147483647 else fn.window_capacity(r) end
 $$;
 
--- The cost that a rolled window admits now.
-create function fn.window_room(w sluice.rate_windows, r sluice.rate_limits) returns bigint language sql immutable as $$
-  select case when r."limit" is null then 2147483647
-              when r."limit" = 0 then 0
-              else greatest(0, fn.window_capacity(r) - w.used) end
-$$;
-
--- When a rolled window admits `need`: now_us if it does already, null if it never will.
-create function fn.window_opens_us(w sluice.rate_windows, r sluice.rate_limits, now_us bigint, need bigint) returns bigint
-language sql immutable as $$
-  select case when fn.window_room(w, r) >= need then now_us
-              when r."limit" = 0 or fn.window_capacity(r) < need then null
-              else fn.window_frees_us(w, r, now_us, need) end
-$$;
-
 -- How long an admission at now_us may wait for its start, in milliseconds. null: no limit on starts, so no permit is
 -- needed.
 -- wanted_ms: how long the worker needs. The permit is half a period at most, so that a distant worker costs only a part of
@@ -135,20 +149,6 @@ returns float8 language sql immutable as $$
     least(greatest(40, least(r.per_seconds * 10, 1000), wanted_ms), r.per_seconds * 500,
           (fn.window_ends_us(w, r, now_us) - now_us) / 1000.0)::float8 end
 $$;
-
--- A rolled window after an admission.
-create function fn.window_charge(w sluice.rate_windows, r sluice.rate_limits, now_us bigint, permit_ms float8, cost bigint)
-returns sluice.rate_windows language plpgsql immutable as $$
-declare
-  -- A variable, because PostgreSQL expands fn.window_add in place only if its arguments are simple. A call takes 20 µs
-  -- more.
-  v_charged_us bigint := fn.window_charged_us(r, now_us, permit_ms);
-begin
-  if r."limit" is null then return w; end if;
-  -- While a sliding window has a later charge, an earlier permit can outlast this one.
-  w.permit_ms := greatest(ceil(permit_ms), case when (w.head + 1) * w.width_us > v_charged_us then w.permit_ms end);
-  return fn.window_add(w, r, v_charged_us, cost);
-end $$;
 
 -- Corrects a charge by the difference between what a call has cost and what was charged for it. If the charge no longer
 -- counts, nothing changes.
@@ -173,12 +173,6 @@ language sql immutable as $$
   select w.paused or r."limit" = 0
 $$;
 
--- When the window has room for this cost; infinity: never.
-create function fn.opens_at(w sluice.rate_windows, r sluice.rate_limits, p_now_us bigint, p_cost bigint)
-returns timestamptz language sql immutable as $$
-  select coalesce(fn.at_us(fn.window_opens_us(w, r, p_now_us, p_cost)), 'infinity')
-$$;
-
 -- When a window is empty again that is full now.
 create function fn.full_window_ends_us(r sluice.rate_limits, p_now_us bigint) returns bigint language plpgsql immutable as $$
 declare
@@ -186,4 +180,9 @@ declare
 begin
   w := fn.window_charge(w, r, p_now_us, fn.window_permit_ms(w, r, p_now_us, 0), fn.window_capacity(r));
   return fn.window_opens_us(w, r, p_now_us, fn.window_capacity(r));
+end $$;
+
+create function fn.no_algorithm(name text, result anyelement) returns anyelement language plpgsql immutable as $$
+begin
+  raise exception 'there is no rate limit algorithm "%"', name;
 end $$;

@@ -1,6 +1,8 @@
--- The activity of these batches, in order: of as many as the budget allows, and at least of one.
--- unfinished: a job of the batch has not ended, including jobs of its duplicates. own_active: a job that the batch created
--- runs, or will run without a person's help.
+-- Cheap answers for the lists of batches and items (src/features/batches), which cannot afford to count every job.
+-- A *duplicate* is an item whose idempotency key already had a job. That job counts for the item's batch too.
+
+-- A row for each of these batches, in order. It may stop after reading p_max_items items, but returns at least one row.
+-- unfinished: a job of the batch has not ended. own_active: a job that the batch created is neither ended nor held.
 create function fn.batch_activity(p_ids uuid[], p_max_unfinished int, p_max_items int)
 returns table (id uuid, unfinished boolean, own_active boolean) language plpgsql stable
 set sluice.plan = 'lookups' as $$
@@ -61,8 +63,8 @@ begin
   end loop;
 end $$;
 
--- Waiting jobs with the same key have the same obstacles, except for `failing`. It has all else that
--- fn.batch_obstacles reads of a job.
+-- Jobs with the same key wait for the same reasons, except for `failing`, so a list computes these once for each key.
+-- The key must contain everything else that fn.batch_obstacles reads of a job.
 create function fn.obstacle_key(p_job uuid) returns text language plpgsql stable set sluice.plan = 'indexes' as $$
 begin
   return (select concat_ws('/', j.lane_id, (select fn.passes_stop(s, j.id) from sluice.stops s where s.lane_id = j.lane_id),

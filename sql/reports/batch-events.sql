@@ -1,4 +1,8 @@
--- The columns match `JobEvent` (src/features/batches/read-batch-events.ts).
+-- Finds the items of a batch whose jobs have newly ended or been held, for its stream of events. No log is needed: each
+-- row has the transactions that wrote the item and the job's state, and the reader compares them with its last
+-- PostgreSQL snapshot. The columns match `JobEvent` (src/features/batches/read-batch-events.ts).
+
+-- Reads the indexes after p_after up to p_until. Leaves out a row if both its transactions are below p_xmin.
 create function fn.batch_events(p_batch uuid, p_after int, p_until int, p_xmin bigint)
 returns table (index int, key text, "jobId" uuid, state text, reason text, status smallint, message text, transactions bigint[],
                "isFirst" boolean)

@@ -1,6 +1,8 @@
--- The stopped lanes in which jobs of a batch wait, including jobs of its duplicates. A lane can occur twice. For a large
--- batch, this does not read the jobs of the batch, but searches every stopped lane for one of them. A stop that the
--- batch may pass does not count.
+-- Finds the stops that keep jobs of a batch waiting, for its status, its callbacks and its resume. A *lane* is one
+-- account's jobs in a queue. It gets a *stop* when the API refuses all its calls, for example with a 401.
+
+-- Jobs of duplicate items count too, so a stop can occur twice. A stop does not count if the batch came later with
+-- other headers (fn.passes_stop). For a large batch, this searches each stopped lane instead of reading all its jobs.
 create function fn.batch_stops(p_batch uuid) returns setof sluice.stops language plpgsql stable
 set sluice.plan = 'lookups generic no_bitmaps' as $$
 declare

@@ -1,44 +1,8 @@
--- Counts the jobs of a batch by state. Ready jobs are the rest of the accepted ones, after all others are counted.
--- `kept`: how many responses are stored. `cut`: how many of these are incomplete. `suspects`: see suspects.sql.
+-- Counts the jobs of a batch, for its status (src/features/batches/count-batch-jobs.ts). A *duplicate* is an item whose
+-- idempotency key already had a job, often of another batch. That job is "behind" the item, and counts too.
 
--- For small batches. Looks up each job.
-create function fn.count_by_look_up(p_batch uuid)
-returns table (state text, n bigint, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint)
-language plpgsql stable
-set sluice.plan = 'lookups' as $$
-#variable_conflict use_column
-begin
-  return query
-    select d.state, count(*), max(d.ended_at),
-           count(*) filter (where d.status is not null and d.answer_missing is distinct from 'none'),
-           count(*) filter (where d.answer_missing = 'incomplete'), count(d.suspect)
-      from sluice.jobs j cross join lateral (select * from sluice.done_jobs x where x.job_id = j.id offset 0) d
-     where j.batch_id = p_batch group by d.state
-    union all
-    select p.state, count(*), null, 0, 0, 0
-      from sluice.jobs j cross join lateral (select * from sluice.parked_jobs x where x.job_id = j.id offset 0) p
-     where j.batch_id = p_batch group by p.state;
-end $$;
-
--- For large batches. Reads all jobs between the first and the last one of the batch in one pass.
-create function fn.count_by_merge(p_batch uuid, p_first uuid, p_last uuid)
-returns table (state text, n bigint, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint) language plpgsql stable
-set sluice.plan = 'merges' as $$
-#variable_conflict use_column
-begin
-  return query
-    select d.state, count(*), max(d.ended_at),
-           count(*) filter (where d.status is not null and d.answer_missing is distinct from 'none'),
-           count(*) filter (where d.answer_missing = 'incomplete'), count(d.suspect)
-      from sluice.jobs j join sluice.done_jobs d on d.job_id = j.id and d.job_id between p_first and p_last and j.item_index = -1
-     where j.batch_id = p_batch group by d.state
-    union all
-    select p.state, count(*), null, 0, 0, 0
-      from sluice.jobs j join sluice.parked_jobs p on p.job_id = j.id and p.job_id between p_first and p_last and j.item_index = -1
-     where j.batch_id = p_batch group by p.state;
-end $$;
-
--- own: the batch created the job; otherwise one of its items is a duplicate of the job. state null: the job is deleted.
+-- The jobs by state; null: deleted. own: the batch created them. Its ready jobs are not read, but are the remainder.
+-- kept: stored responses. cut: the incomplete ones among them. suspects: successes that look like errors.
 create function fn.count_batch_jobs(p_batch uuid)
 returns table (state text, job_count bigint, own boolean, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint) language plpgsql stable
 set sluice.plan = 'lookups' as $$
@@ -93,7 +57,44 @@ begin
      group by s.state;
 end $$;
 
--- The POSTs and PATCHes of a batch that were repeated after an unknown outcome, including those behind its duplicates.
+-- For small batches. Reads each job by key.
+create function fn.count_by_look_up(p_batch uuid)
+returns table (state text, n bigint, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint)
+language plpgsql stable
+set sluice.plan = 'lookups' as $$
+#variable_conflict use_column
+begin
+  return query
+    select d.state, count(*), max(d.ended_at),
+           count(*) filter (where d.status is not null and d.answer_missing is distinct from 'none'),
+           count(*) filter (where d.answer_missing = 'incomplete'), count(d.suspect)
+      from sluice.jobs j cross join lateral (select * from sluice.done_jobs x where x.job_id = j.id offset 0) d
+     where j.batch_id = p_batch group by d.state
+    union all
+    select p.state, count(*), null, 0, 0, 0
+      from sluice.jobs j cross join lateral (select * from sluice.parked_jobs x where x.job_id = j.id offset 0) p
+     where j.batch_id = p_batch group by p.state;
+end $$;
+
+-- For large batches. Reads all jobs between the first and the last one of the batch in one pass.
+create function fn.count_by_merge(p_batch uuid, p_first uuid, p_last uuid)
+returns table (state text, n bigint, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint) language plpgsql stable
+set sluice.plan = 'merges' as $$
+#variable_conflict use_column
+begin
+  return query
+    select d.state, count(*), max(d.ended_at),
+           count(*) filter (where d.status is not null and d.answer_missing is distinct from 'none'),
+           count(*) filter (where d.answer_missing = 'incomplete'), count(d.suspect)
+      from sluice.jobs j join sluice.done_jobs d on d.job_id = j.id and d.job_id between p_first and p_last and j.item_index = -1
+     where j.batch_id = p_batch group by d.state
+    union all
+    select p.state, count(*), null, 0, 0, 0
+      from sluice.jobs j join sluice.parked_jobs p on p.job_id = j.id and p.job_id between p_first and p_last and j.item_index = -1
+     where j.batch_id = p_batch group by p.state;
+end $$;
+
+-- The POSTs and PATCHes of a batch that were repeated after an unknown outcome.
 create function fn.count_repeated_jobs(p_batch uuid) returns int language plpgsql stable
 set sluice.plan = 'lookups' as $$
 declare
@@ -109,8 +110,8 @@ begin
      where i.batch_id = p_batch and i.verdict = 'duplicate' and (select b.duplicate from sluice.batches b where b.id = p_batch) > 0) x);
 end $$;
 
--- The failed and expired jobs of a batch, including those behind its duplicates, up to p_max. Reads no job that has succeeded,
--- unless the service has more failed jobs than the batch has duplicates. p_states: one or both of these states.
+-- Counts up to p_max jobs in p_states: `failed`, `expired` or both. Reads no job that has succeeded, unless the service
+-- has more failed jobs than the batch has duplicates.
 create function fn.count_failed_jobs(p_batch uuid, p_max int, p_states text[] default '{failed,expired}',
   p_with_replaced boolean default true) returns int language plpgsql stable
 set sluice.plan = 'lookups no_bitmaps' as $$
@@ -143,7 +144,6 @@ begin
      limit p_max - v_own) x);
 end $$;
 
--- The superseded jobs of a batch, including those behind its duplicates.
 create function fn.count_superseded_jobs(p_batch uuid) returns int language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin

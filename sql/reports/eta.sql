@@ -1,3 +1,28 @@
+-- The figures from which src/features/batches/read-eta.ts estimates when a batch ends: the work that is left, the work
+-- ahead, and the speed. Large amounts are sampled or extrapolated, so the cost is bounded. A *lane* is the jobs of one
+-- tenant, queue, upstream and account. They run in the order of `rank` (priority) and `seq` (arrival).
+
+-- The jobs of a batch. If it has more than p_max items, a sample with its last item, and the same items each time.
+create function fn.sample_jobs(p_batch uuid, p_max int) returns uuid[] language plpgsql stable
+set sluice.plan = 'lookups' as $$
+declare
+  v_total int;
+  v_step int;
+begin
+  select b.total into v_total from sluice.batches b where b.id = p_batch;
+  if v_total <= p_max then
+    return array(select distinct i.job_id from sluice.batch_items i
+                  where i.batch_id = p_batch and i.index >= 0 and i.verdict in ('accepted', 'duplicate'));
+  end if;
+  v_step := ceil(v_total::float8 / p_max)::int;
+  return array(select distinct i.job_id from generate_series(v_total - 1, 0, - v_step) n
+                cross join lateral (
+                  select x.job_id, x.verdict from sluice.batch_items x
+                   where x.batch_id = p_batch and x.index = greatest(0, n - case when n = v_total - 1 then 0 else abs(hashint4(n) % v_step) end)
+                  offset 0) i
+                where i.verdict in ('accepted', 'duplicate'));
+end $$;
+
 -- Counts the unfinished ones of these jobs by lane. jobs, calls: the jobs that were called, and their calls.
 -- running: without jobs that have failed before, because their calls may fail again.
 create function fn.jobs_left(p_jobs uuid[])
@@ -37,8 +62,8 @@ begin
      group by j.lane_id;
 end $$;
 
--- For each ordering key of these jobs, the open jobs before the last of them, as `OrderWait` (src/features/batches/eta.ts).
--- Reads about p_max jobs in all, and estimates the rest from their positions.
+-- For each ordering key of these jobs, the unfinished jobs before the last of them, as `OrderWait`
+-- (src/features/batches/eta.ts). Reads about p_max jobs in all, and estimates the rest from their positions.
 create function fn.order_waits(p_jobs uuid[], p_max int) returns table (jobs bigint, "dueUs" bigint, "isStuck" boolean)
 language plpgsql stable set sluice.plan = 'lookups' as $$
 begin
@@ -58,27 +83,6 @@ begin
      cross join lateral (select x.id, x.queue, x.lane_id from sluice.jobs x where x.id = e.job_id offset 0) j
       left join lateral (select x.state, x.due_at from sluice.parked_jobs x where x.job_id = e.job_id offset 0) p on true
      group by own.order_id, own.position, own.max_read;
-end $$;
-
--- The jobs of a batch. If it has more than p_max items, a sample with its last item, and the same items each time.
-create function fn.sample_jobs(p_batch uuid, p_max int) returns uuid[] language plpgsql stable
-set sluice.plan = 'lookups' as $$
-declare
-  v_total int;
-  v_step int;
-begin
-  select b.total into v_total from sluice.batches b where b.id = p_batch;
-  if v_total <= p_max then
-    return array(select distinct i.job_id from sluice.batch_items i
-                  where i.batch_id = p_batch and i.index >= 0 and i.verdict in ('accepted', 'duplicate'));
-  end if;
-  v_step := ceil(v_total::float8 / p_max)::int;
-  return array(select distinct i.job_id from generate_series(v_total - 1, 0, - v_step) n
-                cross join lateral (
-                  select x.job_id, x.verdict from sluice.batch_items x
-                   where x.batch_id = p_batch and x.index = greatest(0, n - case when n = v_total - 1 then 0 else abs(hashint4(n) % v_step) end)
-                  offset 0) i
-                where i.verdict in ('accepted', 'duplicate'));
 end $$;
 
 -- The recent speed of these jobs: how many ended, within how many seconds, and how long their last calls took.
@@ -140,7 +144,7 @@ begin
   end if;
 end $$;
 
--- What decides the speed of a lane besides its rate limits, as `LaneRules`. Under `even`, each target obeys the pace of the whole.
+-- What decides a lane's speed besides rate limits, as `LaneRules`. An `even` pace of the upstream binds each account.
 create function fn.lane_rules(p_queue text, p_upstream text, p_key text, p_now timestamptz) returns json language plpgsql stable as $$
 begin
   return (

@@ -1,7 +1,8 @@
--- Accounts whose calls keep failing, and since when. A healthy account costs no write, so no row has its last success.
--- Two sources stand in for it: the newest results of the feed, and the refusals that the account's target remembers.
--- Where they end, `since` is too late, not too early, because applications disable accounts by it.
--- The cost grows with the failing jobs, not with the accounts.
+-- Finds the accounts whose calls keep failing, and since when, for troubled-accounts.sql. No row has an account's last
+-- success, because that would cost a write for each call. Two sources stand in: the newest entries of the feed of
+-- results, and the failures that the account's *target* (its row of `targets`) remembers. If they do not reach back far
+-- enough, `since` errs on the late side, because applications disable accounts by it.
+-- The cost grows with the failing jobs, not with the accounts. A *lane* is one account's jobs in a queue.
 
 -- Each account that has a failing job. `since`: from when its calls have failed with no success in between.
 -- `is_failing`: a job has spent its attempts in that time. The response is the last one of that job.
@@ -40,7 +41,7 @@ begin
 end $$;
 
 -- The lanes of accounts that have failing jobs. `jobs`: the newest ones with at least p_calls calls.
--- `is_target`: the account is a target of its own.
+-- `is_target`: the account has its own cooldowns and outages, apart from its upstream.
 create function fn.failing_lanes(u sluice.upstreams, p_tenant text, p_calls int)
 returns table (partition_key text, tenant text, since timestamptz, jobs uuid[], jobs_since timestamptz[],
                moved_at timestamptz, is_target boolean, refused_since timestamptz)

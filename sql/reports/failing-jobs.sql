@@ -1,37 +1,7 @@
--- Jobs whose calls fail, and that Sluice still tries: what fails, since when, and when Sluice gives up. They belong to
--- no lane, so fn.obstacles lacks them. Indexes used: parked_jobs_failing_since, ready_jobs_failing_since.
-
--- The end of `retry.for_s`, as in tryForMs (src/engine/decisions/outcome/give-up.ts). null: only attempts count.
-create function fn.gives_up_at(p_job uuid, p_since timestamptz) returns timestamptz
-language plpgsql stable strict set sluice.plan = 'indexes' as $$
-begin
-  return (select p_since + make_interval(secs => nullif((u.definition #>> '{retry,for_s}')::float8, 0))
-            from sluice.jobs j join sluice.upstreams u on u.name = j.upstream collate "C"
-           where j.id = p_job and j.max_attempts is null and not fn.is_callback(j.key_source, j.idempotency_key));
-end $$;
-
--- A deployment of an API ends sooner.
-create function fn.long_failure() returns interval language sql immutable as $$
-  select interval '5 minutes'
-$$;
-
--- The obstacle `failing` (src/engine/decisions/reports/obstacle.ts) for p_count jobs, of which this one is the oldest.
--- A job that has superseded a failing one may have no call yet, and so no cause.
-create function fn.failing_obstacle(p_job uuid, p_since timestamptz, p_count bigint, p_is_ahead boolean) returns jsonb
-language plpgsql stable strict set sluice.plan = 'indexes' as $$
-begin
-  return (
-    select jsonb_build_object(
-             'is', 'failing', 'kind', 'upstream', 'name', j.upstream, 'partitions', 0, 'partition_keys', '[]'::jsonb,
-             'since', p_since, 'until', null, 'job_id', j.id, 'tenant', j.tenant, 'jobs', p_count,
-             'is_ahead', p_is_ahead, 'gives_up_at', fn.gives_up_at(j.id, p_since),
-             'status', a.status, 'message', fn.start_of(coalesce(a.message, a.error), 200))
-      from sluice.jobs j
-      left join lateral (select * from sluice.attempts x
-                          where x.job_id = j.id and (x.outcome <> 'throttled' or x.status = 503)
-                          order by x.number desc limit 1) a on true
-     where j.id = p_job);
-end $$;
+-- Reports jobs whose calls keep failing, and that Sluice still tries: what fails, since when, and when Sluice gives up.
+-- The status of a batch or job and the overview show them as an *obstacle*, a reason for waiting. fn.obstacles lacks
+-- this one, because it judges only whole *lanes* (one account's jobs in a queue).
+-- Indexes used: parked_jobs_failing_since, ready_jobs_failing_since.
 
 -- An array with one obstacle, if some of these jobs keep failing or wait behind such a job. Otherwise it is empty.
 create function fn.failing_among(p_jobs uuid[], p_now timestamptz) returns jsonb
@@ -67,7 +37,7 @@ begin
              order by s.failing_since, j.id limit 1) f));
 end $$;
 
--- The jobs behind which these jobs wait: the heads of their ordering keys, and the parked heads of their FIFO lanes.
+-- The jobs that block these jobs: the first job of each ordering key, and the first parked job of each FIFO lane.
 create function fn.jobs_ahead(p_jobs uuid[]) returns setof uuid language plpgsql stable as $$
 begin
   return query
@@ -151,3 +121,35 @@ begin
      cross join lateral (select * from sluice.parked_jobs x where x.lane_id = l.id order by x.seq limit 5) p
      where p.due_at is not null;
 end $$;
+
+-- The obstacle `failing` (src/engine/decisions/reports/obstacle.ts) for p_count jobs, of which this one is the oldest.
+-- A job that has superseded a failing one may have no call yet, and so no cause.
+create function fn.failing_obstacle(p_job uuid, p_since timestamptz, p_count bigint, p_is_ahead boolean) returns jsonb
+language plpgsql stable strict set sluice.plan = 'indexes' as $$
+begin
+  return (
+    select jsonb_build_object(
+             'is', 'failing', 'kind', 'upstream', 'name', j.upstream, 'partitions', 0, 'partition_keys', '[]'::jsonb,
+             'since', p_since, 'until', null, 'job_id', j.id, 'tenant', j.tenant, 'jobs', p_count,
+             'is_ahead', p_is_ahead, 'gives_up_at', fn.gives_up_at(j.id, p_since),
+             'status', a.status, 'message', fn.start_of(coalesce(a.message, a.error), 200))
+      from sluice.jobs j
+      left join lateral (select * from sluice.attempts x
+                          where x.job_id = j.id and (x.outcome <> 'throttled' or x.status = 503)
+                          order by x.number desc limit 1) a on true
+     where j.id = p_job);
+end $$;
+
+-- The end of `retry.for_s`, as in tryForMs (src/engine/decisions/outcome/give-up.ts). null: only attempts count.
+create function fn.gives_up_at(p_job uuid, p_since timestamptz) returns timestamptz
+language plpgsql stable strict set sluice.plan = 'indexes' as $$
+begin
+  return (select p_since + make_interval(secs => nullif((u.definition #>> '{retry,for_s}')::float8, 0))
+            from sluice.jobs j join sluice.upstreams u on u.name = j.upstream collate "C"
+           where j.id = p_job and j.max_attempts is null and not fn.is_callback(j.key_source, j.idempotency_key));
+end $$;
+
+-- Longer than the failures that a deployment of an API causes.
+create function fn.long_failure() returns interval language sql immutable as $$
+  select interval '5 minutes'
+$$;

@@ -1,78 +1,6 @@
--- Failures: unsuccessful jobs that a person can retry, dismiss or replace.
-
--- The jobs of which items of this batch are duplicates. The index of that verdict has the duplicates of all batches, so
--- the subquery hides it from the planner. Only a long stream has too many items to read them all.
-create function fn.duplicated_jobs(p_batch uuid) returns table (job_id uuid) language sql stable as $$
-  with batch as materialized (
-    select b.total > 10000 as is_long from sluice.batches b where b.id = p_batch and b.duplicate > 0)
-  select i.job_id from (select x.job_id, x.verdict from sluice.stored_items x where x.batch_id = p_batch offset 0) i
-   where i.verdict = 'duplicate' and not (select b.is_long from batch b)
-  union
-  select i.job_id from sluice.stored_items i
-   where i.batch_id = p_batch and i.verdict = 'duplicate' and (select b.is_long from batch b)
-$$;
-
--- Failed jobs of other batches, of which items of this batch are duplicates.
-create function fn.duplicate_failures(p_batch uuid) returns setof fn.failure language sql stable as $$
-  select f.* from fn.duplicated_jobs(p_batch) behind
-   cross join lateral (select * from fn.failures() x where x.job_id = behind.job_id offset 0) f
-   where (select j.batch_id from sluice.jobs j where j.id = f.job_id) is distinct from p_batch
-$$;
-
--- All failures of a batch, in one pass over its jobs, because a million look-ups take seconds.
-create function fn.batch_failures(p_batch uuid)
-returns setof fn.failure language plpgsql stable
-set sluice.plan = 'indexes no_loops' as $$
-declare
-  ends record;
-begin
-  select * into ends from fn.ends_of_batch(p_batch);
-  return query
-    select f.* from sluice.jobs j join fn.failures() f on f.job_id = j.id
-     where j.batch_id = p_batch and j.id between ends.first_id and ends.last_id and f.job_id between ends.first_id and ends.last_id
-    union all
-    select * from fn.duplicate_failures(p_batch);
-end $$;
-
-create function fn.has_success_near(p_job uuid, p_upstream text) returns boolean language plpgsql stable
-set sluice.plan = 'indexes no_sorts' as $$
-declare
-  k_neighbours constant int := 100;
-begin
-  return exists (
-    select from ((select d.job_id, d.state from sluice.done_jobs d where d.job_id < p_job order by d.job_id desc limit k_neighbours)
-                 union all
-                 (select d.job_id, d.state from sluice.done_jobs d where d.job_id > p_job order by d.job_id limit k_neighbours)) x
-     where x.state = 'succeeded' and (select j.upstream from sluice.jobs j where j.id = x.job_id) = p_upstream collate "C");
-end $$;
-
--- The failures that can be overtaken, of a batch or among the dead letters of the tenant (p_batch null). A look-up for
--- each of a million failures without ordering keys would take seconds. So this joins the tables and not fn.failures,
--- and PostgreSQL can begin with the smaller side.
-create function fn.ordered_failures(p_tenant text, p_batch uuid) returns uuid[] language plpgsql stable
-set sluice.plan = 'indexes' set plan_cache_mode = force_custom_plan as $$
-declare
-  v_first uuid := '00000000-0000-0000-0000-000000000000';
-  v_last uuid := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
-begin
-  if p_batch is not null then
-    select e.first_id, e.last_id into v_first, v_last from fn.ends_of_batch(p_batch) e;
-  end if;
-  return array(
-    select f.job_id
-      from (select d.job_id from sluice.done_jobs d join sluice.ordered_jobs o on o.job_id = d.job_id
-             where d.state <> 'succeeded' and d.dismissed_at is null and (p_batch is not null or d.state = 'failed')
-               and d.job_id between v_first and v_last and o.job_id between v_first and v_last
-            union all
-            select p.job_id from sluice.parked_jobs p join sluice.ordered_jobs o on o.job_id = p.job_id
-             where p.state = 'held' and p.dismissed_at is null
-               and p.job_id between v_first and v_last and o.job_id between v_first and v_last
-            offset 0) f
-     where (select j.tenant = p_tenant and (p_batch is null or j.batch_id = p_batch)
-              from sluice.jobs j where j.id = f.job_id)
-    union all
-    select f.job_id from fn.duplicate_failures(p_batch) f where p_batch is not null);
-end $$;
+-- Groups unsuccessful jobs by cause, so that a person can retry, dismiss or replace them (src/features/failures).
+-- A *duplicate* is an item whose idempotency key already had a job. That job counts for the item's batch too.
+-- A job is *overtaken* if a later job of its ordering key is claimed or may have taken effect.
 
 -- The largest groups of failures with one state and cause, of a batch or of all dead letters of the tenant (p_batch null). The
 -- newest job of each group is the example. Status and message come from its last call. `amidSuccesses`: no rule has decided
@@ -129,6 +57,80 @@ returns table ("jobId" uuid, cause text) language sql stable as $$
    cross join lateral (select * from fn.failures() x where x.job_id = asked.id offset 0) f
    where (select j.tenant from sluice.jobs j where j.id = asked.id) = p_tenant
 $$;
+
+-- All failures of a batch, in one pass over its jobs, because a million reads by key take seconds.
+create function fn.batch_failures(p_batch uuid)
+returns setof fn.failure language plpgsql stable
+set sluice.plan = 'indexes no_loops' as $$
+declare
+  ends record;
+begin
+  select * into ends from fn.ends_of_batch(p_batch);
+  return query
+    select f.* from sluice.jobs j join fn.failures() f on f.job_id = j.id
+     where j.batch_id = p_batch and j.id between ends.first_id and ends.last_id and f.job_id between ends.first_id and ends.last_id
+    union all
+    select * from fn.duplicate_failures(p_batch);
+end $$;
+
+-- Failed jobs of other batches, of which items of this batch are duplicates.
+create function fn.duplicate_failures(p_batch uuid) returns setof fn.failure language sql stable as $$
+  select f.* from fn.duplicated_jobs(p_batch) behind
+   cross join lateral (select * from fn.failures() x where x.job_id = behind.job_id offset 0) f
+   where (select j.batch_id from sluice.jobs j where j.id = f.job_id) is distinct from p_batch
+$$;
+
+-- The jobs of which items of this batch are duplicates. The index of that verdict has the duplicates of all batches, so
+-- the subquery hides it from the planner. Only a long stream has too many items to read them all.
+create function fn.duplicated_jobs(p_batch uuid) returns table (job_id uuid) language sql stable as $$
+  with batch as materialized (
+    select b.total > 10000 as is_long from sluice.batches b where b.id = p_batch and b.duplicate > 0)
+  select i.job_id from (select x.job_id, x.verdict from sluice.stored_items x where x.batch_id = p_batch offset 0) i
+   where i.verdict = 'duplicate' and not (select b.is_long from batch b)
+  union
+  select i.job_id from sluice.stored_items i
+   where i.batch_id = p_batch and i.verdict = 'duplicate' and (select b.is_long from batch b)
+$$;
+
+create function fn.has_success_near(p_job uuid, p_upstream text) returns boolean language plpgsql stable
+set sluice.plan = 'indexes no_sorts' as $$
+declare
+  k_neighbours constant int := 100;
+begin
+  return exists (
+    select from ((select d.job_id, d.state from sluice.done_jobs d where d.job_id < p_job order by d.job_id desc limit k_neighbours)
+                 union all
+                 (select d.job_id, d.state from sluice.done_jobs d where d.job_id > p_job order by d.job_id limit k_neighbours)) x
+     where x.state = 'succeeded' and (select j.upstream from sluice.jobs j where j.id = x.job_id) = p_upstream collate "C");
+end $$;
+
+-- The failures that can be overtaken, of a batch or among the dead letters of the tenant (p_batch null). A read for
+-- each of a million failures without ordering keys would take seconds. So this joins the tables and not fn.failures,
+-- and PostgreSQL can begin with the smaller side.
+create function fn.ordered_failures(p_tenant text, p_batch uuid) returns uuid[] language plpgsql stable
+set sluice.plan = 'indexes' set plan_cache_mode = force_custom_plan as $$
+declare
+  v_first uuid := '00000000-0000-0000-0000-000000000000';
+  v_last uuid := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
+begin
+  if p_batch is not null then
+    select e.first_id, e.last_id into v_first, v_last from fn.ends_of_batch(p_batch) e;
+  end if;
+  return array(
+    select f.job_id
+      from (select d.job_id from sluice.done_jobs d join sluice.ordered_jobs o on o.job_id = d.job_id
+             where d.state <> 'succeeded' and d.dismissed_at is null and (p_batch is not null or d.state = 'failed')
+               and d.job_id between v_first and v_last and o.job_id between v_first and v_last
+            union all
+            select p.job_id from sluice.parked_jobs p join sluice.ordered_jobs o on o.job_id = p.job_id
+             where p.state = 'held' and p.dismissed_at is null
+               and p.job_id between v_first and v_last and o.job_id between v_first and v_last
+            offset 0) f
+     where (select j.tenant = p_tenant and (p_batch is null or j.batch_id = p_batch)
+              from sluice.jobs j where j.id = f.job_id)
+    union all
+    select f.job_id from fn.duplicate_failures(p_batch) f where p_batch is not null);
+end $$;
 
 -- The kinds of call among the cancelled jobs of a batch whose outcome is unknown, and whose retry is no poll.
 create function fn.cancelled_in_doubt(p_batch uuid) returns table (upstream text, method text, supersede boolean)

@@ -1,49 +1,7 @@
--- The history of calls and of the backlog, for charts. Each figure goes into one period of each length, for its upstream and
--- for the whole service, whose name is empty. A period without a row of the whole service has no data.
+-- The history of calls and of the backlog, for charts (src/features/history). Each figure goes into one period of each
+-- length, for its upstream and for the whole service (named ''). A period without the service's row has no data.
 -- Lock order: the writer's row, then rows of the history by key. No other transaction locks them.
 -- Commits wait for no disk and no standby, because a figure is not worth a session that hangs.
-
--- The ranges of `GET /admin/history`. An upstream has about 110 rows at most, and none while it is idle.
-create function fn.history_ranges() returns table (name text, seconds int, periods int) language sql immutable as $$
-  values ('hour', 60, 60), ('day', 1800, 48)
-$$;
-
-create function fn.period_start(p_at timestamptz, p_seconds int) returns timestamptz language sql stable as $$
-  select to_timestamp(floor(extract(epoch from p_at) / p_seconds) * p_seconds)
-$$;
-
--- Begins a write. Returns false if this writer has already used this number or a higher one.
-create function fn.begin_history_write(p_writer text, p_number bigint) returns boolean language plpgsql as $$
-begin
-  perform set_config('synchronous_commit', 'off', true);
-  insert into sluice.history_writers as w (writer, number, at) values (p_writer, p_number, fn.at_us(fn.clock_us()))
-      on conflict (writer) do update set number = excluded.number, at = excluded.at where w.number < excluded.number;
-  return found;
-end $$;
-
--- Adds up histograms, such as {"128": 7}: seven calls of about 128 ms. null: no call.
-create function fn.sum_durations(p_parts jsonb[]) returns jsonb language sql immutable as $$
-  select jsonb_object_agg(x.ms, x.calls)
-    from (select d.key as ms, sum(d.value::bigint) as calls from unnest(p_parts) part, jsonb_each_text(part) d group by 1) x
-$$;
-
--- The median and the 95th percentile of a histogram. null: no call.
-create function fn.latency(p_durations jsonb) returns jsonb language sql immutable as $$
-  select jsonb_build_object('median_ms', min(x.ms) filter (where x.share >= 0.5), 'p95_ms', min(x.ms) filter (where x.share >= 0.95))
-    from (select d.key::bigint as ms, sum(d.value::bigint) over (order by d.key::bigint) / sum(d.value::bigint) over () as share
-            from jsonb_each_text(p_durations) d) x
-  having count(*) > 0
-$$;
-
--- Adds up live calls, such as {"wait_exceeded": {"calls": 7, "last_ms": …, "reason": "…"}}. The newest reason stays. null: no call.
--- p_shift_ms: added to `last_ms`, to make it a time since 1970.
-create function fn.sum_live_calls(p_parts jsonb[], p_shift_ms float8 default 0) returns jsonb language sql stable as $$
-  select jsonb_object_agg(x.result, to_jsonb(x) - 'result')
-    from (select e.key as result, sum(c.calls) as calls, round(max(c.last_ms) + p_shift_ms) as last_ms,
-                 (array_agg(c.reason order by c.last_ms desc))[1] as reason
-            from unnest(p_parts) part, jsonb_each(part) e, jsonb_to_record(e.value) c (calls bigint, last_ms float8, reason text)
-           group by 1) x
-$$;
 
 -- Adds the calls that a process has counted (`CallCount` in src/engine/io/journal/call-counts.ts). The process repeats a write
 -- under the same number until it gets a response, and the calls count once.
@@ -101,7 +59,7 @@ create function fn.prune_history(p_now timestamptz) returns void language sql as
     select x.writer from sluice.history_writers x where x.at < p_now - interval '1 day' for update skip locked);
 $$;
 
--- The periods of a range, oldest first; the last one is the present one. Two look-ups by key for each.
+-- The periods of a range, oldest first; the last one is the present one. Two reads by key for each.
 create function fn.read_history(p_range text, p_upstream text)
 returns table ("from" timestamptz, "to" timestamptz, successes float8, failures float8, throttles float8, backlog float8,
                durations jsonb, live jsonb, packs bigint, packed_jobs bigint)
@@ -118,4 +76,46 @@ language sql stable as $$
     left join lateral (select * from sluice.history h where h.seconds = r.seconds and h.at = p.at and h.upstream = '' offset 0) whole on true
     left join lateral (select * from sluice.history h where h.seconds = r.seconds and h.at = p.at and h.upstream = p_upstream offset 0) own on true
    where r.name = p_range order by p.at
+$$;
+
+-- The ranges of `GET /admin/history`. An upstream has about 110 rows at most, and none while it is idle.
+create function fn.history_ranges() returns table (name text, seconds int, periods int) language sql immutable as $$
+  values ('hour', 60, 60), ('day', 1800, 48)
+$$;
+
+create function fn.period_start(p_at timestamptz, p_seconds int) returns timestamptz language sql stable as $$
+  select to_timestamp(floor(extract(epoch from p_at) / p_seconds) * p_seconds)
+$$;
+
+-- Begins a write. Returns false if this writer has already used this number or a higher one.
+create function fn.begin_history_write(p_writer text, p_number bigint) returns boolean language plpgsql as $$
+begin
+  perform set_config('synchronous_commit', 'off', true);
+  insert into sluice.history_writers as w (writer, number, at) values (p_writer, p_number, fn.at_us(fn.clock_us()))
+      on conflict (writer) do update set number = excluded.number, at = excluded.at where w.number < excluded.number;
+  return found;
+end $$;
+
+-- Adds up histograms, such as {"128": 7}: seven calls of about 128 ms. null: no call.
+create function fn.sum_durations(p_parts jsonb[]) returns jsonb language sql immutable as $$
+  select jsonb_object_agg(x.ms, x.calls)
+    from (select d.key as ms, sum(d.value::bigint) as calls from unnest(p_parts) part, jsonb_each_text(part) d group by 1) x
+$$;
+
+-- The median and the 95th percentile of a histogram. null: no call.
+create function fn.latency(p_durations jsonb) returns jsonb language sql immutable as $$
+  select jsonb_build_object('median_ms', min(x.ms) filter (where x.share >= 0.5), 'p95_ms', min(x.ms) filter (where x.share >= 0.95))
+    from (select d.key::bigint as ms, sum(d.value::bigint) over (order by d.key::bigint) / sum(d.value::bigint) over () as share
+            from jsonb_each_text(p_durations) d) x
+  having count(*) > 0
+$$;
+
+-- Adds up live calls, such as {"wait_exceeded": {"calls": 7, "last_ms": …, "reason": "…"}}. The newest reason stays. null: no call.
+-- p_shift_ms: added to `last_ms`, to make it a time since 1970.
+create function fn.sum_live_calls(p_parts jsonb[], p_shift_ms float8 default 0) returns jsonb language sql stable as $$
+  select jsonb_object_agg(x.result, to_jsonb(x) - 'result')
+    from (select e.key as result, sum(c.calls) as calls, round(max(c.last_ms) + p_shift_ms) as last_ms,
+                 (array_agg(c.reason order by c.last_ms desc))[1] as reason
+            from unnest(p_parts) part, jsonb_each(part) e, jsonb_to_record(e.value) c (calls bigint, last_ms float8, reason text)
+           group by 1) x
 $$;

@@ -1,4 +1,6 @@
--- The label under which a batch knows a job. A duplicate has its own label, because the number of a row changes between runs.
+-- The label under which a batch's list of failures shows a job (src/features/failures/queries.ts). An item that repeats
+-- an earlier job has its own label: "row 7" of a table can be "row 9" in the next run.
+
 -- p_batch null: the label of the job. Index used: batch_items_duplicates.
 create function fn.label_in(p_batch uuid, p_job uuid) returns text language sql stable as $$
   select case when p_batch is null or j.batch_id = p_batch then j.label

@@ -1,5 +1,6 @@
--- Upstreams whose live calls do not get through. The history has what each caller got, also if the call had no ticket.
--- Only the tickets show callers that gave up waiting, and responses that mean `stop` because of a rule.
+-- Finds the upstreams at which most *live calls* fail, for snapshot.sql. These are calls through the gateway, whose
+-- callers wait. The table `history` has what each caller got. A call that waits for quota also has a *ticket*, a row of
+-- `jobs`. Only tickets show callers that gave up, and responses that an upstream's rule classifies as `stop`.
 
 -- result: the API's status or Sluice's code; null: the calls did not start. reason: the detail of Sluice's error.
 create function fn.live_refusals(p_now timestamptz)
@@ -13,7 +14,7 @@ create function fn.is_mostly_refused(p_refused numeric, p_calls numeric) returns
   select p_refused >= greatest(10, p_calls / 2)
 $$;
 
--- With the most frequent refusal. Other statuses, such as 404 and 422, are about a single request.
+-- From the history, with the most frequent refusal. Other statuses, such as 404 and 422, are about a single request.
 -- Any stranger can cause `unauthorized`. These calls get a row of their own, so that they neither raise nor hide an alert.
 create function fn.refused_results(p_since timestamptz)
 returns table (upstream text, calls bigint, result text, first_at timestamptz, reason text) language sql stable as $$

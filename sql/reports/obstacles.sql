@@ -1,6 +1,10 @@
--- What keeps the calls of lanes from starting now. fn.obstacles is the only source of this: explain, conditions, problems, states
--- and the ETA are pure functions of its result (src/engine/decisions/reports). It asks the functions that the gates ask, but takes no
--- lock and changes nothing. obstacle-lanes.sql chooses the lanes.
+-- Finds the *obstacles* of lanes: the reasons why their calls cannot start now. A *lane* is the jobs of one tenant,
+-- queue, upstream and account (partition), and obstacle-lanes.sql chooses them. Explanations, conditions, problems and
+-- the ETA derive from the result (src/engine/decisions/reports). This file uses the claim's own checks (*gates*), but
+-- takes no lock and changes nothing.
+--
+-- Each `find_*` returns *findings*, for one account or for all. fn.obstacles merges those that are alike: 500 accounts
+-- in a cooldown become one obstacle, with their number and 20 of their keys.
 
 -- A JSON array of `Obstacle`. p_tenant: the reader, who sees no response to another tenant's job; null: an operator.
 create function fn.obstacles(p_lanes fn.lane_ref[], p_tenant text, p_now timestamptz) returns jsonb language plpgsql stable
@@ -73,7 +77,7 @@ returns setof fn.finding language sql stable as $$
                                  since => coalesce(p.at, p_at), variant => p_is_zero::text) f
 $$;
 
--- Stops, tokens and order.
+-- Lanes that have a *stop* (the API refuses all their calls), lack an OAuth token, or wait because of FIFO order.
 create function fn.find_in_lanes(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language plpgsql stable as $$
 declare
   v_found record;
@@ -132,7 +136,7 @@ language sql stable as $$
      rank => coalesce(- fn.ms_of(s.at), 0), lane_id => l.id) f
 $$;
 
--- The rows that these lanes obey, as fn.judge_targets reads them. account null: the row holds the whole upstream or limit.
+-- The cooldowns, outages and paces of these lanes, as fn.judge_targets reads them. account null: it applies to all.
 create function fn.targets_of(p_lanes fn.lane_ref[]) returns table (target sluice.targets, account text) language sql stable as $$
   select shown, k.account from (
     select distinct k.*, case when k.partition_key = '' then null when k.kind = 'host' then
@@ -157,7 +161,7 @@ language sql stable as $$
    order by a.number desc limit 1
 $$;
 
--- Outages, cooldowns, probes and paces.
+-- Outages, cooldowns, the few test calls that follow them (`probing`), and paces.
 create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now timestamptz) returns setof fn.finding language sql stable as $$
   select f.* from fn.targets_of(p_lanes) x cross join lateral (select (x.target).*) t
    cross join lateral (
@@ -213,8 +217,9 @@ create function fn.find_unsent(p_lanes fn.lane_ref[], p_now timestamptz) returns
    order by j.upstream, a.ended_at desc
 $$;
 
--- Windows that are paused, have no room for the next job of any of these lanes, have enough calls in flight, or save their room.
--- A limit with the scope `process` has no stored window; a row may be left from before it had that scope.
+-- Windows that are paused, have no room for the next job of any of these lanes, have enough calls in flight, or save
+-- their room for a job that does not fit yet. A limit with the scope `process` has no stored window; a row may be left
+-- from before it had that scope.
 create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language sql stable as $$
   with asked as materialized (
     select r.name, case when r.by_partition then l.partition_key end as account, count(l.id) > 0 as has_lanes,
@@ -248,8 +253,8 @@ create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) ret
         and (x.is_paused or x.opens_at > p_now or x.calls >= r.max_in_flight) is not true) f
 $$;
 
--- The limits for whose room a claim has left this lane waiting. Saved room is not stored, so only this shows it. A group keeps
--- the reason of one of its lanes, often of the one that saves the room, and its other open lanes wait with that one.
+-- The limits for whose room a claim has left this lane waiting. Saved room is not stored, so only this shows it. A
+-- group (a queue at an upstream) stores the reason of one lane, often the saving one. Its open lanes wait with it.
 create function fn.awaited_limits(p_lane bigint, p_now timestamptz) returns table (name text, is_saved boolean) language sql stable as $$
   select x.closed_name, x.closed_by = 'saved'
     from fn.lanes_by_id(array[p_lane]) l join sluice.lane_groups g on g.id = any (array[l.group_id])

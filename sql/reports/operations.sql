@@ -1,4 +1,6 @@
--- What reports say about jobs whose call the API has accepted (sql/jobs/operations.sql).
+-- Reports on jobs that *follow* an *operation*: the API has accepted their call, for example with a 202, and Sluice
+-- polls until the work ends (sql/jobs/operations.sql). The table `reconciliations` has the polls. The status of a
+-- batch, the lists of failures and answers, and the overview call these functions.
 
 -- The jobs of a batch that wait for their operations, including those behind its duplicates. It reads every job of the
 -- batch, so it counts only if an upstream of the batch has a follow rule.

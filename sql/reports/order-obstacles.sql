@@ -1,5 +1,6 @@
--- What keeps the heads of ordering keys from running, for the batch whose jobs wait behind them. A head has the
--- upstream and the partition key of these jobs, but it can have another queue, and so another lane.
+-- Explains why jobs of a batch wait behind their ordering keys, for fn.batch_obstacles. Only the first unfinished job
+-- of a key, its *head*, can run. So the head's *obstacles* (its reasons for waiting) delay the others too. A head can
+-- be in another batch or queue, and so in another *lane* (one account's jobs in a queue), which may be paused.
 
 -- A JSON array of the obstacle `order` with a `head` (reports/obstacle.ts), for these jobs of a batch:
 -- * the oldest held head of another batch, because the batch counts its own held jobs;
@@ -34,7 +35,7 @@ begin
       select h.*, (select true from sluice.stops s where s.lane_id = h.lane_id) is not null as has_stop
         from head h where exists (select from own o where o.order_id = h.order_id and o.id <> h.id)),
     of_lane as (
-      -- A job of a stopped lane may pass the stop that holds its head.
+      -- A stop after a 401 can apply to the head, but not to a later job of the same lane (fn.passes_stop).
       select distinct on (b.lane_id) b.* from blocker b
        where b.state in ('ready', 'scheduled') and (b.has_stop or b.lane_id not in (select o.lane_id from own o))
        order by b.lane_id, b.id),

@@ -1,33 +1,6 @@
--- What reports say about a job that was sent in a pack (sql/claim/7-take/packs.sql).
-
--- Why a job is held after its last attempt, if the reason is the seal of its pack. Otherwise null.
-create function fn.seal_message(a sluice.attempts) returns text language plpgsql stable as $$
-begin
-  if a.pack_id is null or a.pack_list is not null or a.code = 'unlisted' then return null; end if;
-  return (
-    select concat_ws('; its last call: ', 'its pack may have been applied, and is not repeated',
-                     coalesce(a.message, a.error, 'the API answered ' || a.status))
-      from sluice.parked_jobs p
-     where p.job_id = a.job_id and p.state = 'held' and p.reason = 'outcome_unknown'
-       and (select j.sealed_pack from sluice.jobs j where j.id = a.job_id) is not null);
-end $$;
-
--- The path to the rules that judge a job's element of this list, in the present definition of its upstream.
--- p_list null: the job has a whole response. Returns null if the definition has no such list, or several.
-create function fn.path_of_rules(p_job uuid, p_list text, p_upstream jsonb) returns text[] language plpgsql stable as $$
-declare
-  v_entry jsonb;
-  v_nth bigint;
-begin
-  if p_list is null then return '{rules}'; end if;
-  v_entry := (select fn.pack_entry_of(j, p_upstream -> 'packs') from sluice.jobs j where j.id = p_job);
-  v_nth := (select min(e.nth) from jsonb_array_elements(p_upstream -> 'packs') with ordinality e (entry, nth)
-             where e.entry = v_entry);
-  return (
-    select array['packs', (v_nth - 1)::text, 'results', (min(l.nth) - 1)::text, 'rules']
-      from jsonb_array_elements(v_entry -> 'results') with ordinality l (list, nth)
-     where l.list ->> 'list' = p_list having count(*) = 1);
-end $$;
+-- Explains a job that was sent in a *pack*, one bulk call for several jobs (sql/claim/7-take/packs.sql), for `explain`
+-- and the lists of failures and answers. A pack that may have taken effect is *sealed*: it can be repeated only with
+-- the same key and bytes. A job's *element* is its entry in a list of the response, which `attempts.pack_list` names.
 
 -- `PackFacts` (src/features/jobs/explain-pack.ts). null: the last call of the job was no pack.
 create function fn.pack_facts(p_job uuid) returns json language plpgsql stable
@@ -56,4 +29,33 @@ begin
        where (select j.sealed_pack from sluice.jobs j where j.id = m.id) is distinct from pack.id
           or (select p.state = 'held' and p.dismissed_at is null from sluice.parked_jobs p
                where p.job_id = m.id) is not true));
+end $$;
+
+-- Why a job is held after its last attempt, if the reason is the seal of its pack. Otherwise null.
+create function fn.seal_message(a sluice.attempts) returns text language plpgsql stable as $$
+begin
+  if a.pack_id is null or a.pack_list is not null or a.code = 'unlisted' then return null; end if;
+  return (
+    select concat_ws('; its last call: ', 'its pack may have been applied, and is not repeated',
+                     coalesce(a.message, a.error, 'the API answered ' || a.status))
+      from sluice.parked_jobs p
+     where p.job_id = a.job_id and p.state = 'held' and p.reason = 'outcome_unknown'
+       and (select j.sealed_pack from sluice.jobs j where j.id = a.job_id) is not null);
+end $$;
+
+-- The path to the rules that judge a job's element of this list, in the present definition of its upstream.
+-- p_list null: the job has a whole response. Returns null if the definition has no such list, or several.
+create function fn.path_of_rules(p_job uuid, p_list text, p_upstream jsonb) returns text[] language plpgsql stable as $$
+declare
+  v_entry jsonb;
+  v_nth bigint;
+begin
+  if p_list is null then return '{rules}'; end if;
+  v_entry := (select fn.pack_entry_of(j, p_upstream -> 'packs') from sluice.jobs j where j.id = p_job);
+  v_nth := (select min(e.nth) from jsonb_array_elements(p_upstream -> 'packs') with ordinality e (entry, nth)
+             where e.entry = v_entry);
+  return (
+    select array['packs', (v_nth - 1)::text, 'results', (min(l.nth) - 1)::text, 'rules']
+      from jsonb_array_elements(v_entry -> 'results') with ordinality l (list, nth)
+     where l.list ->> 'list' = p_list having count(*) = 1);
 end $$;

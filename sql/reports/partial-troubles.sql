@@ -1,5 +1,6 @@
--- Tells the trouble of some accounts from that of a whole upstream, for the alerts. An account without work counts as
--- healthy, so a quiet night changes nothing. This is a part of the snapshot (snapshot.sql).
+-- Decides whether only some accounts of an upstream are in trouble, so that one customer's expired key raises no alert
+-- for the whole API. An account without work counts as healthy, so a quiet night changes nothing. fn.take_snapshot
+-- stores the result for src/features/overview/account-problems.ts.
 
 -- The upstreams in trouble that still have working accounts. `shared`: the kinds of problems that nevertheless concern
 -- more than accounts, such as the upstream's own host or credentials. The parameters are parts of the snapshot.
@@ -63,14 +64,14 @@ create function fn.signs_of_trouble(
   select 'order_blocked', unnest(b.partition_keys), null, false
     from jsonb_to_recordset(p_blocking) b (upstream text, partition_keys text[]) where b.upstream = p_upstream
   union all
-  -- Only tickets name an account. Calls that Sluice refuses at once have none.
+  -- Only the *ticket* of a gateway call, its row in `jobs`, names an account. A call that is refused at once has none.
   select 'live_refused', k.key, k.since, sum(k.calls) over () < least(r.calls, 1000) / 2
     from jsonb_to_recordset(p_live_refusals) r (upstream text, calls bigint, first_at timestamptz)
     left join lateral fn.keys_of_failed_tickets(r.upstream, r.first_at) k on true
    where r.upstream = p_upstream
 $$;
 
--- Among the newest 1,000 tickets.
+-- The accounts whose calls through the gateway have failed, among the newest 1,000 such calls.
 create function fn.keys_of_failed_tickets(p_upstream text, p_since timestamptz)
 returns table (key text, calls bigint, since timestamptz) language sql stable set sluice.plan = 'lookups' as $$
   select j.partition_key, count(*), min(j.created_at)

@@ -1,5 +1,7 @@
--- The snapshot is a cache of the obstacles and counts of the whole service, for the overview and the metrics. One process at a
--- time takes it and stores it in one row, and all processes read this row. Of a large table, it reads only a sample of the pages.
+-- The *snapshot* is a cache of the whole service's counts and *obstacles* (reasons why calls wait), for the overview
+-- and the metrics (src/features/overview). One process at a time takes it and stores it in one row, which all processes
+-- read. Of a large table, it reads only a sample of the pages.
+-- A *group* is a queue at an upstream, and a *lane* is one account's jobs in a group. Each is *closed* while it waits.
 
 -- Takes a new snapshot if the stored one is older than this and no other process is taking one. Returns whether it did.
 -- p_version: each version of the service has its own row, because the fields may differ. p_max_age_ms null: any is too old.
@@ -137,8 +139,7 @@ begin
 end $$;
 
 -- Jobs by state, without running ones. `ready` has only jobs that their ordering key blocks, and is absent without any.
--- Up to 10,000 jobs of each rare state are counted, so that a single failed
--- job among millions shows. Above that, the number is an estimate from the sample.
+-- Up to 10,000 of each rare state are counted, so one failed job among millions shows. Larger numbers are estimates.
 create function fn.count_ended_and_parked(p_sampled jsonb) returns jsonb language plpgsql stable as $$
 declare
   k_counted constant int := 10000;
@@ -169,10 +170,10 @@ begin
       from sampled s full join oldest o on o.queue = s.queue and o.upstream = s.upstream;
 end $$;
 
--- Finds the oldest jobs at the heads of the lanes whose turn is next. A job is eligible from the time when its lane or group last
--- opened. So its age grows while no worker claims it, but not while a rate limit opens and closes the lane.
--- A pace may reopen it every few milliseconds, so its jobs count as throttled until their start is overdue by a second.
--- A limit with the scope `process` closes no lane, so its obstacle decides.
+-- Finds the oldest jobs of the lanes that claims will take next. A job is eligible from the time when its lane or group
+-- last opened. So its age grows while no worker claims it, but not while a rate limit opens and closes the lane. A pace
+-- may reopen it every few milliseconds, so its jobs count as throttled until their start is overdue by a second. A
+-- limit with the scope `process` closes no lane, so its obstacle decides.
 create function fn.oldest_waiting(p_now timestamptz)
 returns table (queue text, upstream text, seen bigint, eligible_since timestamptz, throttled_since timestamptz)
 language plpgsql stable set sluice.plan = 'lookups' as $$
@@ -217,7 +218,7 @@ begin
       from located p group by p.queue, p.upstream;
 end $$;
 
--- Without live calls, which use no slot of a worker. A pack is one call, and uses one slot.
+-- Without calls through the gateway, which use no slot. All but the first job of a bulk call have `rides`.
 create function fn.running_work() returns table (upstream text, jobs bigint, calls bigint) language sql stable as $$
   select g.upstream::text, count(*), count(*) - count(r.rides)
     from sluice.running_jobs r join sluice.lane_groups g on g.id = r.group_id
@@ -226,7 +227,8 @@ $$;
 
 -- Jobs that failed in the last hour by tenant and cause, among the 1,000 failed jobs that were accepted last. The job and the message
 -- come from the newest failure. Without a key column, a corrected row of a table is a new job that replaces none. So a failed row
--- does not count if a later run of its table lacks it. Overtaken jobs count apart, and outdated ones not at all.
+-- does not count if a later run of its table lacks it. Jobs that a later job of their ordering key has overtaken count
+-- apart, or not at all if it has set a newer value.
 create function fn.recent_failures(p_now timestamptz)
 returns table (tenant text, upstream text, reason text, status int, jobs bigint, job_id uuid, message text, first_at timestamptz,
                is_overtaken boolean)

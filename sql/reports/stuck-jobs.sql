@@ -1,5 +1,6 @@
--- Jobs that need a person although their upstream is open, by tenant. They are a part of the snapshot (snapshot.sql).
--- Each function reads at most 10,000 parked jobs.
+-- Counts the jobs that need a person although their upstream works, by tenant, for the overview (snapshot.sql): held
+-- jobs, which wait for a decision, and callbacks that keep failing. Each function reads a bounded number of jobs.
+-- `is_overtaken`: a later job of the same ordering key is claimed or may have taken effect, so no retry is possible.
 
 -- `outdated` counts the jobs that are no problem, because a later job has set a newer value.
 -- `all_accepted`: the API has accepted the call of each job, so no response was lost.
@@ -24,7 +25,7 @@ language sql stable set sluice.plan = 'indexes' as $$
    group by 1, 2, 3 order by 4 desc, 1, 2, 3
 $$;
 
--- Held jobs behind which a job waits, with the same ordering key or in a FIFO lane. The oldest one is the example.
+-- Held jobs behind which a job waits, with the same ordering key or in a FIFO queue. The oldest one is the example.
 -- An outdated job counts too, because it blocks its key until a person decides.
 create function fn.blocking_work()
 returns table (tenant text, upstream text, is_overtaken boolean, jobs bigint, job_id uuid, first_at timestamptz,
@@ -48,7 +49,7 @@ language sql stable set sluice.plan = 'indexes' as $$
 $$;
 
 -- Callbacks that have failed ten times, which takes longer than a quick restart of their receiver. The oldest one is the example.
--- Other jobs can have more attempts. If there are many, a sample of each upstream's lanes finds the callbacks
+-- Other jobs can have more attempts. If there are many, a sample of each upstream's jobs finds the callbacks
 -- that they would hide.
 create function fn.failing_callbacks()
 returns table (tenant text, upstream text, jobs bigint, job_id uuid, first_at timestamptz, status int, message text)

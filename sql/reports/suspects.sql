@@ -1,49 +1,10 @@
--- Suspect successes: jobs that succeeded with a response that looks like an error (src/engine/decisions/outcome/suspect.ts). The suspects of one
--- tenant and upstream form a group if the same rule would decide them.
-
--- The suspects that were accepted last, of all tenants.
-create function fn.last_suspects(p_max int) returns setof sluice.done_jobs language sql stable as $$
-  select * from sluice.done_jobs d where d.suspect is not null order by d.job_id desc limit p_max
-$$;
-
--- The suspects of a batch, including those behind its duplicates.
-create function fn.batch_suspects(p_batch uuid) returns setof sluice.done_jobs language plpgsql stable
-set sluice.plan = 'lookups' as $$
-declare
-  ends record;
-begin
-  select * into ends from fn.ends_of_batch(p_batch);
-  return query
-    select d.* from sluice.done_jobs d
-     where d.suspect is not null and d.job_id between ends.first_id and ends.last_id
-       and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = p_batch
-    union all
-    select d.* from fn.duplicated_jobs(p_batch) behind
-     cross join lateral (select * from sluice.done_jobs x where x.job_id = behind.job_id and x.suspect is not null offset 0) d
-     where (select j.batch_id from sluice.jobs j where j.id = d.job_id) is distinct from p_batch;
-end $$;
-
--- Which of these batches have suspects. A list cannot look up every duplicate, so for duplicates only the last suspects count.
-create function fn.batches_with_suspects(p_batches uuid[]) returns setof uuid language plpgsql stable
-set sluice.plan = 'lookups no_bitmaps' as $$
-declare
-  k_max_read constant int := 1000;
-begin
-  if not exists (select from fn.last_suspects(1)) then return; end if;
-  return query
-    select b.id from unnest(p_batches) b (id) cross join lateral fn.ends_of_batch(b.id) ends
-     where (select true from sluice.done_jobs d
-             where d.suspect is not null and d.job_id between ends.first_id and ends.last_id
-               and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = b.id limit 1)
-    union
-    select i.batch_id from fn.last_suspects(k_max_read) d
-     cross join lateral (select x.batch_id from sluice.stored_items x where x.job_id = d.job_id and x.verdict = 'duplicate' offset 0) i
-     where i.batch_id = any (p_batches);
-end $$;
+-- Reports *suspects*: jobs that succeeded with a response that looks like an error, such as a 200 with `"ok": false`
+-- (src/engine/decisions/outcome/suspect.ts). The lists of failures and the overview propose a rule for the upstream's
+-- definition. The suspects of one tenant and upstream form a group if the same rule would decide them.
 
 -- The largest groups of a batch, or of the last suspects (p_batch null). The first job of each is the example. p_tenant null: all.
--- `rules_at`: where the rule belongs in the upstream's definition. The elements of each list of `packs` have own groups.
--- So have found records, which no rule judges again.
+-- `rules_at`: where the rule belongs in the upstream's definition. Each list in a bulk response has its own groups.
+-- So have the records that a lookup found after a lost call (`reconciled`), which no rule judges again.
 -- `decided`: what the rule with these conditions says there by now; null: there is none.
 create function fn.suspect_groups(p_tenant text, p_batch uuid, p_since timestamptz, p_max int)
 returns table (upstream text, status int, pointer text, message text, rule jsonb, jobs int, first_at timestamptz, last_at timestamptz,
@@ -79,4 +40,43 @@ begin
       left join sluice.upstreams u on u.name = g.upstream collate "C"
       left join lateral fn.path_of_rules(g.job_id, g.pack_list, u.definition) rules (path) on g.is_record is not true
      order by g.jobs desc, g.last_at desc;
+end $$;
+
+create function fn.last_suspects(p_max int) returns setof sluice.done_jobs language sql stable as $$
+  select * from sluice.done_jobs d where d.suspect is not null order by d.job_id desc limit p_max
+$$;
+
+-- The suspects of a batch, including those behind its duplicates.
+create function fn.batch_suspects(p_batch uuid) returns setof sluice.done_jobs language plpgsql stable
+set sluice.plan = 'lookups' as $$
+declare
+  ends record;
+begin
+  select * into ends from fn.ends_of_batch(p_batch);
+  return query
+    select d.* from sluice.done_jobs d
+     where d.suspect is not null and d.job_id between ends.first_id and ends.last_id
+       and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = p_batch
+    union all
+    select d.* from fn.duplicated_jobs(p_batch) behind
+     cross join lateral (select * from sluice.done_jobs x where x.job_id = behind.job_id and x.suspect is not null offset 0) d
+     where (select j.batch_id from sluice.jobs j where j.id = d.job_id) is distinct from p_batch;
+end $$;
+
+-- A list of batches cannot read every duplicate item, so for duplicates only the newest suspects count.
+create function fn.batches_with_suspects(p_batches uuid[]) returns setof uuid language plpgsql stable
+set sluice.plan = 'lookups no_bitmaps' as $$
+declare
+  k_max_read constant int := 1000;
+begin
+  if not exists (select from fn.last_suspects(1)) then return; end if;
+  return query
+    select b.id from unnest(p_batches) b (id) cross join lateral fn.ends_of_batch(b.id) ends
+     where (select true from sluice.done_jobs d
+             where d.suspect is not null and d.job_id between ends.first_id and ends.last_id
+               and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = b.id limit 1)
+    union
+    select i.batch_id from fn.last_suspects(k_max_read) d
+     cross join lateral (select x.batch_id from sluice.stored_items x where x.job_id = d.job_id and x.verdict = 'duplicate' offset 0) i
+     where i.batch_id = any (p_batches);
 end $$;

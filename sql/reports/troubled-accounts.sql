@@ -1,8 +1,35 @@
--- The accounts of an upstream that cannot send, in no order, each with its gravest trouble. `since` is the start of
--- its oldest trouble. It reads failed tokens, stopped lanes, targets, and held and failing jobs (failing-accounts.sql),
--- and all accounts only while a host is down. The keys of lanes without an account are among them.
--- An outage has no message, because the response may have been for another tenant. For the same reason,
--- only the stopped lanes of p_tenant count (null: every tenant).
+-- Lists the accounts of an upstream that cannot send, and why (src/features/accounts/troubled-accounts.ts). It begins
+-- at the troubles: failed OAuth tokens, `stops` (the API refuses an account's calls), outages in `targets`, and held
+-- and failing jobs (failing-accounts.sql). So it reads all accounts only while a host is down.
+
+-- The keys of a page of accounts: the troubled ones, and with p_with_others the others after them. The page begins after p_after,
+-- which was a troubled account if p_after_troubled. `trouble` is an `AccountTrouble`, or null. p_tenant null: all tenants.
+create function fn.troubled_accounts_first(p_upstream text, p_only_refused boolean, p_with_others boolean, p_after_troubled boolean,
+                                           p_after text, p_max int, p_tenant text)
+returns table ("partitionKey" text, trouble json) language plpgsql stable set sluice.plan = 'indexes' as $$
+begin
+  return query
+    with troubled as materialized (select * from fn.account_troubles(p_upstream, p_only_refused, p_tenant))
+    select page.key, page.trouble from (
+      (select 1 as part, t.partition_key collate "C" as key,
+              json_build_object('cause', t.cause, 'status', t.status, 'message', t.message,
+                                'since', to_char(t.since at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')) as trouble
+         from (select * from troubled x where p_after_troubled and x.partition_key collate "C" > p_after
+                order by x.partition_key collate "C" offset 0) t
+        cross join lateral fn.account(p_upstream, t.partition_key) a
+        where p_tenant is null or a.tenant = p_tenant limit p_max)
+      union all
+      (select 2, a.partition_key, null from sluice.accounts a
+        where p_with_others and a.upstream = p_upstream collate "C" and a.partition_key > case when p_after_troubled then '' else p_after end
+          and (p_tenant is null or a.tenant = p_tenant)
+          and a.partition_key not in (select x.partition_key collate "C" from troubled x)
+        order by a.partition_key limit p_max)
+      limit p_max) page
+     order by page.part, page.key;
+end $$;
+
+-- Each partition key with its gravest trouble, even if it has no account. `since`: the start of its oldest trouble.
+-- Responses to other tenants are private, so an outage has no message, and only p_tenant's stops count (null: all).
 create function fn.account_troubles(p_upstream text, p_only_refused boolean, p_tenant text)
 returns table (partition_key text, cause text, status smallint, message text, since timestamptz)
 language plpgsql stable set sluice.plan = 'indexes' as $$
@@ -46,30 +73,4 @@ begin
         join down d on d.is_host and d.partition_key = a.host collate "C") x
      order by x.partition_key, array_position('{refused,stopped,no_token,outage,blocked,failing}', x.cause))
     select * from gravest g where g.cause is not null;
-end $$;
-
--- The keys of a page of accounts: the troubled ones, and with p_with_others the others after them. The page begins after p_after,
--- which was a troubled account if p_after_troubled. `trouble` is an `AccountTrouble`, or null. p_tenant null: all tenants.
-create function fn.troubled_accounts_first(p_upstream text, p_only_refused boolean, p_with_others boolean, p_after_troubled boolean,
-                                           p_after text, p_max int, p_tenant text)
-returns table ("partitionKey" text, trouble json) language plpgsql stable set sluice.plan = 'indexes' as $$
-begin
-  return query
-    with troubled as materialized (select * from fn.account_troubles(p_upstream, p_only_refused, p_tenant))
-    select page.key, page.trouble from (
-      (select 1 as part, t.partition_key collate "C" as key,
-              json_build_object('cause', t.cause, 'status', t.status, 'message', t.message,
-                                'since', to_char(t.since at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')) as trouble
-         from (select * from troubled x where p_after_troubled and x.partition_key collate "C" > p_after
-                order by x.partition_key collate "C" offset 0) t
-        cross join lateral fn.account(p_upstream, t.partition_key) a
-        where p_tenant is null or a.tenant = p_tenant limit p_max)
-      union all
-      (select 2, a.partition_key, null from sluice.accounts a
-        where p_with_others and a.upstream = p_upstream collate "C" and a.partition_key > case when p_after_troubled then '' else p_after end
-          and (p_tenant is null or a.tenant = p_tenant)
-          and a.partition_key not in (select x.partition_key collate "C" from troubled x)
-        order by a.partition_key limit p_max)
-      limit p_max) page
-     order by page.part, page.key;
 end $$;

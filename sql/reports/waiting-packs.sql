@@ -1,22 +1,6 @@
--- What reports know about the packs that waiting jobs will form. Only a claim forms them (sql/claim/7-take/packs.sql).
-
--- The entries of `packs` that apply in a group. null: there are none.
-create function fn.pack_entries_of(g sluice.lane_groups) returns jsonb language plpgsql stable as $$
-begin
-  return (select (fn.packing_of(u.definition, g.fifo)).entries from sluice.upstreams u where u.name = g.upstream);
-end $$;
-
--- The most jobs in the next call of a lane.
-create function fn.next_pack_size(g sluice.lane_groups, p_lane bigint) returns int language plpgsql stable as $$
-declare
-  v_entries jsonb := fn.pack_entries_of(g);
-begin
-  if v_entries is null then return 1; end if;
-  return coalesce((
-    select (fn.pack_entry_of(j, v_entries) ->> 'max_items')::int from sluice.jobs j
-     where j.id = (select r.job_id from fn.first_jobs(p_lane, 1) r)
-  ), 1);
-end $$;
+-- Predicts how waiting jobs will combine into *packs*, bulk calls for several jobs, so that estimates of time and slots
+-- count calls and not jobs. Packs do not exist until a claim forms them (sql/claim/7-take/packs.sql).
+-- A *group* is a queue at an upstream, and a *lane* is the jobs of one tenant and account in a group.
 
 -- About p_max waiting jobs of a lane, as `SampledJob[]` (src/features/batches/eta-packs.ts). null: it has no packs.
 -- For the other parameters, see fn.sample_lane.
@@ -80,4 +64,22 @@ begin
     select l.job_id, (p_jobs - seen.jobs)::float8 / count(*) over () from later l cross join seen;
   if found then return; end if;
   return query select p.job_id, 1::float8 from sluice.parked_jobs p where p.lane_id = p_lane order by p.seq limit p_max;
+end $$;
+
+-- The most jobs in the next call of a lane.
+create function fn.next_pack_size(g sluice.lane_groups, p_lane bigint) returns int language plpgsql stable as $$
+declare
+  v_entries jsonb := fn.pack_entries_of(g);
+begin
+  if v_entries is null then return 1; end if;
+  return coalesce((
+    select (fn.pack_entry_of(j, v_entries) ->> 'max_items')::int from sluice.jobs j
+     where j.id = (select r.job_id from fn.first_jobs(p_lane, 1) r)
+  ), 1);
+end $$;
+
+-- The entries of `packs` that apply in a group. null: there are none.
+create function fn.pack_entries_of(g sluice.lane_groups) returns jsonb language plpgsql stable as $$
+begin
+  return (select (fn.packing_of(u.definition, g.fifo)).entries from sluice.upstreams u where u.name = g.upstream);
 end $$;

@@ -1,5 +1,6 @@
--- Whether the waiting jobs of a batch go on only after a person acts. Obstacles come from a sample, but a program
--- ends its wait on this result, so every job counts here. One job that can go on by itself ends the search.
+-- Decides whether a batch is *stuck*: none of its waiting jobs goes on until a person acts. Clients end their wait on
+-- this result (src/features/batches/count-batch-jobs.ts), so a sample can refute it, but only all jobs can prove it.
+-- A *lane* is one account's jobs in a queue. It is *stopped* if the API refuses all its calls, for example with a 401.
 
 -- p_waiting: the scheduled and ready jobs of the batch, including those behind its duplicates, as the caller has
 -- counted them. Another number means that a job has moved since.
@@ -67,7 +68,7 @@ begin
   return true;
 end $$;
 
--- Whether the head of each job's ordering key is held or stuck. A job without a key is its own head.
+-- Whether the first job (*head*) of each job's ordering key is held or stuck. A job without a key is its own head.
 create function fn.are_stuck_behind_heads(p_jobs uuid[], p_now timestamptz) returns boolean
 language plpgsql stable as $$
 begin
@@ -82,7 +83,7 @@ begin
                 else not fn.is_stuck_in_lane(head.id, p_now) end);
 end $$;
 
--- Whether a pause holds all lanes of a group, whatever their accounts.
+-- Whether a pause applies to all accounts of a group, which is a queue at an upstream.
 create function fn.is_group_paused(p_group int, p_now timestamptz) returns boolean language plpgsql stable as $$
 declare
   whole fn.lane_ref;

@@ -1,6 +1,8 @@
--- The obstacles that lie in the workers: their slots (offers.sql), and their buckets for limits with the scope `process`.
--- Neither closes a lane, because another worker may have room. So a lane has them only if no live worker can start its next job.
--- The share of slow lanes (fn.limit_slow_lanes) is not found, because only the worker knows it.
+-- Finds the jobs that wait because of the workers, for fn.obstacles: no slot is free (sql/claim/2-slots), or a worker's
+-- own bucket for a limit with the scope `process` is empty. Claims store neither reason, because another worker may
+-- have room. So this file rebuilds each live worker's state, and reports a reason only if none could start the job. It
+-- misses the cap on slow lanes (fn.limit_slow_lanes), which only the worker knows.
+-- A *group* is a queue at an upstream, and a *lane* is the jobs of one tenant and account in a group.
 
 create function fn.find_in_workers(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language plpgsql stable as $$
 declare
@@ -86,7 +88,7 @@ begin
                        'needed', fn.needed_concurrency(p_workers, g, v_lane, p_now)), variant => g.queue::text collate "default");
 end $$;
 
--- How many of p_slots the lane may use. Lanes leave slots to each other only if they can belong to different targets.
+-- How many of p_slots the lane may use. It leaves slots to others only if accounts have their own limits or hosts.
 create function fn.slots_of_account(c fn.claim_state, g sluice.lane_groups, l sluice.lanes, p_slots int) returns int
 language plpgsql stable as $$
 declare
@@ -147,7 +149,8 @@ begin
       from sluice.rate_limits r cross join lateral fn.sized(r, l.partition_key) own where r.name = any (limits));
 end $$;
 
--- The mean length of the successful calls just before the head of a lane; ids ascend with time. `call_s` is of a single call.
+-- The mean length of the successful calls just before a lane's first job; ids ascend with time. Without any, it returns
+-- the lane's `call_s`, which is from a single call.
 create function fn.recent_call_s(l sluice.lanes) returns float8 language plpgsql stable as $$
 declare
   k_max constant int := 100;

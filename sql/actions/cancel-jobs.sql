@@ -1,4 +1,7 @@
--- Cancels the waiting ones of these jobs and returns their ids. Workers finish the running ones.
+-- Cancels jobs, singly or with their batch (src/engine/io/jobs/cancel-jobs.ts). A call in flight is never aborted: its
+-- job is flagged, and is cancelled when the worker stores the outcome, unless that outcome ends the job anyway.
+
+-- Cancels the waiting ones of these jobs and returns their ids.
 create function fn.cancel_jobs(p_jobs uuid[], p_now timestamptz) returns uuid[] language plpgsql as $$
 declare
   waiting fn.waiting_job[] := fn.take_waiting(p_jobs);
@@ -7,13 +10,8 @@ begin
   return fn.end_jobs(waiting, 'cancelled', 'cancelled', p_now);
 end $$;
 
--- Whether the cancel of its batch leaves a job to end by itself, unless it is held.
-create function fn.ends_by_itself(j sluice.jobs) returns boolean language sql immutable as $$
-  select j.operation is not null or fn.has_last_lookup(j)
-$$;
-
--- As fn.cancel_jobs, for the cancel of a batch. p_plain: the jobs that did not end by themselves when the caller
--- looked. If a settle has changed that since, the job asks its question instead.
+-- As fn.cancel_jobs, for a batch. p_plain: the jobs for which fn.ends_by_itself was false when the caller read them. If
+-- it has become true since, the job is scheduled for now instead of being cancelled.
 create function fn.cancel_in_batch(p_jobs uuid[], p_plain uuid[]) returns uuid[] language plpgsql
 set sluice.plan = 'lookups' as $$
 declare
@@ -27,13 +25,18 @@ begin
                      'cancelled', 'cancelled', v_now);
 end $$;
 
--- Marks the running ones of these jobs, so that their settle cancels them instead of returning them. It waits for no
--- lock, and returns the jobs that are neither marked nor ended.
+-- Whether a job outlives the cancel of its batch, unless it is held for a person. It does while it polls for work that
+-- the API has accepted, or asks the API whether a lost call took effect (last-lookups.sql).
+create function fn.ends_by_itself(j sluice.jobs) returns boolean language sql immutable as $$
+  select j.operation is not null or fn.has_last_lookup(j)
+$$;
+
+-- Flags the running ones of these jobs. Skips locked rows, and returns the jobs that are neither flagged nor ended.
 create function fn.cancel_after_calls(p_jobs uuid[]) returns uuid[] language plpgsql set sluice.plan = 'lookups' as $$
 declare
-  marked uuid[] := array(select r.job_id from sluice.running_jobs r where r.job_id = any (p_jobs)
-                            for update skip locked);
+  flagged uuid[] := array(select r.job_id from sluice.running_jobs r where r.job_id = any (p_jobs)
+                             for update skip locked);
 begin
-  update sluice.running_jobs r set is_cancelled = true where r.job_id = any (marked) and r.is_cancelled is null;
-  return array(select u.id from unnest(p_jobs) u (id) where u.id <> all (marked) and not fn.blocks_nothing(u.id));
+  update sluice.running_jobs r set is_cancelled = true where r.job_id = any (flagged) and r.is_cancelled is null;
+  return array(select u.id from unnest(p_jobs) u (id) where u.id <> all (flagged) and not fn.blocks_nothing(u.id));
 end $$;

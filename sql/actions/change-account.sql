@@ -1,51 +1,15 @@
--- What a change of an account means for its jobs. These functions find its lanes by index, and read no other lane.
+-- Applies a change of an account to its jobs (src/engine/io/accounts/account-jobs.ts). An account is one customer at an
+-- upstream, named by a partition key. Its jobs wait in *lanes*, one for each tenant and queue, which an index finds.
+-- A call that was claimed before the change may still start until its *permit* expires. So the first two functions
+-- return how long that can take, and their callers can wait for that time.
 
-create function fn.account_has_jobs(p_upstream text, p_partition text) returns boolean language plpgsql stable as $$
-begin
-  return fn.have_jobs(fn.lanes_of_account(p_upstream, p_partition));
-end $$;
-
--- Whether another tenant has unfinished jobs with this partition key at the upstream, or an account with this key at an
--- upstream that shares a route or a window by partition with it.
-create function fn.is_key_of_others(p_upstream text, p_partition text, p_tenant text) returns boolean
-language plpgsql stable as $$
-declare
-  v_lanes bigint[] := fn.lanes_of_account(p_upstream, p_partition);
-begin
-  v_lanes := array(select l.id from sluice.lanes l where l.id = any (v_lanes) and fn.tenant_of(l.tenant) <> p_tenant);
-  return fn.have_jobs(v_lanes) or exists (
-    select from sluice.upstreams u cross join lateral fn.account(u.name, p_partition) a
-     where u.name <> p_upstream and a.tenant <> p_tenant
-       and (u.name::text = any (fn.route_sources(p_upstream)) or p_upstream = any (fn.route_sources(u.name))
-            or exists (select from sluice.rate_limits r
-                        where r.by_partition
-                          and (r.queues <> '{}'
-                               or p_upstream = any (r.upstreams) and u.name::text = any (r.upstreams)))));
-end $$;
-
--- Holds the waiting jobs of these lanes that may already have taken effect (`first_sent_at`; throttles do not count). At another
--- address or under another header, the API would not recognise their keys. The caller has locked the upstream.
--- p_moved: the lanes whose address changes. In the others, only the header changes, which a poll does not need.
-create function fn.hold_sent_jobs(p_lanes bigint[], p_moved bigint[]) returns void language sql as $$
-  select fn.park(fn.take_waiting(array(
-    select x.job_id
-      from (select p.job_id, p.lane_id from sluice.parked_jobs p
-             where p.lane_id = any (p_lanes) and p.first_sent_at is not null
-               and (p.state <> 'held' or p.reason = 'fuse')
-            union all
-            select r.job_id, r.lane_id from sluice.ready_jobs r
-             where r.lane_id = any (p_lanes) and r.first_sent_at is not null) x
-     where x.lane_id = any (p_moved) or (select j.operation from sluice.jobs j where j.id = x.job_id) is null)),
-    'held', 'upstream_changed', null)
-$$;
-
--- Follows the commit of a change of an account. Waits for the claims that may have read the old account, then ends the stops of
--- its lanes and wakes them. Returns how long the permits of those claims can last, in milliseconds.
+-- Runs after the change has committed. Waits for the claims that may have read the old account, resumes the lanes that
+-- the API had refused, and wakes the others. Returns how long the permits of those claims can last, in milliseconds.
 create function fn.publish_account(p_upstream text, p_partition text) returns int language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
   v_lanes bigint[] := fn.lanes_of_account(p_upstream, p_partition);
-  -- Routed calls are claimed at the upstreams that count them.
+  -- `routes` can count a call against the quota of another upstream. The call then waits in a lane of that upstream.
   v_upstreams text[] := array(
     select n.name from (select p_upstream
                         union
@@ -68,8 +32,8 @@ begin
            where g.upstream = any (v_upstreams));
 end $$;
 
--- Follows the commit of a change of these sizes of one account. Waits for the claims that may have read the old sizes, and wakes
--- what they have closed. Returns how long their permits can last, in milliseconds.
+-- Runs after an account's own sizes of these rate limits have committed. Waits for the claims that may have read the
+-- old sizes, and wakes the account's lanes. Returns how long the old permits can last, in milliseconds.
 create function fn.outlast_sizes(p_limits text[], p_partition text) returns int language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
@@ -81,4 +45,43 @@ begin
      cross join lateral (select * from sluice.lanes x where x.group_id = g.id and x.partition_key = p_partition offset 0) l
      where l.closed_by is distinct from 'empty'));
   return (select coalesce(max(fn.permits_last_ms(w)), 0) from sluice.rate_windows w where w.limit_name = any (p_limits) and w.partition_key = p_partition);
+end $$;
+
+-- Holds the waiting jobs of these lanes that may already have taken effect (`first_sent_at`; throttles do not count). At another
+-- address or under another header, the API would not recognise their keys. The caller has locked the upstream.
+-- p_moved: the lanes whose address changes. In the others, only the header changes, which a poll does not need.
+create function fn.hold_sent_jobs(p_lanes bigint[], p_moved bigint[]) returns void language sql as $$
+  select fn.park(fn.take_waiting(array(
+    select x.job_id
+      from (select p.job_id, p.lane_id from sluice.parked_jobs p
+             where p.lane_id = any (p_lanes) and p.first_sent_at is not null
+               and (p.state <> 'held' or p.reason = 'fuse')
+            union all
+            select r.job_id, r.lane_id from sluice.ready_jobs r
+             where r.lane_id = any (p_lanes) and r.first_sent_at is not null) x
+     where x.lane_id = any (p_moved) or (select j.operation from sluice.jobs j where j.id = x.job_id) is null)),
+    'held', 'upstream_changed', null)
+$$;
+
+create function fn.account_has_jobs(p_upstream text, p_partition text) returns boolean language plpgsql stable as $$
+begin
+  return fn.have_jobs(fn.lanes_of_account(p_upstream, p_partition));
+end $$;
+
+-- Whether another tenant has unfinished jobs with this partition key at the upstream, or an account with this key at an
+-- upstream that shares a route or a window by partition with it.
+create function fn.is_key_of_others(p_upstream text, p_partition text, p_tenant text) returns boolean
+language plpgsql stable as $$
+declare
+  v_lanes bigint[] := fn.lanes_of_account(p_upstream, p_partition);
+begin
+  v_lanes := array(select l.id from sluice.lanes l where l.id = any (v_lanes) and fn.tenant_of(l.tenant) <> p_tenant);
+  return fn.have_jobs(v_lanes) or exists (
+    select from sluice.upstreams u cross join lateral fn.account(u.name, p_partition) a
+     where u.name <> p_upstream and a.tenant <> p_tenant
+       and (u.name::text = any (fn.route_sources(p_upstream)) or p_upstream = any (fn.route_sources(u.name))
+            or exists (select from sluice.rate_limits r
+                        where r.by_partition
+                          and (r.queues <> '{}'
+                               or p_upstream = any (r.upstreams) and u.name::text = any (r.upstreams)))));
 end $$;

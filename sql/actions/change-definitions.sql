@@ -1,9 +1,21 @@
--- A lane group (a queue at an upstream) has the definitions that a claim needs: order, limits and pauses.
--- Invariant: it always agrees with the tables upstreams, queues and rate_limits. So a transaction that creates a group
--- calls fn.share_definitions, and a transaction that changes a definition calls fn.lock_definitions before it reads the groups.
+-- Makes claims obey a changed upstream, queue or rate limit. src/engine/io/definitions/changes.ts calls
+-- fn.publish_change before its commit, and fn.outlast_claims and fn.wake_changed after it.
+--
+-- Claims read a copy of the order, limits and pauses from `lane_groups`, which has a *group* for each queue at an
+-- upstream. The copy must agree with the definitions. So a transaction that creates a group calls fn.share_definitions,
+-- and one that changes a definition calls fn.lock_definitions before it reads the groups.
 
--- Updates the groups of these upstreams and queues after a change of definitions. Returns the upstreams of the groups.
--- It wakes their lanes first, in case the process dies before fn.wake_changed.
+-- Returns the upstreams of the groups that it has updated.
+create function fn.publish_change(p_upstreams text[], p_queues text[]) returns text[] language plpgsql as $$
+declare
+  v_reached text[] := fn.refresh_lane_groups(p_upstreams, p_queues);
+begin
+  -- Counts the changes; no release after 95eb092 reads the number. Every change writes this row, so it comes last.
+  update sluice.definition_version set version = version + 1;
+  return v_reached;
+end $$;
+
+-- Copies the definitions into the groups. It wakes their jobs first, in case the process dies before fn.wake_changed.
 create function fn.refresh_lane_groups(p_upstreams text[], p_queues text[]) returns text[] language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
@@ -31,25 +43,16 @@ begin
   return array(select distinct g.upstream::text from sluice.lane_groups g where g.id = any (v_groups));
 end $$;
 
--- The last step of a change of definitions; for the parameters and the result see refresh_lane_groups.
-create function fn.publish_change(p_upstreams text[], p_queues text[]) returns text[] language plpgsql as $$
-declare
-  v_reached text[] := fn.refresh_lane_groups(p_upstreams, p_queues);
-begin
-  -- Counts the changes; no release after 95eb092 reads the number. Every change writes this row, so it comes last.
-  update sluice.definition_version set version = version + 1;
-  return v_reached;
-end $$;
+-- Waits for the current claims at these upstreams. Returns for how many milliseconds their calls may still start.
+create function fn.outlast_claims(p_upstreams text[]) returns int language sql as $$
+  select fn.pass_upstreams(p_upstreams);
+  select case when p_upstreams = '{}' then 0 else greatest(max(fn.permits_last_ms(w)), fn.bookings_last_ms(p_upstreams)) end
+    from sluice.lane_groups g join sluice.rate_windows w on w.limit_name = any (g.shared_limits || g.partition_limits)
+   where g.upstream = any (p_upstreams);
+$$;
 
--- Wakes what claims have closed under the old definitions of these upstreams and queues.
-create function fn.wake_changed(p_upstreams text[], p_queues text[]) returns void language plpgsql
-set sluice.plan = 'lookups generic' as $$
-begin
-  perform fn.wake_all(array(select g.id from sluice.lane_groups g where g.upstream = any (p_upstreams) or g.queue = any (p_queues)));
-end $$;
-
--- Milliseconds until the shortest permit after the last booked start at these upstreams. It reads the leases, because a pace books
--- without a window, and can end before its starts.
+-- A claim can book a call for a later start. Returns the milliseconds until the last such start, plus the 40 by which
+-- it may be late (`permitMs`). It reads running jobs, because a pace has no rate window and can end before its starts.
 create function fn.bookings_last_ms(p_upstreams text[]) returns int language plpgsql as $$
 begin
   return 40 + fn.ms_until_booked((
@@ -57,10 +60,9 @@ begin
      where r.group_id = any (array(select g.id from sluice.lane_groups g where g.upstream = any (p_upstreams)))));
 end $$;
 
--- Waits until the current claims at these upstreams have ended. Returns how long their permits can last, in milliseconds.
-create function fn.outlast_claims(p_upstreams text[]) returns int language sql as $$
-  select fn.pass_upstreams(p_upstreams);
-  select case when p_upstreams = '{}' then 0 else greatest(max(fn.permits_last_ms(w)), fn.bookings_last_ms(p_upstreams)) end
-    from sluice.lane_groups g join sluice.rate_windows w on w.limit_name = any (g.shared_limits || g.partition_limits)
-   where g.upstream = any (p_upstreams);
-$$;
+-- Lets claims look again at the jobs that had to wait under the old definitions.
+create function fn.wake_changed(p_upstreams text[], p_queues text[]) returns void language plpgsql
+set sluice.plan = 'lookups generic' as $$
+begin
+  perform fn.wake_all(array(select g.id from sluice.lane_groups g where g.upstream = any (p_upstreams) or g.queue = any (p_queues)));
+end $$;

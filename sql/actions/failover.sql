@@ -4,8 +4,8 @@
 -- If commits wait for a standby, nothing is lost. `sluice.origin` records whether they do, because the new primary may have
 -- other settings.
 
--- Notices a failover by a higher timeline of the server. A lower one comes from pg_upgrade, which loses no commit. The first claim
--- after a failover does this, and others wait for its commit.
+-- Called by fn.notice_restore in the first claim after a failover; other claims wait for its commit. A higher timeline
+-- of the server shows a failover. A lower one comes from pg_upgrade, which loses no commit.
 create function fn.notice_failover(p_timeline int) returns void language plpgsql as $$
 declare
   safe boolean;
@@ -20,7 +20,6 @@ begin
   raise warning 'a standby was promoted, and may lack the last commits: each rate limit is closed for one period';
 end $$;
 
--- Records whether commits wait for a standby. Writes only if that has changed.
 create function fn.note_synchronous() returns void language plpgsql as $$
 begin
   update sluice.origin o set synchronous = fn.is_synchronous(), written_by = pg_current_xact_id()::xid
@@ -31,7 +30,7 @@ create function fn.is_synchronous() returns boolean language sql stable as $$
   select current_setting('synchronous_standby_names') <> ''
 $$;
 
--- The slowest size of any account counts. If a limit is already closed for longer, this does not change it.
+-- Accounts can have their own sizes of a limit, and the slowest to empty counts. A longer closure stays in force.
 create function fn.close_all_limits(p_now_us bigint) returns void language plpgsql as $$
 begin
   perform fn.close_limit(y.name, '', y.until, 'failover', null)

@@ -1,33 +1,35 @@
--- What the definitions say about the items for a queue at an upstream (src/engine/io/definitions/lane-groups.ts).
+-- The steps in SQL of an *intake*, the transaction that stores a submitted batch (src/features/submit/store). It reads
+-- the rules for its items, creates missing groups, and finally shows the new jobs to the workers.
+-- A *group* is a queue at an upstream. A *lane* is the jobs of one tenant and account in a group.
 
--- A JSON array, in the order of the names. With p_locks, no queue or upstream that it finds can be deleted before the
--- transaction ends.
+-- A JSON array with the rules of each pair of queue and upstream (src/engine/io/definitions/lane-groups.ts). With
+-- p_locks, no queue or upstream that it finds can be deleted before the transaction ends.
 create function fn.find_lane_groups(p_queues text[], p_upstreams text[], p_locks boolean) returns json
 language plpgsql as $$
 declare
-  q jsonb;
-  u jsonb;
+  v_queue jsonb;
+  v_upstream jsonb;
   rules json[];
 begin
   for i in 1 .. cardinality(p_queues) loop
     if p_locks then
-      select x.definition into q from sluice.queues x where x.name = p_queues[i] for key share;
-      select x.definition into u from sluice.upstreams x where x.name = p_upstreams[i] for key share;
+      select x.definition into v_queue from sluice.queues x where x.name = p_queues[i] for key share;
+      select x.definition into v_upstream from sluice.upstreams x where x.name = p_upstreams[i] for key share;
     else
-      select x.definition into q from sluice.queues x where x.name = p_queues[i];
-      select x.definition into u from sluice.upstreams x where x.name = p_upstreams[i];
+      select x.definition into v_queue from sluice.queues x where x.name = p_queues[i];
+      select x.definition into v_upstream from sluice.upstreams x where x.name = p_upstreams[i];
     end if;
-    rules[i] := fn.lane_group_rules(p_queues[i], p_upstreams[i], q, u);
+    rules[i] := fn.lane_group_rules(p_queues[i], p_upstreams[i], v_queue, v_upstream);
   end loop;
   return coalesce(to_json(rules), '[]');
 end $$;
 
--- q and u: the definitions of the queue and the upstream; null: there is none.
-create function fn.lane_group_rules(p_queue text, p_upstream text, q jsonb, u jsonb) returns json
-language plpgsql as $$
+-- The last two parameters are the definitions of the queue and the upstream; null: there is none.
+create function fn.lane_group_rules(p_queue text, p_upstream text, p_queue_json jsonb, p_upstream_json jsonb)
+returns json language plpgsql as $$
 declare
-  g record;
-  requires_account boolean := u ->> 'accounts' = 'required' is true;
+  v_group record;
+  requires_account boolean := p_upstream_json ->> 'accounts' = 'required' is true;
   counts_routed boolean := false;
   depends_on_accounts boolean;
   v_content_type text;
@@ -36,38 +38,31 @@ begin
   select x.id, x.process_limits, x.partition_limits, x.shared_limits || x.partition_limits as limits,
          (select true from sluice.accounts a where a.upstream = p_upstream and a.partition_key > ''
            order by a.partition_key limit 1) is not null as has_accounts
-    into g from sluice.lane_groups x where x.queue = p_queue and x.upstream = p_upstream;
-  depends_on_accounts := requires_account or g.has_accounts is true;
-  if g.partition_limits <> '{}' then
+    into v_group from sluice.lane_groups x where x.queue = p_queue and x.upstream = p_upstream;
+  depends_on_accounts := requires_account or v_group.has_accounts is true;
+  if v_group.partition_limits <> '{}' then
     counts_routed := fn.route_sources(p_upstream) <> '{}';
     depends_on_accounts := depends_on_accounts or counts_routed
       or (select true from sluice.accounts a where a.limits is not null order by a.partition_key limit 1) is not null;
   end if;
-  if u -> 'headers' <> '{}' then
-    select h.value into v_content_type from jsonb_each_text(u -> 'headers') h where lower(h.key) = 'content-type';
+  if p_upstream_json -> 'headers' <> '{}' then
+    select h.value into v_content_type from jsonb_each_text(p_upstream_json -> 'headers') h
+     where lower(h.key) = 'content-type';
   end if;
-  if g.limits <> '{}' then
+  if v_group.limits <> '{}' then
     select json_agg(json_build_object('name', l.name, 'limit', l."limit", 'algorithm', l.algorithm,
                                       'per', l.per_seconds, 'burst', l.burst, 'slack_ms', l.slack_ms,
                                       'cost_from', l.cost_from, 'per_item', l.per_item) order by l.name)
-      into v_limits from sluice.rate_limits l where l.name = any (g.limits) and not fn.is_job_limit(l.name);
+      into v_limits from sluice.rate_limits l where l.name = any (v_group.limits) and not fn.is_job_limit(l.name);
   end if;
   return json_build_object(
-    'id', g.id, 'queueExists', q is not null, 'upstreamExists', u is not null,
-    'idempotencyHeader', u ->> 'idempotency_header', 'contentType', v_content_type,
-    'fifo', q ->> 'ordering' = 'fifo' is true, 'processLimits', coalesce(g.process_limits, '{}'),
-    'requiresAccount', requires_account, 'isGateway', u ->> 'gateway' = 'true' is true,
-    'routes', coalesce(u -> 'routes', '[]'), 'countsRoutedAccounts', counts_routed,
+    'id', v_group.id, 'queueExists', p_queue_json is not null, 'upstreamExists', p_upstream_json is not null,
+    'idempotencyHeader', p_upstream_json ->> 'idempotency_header', 'contentType', v_content_type,
+    'fifo', p_queue_json ->> 'ordering' = 'fifo' is true, 'processLimits', coalesce(v_group.process_limits, '{}'),
+    'requiresAccount', requires_account, 'isGateway', p_upstream_json ->> 'gateway' = 'true' is true,
+    'routes', coalesce(p_upstream_json -> 'routes', '[]'), 'countsRoutedAccounts', counts_routed,
     'dependsOnAccounts', depends_on_accounts, 'limits', coalesce(v_limits, '[]'),
-    'packs', (fn.packing_of(u, q ->> 'ordering' = 'fifo' is true)).entries);
-end $$;
-
--- The last step of an intake, for the lanes that have gained jobs.
-create function fn.open_lanes(p_lanes bigint[]) returns void language plpgsql strict as $$
-begin
-  perform fn.wake_lanes(p_lanes);
-  -- Healthy targets have no row.
-  perform fn.invite_probes(p_lanes) from (select from sluice.targets t order by t.name limit 1) t;
+    'packs', (fn.packing_of(p_upstream_json, p_queue_json ->> 'ordering' = 'fifo' is true)).entries);
 end $$;
 
 -- The ones among these request keys that a batch of the tenant has. Index used: batches_request_key.
@@ -93,3 +88,11 @@ set sluice.plan = 'lookups generic' as $$
       on conflict (queue, upstream) do nothing;
   select fn.expect_quota(p_upstreams);
 $$;
+
+-- The last step of an intake, for the lanes that have gained jobs.
+create function fn.open_lanes(p_lanes bigint[]) returns void language plpgsql strict as $$
+begin
+  perform fn.wake_lanes(p_lanes);
+  -- In an outage, a new job may test the API at once. This is skipped if `targets` is empty: all APIs are healthy.
+  perform fn.invite_probes(p_lanes) from (select from sluice.targets t order by t.name limit 1) t;
+end $$;

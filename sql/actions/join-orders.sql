@@ -1,8 +1,9 @@
--- New jobs with an ordering key (src/features/submit/store/order-jobs.ts). The intake has locked their keys before it numbered the
--- jobs, so positions ascend in the order of commits. It has stored the jobs as blocked.
+-- Appends new jobs to their ordering keys (src/features/submit/store/order-jobs.ts). The jobs of one key run one at a
+-- time, by position (sql/order/heads.sql). The caller has locked the keys before it numbered the jobs, so positions
+-- ascend in the order of commits. It has stored the jobs as blocked, and this file releases the first job of each key.
 
--- Gives the jobs their positions, and opens the lanes of the whole batch, p_lanes.
--- p_replaces: for each job, the idempotency key of the job that it has replaced, or null.
+-- p_orders: the id of each job's key. p_replaces: for each job, the idempotency key of the job whose position it takes,
+-- or null. p_lanes: the rows of `lanes` in which the batch has jobs. They are woken last, so that claims find the jobs.
 create function fn.join_orders(p_tenant text, p_jobs uuid[], p_orders uuid[], p_replaces text[], p_lanes bigint[])
 returns void language plpgsql as $$
 declare

@@ -1,6 +1,8 @@
--- Judging stored answers again (src/features/failures/judge-jobs.ts). The rules are applied in TypeScript, between a read and a write.
+-- Applies an upstream's corrected rules to stored responses, without a new call. For example, a new rule says that a
+-- 200 with `"ok": false` is a failure, so some succeeded jobs become failed. src/features/failures/judge-jobs.ts reads
+-- fn.last_responses, computes a *verdict* for each job, and then calls fn.lock_judged and fn.store_judged.
 
--- The jobs behind the items from p_from to below p_below. A job is listed only with the first of its items in the batch.
+-- The jobs of the items from p_from to below p_below. A job is listed only with its first item in the batch.
 create function fn.jobs_of_items(p_batch uuid, p_from int, p_below int) returns uuid[] language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin
@@ -25,7 +27,7 @@ returns table (job_id uuid, state text, epoch int, calls int, missing text, susp
    where p.state = 'held' and p.reason = 'outcome_unknown' and p.dismissed_at is null
 $$;
 
--- The columns match `StoredResponse` (judge-answer.ts). A packed body of more than p_max_bytes is left out.
+-- The columns match `StoredResponse` (judge-answer.ts). A stored body of more than p_max_bytes is left out.
 create function fn.last_responses(p_tenant text, p_jobs uuid[], p_max_bytes int)
 returns table ("jobId" uuid, upstream text, method text, "keySource" text, "idempotencyKey" text, state text, epoch int, calls int,
                missing text, suspect jsonb, status smallint, headers json, "contentType" text, excerpt text, truncated boolean,
@@ -81,7 +83,7 @@ declare
   ended_again fn.done_job[];
   held fn.waiting_job[];
   ended fn.done_job[];
-  released bigint[];
+  lanes_to_wake bigint[];
   succeeded uuid[];
   failed uuid[];
 begin
@@ -94,11 +96,11 @@ begin
        set rule = v.rule, code = v.code, message = v.message, error = case when v."from" = 'succeeded' then a.error end,
            outcome = case v."to" when 'succeeded' then 'success' when 'failed' then 'rejected' else 'unknown' end
       from v where a.job_id = any (array[v."jobId"]) and a.number = v.calls),
-  doubted as (
+  reopened as (
     delete from sluice.done_jobs d using v where d.job_id = any (array[v."jobId"]) and v."to" = 'held'
     returning d.job_id, d.epoch, d.calls, d.attempts_used, d.throttles, d.first_sent_at, v.status, v.message, v."laneId"),
   moved as (
-    update sluice.jobs j set lane_id = d."laneId" from doubted d where j.id = any (array[d.job_id])
+    update sluice.jobs j set lane_id = d."laneId" from reopened d where j.id = any (array[d.job_id])
     returning j.lane_id, j.rank, j.seq, j.cost, d.*),
   confirmed as (
     delete from sluice.parked_jobs p using v where p.job_id = any (array[v."jobId"]) and v."from" = 'held'
@@ -119,11 +121,11 @@ begin
          array(select distinct c.lane_id from confirmed c),
          array(select v."jobId" from v where v."to" = 'succeeded' and v."from" <> 'succeeded'),
          array(select v."jobId" from v where v."to" = 'failed')
-    into ended_again, held, ended, released, succeeded, failed;
+    into ended_again, held, ended, lanes_to_wake, succeeded, failed;
   perform fn.end_jobs_again(ended_again), fn.park(held), fn.end_jobs(ended, v_now);
   perform fn.return_to_order(array(select h.job_id from unnest(held) h));
   perform fn.correct_marks(fn.orders_of(failed || array(select h.job_id from unnest(held) h)));
-  if released <> '{}' then perform fn.wake_lanes(released); end if;
+  if lanes_to_wake <> '{}' then perform fn.wake_lanes(lanes_to_wake); end if;
   perform fn.tell_ended('succeeded', null, succeeded);
   perform fn.tell_ended('failed', 'rejected_by_upstream', failed);
 end $$;

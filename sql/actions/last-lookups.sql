@@ -1,47 +1,10 @@
--- A job is *called off* if it has expired, or if its batch is cancelled. It then makes no further call. But if a lookup
--- can find out what became of an earlier call, the job waits for it: its *last lookup*, which can be many searches.
+-- Ends jobs that are *called off*: they have expired, or their batch is cancelled. Such a job makes no further call.
+-- But if the response to an earlier call was lost, a *lookup* (a GET) can ask the API whether that call took effect.
+-- The job then waits for this *last lookup*, which can take several tries. `jobs.asks_first` says that a lookup comes
+-- before any further call, and `reconciliations` has the results. fn.expire_jobs and the settle call this file.
 --
--- Meanwhile, the `expires_at` in the row of its state is only the time of the next check, at which fn.expire_jobs asks
--- again whether the job may wait. So claims need no case for such a job, and nothing lets it wait for ever.
-
-create function fn.is_cancelled_with_batch(j sluice.jobs) returns boolean language plpgsql stable as $$
-begin
-  return (select b.cancelled_at > coalesce(j.retried_at, '-infinity') from sluice.batches b where b.id = j.batch_id)
-         is true;
-end $$;
-
-create function fn.is_called_off(p_job uuid) returns boolean language plpgsql stable as $$
-begin
-  return (select j.expires_at <= fn.at_us(fn.clock_us()) or fn.is_cancelled_with_batch(j)
-            from sluice.jobs j where j.id = p_job) is true;
-end $$;
-
--- For a job that waits or runs. The retry of release 1.2.0 leaves the column as it is.
-create function fn.has_last_lookup(j sluice.jobs) returns boolean language sql immutable as $$
-  select j.last_lookup_since >= coalesce(j.retried_at, '-infinity') is true
-$$;
-
--- A step of a settle: ends the returned jobs that are called off, or lets them wait for their last lookup. If that
--- lookup holds a job of a cancelled batch without having found its record, the job is cancelled.
-create function fn.call_off_returned(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql
-set sluice.plan = 'lookups' as $$
-declare
-  v_jobs uuid[];
-begin
-  with job as materialized (
-    select e.job_id, e.epoch, e.next, fn.has_last_lookup(j) as is_last, fn.is_cancelled_with_batch(j) as is_cancelled
-      from unnest(p_ended) e
-     cross join lateral (select x from sluice.jobs x where x.id = e.job_id and x.operation is null offset 0) y (j)
-     where e.next <> 'done')
-  select array_agg(x.job_id) filter (where case
-           when x.is_cancelled and x.next <> 'held' then true
-           when x.is_cancelled and x.is_last
-           then (select q.verdict in ('held', 'unfinished') from sluice.reconciliations q
-                  where q.job_id = x.job_id and q.epoch = x.epoch) is not true
-           when x.is_last then not fn.is_held(x.job_id) end)
-    into v_jobs from job x;
-  perform fn.call_off(v_jobs, p_now);
-end $$;
+-- Meanwhile, `expires_at` in `ready_jobs` or `parked_jobs` is only the time at which fn.expire_jobs checks again
+-- whether the job may wait. So claims need no special case for such a job, and it cannot wait for ever.
 
 -- Ends these locked jobs, which are called off, unless they wait for their last lookup. An expired job is held instead
 -- if the outcome of a call is unknown, or if its lookup has not decided.
@@ -67,7 +30,7 @@ begin
   perform fn.end_jobs(cancelled, 'cancelled', 'cancelled', p_now);
   perform fn.end_jobs(expired, 'expired', 'expired', p_now);
   perform fn.park(held, 'held', 'outcome_unknown', null);
-  -- A claim may have closed a lane because its first job expires before its start.
+  -- Claims may be skipping a lane (one account's jobs in a queue) because its first job would expire before its start.
   perform fn.wake_lanes(array(select distinct j.lane_id from sluice.jobs j where j.id = any (p_jobs)));
 end $$;
 
@@ -76,7 +39,7 @@ create function fn.wait_for_last_lookups(p_jobs uuid[], p_now timestamptz) retur
 declare
   -- The settle of release 1.2.0 overlooks a cancel that is a day old.
   k_longest constant interval := '20 hours';
-  -- A worker of that release ends a cancelled job after an absence, but would send an expired one again.
+  -- If a lookup finds no record, a worker of that release ends a cancelled job, but would send an expired one again.
   k_after_1_2 constant int := 73;
   waiting uuid[];
 begin
@@ -101,7 +64,7 @@ begin
       from (select x.lane_id, array_agg(x.id) as jobs from job x group by x.lane_id offset 0) l
      where not fn.is_paused_or_stopped(l.lane_id)) into waiting;
   if waiting = '{}' then return waiting; end if;
-  -- A job with a seal would be sent again with its pack.
+  -- With `sealed_pack`, the job would be sent again when its bulk call is repeated.
   update sluice.jobs j set asks_first = true, last_lookup_since = p_now, sealed_pack = null
    where j.id = any (waiting) and not fn.has_last_lookup(j);
   with job as materialized (
@@ -110,13 +73,52 @@ begin
       from sluice.jobs j where j.id = any (waiting)),
   parked as (
     update sluice.parked_jobs p set expires_at = x.check_at from job x where p.job_id = any (array[x.id]))
-  -- The mark of its lane may have passed the expired job (sql/lanes/spans.sql).
+  -- Claims may be skipping this part of the index. A new `written_by` lets them find the job (sql/lanes/spans.sql).
   update sluice.ready_jobs r set expires_at = x.check_at, question_rank = r.rank, written_by = default
     from job x where r.lane_id = any (array[x.lane_id]) and r.rank = x.rank and r.seq = x.seq;
   return waiting;
 end $$;
 
--- A window that is paused, or has the limit 0, closes a lane or its group for ever.
+-- For the settle, which stores outcomes: calls off the jobs that would now wait again. In a cancelled batch, that
+-- includes a job that is held for a person because its last lookup has not found the record.
+create function fn.call_off_returned(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql
+set sluice.plan = 'lookups' as $$
+declare
+  v_jobs uuid[];
+begin
+  with job as materialized (
+    select e.job_id, e.epoch, e.next, fn.has_last_lookup(j) as is_last, fn.is_cancelled_with_batch(j) as is_cancelled
+      from unnest(p_ended) e
+     cross join lateral (select x from sluice.jobs x where x.id = e.job_id and x.operation is null offset 0) y (j)
+     where e.next <> 'done')
+  select array_agg(x.job_id) filter (where case
+           when x.is_cancelled and x.next <> 'held' then true
+           when x.is_cancelled and x.is_last
+           then (select q.verdict in ('held', 'unfinished') from sluice.reconciliations q
+                  where q.job_id = x.job_id and q.epoch = x.epoch) is not true
+           when x.is_last then not fn.is_held(x.job_id) end)
+    into v_jobs from job x;
+  perform fn.call_off(v_jobs, p_now);
+end $$;
+
+create function fn.is_cancelled_with_batch(j sluice.jobs) returns boolean language plpgsql stable as $$
+begin
+  return (select b.cancelled_at > coalesce(j.retried_at, '-infinity') from sluice.batches b where b.id = j.batch_id)
+         is true;
+end $$;
+
+create function fn.is_called_off(p_job uuid) returns boolean language plpgsql stable as $$
+begin
+  return (select j.expires_at <= fn.at_us(fn.clock_us()) or fn.is_cancelled_with_batch(j)
+            from sluice.jobs j where j.id = p_job) is true;
+end $$;
+
+-- For a job that waits or runs. It compares the times because a retry by release 1.2.0 does not clear the column.
+create function fn.has_last_lookup(j sluice.jobs) returns boolean language sql immutable as $$
+  select j.last_lookup_since >= coalesce(j.retried_at, '-infinity') is true
+$$;
+
+-- Whether no lookup can leave until a person acts. 'infinity' means a rate window that is paused or has the limit 0.
 create function fn.is_paused_or_stopped(p_lane bigint) returns boolean language plpgsql stable as $$
 begin
   return (

@@ -1,5 +1,7 @@
--- The receiver says that it has a job's effect: ends the job, wherever its row is. src/features/receipts/put-receipt.ts has
--- the details.
+-- Ends a job as succeeded, because the receiver of its call reports that the call took effect
+-- (src/features/receipts/put-receipt.ts). The job gets a new epoch, so a worker that still runs it cannot end it again.
+
+-- No row: the key is unknown. `ended` false: the job had ended before, in `state`.
 create function fn.put_receipt(p_tenant text, p_key text, p_status int, p_excerpt text, p_truncated boolean,
   p_sha256 bytea, p_note text) returns table (job_id uuid, ended boolean, state text)
 language plpgsql
@@ -7,8 +9,8 @@ set sluice.plan = 'lookups'
 as $$
 #variable_conflict use_column
 declare
-  -- A job changes its state a few times a second at most, and each attempt waits for the transaction that changes it.
-  k_max_looks constant int := 20;
+  -- A job can move to another table between two reads, but only a few times a second. Each try waits for that move.
+  k_max_tries constant int := 20;
   v_now timestamptz;
   v_job uuid;
   v_running sluice.running_jobs;
@@ -16,7 +18,7 @@ declare
 begin
   select k.job_id into v_job from sluice.idempotency_keys k where k.tenant = p_tenant and k.key = p_key;
   if not found then return; end if;
-  for nth in 1 .. k_max_looks loop
+  for nth in 1 .. k_max_tries loop
     return query select x.job_id, false, x.state from sluice.done_jobs x where x.job_id = v_job;
     if found then return; end if;
     perform from sluice.jobs x where x.id = v_job;
@@ -39,7 +41,7 @@ begin
   v_now := fn.at_us(fn.clock_us());
 
   if v_running.job_id is not null then perform fn.block_during_call(v_running); end if;
-  -- A question is not recorded as an attempt.
+  -- Only the job's own call is an attempt. A GET that asks about an earlier call is not.
   if v_running.job_id is not null and fn.step_of_lease(v_running) in ('call', 'pack') then
     v_waiting.calls := v_waiting.calls + 1;
     insert into sluice.attempts (job_id, number, epoch, worker_id, outcome, charged, started_at, booked_for, ended_at, slot_wait_ms, error,
@@ -48,7 +50,7 @@ begin
             fn.wait_ms(v_running.eligible_at, v_running.admitted_at),
             'the receiver''s receipt ended the job before this call was answered',
             v_running.pack_id, v_running.pack_size, v_running.rides);
-    -- Only the worker knows the time of the send, so use the admission.
+    -- Only the worker knows the time of the send, so use the time of the claim.
     v_waiting.first_sent_at := coalesce(v_waiting.first_sent_at, v_running.admitted_at);
   end if;
   perform fn.end_jobs(array[fn.new_done_job(job_id => v_job, state => 'succeeded', evidence => 'receipt', status => p_status,

@@ -1,6 +1,7 @@
--- Replacing jobs: an item with `replaces` takes the position of an earlier job, and that job is never sent again.
+-- Replaces jobs by corrected ones: a submitted item with `replaces` takes over from an earlier job, which is never sent
+-- again. src/features/submit/store/replace-jobs.ts checks the result of fn.lock_replaced, then calls fn.replace_jobs.
 
--- The jobs that have these keys, locked.
+-- Locks the jobs with these idempotency keys. "isOvertaken": a later job of its ordering key may have taken effect.
 create function fn.lock_replaced(p_tenant text, p_keys text[])
 returns table (key text, "jobId" uuid, state text, "replacedBy" uuid, "isOvertaken" boolean) language plpgsql
 set sluice.plan = 'lookups' as $$
@@ -21,24 +22,24 @@ begin
      cross join lateral fn.lock_job(k.job_id) l;
 end $$;
 
--- Replaces each job of p_old by the job of p_new at the same position. Cancels old jobs that wait. No old job is sent again.
--- Returns the new jobs that are held, because the earlier call may have had its effect.
--- This can take seconds, and claims can wait for a lane that is being opened. So lanes open last, including p_lanes, the
--- lanes of the new jobs.
+-- Replaces each job of p_old by the job of p_new at the same index, and cancels old jobs that wait. Returns the new
+-- jobs that are held for a person, because the old call may have taken effect.
+-- p_lanes: the lanes of the new jobs; a lane is one account's jobs in a queue. Waking a lane can block claims until the
+-- commit, and the loop can take seconds. So lanes are woken last.
 create function fn.replace_jobs(p_old uuid[], p_new uuid[], p_lanes bigint[]) returns uuid[] language plpgsql as $$
 declare
   k_reason constant text := 'replaced_outcome_unknown';
   held uuid[] := '{}';
   waiting fn.waiting_job[];
   cancelled fn.waiting_job[] := '{}';
-  unknown boolean;
+  is_undecided boolean;
   ended record;
 begin
   for nth in 1 .. cardinality(p_old) loop
     -- A duplicate may stand for a job that was replaced itself.
     continue when exists (select 1 from sluice.done_jobs d where d.job_id = p_new[nth] and d.replaced_by is not null);
     -- The old job is a replacement about which no person has decided. A cancel is no such decision.
-    unknown := exists (select 1 from sluice.parked_jobs p where p.job_id = p_old[nth] and p.reason = k_reason)
+    is_undecided := exists (select 1 from sluice.parked_jobs p where p.job_id = p_old[nth] and p.reason = k_reason)
       or exists (select 1 from sluice.done_jobs d join sluice.jobs j on j.id = d.job_id
                   where d.job_id = p_old[nth] and d.calls = 0 and d.state = 'cancelled' and j.retried_at is null
                     and fn.inherited_doubt_at(p_old[nth]) is not null);
@@ -52,8 +53,8 @@ begin
     if not found then
       raise exception 'the job % was started before it could be replaced', p_old[nth] using errcode = 'serialization_failure';
     end if;
-    -- The correction of a refused job goes at once, although it inherits the doubt about an earlier call.
-    if unknown or fn.own_doubt(p_old[nth], ended.outcome_unknown) = 'unknown'
+    -- If the API has rejected the old job, its correction is not held, even if an earlier call has an unknown outcome.
+    if is_undecided or fn.own_doubt(p_old[nth], ended.outcome_unknown) = 'unknown'
                   and ended.reason is distinct from 'rejected_by_upstream' then
       waiting := fn.take_waiting(array[p_new[nth]]);
       perform fn.park(waiting, 'held', k_reason, null);

@@ -1,29 +1,11 @@
--- What a person ends: stops, cooldowns and paces by a resume, and what Sluice has learned about an address by a new one.
+-- Lets calls start again after a person has resumed an upstream or a batch, or has corrected credentials or an address
+-- (src/engine/io/jobs/stopped-lanes.ts is the main caller). Three tables can keep calls waiting:
+-- * `stops`: the API refuses all calls of a *lane* (one account's jobs in a queue), for example with a 401;
+-- * `targets`: the cooldown, outage or learned pace of an upstream, host, account or rate limit;
+-- * `tokens`: an OAuth token could not be fetched.
 
--- Ends the stops of these lanes. Their credentials may still be wrong, so each sends one call first, with a new token.
-create function fn.resume_lanes(p_lanes bigint[]) returns void language plpgsql as $$
-declare
-  v_upstream text;
-begin
-  for v_upstream in
-    select distinct g.upstream::text collate "default" from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id
-     where l.id = any (p_lanes) order by 1
-  loop
-    perform fn.lock_upstream(v_upstream);
-  end loop;
-  perform fn.resume_tokens(y.upstream, y.partitions, true)
-     from (select g.upstream, array_agg(distinct l.partition_key::text) as partitions
-             from sluice.stops s join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id
-            where s.lane_id = any (p_lanes) and s.state <> 'resumed' group by 1 order by 1) y;
-  update sluice.stops s
-     set state = 'resumed', at = fn.at_us(fn.clock_us()), last_seq = null, later_jobs_pass = false, tries = 0, refused = '{}',
-         suspects = s.suspects || s.refused, probe_at = null
-   where s.lane_id = any (p_lanes) and s.state <> 'resumed';
-  perform fn.wake_lanes(p_lanes);
-end $$;
-
--- Ends the cooldowns, paces and stops of an upstream or of one partition. One call can start at once, and more follow as after any
--- cooldown. p_partition null: all partitions.
+-- Ends the cooldowns, paces and stops of one account, or of the whole upstream (p_partition null). One call can start
+-- at once (`ramp` = 1), and more follow as after any cooldown.
 create function fn.resume_upstream(p_upstream text, p_partition text) returns void language plpgsql as $$
 declare
   v_limits text[] := array(select r.name::text from sluice.rate_limits r
@@ -50,7 +32,28 @@ begin
   perform fn.resume_repeats(p_upstream, p_partition);
 end $$;
 
--- The stopped lanes of an upstream, or of one partition.
+-- Ends the stops of these lanes. Their credentials may still be wrong, so each sends one call first, with a new token.
+create function fn.resume_lanes(p_lanes bigint[]) returns void language plpgsql as $$
+declare
+  v_upstream text;
+begin
+  for v_upstream in
+    select distinct g.upstream::text collate "default" from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id
+     where l.id = any (p_lanes) order by 1
+  loop
+    perform fn.lock_upstream(v_upstream);
+  end loop;
+  perform fn.resume_tokens(y.upstream, y.partitions, true)
+     from (select g.upstream, array_agg(distinct l.partition_key::text) as partitions
+             from sluice.stops s join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id
+            where s.lane_id = any (p_lanes) and s.state <> 'resumed' group by 1 order by 1) y;
+  update sluice.stops s
+     set state = 'resumed', at = fn.at_us(fn.clock_us()), last_seq = null, later_jobs_pass = false, tries = 0, refused = '{}',
+         suspects = s.suspects || s.refused, probe_at = null
+   where s.lane_id = any (p_lanes) and s.state <> 'resumed';
+  perform fn.wake_lanes(p_lanes);
+end $$;
+
 create function fn.stopped_lanes(p_upstream text, p_partition text default null) returns bigint[] language sql stable as $$
   select array(select s.lane_id from sluice.stops s
                  join sluice.lanes l on l.id = s.lane_id
@@ -83,7 +86,7 @@ begin
   perform fn.wake_token_lanes(p_upstream, k) from unnest(resumed) k;
 end $$;
 
--- The address of an account has changed, or that of the upstream (p_account null). Only a throttle still holds.
+-- Forgets the outage, pace and quota of an account's or (p_account null) upstream's old address. A throttle stays.
 create function fn.forget_address(p_upstream text, p_account text) returns void language sql as $$
   update sluice.targets t
      set version = txid_current(), ramp = null, in_row = 0, outage_since = null, failed_job = null, quota_until = null, quota_left = null,

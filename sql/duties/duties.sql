@@ -1,9 +1,9 @@
--- When the background work of a process is due (src/engine/io/duties/duty-loop.ts). An idle process sends little else,
--- so each look-up reads only the first entry of an index. The tables decide, so it also sees the work of older
--- versions.
+-- Says in one statement when each background task of a process is next due (src/engine/io/duties/duty-loop.ts). An idle
+-- process sends little else, so the subqueries read only the first entry of an index, or a small table. They read the
+-- tables and rely on no notification, so they also find the work of older versions.
 
--- Returns `Agenda` (src/engine/io/duties/read-agenda.ts). p_version: the row of the snapshot.
--- p_commits: also writes to the log, as `commitNothing` does, so that an idle process notices commits that hang.
+-- Returns `Agenda` (src/engine/io/duties/read-agenda.ts). p_version: this version's row of the cache `snapshots`.
+-- p_commits: also writes to the WAL, as `commitNothing` does, so that an idle process notices commits that hang.
 create function fn.check_duties(p_version text, p_commits boolean) returns json language plpgsql
 set sluice.plan = 'lookups generic no_bitmaps' as $$
 declare
@@ -30,7 +30,7 @@ create function fn.due_in_ms(p_at timestamptz, p_now timestamptz) returns int la
               when p_at - interval '10 seconds' < p_now then ceil(date_part('epoch', p_at - p_now) * 1000)::int end
 $$;
 
--- When a claim has something to do, in the order of its steps (claim.sql). After a restore, it waits for an operator.
+-- When a job, an ordering key or a queue next needs a claim. After a restore: never, until an operator resumes.
 create function fn.claim_due_at() returns timestamptz language plpgsql as $$
 begin
   if fn.has_new_origin() then
@@ -56,7 +56,7 @@ begin
     case when p_recheck_at is not null and fn.is_upgrading() then p_recheck_at end);
 end $$;
 
--- Whether the snapshot or its note in the history is 10 seconds old. Readers renew only the snapshot.
+-- Whether the overview's cache, or the last backlog in the charts, is 10 seconds old. Readers renew only the cache.
 create function fn.is_snapshot_due(p_version text, p_now timestamptz) returns boolean language plpgsql as $$
 declare
   v_since timestamptz := p_now - interval '10 seconds';

@@ -1,5 +1,7 @@
--- Finds the batches that report `needs_action` (src/features/submit/callbacks.ts). The search begins at the jobs that wait for a
--- person, so its cost does not grow with healthy batches.
+-- Finds the batches whose submitter gets a `needs_action` callback, and its causes (src/features/submit/callbacks.ts).
+-- A batch needs a person if a job is held, or waits in a *lane* (one account's jobs in a queue) that cannot send: the
+-- API refuses all its calls (a *stop*), or its OAuth token was refused. The search begins at such jobs, so its cost
+-- does not grow with healthy batches.
 
 -- Takes the batches that are next to be checked, and sets their next check, so that workers share them. The work of a check grows
 -- with the items, so a large batch is checked less often, and a round stops after about p_max_items.
@@ -16,11 +18,11 @@ begin
   if v_oldest = '{}' then return; end if;
   v_lanes := array(select fn.lanes_needing_action(k_max_read));
   v_jobs := array(select fn.jobs_needing_action(v_lanes, k_max_read));
-  -- Only if too much waits to read it all, the other batches are checked in turn as well.
+  -- If these lists were cut off, they may miss batches. Only then are the most overdue batches checked as well.
   if greatest(cardinality(v_lanes), cardinality(v_jobs)) < k_max_read then v_oldest := '{}'; end if;
   return query
     with due as (
-      -- Tenants take turns, and so do the two sources.
+      -- Tenants take turns, and so do the batches from v_jobs and from v_oldest.
       select c.batch_id, b.total,
              row_number() over (partition by b.tenant, c.batch_id = any (v_oldest) order by c.check_at, c.batch_id) as turn
         from (select fn.batches_of_jobs(v_jobs) union select unnest(v_oldest)) candidate (id)
@@ -77,8 +79,8 @@ begin
      where k.tenant = p_tenant collate "C" and k.key = p_last_key collate "C" and coalesce(d.ended_at > p_now - interval '1 minute', true));
 end $$;
 
--- Every lane in which jobs of a batch wait for a person; a lane can occur twice. The fields match `Wait`. fn.obstacles names only a
--- few accounts, so this reads its findings before they are gathered. All these lanes belong to the tenant of the batch.
+-- Each lane in which jobs of a batch wait for a person, as `Wait`; a lane can occur twice. It calls fn.find_in_lanes,
+-- because fn.obstacles names only a few accounts. All these lanes belong to the tenant of the batch.
 create function fn.batch_waits(p_batch uuid)
 returns table (cause text, upstream text, account text, reason text, status int, message text, "sinceMs" bigint) language plpgsql stable
 set sluice.plan = 'lookups generic' as $$
@@ -118,7 +120,7 @@ declare
 begin
   if not exists (select from sluice.parked_jobs p where p.state = 'held') then return; end if;
   select * into ends from fn.ends_of_batch(p_batch);
-  -- Stops at the first job of the batch in each group, so a million held jobs do not need a million look-ups.
+  -- Stops at the first job of the batch in each group, so a million held jobs do not need a million reads by key.
   return query
     select held.lane_id, held.reason, newest.at
       from (select p.lane_id, p.reason, array_agg(p.job_id order by p.parked_at desc nulls last, p.job_id) as ids,

@@ -2,8 +2,7 @@
 -- the items from p_from to p_to (exclusive) of each of the batches p_batches. Locked rows are skipped, and deleted in a
 -- later round. Lock order: done_jobs, idempotency_keys, batches.
 
--- The oldest complete batches that were created before p_before, after the batch p_after_id, with about p_max items in
--- all.
+-- The oldest fully submitted batches from before p_before, after the batch p_after_id, with about p_max items in all.
 create function fn.old_batches(p_after timestamptz, p_after_id uuid, p_before timestamptz, p_max int, p_with_keys boolean)
 returns table (id uuid, total int, "createdAt" text) language plpgsql
 set sluice.plan = 'lookups no_sorts' as $$
@@ -53,7 +52,7 @@ begin
                    limit 1) is null);
 end $$;
 
--- Deletes the ended ones of these batches and returns their ids. The last chunk decides whether a batch has ended.
+-- Deletes the ended ones of these batches and returns their ids. The last piece decides whether a batch has ended.
 -- delete_items deletes their items later. Until then, the table retired_batches lists the batches, also after a crash.
 create function fn.retire_batches(p_batches uuid[], p_from int, p_to int, p_before timestamptz) returns uuid[] language plpgsql
 set sluice.plan = 'lookups' as $$
@@ -79,9 +78,9 @@ returns int language plpgsql
 set sluice.plan = 'lookups' as $$
 declare
   v_jobs uuid[];
-  v_known uuid[];
+  v_with_keys uuid[];
   v_packs uuid[];
-  v_heirs uuid[];
+  v_replacements uuid[];
   v_gone int;
 begin
   perform set_config('synchronous_commit', 'off', true);
@@ -89,15 +88,15 @@ begin
   -- is deleted here.
   select array_agg(x.job_id), array_agg(x.job_id) filter (where x.ended_at >= p_keys_before),
          array_agg(x.replaced_by) filter (where x.replaced_by is not null and x.reason <> 'superseded')
-    into v_jobs, v_known, v_heirs from (
+    into v_jobs, v_with_keys, v_replacements from (
     select d.job_id, d.ended_at, d.replaced_by, d.reason
       from sluice.batch_items i join sluice.jobs j on j.id = i.job_id join sluice.done_jobs d on d.job_id = i.job_id
      where i.batch_id = any (p_batches) and i.index >= p_from and i.index < p_to and i.verdict in ('accepted', 'duplicate')
        and (j.batch_id = i.batch_id or (select true from sluice.batches b where b.id = j.batch_id) is null)
        and coalesce(d.ended_again_at, d.ended_at) < p_before
      order by d.job_id for update of d skip locked) x;
-  perform fn.store_inherited_doubts(v_heirs);
-  perform fn.archive_receipts(v_known);
+  perform fn.store_inherited_doubts(v_replacements);
+  perform fn.archive_receipts(v_with_keys);
   delete from sluice.receipts r where r.job_id = any (v_jobs) and r.ended_at < p_keys_before;
   perform fn.forget_ordered_jobs(v_jobs);
   with gone as (delete from sluice.attempts a where a.job_id = any (v_jobs) returning a.pack_id)
@@ -157,7 +156,7 @@ begin
            limit 1);
 end $$;
 
--- Marks batches without keys, so that the next round skips them.
+-- Flags batches without keys, so that the next round skips them.
 create function fn.mark_keys_gone(p_batches uuid[]) returns void language sql
 set sluice.plan = 'lookups' as $$
   update sluice.batches b set keys_gone = true

@@ -1,5 +1,7 @@
--- The safety net under wake.sql. A stall is a lane or a group that is closed for over a second although its gates would
--- let a job start. The sweep wakes it and counts it. A correct scheduler has none.
+-- Finds and repairs lost wake-ups (src/engine/io/claim/sweep.ts). Jobs wait in *lanes*, one for each tenant and account
+-- in a *group* (a queue at an upstream). A claim closes a lane or group that cannot send, and later claims skip it
+-- until its time comes or it is woken (sql/lanes/wake.sql). A *stall* is one that stays closed for over a second more
+-- although a job could start. The sweep wakes and counts it. A correct scheduler has none.
 
 -- Checks the next p_max lanes and groups after these ids. Returns the count, and the ids at which to go on.
 create function fn.sweep_stalls(p_lane bigint, p_group int, p_max int) returns json language plpgsql
@@ -9,19 +11,19 @@ declare
   lanes bigint[] := array(select l.id from sluice.lanes l where l.id > p_lane order by l.id limit p_max);
   groups int[] := array(select g.id from sluice.lane_groups g where g.id > p_group order by g.id limit p_max);
   stalls int := 0;
-  x record;
+  candidate record;
 begin
-  for x in
+  for candidate in
     select l.id from sluice.lanes l where l.id = any (lanes) and l.closed_by is not null and l.opens_at > v_soon
        and exists (select from fn.first_jobs(l.id, 1))
   loop
-    stalls := stalls + fn.wake_stalled_lane(x.id, v_soon)::int;
+    stalls := stalls + fn.wake_stalled_lane(candidate.id, v_soon)::int;
   end loop;
-  for x in
+  for candidate in
     select g.id from sluice.lane_groups g where g.id = any (groups) and g.opens_at > v_soon
        and (fn.first_open_lane(g.id) is not null or fn.next_lane_opens(g.id) < v_soon - interval '2 seconds')
   loop
-    stalls := stalls + fn.wake_stalled_group(x.id, v_soon)::int;
+    stalls := stalls + fn.wake_stalled_group(candidate.id, v_soon)::int;
   end loop;
   return json_build_object('stalls', stalls, 'lane', coalesce(lanes[p_max], 0), 'group', coalesce(groups[p_max], 0));
 end $$;
@@ -38,7 +40,7 @@ begin
   return true;
 end $$;
 
--- Checks the front lane of each tenant, as a contest would.
+-- Checks the lanes that a claim would try first: the next one of each tenant, and the one most overdue to open.
 create function fn.wake_stalled_group(p_group int, p_soon timestamptz) returns boolean language plpgsql as $$
 declare
   g sluice.lane_groups;
@@ -62,10 +64,11 @@ begin
   return true;
 end $$;
 
--- Whether all gates of the fleet would let the next job of this lane start, if it were its turn.
+-- Whether a claim could start the next job of this lane. It takes a claim's locks and combines its *gates*, each the
+-- verdict of one rule, such as a rate limit or a cooldown (sql/claim/5-gates). false also if a lock is taken.
 create function fn.could_start(l sluice.lanes) returns boolean language plpgsql as $$
 declare
-  m fn.member := fn.try_lock_member(l.group_id);
+  locked fn.member := fn.try_lock_member(l.group_id);
   is_live boolean := fn.is_live(l.tenant);
   shared fn.locked_window[];
   own fn.locked_window[];
@@ -74,20 +77,22 @@ declare
   costs bigint[];
 begin
   -- A change of definitions wakes its groups only after its commit.
-  if m.weight is null or fn.was_just_changed(m.lane_group, l.partition_key) then return false; end if;
-  if fn.waits_for_token(m.lane_group, l, fn.at_us(fn.clock_us())) then return false; end if;
+  if locked.weight is null or fn.was_just_changed(locked.lane_group, l.partition_key) then return false; end if;
+  if fn.waits_for_token(locked.lane_group, l, fn.at_us(fn.clock_us())) then return false; end if;
   shared := fn.try_lock_windows(
-    fn.rules_of(fn.obeyed_limits(is_live, (m.lane_group).shared_limits) || (m.lane_group).process_limits), '', '{}');
-  own := fn.try_lock_windows(fn.partition_rules(m, l, is_live), l.partition_key, null);
+    fn.rules_of(fn.obeyed_limits(is_live, (locked.lane_group).shared_limits) || (locked.lane_group).process_limits),
+    '', '{}');
+  own := fn.try_lock_windows(fn.partition_rules(locked, l, is_live), l.partition_key, null);
   if shared is null or own is null then return false; end if;
   now_us := fn.clock_us();
   own := fn.count_in_flight(fn.roll_windows(shared || own, now_us));
-  m.gate := fn.both(m.gate, fn.judge_group(m, fn.at_us(now_us), is_live));
-  gate := fn.both(fn.both(m.gate, fn.judge_windows(own, now_us, 0)), fn.judge_lane(m, l, is_live, fn.at_us(now_us), 0));
-  if m.is_paced then gate := fn.both(gate, fn.judge_pace(m, '', fn.at_us(now_us), 0)); end if;
-  -- A probe, or a job that passes an outage, is not the next job, and may need more room.
+  locked.gate := fn.both(locked.gate, fn.judge_group(locked, fn.at_us(now_us), is_live));
+  gate := fn.both(fn.both(locked.gate, fn.judge_windows(own, now_us, 0)),
+                  fn.judge_lane(locked, l, is_live, fn.at_us(now_us), 0));
+  if locked.is_paced then gate := fn.both(gate, fn.judge_pace(locked, '', fn.at_us(now_us), 0)); end if;
+  -- A test call or a call during an outage can be for a later job, which may need more quota than the first one.
   if (gate.probe_excludes is not null or gate.passing_seq is not null)
-     and 'window' in (l.closed_by, (m.lane_group).closed_by)
+     and 'window' in (l.closed_by, (locked.lane_group).closed_by)
   then
     return false;
   end if;

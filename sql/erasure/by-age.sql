@@ -2,13 +2,6 @@
 -- their end would slow down every settle. But no job ends before it is accepted, so one walk goes through the jobs by
 -- id, and puts each into `erasure_checks` when it is old enough. A job that is not yet due stays there until it can be.
 
--- When a job ended, or when it was dismissed if it is held; null: neither.
-create function fn.finished_at(p_job uuid) returns timestamptz language plpgsql stable as $$
-begin
-  return coalesce((select d.ended_at from sluice.done_jobs d where d.job_id = p_job),
-                  (select p.dismissed_at from sluice.parked_jobs p where p.job_id = p_job));
-end $$;
-
 -- Adds checks for up to p_max jobs after p_after that were accepted before p_before. Returns the last of these jobs;
 -- null: there is none. p_after null: where the last round has stopped.
 create function fn.add_erasure_checks(p_after uuid, p_before timestamptz, p_max int) returns uuid language plpgsql
@@ -71,4 +64,11 @@ begin
   perform fn.lock_erasures(v_tenants);
   perform fn.erase_items(v_jobs);
   return cardinality(v_jobs);
+end $$;
+
+-- When a job ended, or when it was dismissed if it is held; null: neither.
+create function fn.finished_at(p_job uuid) returns timestamptz language plpgsql stable as $$
+begin
+  return coalesce((select d.ended_at from sluice.done_jobs d where d.job_id = p_job),
+                  (select p.dismissed_at from sluice.parked_jobs p where p.job_id = p_job));
 end $$;

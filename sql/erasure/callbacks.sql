@@ -1,6 +1,8 @@
--- A `needs_action` callback quotes the message of a stop (src/features/submit/needed-actions.ts). It does not say which
--- job got that message, so it loses the message if an erased job was refused earlier, with that account and status.
--- The callback is still delivered. Few jobs cause a stop, so most erasures read no callback.
+-- Removes the responses of erased jobs from callbacks, as the last step of fn.erase_jobs. If a response such as a 401
+-- stops an account's calls, a `needs_action` callback quotes its message (src/features/submit/needed-actions.ts). The
+-- callback does not name the job. So it loses the message if an erased job was refused earlier, with that account and
+-- status, at a call or at a lookup or poll (`reconciliations`). The callback is still delivered. Few jobs are refused
+-- like that, so most erasures read no callback.
 
 create function fn.erase_from_callbacks(p_jobs uuid[]) returns void language plpgsql as $$
 declare

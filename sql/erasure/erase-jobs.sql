@@ -1,6 +1,6 @@
 -- Erases jobs: their requests, their responses, and every copy of either. One transaction does all this for a job, so
 -- a job with `erased_at` needs no more work. test/unit/features/erasure/columns.test.ts lists what goes and what stays.
--- later-writes.sql keeps out what arrives during or after an erasure.
+-- src/features/erasure and by-age.sql call it. later-writes.sql keeps out what arrives during or after an erasure.
 
 -- Cancels the waiting ones of these jobs, and erases all that have then ended. Returns those that it has left.
 -- p_before: only the jobs that ended or were dismissed before this time. null: all.
@@ -40,18 +40,18 @@ begin
   return array(select j.id from sluice.jobs j where j.id = any (p_jobs) and j.erased_at is null);
 end $$;
 
--- Takes the first locks of an erasure, in their order. Only the rare jobs that a stop or a target quotes hold up
--- settles, which replace those rows. The snapshot quotes errors; it is a cache, so it is deleted.
+-- Takes the first locks of an erasure, in their order. Workers rewrite `stops` and `targets` when they store outcomes,
+-- so they must wait in the rare case that such a row quotes a job. The cache `snapshots` quotes errors, and is deleted.
 create function fn.lock_for_erasure(p_jobs uuid[]) returns void language plpgsql as $$
 declare
-  v_all uuid[] := fn.with_fellows(p_jobs);
+  v_all uuid[] := fn.with_pack_mates(p_jobs);
 begin
   if exists (select from sluice.attempts a where a.job_id = any (v_all) and a.outcome <> 'success')
      or exists (select from sluice.done_jobs d where d.job_id = any (v_all) and d.suspect is not null)
-     or fn.is_evidence(v_all) then
+     or fn.is_quoted(v_all) then
     perform fn.lock_snapshot();
     delete from sluice.snapshots;
-    if fn.is_evidence(v_all) then perform fn.lock_settles(); end if;
+    if fn.is_quoted(v_all) then perform fn.lock_settles(); end if;
   end if;
   perform fn.share_definitions();
   perform fn.lock_orders(fn.orders_of(p_jobs));

@@ -1,24 +1,25 @@
--- Keeps out what arrives for a job after its erasure. Each writer takes a lock that the erasure takes too, and looks
--- for erased jobs only then. So either the writer sees the erasure, or the erasure sees what was written.
--- A usual settle, and an intake of new jobs, call nothing here.
+-- Keeps out data that arrives for a job after its erasure: a late response, which a *settle* stores (sql/settle), or a
+-- label, file or callback (src/engine/io/jobs/after-erasure.ts). Each writer takes a lock that the erasure takes too,
+-- and looks for erased jobs only then. So either the writer sees the erasure, or the erasure sees what was written. A
+-- usual settle, and a submission of new jobs, call nothing here.
 
--- The last step of a settle with late or repeated outcomes. The response to a pack is late for a job that a receipt has
--- ended during the call.
+-- The last step of a settle with late or repeated outcomes. The response to a bulk call is late for a job that a
+-- receipt has ended during the call.
 create function fn.erase_late_outcomes(p_jobs uuid[]) returns void language plpgsql as $$
 begin
   perform fn.lock_attempts(p_jobs);
   perform fn.erase_responses(fn.erased_among(p_jobs));
 end $$;
 
--- For a settle that overwrites stops and targets with what it may have read before an erasure.
+-- Rows of `stops` and `targets` quote responses. A settle may write back a quote that it read before an erasure.
 create function fn.erase_outdated_evidence(p_changes jsonb) returns void language plpgsql as $$
 begin
   perform fn.erase_evidence(array_agg(c.job_id))
      from jsonb_to_recordset((p_changes -> 'stops') || (p_changes -> 'targets')) c (job_id uuid)
-    where fn.erased_among(fn.with_fellows(array[c.job_id])) is not null;
+    where fn.erased_among(fn.with_pack_mates(array[c.job_id])) is not null;
 end $$;
 
--- The last step of an intake whose duplicates or conflicts name these jobs.
+-- The last step of a submission whose duplicates or conflicts name these jobs.
 create function fn.erase_late_items(p_tenant text, p_jobs uuid[]) returns void language plpgsql
 set sluice.plan = 'lookups' as $$
 begin
@@ -26,7 +27,7 @@ begin
   perform fn.erase_items(fn.erased_among(p_jobs));
 end $$;
 
--- Whether no item of a batch names an erased job. That then holds until the commit.
+-- Whether no item of a batch names an erased job. If so, that stays true until the commit.
 create function fn.lock_for_file(p_tenant text, p_batch uuid) returns boolean language plpgsql
 set sluice.plan = 'lookups' as $$
 begin
@@ -35,7 +36,7 @@ begin
     select i.job_id from sluice.batch_items i where i.batch_id = p_batch and i.index >= 0)) is null;
 end $$;
 
--- Whether stops still have all these messages. No erasure then removes one until the commit.
+-- Whether `stops` still has all these messages, which a callback will quote. No erasure removes one until the commit.
 create function fn.lock_stop_messages(p_tenant text, p_messages text[]) returns boolean language plpgsql as $$
 begin
   perform fn.share_erasures(p_tenant);

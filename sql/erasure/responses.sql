@@ -1,11 +1,13 @@
--- Erases what the API has answered to jobs, with its copies in the other jobs of their packs, in stops and in targets.
--- Those other jobs keep their own elements of a response.
+-- Erases the responses to jobs, for the other files of this folder. Responses are in `attempts`, `answers` and, for
+-- lookups and polls, `reconciliations`. `stops` and `targets` quote the response that made Sluice suspend its calls. A
+-- *pack* is one bulk call for several jobs. Its other jobs lose their copies of the whole response, but each keeps its
+-- own *element*: its entry in the response's list of results.
 
 create function fn.erase_responses(p_jobs uuid[]) returns void language plpgsql strict as $$
 declare
   v_packs uuid[];
 begin
-  -- Waits for the settle of a late outcome, so that the next statements see all that it has written.
+  -- Waits for a worker that stores a late response, so that the next statements see all that it has written.
   perform fn.lock_attempts(p_jobs);
   v_packs := fn.shared_packs(p_jobs);
   if v_packs <> '{}' then perform fn.erase_shared_responses(v_packs, p_jobs); end if;
@@ -14,7 +16,7 @@ begin
   update sluice.reconciliations q set error = null, excerpt = null, truncated = true, sha256 = null, headers = null
    where q.job_id = any (p_jobs);
   delete from sluice.answers a where a.job_id = any (p_jobs);
-  perform fn.erase_evidence(fn.with_fellows(p_jobs));
+  perform fn.erase_evidence(fn.with_pack_mates(p_jobs));
 end $$;
 
 create function fn.lock_attempts(p_jobs uuid[]) returns void language plpgsql as $$
@@ -22,14 +24,12 @@ begin
   perform from sluice.attempts a where a.job_id = any (p_jobs) order by a.job_id, a.number for no key update;
 end $$;
 
--- The packs in which these jobs were sent together with others.
 create function fn.shared_packs(p_jobs uuid[]) returns uuid[] language plpgsql stable as $$
 begin
   return array(select distinct a.pack_id from sluice.attempts a where a.job_id = any (p_jobs) and a.pack_size > 1);
 end $$;
 
--- These jobs, and all others of their packs.
-create function fn.with_fellows(p_jobs uuid[]) returns uuid[] language plpgsql stable as $$
+create function fn.with_pack_mates(p_jobs uuid[]) returns uuid[] language plpgsql stable as $$
 declare
   v_packs uuid[] := fn.shared_packs(p_jobs);
 begin
@@ -77,14 +77,14 @@ begin
    where a.job_id = any (v_others) and a.pack_id = any (p_packs) and a.headers is not null;
 end $$;
 
--- Whether a stop or a target quotes a response to one of these jobs. A healthy lane has a row in neither table.
-create function fn.is_evidence(p_jobs uuid[]) returns boolean language plpgsql stable as $$
+-- Both tables are small, because a healthy account has a row in neither.
+create function fn.is_quoted(p_jobs uuid[]) returns boolean language plpgsql stable as $$
 begin
   return exists (select from sluice.stops s where s.message is not null and s.job_id = any (p_jobs))
       or exists (select from sluice.targets t where t.header is not null and t.job_id = any (p_jobs));
 end $$;
 
--- The stops and cooldowns stay in force. Their new versions make a settle read them again.
+-- Erases only the quotes: the calls stay suspended. A new `version` makes workers read the row again.
 create function fn.erase_evidence(p_jobs uuid[]) returns void language plpgsql strict as $$
 begin
   update sluice.stops s set message = null where s.message is not null and s.job_id = any (p_jobs);

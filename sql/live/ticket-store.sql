@@ -1,7 +1,9 @@
--- Posts, reads and deletes tickets (tickets.sql), for src/engine/io/live/ticket-store.ts.
+-- Lets live calls, whose callers wait at the gateway, share the rate limits with jobs. Each such call has a *ticket*: a
+-- job without a request, which only the caller's process may claim (sql/basics/tickets.sql). It waits in a *lane*, with
+-- the tickets of the same tenant, queue, upstream and account, and expires unless that process renews it.
+-- src/engine/io/live/ticket-store.ts posts and reads tickets, and has the types `NewTicket` and `LaneProspects`.
 
--- Adds, renews and withdraws tickets of one process. Returns the tickets in p_renewed that are no longer ready.
--- p_added: NewTicket (src/engine/io/live/ticket-store.ts).
+-- Adds (`NewTicket[]`), renews and withdraws tickets. Returns the tickets in p_renewed that are no longer ready.
 create function fn.post_tickets(p_added jsonb, p_renewed uuid[], p_withdrawn uuid[], p_valid_ms int) returns uuid[]
 language plpgsql
 set sluice.plan = 'lookups generic' as $$
@@ -53,12 +55,12 @@ begin
     p_fields ->> 'queue', p_fields ->> 'upstream', v_partition, p_fields ->> 'id', 'given', 'GET', '',
     (p_fields ->> 'cost')::int, nullif(p_fields -> 'costs', 'null'))
       on conflict (id) do update set lane_id = excluded.lane_id returning * into job;
-  -- Releases of data format 4 have stopped lanes of tickets.
+  -- A refused live call must not stop its lane, but a release of data format 4 may have left such a row.
   delete from sluice.stops s where s.lane_id = v_lane;
   -- The lock waits for a transaction that is taking the ticket out.
   perform from sluice.ready_jobs r where r.lane_id = v_lane and r.rank = job.rank and r.seq = job.seq for key share;
   if found then return v_lane; end if;
-  -- The ticket runs if the result of a claim was lost.
+  -- The ticket is already running if a claim has committed, but its result has not reached the process.
   if exists (select from sluice.running_jobs r where r.job_id = job.id) then return v_lane; end if;
   perform fn.make_ready(array[fn.new_waiting_job(
       job_id => job.id, lane_id => v_lane, rank => job.rank, seq => job.seq, cost => job.cost,
@@ -68,8 +70,7 @@ begin
   return v_lane;
 end $$;
 
--- What keeps these tickets from starting, with one row for each lane: LaneProspects
--- (src/engine/io/live/ticket-store.ts).
+-- What keeps these tickets from starting, as one `LaneProspects` for each lane.
 create function fn.read_prospects(p_tickets uuid[], p_now timestamptz) returns table (obstacles jsonb, tickets json)
 language plpgsql stable
 set sluice.plan = 'lookups generic' as $$
@@ -105,8 +106,7 @@ returns table (name text, until timestamptz, "isSure" boolean) language sql stab
    where g.queue = j.queue and g.upstream = j.upstream and x.until > p_now
 $$;
 
--- Deletes up to p_max tickets that were created before p_before, the oldest first, with their attempts. Returns how
--- many.
+-- Deletes up to p_max of the oldest tickets from before p_before, with their attempts. Returns how many.
 create function fn.delete_tickets(p_before timestamptz, p_max int) returns int language plpgsql
 set sluice.plan = 'lookups' as $$
 declare

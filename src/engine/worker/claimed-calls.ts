@@ -9,8 +9,8 @@ import type { Clock } from '../../system/clock.ts';
 import type { MemoryBudget } from '../../system/memory-budget.ts';
 import type { Upstream } from '../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
-import { maxPrefetched } from './claim-pace.ts';
 import type { Permit } from './permit.ts';
+import { maxPrefetched } from './prefetch-meter.ts';
 import { Slots } from './slots.ts';
 
 /** Shares the memory budget with the tenants, whose names have no slash. */

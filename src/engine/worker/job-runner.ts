@@ -8,10 +8,10 @@ import type { SpareConnections } from '../io/outbound/spare-connections.ts';
 import type { Upstream } from '../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
 import type { AnswerMemory } from './answer-memory.ts';
-import type { ClaimPace, PrefetchCost } from './claim-pace.ts';
 import type { ClaimedCall, ClaimedCalls } from './claimed-calls.ts';
 import type { ConnectAhead } from './connect-ahead.ts';
 import type { Outcomes } from './outcomes.ts';
+import type { ClaimPace, PrefetchCost } from './prefetch-meter.ts';
 import type { SlotShares } from './slot-shares.ts';
 
 export interface JobRunnerParts {

@@ -1,6 +1,6 @@
 /** Decides what a worker asks for in its next claim. Pure. */
 import type { GroupSlots } from '../io/claim/claim-jobs.ts';
-import { maxPrefetched } from './claim-pace.ts';
+import { maxPrefetched } from './prefetch-meter.ts';
 
 /** With so many outcomes that are not written, the worker claims nothing. They fill two writes. */
 export const maxUnwritten = 1_024;

@@ -12,10 +12,10 @@ import type { WorkJournal } from '../io/journal/work-journal.ts';
 import type { Tickets } from '../io/live/tickets.ts';
 import { beatMs } from './beat.ts';
 import type { ClaimLoop } from './claim-loop.ts';
-import type { ClaimPace } from './claim-pace.ts';
 import { type ClaimedCall, type ClaimedCalls, leaseOf } from './claimed-calls.ts';
 import { type Closures, stopsOthers } from './closures.ts';
 import { maxUnwritten } from './next-claim.ts';
+import type { ClaimPace } from './prefetch-meter.ts';
 import { SeenResponses } from './seen-responses.ts';
 import { manyRows, type Settler } from './settler.ts';
 

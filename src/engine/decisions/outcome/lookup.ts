@@ -1,6 +1,6 @@
 /**
  * Finds the entry of `lookups` for a job, and the job's record in the response. A wrong "applied" loses a call, and a wrong
- * "absent" doubles one, so every doubt makes the response unclear. `reconcile.ts` decides what follows for the job.
+ * "absent" doubles one, so every doubt makes the response unclear. `decide-lookup.ts` decides what follows for the job.
  */
 import { parseJson } from '../../../system/json/json-pointer.ts';
 import { asKey, jsonAt, jsonElements } from '../../../system/json/json-spans.ts';

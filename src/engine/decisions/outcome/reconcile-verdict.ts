@@ -1,6 +1,6 @@
 /**
  * Compares the response to a reconcile call with `applied_when` and `absent_when`. A wrong "applied" loses a call, and a wrong
- * "absent" doubles one, so every doubt makes the response unclear. `reconcile.ts` decides what follows for the job.
+ * "absent" doubles one, so every doubt makes the response unclear. `decide-lookup.ts` decides what follows for the job.
  */
 
 import type { Conditions } from '../../model/definitions/conditions.ts';

@@ -1,6 +1,6 @@
 /**
  * Decides what a response, or its absence, means for a job: where the job goes, what the call has spent, and how long to
- * wait. The search for a job's record is decided in `reconcile.ts`.
+ * wait. The search for a job's record is decided in `decide-lookup.ts`.
  *
  * Invariants:
  * - A throttle spends no attempt, except for a callback.

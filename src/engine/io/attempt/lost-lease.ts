@@ -1,6 +1,6 @@
 /** The outcome of a lease whose worker is gone. The request of its step may have left, and no response is known. */
 import { decidePoll } from '../../decisions/operations/poll.ts';
-import { decideReconciliation } from '../../decisions/outcome/reconcile.ts';
+import { decideReconciliation } from '../../decisions/outcome/decide-lookup.ts';
 import { decideSettlement } from '../../decisions/outcome/settle.ts';
 import { noResponse, returnUnstarted, type SettleRow } from '../../decisions/outcome/settle-row.ts';
 import type { SettleContext, Settlement } from '../../decisions/outcome/settlement.ts';

@@ -1,6 +1,6 @@
 import t from 'tap';
+import { decideReconciliation } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
 import { decidePathProbe } from '../../../../src/engine/decisions/outcome/path-probe.ts';
-import { decideReconciliation } from '../../../../src/engine/decisions/outcome/reconcile.ts';
 import { decideSettlement, refuseLateResend } from '../../../../src/engine/decisions/outcome/settle.ts';
 import type { CallResult } from '../../../../src/engine/model/jobs/outcome.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';

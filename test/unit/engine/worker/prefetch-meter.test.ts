@@ -1,6 +1,6 @@
 /** Calls that end in bursts, as with a distant database, have as many jobs at hand as they could use. */
 import t from 'tap';
-import { ClaimPace } from '../../../../src/engine/worker/claim-pace.ts';
+import { ClaimPace } from '../../../../src/engine/worker/prefetch-meter.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 
 const groupId = 1;

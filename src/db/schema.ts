@@ -1,7 +1,7 @@
 /**
  * The tables, as drizzle sees them; `npm run db:generate` turns a change here into a migration under `drizzle/`.
  *
- * A job's request is written once (`jobs`). Its state follows from the table that holds its narrow row: `ready_jobs`,
+ * A job's request is written once (`jobs`). Its state follows from the table that has its narrow row: `ready_jobs`,
  * `running_jobs`, `parked_jobs` (scheduled, held or blocked) or `done_jobs`, in exactly one of them at any time. The rows move
  * by delete and insert, and carry the job's ledger (epoch, calls, attempts, throttles) with them. `ready_jobs` is keyed
  * as the claim reads it (lane, rank, seq): claims never scan the jobs of a closed lane. Storage parameters that drizzle
@@ -334,7 +334,7 @@ export const laneGroups = sluice.table(
     counted: boolean('counted').notNull().default(false),
     /** No claim reads the group before this time. It is only a hint (sql/lanes/wake.sql). */
     opensAt: instant('opens_at').notNull().default(longAgo),
-    /** When it last had a turn in a contest, and after which tenant the next contest begins (sql/claim/3-contest/contest.sql). */
+    /** When it last was visited in a contest, and after which tenant the next contest begins (sql/claim/3-contest/contest.sql). */
     servedAt: instant('served_at').notNull().default(longAgo),
     lastTenant: exactText('last_tenant').notNull().default(''),
     /** Never read. Replicas of data format 2 write it when they accept jobs during an upgrade. */
@@ -362,7 +362,7 @@ export const stops = sluice.table('stops', {
   /** The upstream's own words. */
   message: text('message'),
   at: instant('at').notNull(),
-  /** The stop holds the jobs up to this one. A later job with other headers may try. null: it holds all jobs. */
+  /** The stop applies to the jobs up to this one. A later job with other headers may try. null: all jobs. */
   lastSeq: bigint('last_seq', { mode: 'number' }),
   /** Such a job got a different response, so the later jobs run as usual. */
   laterJobsPass: boolean('later_jobs_pass').notNull().default(false),
@@ -1086,7 +1086,7 @@ export const parkedJobs = sluice.table(
     ...ledger(),
     reconcileFailures: reconcileFailures(),
     failingSince: failingSince(),
-    /** It waits for its turn under this row of `repeat_budgets`. */
+    /** Its repeat waits under this row of `repeat_budgets`. */
     budgetId: bigint('budget_id', { mode: 'bigint' }),
   },
   (t) => [
@@ -1365,7 +1365,7 @@ export const revokedKeys = sluice.table('revoked_keys', {
 
 // ---------------------------------------------------------------------------------------------- workers
 
-/** A worker process and the lease under which it holds all its running jobs. */
+/** A worker process and the lease under which it runs all its jobs. */
 export const workers = sluice.table(
   'workers',
   {

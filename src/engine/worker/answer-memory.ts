@@ -123,7 +123,7 @@ export class AnswerMemory {
 
   #mayExceedShare(call: Call, target: Target): boolean {
     const [oldest] = target.calls;
-    // With only one, a target that stalls would hold up all others once they have filled the rest.
+    // With only one, a target that stalls would block all others once they have filled the rest.
     const [first, second] = this.#targets.values();
     return call === oldest && (!this.isFull || target === first || target === second);
   }

@@ -17,7 +17,7 @@ export function chooseBeat(permitMs: number, isShort: boolean): Beat {
   return { lengthMs, leadMs: Math.floor(Math.min(maxBookingMs - lengthMs, leadMs)) };
 }
 
-export interface BeatTurn {
+export interface BeatTick {
   /** From when on a claim belongs to the next beat, by the monotonic clock. */
   readonly dueAtMs: number;
   /** The last claim belonged to a beat. */
@@ -28,19 +28,19 @@ export interface BeatTurn {
   readonly wasEmpty: boolean;
 }
 
-export const noTurn: BeatTurn = { dueAtMs: Infinity, isOnBeat: false, goesOn: false, wasEmpty: false };
+export const noTick: BeatTick = { dueAtMs: Infinity, isOnBeat: false, goesOn: false, wasEmpty: false };
 
-export function turnAfter(
-  turn: BeatTurn,
+export function tickAfter(
+  tick: BeatTick,
   claim: Pick<Claim, 'jobs' | 'busy' | 'more' | 'nextInMs' | 'nextIsBeat' | 'tookMs'>,
   sentAtMs: number,
-): BeatTurn {
-  const begins = sentAtMs >= turn.dueAtMs;
-  const isOnBeat = begins || turn.goesOn;
+): BeatTick {
+  const begins = sentAtMs >= tick.dueAtMs;
+  const isOnBeat = begins || tick.goesOn;
   return {
     dueAtMs: claim.nextIsBeat ? sentAtMs + claim.tookMs + (claim.nextInMs ?? Infinity) : Infinity,
     isOnBeat,
     goesOn: isOnBeat && (claim.busy || claim.more),
-    wasEmpty: isOnBeat ? claim.jobs.length === 0 && (begins || turn.wasEmpty) : turn.wasEmpty,
+    wasEmpty: isOnBeat ? claim.jobs.length === 0 && (begins || tick.wasEmpty) : tick.wasEmpty,
   };
 }

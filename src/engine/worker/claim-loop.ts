@@ -12,7 +12,7 @@ import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import { type Claim, type ClaimRequest, claimJobs } from '../io/claim/claim-jobs.ts';
-import { noTurn, turnAfter } from './beat.ts';
+import { noTick, tickAfter } from './beat.ts';
 import { nextWakeUpMs } from './next-wake-up.ts';
 
 /** The longest pause. No job depends on it, but it shows an idle process that its claims fail. */
@@ -60,7 +60,7 @@ export class ClaimLoop {
   #freed = false;
   /** Free slots that the last claim did not use although jobs wait. They are for jobs of other groups. */
   #kept = 0;
-  #turn = noTurn;
+  #tick = noTick;
   #claimedAtMs = -Infinity;
   /** When the claim in progress began. */
   #claimingSinceMs: number | null = null;
@@ -161,9 +161,9 @@ export class ClaimLoop {
     onClaim({ ...claim, ...started });
     const starts = claim.jobs.filter((job) => !job.prefetched && job.step !== 'live').length;
     this.#kept = claim.short && !claim.more ? request.slots - starts : 0;
-    this.#turn = turnAfter(this.#turn, claim, started.startedAtMs);
+    this.#tick = tickAfter(this.#tick, claim, started.startedAtMs);
     return nextWakeUpMs({
-      turn: this.#turn,
+      tick: this.#tick,
       request,
       claim,
       canTake: this.#options.demand(this.#kept) !== null,

@@ -8,7 +8,7 @@ import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { returnUnstarted } from '../decisions/outcome/settle-row.ts';
 import type { ClaimMemory, ClaimRequest } from '../io/claim/claim-jobs.ts';
-import { heldJobs } from '../io/claim/leases.ts';
+import { leasedJobs } from '../io/claim/leases.ts';
 import type { WorkJournal } from '../io/journal/work-journal.ts';
 import type { Tickets } from '../io/live/tickets.ts';
 import { type ClaimedJob, jobsOfCall } from '../model/jobs/job.ts';
@@ -25,7 +25,7 @@ import type { KnownUpstreams } from './known-upstreams.ts';
 import { type GroupLoad, nextClaim } from './next-claim.ts';
 import type { Valve } from './outcomes.ts';
 import { Permit } from './permit.ts';
-import type { ClaimPace } from './prefetch-meter.ts';
+import type { PrefetchMeter } from './prefetch-meter.ts';
 import { targetOf } from './seen-responses.ts';
 import { manyRows, type Settler } from './settler.ts';
 import type { SlotShares } from './slot-shares.ts';
@@ -47,7 +47,7 @@ export interface DispatcherParts {
   readonly calls: ClaimedCalls;
   readonly closures: Closures;
   readonly upstreams: KnownUpstreams;
-  readonly pace: ClaimPace;
+  readonly meter: PrefetchMeter;
   readonly shares: SlotShares;
   readonly answers: AnswerMemory;
   readonly heartbeat: Heartbeat;
@@ -77,7 +77,7 @@ export class Dispatcher {
 
   /** The next claim, or null if the worker can take nothing. */
   request(keptSlots: number): ClaimRequest | null {
-    const { workerId, calls, pace, shares, answers, settler, tickets, valve, recalls, clock } = this.#parts;
+    const { workerId, calls, meter, shares, answers, settler, tickets, valve, recalls, clock } = this.#parts;
     const bytes = calls.freeBytes;
     const demand = nextClaim({
       freeSlots: calls.freeSlots,
@@ -92,7 +92,7 @@ export class Dispatcher {
     });
     if (demand === null) return null;
     const takesJobs = demand.slots > 0 || demand.groups.length > 0;
-    const permitMs = Math.max(pace.permitMs, this.#parts.connectAhead.permitMs);
+    const permitMs = Math.max(meter.permitMs, this.#parts.connectAhead.permitMs);
     return {
       workerId,
       slots: demand.slots,
@@ -104,7 +104,7 @@ export class Dispatcher {
       memory: this.#claimMemory,
       shares: () =>
         shares.describe(
-          pace.groups.filter((id) => pace.prefetch(id) > 0),
+          meter.groups.filter((id) => meter.prefetchSize(id) > 0),
           calls,
         ),
       fullTargets: () => {
@@ -146,9 +146,10 @@ export class Dispatcher {
   }
 
   /** The lease has expired. Ends the calls of jobs that other workers may have taken over. No other worker repeats a live call. */
-  abortLostCalls(held: ReadonlyMap<string, number> | null): void {
+  abortLostCalls(leased: ReadonlyMap<string, number> | null): void {
     const { calls } = this.#parts;
-    for (const { job, permit } of calls) if (job.step !== 'live' && held?.get(job.jobId) !== job.epoch) permit.abort();
+    for (const { job, permit } of calls)
+      if (job.step !== 'live' && leased?.get(job.jobId) !== job.epoch) permit.abort();
     calls.recall(({ phase }) => phase === 'booked');
   }
 
@@ -157,7 +158,7 @@ export class Dispatcher {
     const { database, workerId, calls, settler } = this.#parts;
     // Read before the query, because its result still has jobs that end in the meantime.
     const known = new Set([...[...calls].flatMap(({ job }) => jobsOfCall(job)), ...settler.rows].map(leaseOf));
-    for (const [jobId, epoch] of await heldJobs(database, workerId)) {
+    for (const [jobId, epoch] of await leasedJobs(database, workerId)) {
       if (known.has(leaseOf({ jobId, epoch }))) continue;
       calls.addUnknown(leaseOf({ jobId, epoch }));
       // The result of its claim was lost. Without a request, all steps end alike.
@@ -166,20 +167,20 @@ export class Dispatcher {
   }
 
   #groupLoads(): GroupLoad[] {
-    const { calls, pace } = this.#parts;
+    const { calls, meter } = this.#parts;
     const claimed = new Map(calls.groups.map((group) => [group.groupId, group]));
-    return [...new Set([...claimed.keys(), ...pace.groups])].map((groupId) => {
+    return [...new Set([...claimed.keys(), ...meter.groups])].map((groupId) => {
       const { slots = 0, waiting = 0 } = claimed.get(groupId) ?? {};
-      return { groupId, slots, waiting, prefetchSize: pace.prefetch(groupId) };
+      return { groupId, slots, waiting, prefetchSize: meter.prefetchSize(groupId) };
     });
   }
 
   #learnFrom(claim: TimedClaim): void {
-    const { clock, heartbeat, pace, journal, tokens } = this.#parts;
+    const { clock, heartbeat, meter, journal, tokens } = this.#parts;
     const nowMs = clock.monotonicMs();
     this.#claimMemory = claim.memory;
     heartbeat.reportBuckets();
-    pace.claimed(nowMs - claim.startedAtMs);
+    meter.claimed(nowMs - claim.startedAtMs);
     const { startedAtMs: sentAtMs, beganAtMs, endedAtMs } = claim;
     if (beganAtMs !== null && endedAtMs !== null)
       this.#databaseTime.claimed({ sentAtMs, arrivedAtMs: nowMs, beganAtMs, endedAtMs });
@@ -191,7 +192,7 @@ export class Dispatcher {
   }
 
   #toCalls(claim: TimedClaim): ClaimedCall[] {
-    const { clock, heartbeat, pace, leaseSeconds } = this.#parts;
+    const { clock, heartbeat, meter, leaseSeconds } = this.#parts;
     const { startedAtMs, startedWallMs } = claim;
     const arrivedAtMs = clock.monotonicMs();
     const admission = { clock, heartbeat, databaseTime: this.#databaseTime, startedAtMs, startedWallMs, arrivedAtMs };
@@ -207,7 +208,7 @@ export class Dispatcher {
         upstream,
         upstreamVersion: versions.get(job.upstream),
         permit,
-        goodUntilMs: startedAtMs + (job.permitMs ?? permit.bookedWaitMs + pace.unlimitedMs(job.groupId)),
+        goodUntilMs: startedAtMs + (job.permitMs ?? permit.bookedWaitMs + meter.unlimitedMs(job.groupId)),
         prefetchId: job.prefetched ? claim.prefetchId : null,
         isUnsafe: job.step !== 'live' && upstream !== undefined && isUnsafeToRepeat(job, upstream, leaseSeconds),
         phase: 'waiting',

@@ -8,7 +8,7 @@ import { isOutdated } from '../../db/program-version.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import { heldJobs, registerWorker, renewLease, type WorkerIdentity } from '../io/claim/leases.ts';
+import { leasedJobs, registerWorker, renewLease, type WorkerIdentity } from '../io/claim/leases.ts';
 import type { BucketLevel } from './read-workers.ts';
 
 /** The pause after a failed renewal. */
@@ -26,8 +26,8 @@ export interface HeartbeatOptions {
   readonly buckets: () => readonly BucketLevel[];
   /** How many outcomes cannot be written. Each renewal stores the number, so that all replicas can show it. */
   readonly unwritten: () => number;
-  /** The lease has expired. `held`: the jobs that the worker still has (id → epoch); null: unknown, maybe none. */
-  readonly onLapse: (held: ReadonlyMap<string, number> | null) => void;
+  /** The lease has expired. `leased`: the jobs that the worker still has (id → epoch); null: unknown, maybe none. */
+  readonly onLapse: (leased: ReadonlyMap<string, number> | null) => void;
   /** A newer version has taken over the database, so there will be no lease again. */
   readonly onOutdated: () => void;
 }
@@ -37,7 +37,7 @@ export class Heartbeat {
   readonly #wake: WakeSignal;
   #validUntilMs = 0;
   /** Since when the lease has been valid without a gap. */
-  #heldSinceMs = 0;
+  #leasedSinceMs = 0;
   /** The buckets that were empty at the last renewal. */
   #drained: readonly string[] = [];
   #lapsed = false;
@@ -58,8 +58,8 @@ export class Heartbeat {
    * Whether the lease has been valid without a gap since then. In a gap, other workers may have taken over jobs that were
    * claimed before it. The result of a claim can arrive after a whole gap.
    */
-  hasHeldSince(monotonicMs: number): boolean {
-    return this.valid && this.#heldSinceMs <= monotonicMs;
+  hasLeaseSince(monotonicMs: number): boolean {
+    return this.valid && this.#leasedSinceMs <= monotonicMs;
   }
 
   /** Registers the worker. Throws if PostgreSQL cannot be reached. */
@@ -67,7 +67,7 @@ export class Heartbeat {
     const { database, identity, leaseSeconds, clock } = this.#options;
     const before = clock.monotonicMs();
     await registerWorker(database, identity, leaseSeconds);
-    this.#heldSinceMs = before;
+    this.#leasedSinceMs = before;
     this.#validUntilMs = before + leaseSeconds * 1000;
     this.#loop = this.#run();
   }
@@ -138,8 +138,8 @@ export class Heartbeat {
     if (renewal === 'gone') await registerWorker(database, identity, leaseSeconds);
     if (renewal !== 'renewed' || this.#lapsed) {
       logger.warn({ renewal }, 'the lease had run out; looking which jobs are still ours');
-      this.#heldSinceMs = before;
-      onLapse(await heldJobs(database, identity.workerId));
+      this.#leasedSinceMs = before;
+      onLapse(await leasedJobs(database, identity.workerId));
     }
     this.#lapsed = false;
     this.#validUntilMs = before + leaseSeconds * 1000;

@@ -11,7 +11,7 @@ import type { AnswerMemory } from './answer-memory.ts';
 import type { ClaimedCall, ClaimedCalls } from './claimed-calls.ts';
 import type { ConnectAhead } from './connect-ahead.ts';
 import type { Outcomes } from './outcomes.ts';
-import type { ClaimPace, PrefetchCost } from './prefetch-meter.ts';
+import type { PrefetchCost, PrefetchMeter } from './prefetch-meter.ts';
 import type { SlotShares } from './slot-shares.ts';
 
 export interface JobRunnerParts {
@@ -19,7 +19,7 @@ export interface JobRunnerParts {
   readonly logger: Logger;
   readonly workerId: string;
   readonly calls: ClaimedCalls;
-  readonly pace: ClaimPace;
+  readonly meter: PrefetchMeter;
   readonly shares: SlotShares;
   readonly answers: AnswerMemory;
   readonly connectAhead: ConnectAhead;
@@ -37,7 +37,7 @@ export class JobRunner {
   }
 
   async run(call: ClaimedCall): Promise<void> {
-    const { database, workerId, pace, shares, answers, outcomes } = this.#parts;
+    const { database, workerId, meter, shares, answers, outcomes } = this.#parts;
     const { job, permit } = call;
     shares.taken(job);
     if (job.prefetched && call.isUnsafe) {
@@ -48,7 +48,7 @@ export class JobRunner {
     else this.#begin(call);
     const row = await this.#attempt(call);
     answers.end(call);
-    if (call.phase === 'calling') pace.ended(job.groupId, !row.permitUnused);
+    if (call.phase === 'calling') meter.ended(job.groupId, !row.permitUnused);
     shares.ended(job, row, permit.bookedWaitMs);
     outcomes.ended(call, row);
   }
@@ -67,8 +67,8 @@ export class JobRunner {
 
   /** Keeps a kill from holding unsafe jobs that only wait for their start. A short wait has no time for the two writes. */
   markBooked(claimed: readonly ClaimedCall[]): void {
-    const { database, workerId, pace } = this.#parts;
-    const { permitMs } = pace;
+    const { database, workerId, meter } = this.#parts;
+    const { permitMs } = meter;
     const booked = claimed.filter(
       ({ job, isUnsafe, permit }) => isUnsafe && !job.prefetched && permit.bookedWaitMs > permitMs,
     );
@@ -100,12 +100,12 @@ export class JobRunner {
   }
 
   async #releaseInTime(call: ClaimedCall): Promise<boolean> {
-    const { database, workerId, pace } = this.#parts;
+    const { database, workerId, meter } = this.#parts;
     const { job, permit } = call;
     const mark = this.#marks.get(call);
     this.#marks.delete(call);
     // A quarter of a permit is about the time of a claim, which is enough for this write.
-    if (mark !== undefined && (await permit.untilStart(pace.permitMs / 4))) {
+    if (mark !== undefined && (await permit.untilStart(meter.permitMs / 4))) {
       if (!(await mark) || !(await this.#isReleased(releaseJob(database, workerId, job)))) permit.recall();
     }
     return permit.untilStart();
@@ -114,8 +114,8 @@ export class JobRunner {
   /** The speed of calls counts from here, so a booked wait does not make them look slow. */
   #begin(call: ClaimedCall): void {
     call.phase = 'calling';
-    const { pace } = this.#parts;
-    pace.started(call.job.groupId, prefetchCostOf(call, pace));
+    const { meter } = this.#parts;
+    meter.started(call.job.groupId, prefetchCostOf(call, meter));
   }
 
   #isReleased(release: Promise<boolean>): Promise<boolean> {
@@ -126,7 +126,7 @@ export class JobRunner {
   }
 }
 
-function prefetchCostOf({ job, isUnsafe }: ClaimedCall, pace: ClaimPace): PrefetchCost {
+function prefetchCostOf({ job, isUnsafe }: ClaimedCall, meter: PrefetchMeter): PrefetchCost {
   if (isUnsafe) return 'unsafe';
-  return job.permitMs === null || pace.isLong(job.permitMs) ? 'cheap' : 'holds_quota';
+  return job.permitMs === null || meter.isLong(job.permitMs) ? 'cheap' : 'reserves_quota';
 }

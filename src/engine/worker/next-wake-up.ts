@@ -1,8 +1,8 @@
 /** Decides how long a worker pauses after a claim. Pure. A notification or a free slot can end the pause early. */
 import type { Claim, ClaimRequest } from '../io/claim/claim-jobs.ts';
-import type { BeatTurn } from './beat.ts';
+import type { BeatTick } from './beat.ts';
 
-/** The pause if another claim holds the same rows: about as long as a claim takes. */
+/** The pause if another claim has locked the same rows: about as long as a claim takes. */
 const busyMs = 2;
 /** On a beat, the other claim books the same starts, and the lead leaves time. */
 const busyOnBeatMs = 10;
@@ -12,7 +12,7 @@ const afterBeatMs = 10;
 export interface AfterClaim {
   readonly request: Pick<ClaimRequest, 'slots' | 'tickets' | 'beat'>;
   readonly claim: Pick<Claim, 'jobs' | 'more' | 'short' | 'busy' | 'nextInMs' | 'nextIsBeat'>;
-  readonly turn: Pick<BeatTurn, 'isOnBeat' | 'wasEmpty'>;
+  readonly tick: Pick<BeatTick, 'isOnBeat' | 'wasEmpty'>;
   /** The worker has room for more. */
   readonly canTake: boolean;
   /** A slot became free during the claim. */
@@ -25,17 +25,17 @@ export interface AfterClaim {
 }
 
 export function nextWakeUpMs(after: AfterClaim): number {
-  const { request, claim, turn, canTake, roundTripMs, pollMs, random01 } = after;
+  const { request, claim, tick, canTake, roundTripMs, pollMs, random01 } = after;
   // Calls that ended during the claim have not woken the loop, and no call may be left to wake it.
   if ((claim.short || request.slots === 0) && after.hasFreedSlot && canTake) return 0;
   const mayHaveMore = claim.more || (claim.short && claim.jobs.length > 0 && canTake);
   if (mayHaveMore && (request.slots > 0 || claim.jobs.some(({ step }) => step === 'live'))) return 0;
-  if (claim.busy) return (turn.isOnBeat ? busyOnBeatMs : busyMs) * (0.5 + random01);
+  if (claim.busy) return (tick.isOnBeat ? busyOnBeatMs : busyMs) * (0.5 + random01);
   if (claim.nextInMs === null || (request.slots === 0 && request.tickets === undefined)) return pollMs;
   // The next claim should arrive when the lane opens, so it is sent earlier by the round trip.
   const earlierMs = claim.nextIsBeat ? Math.max(0, roundTripMs - afterBeatMs) : roundTripMs;
   // Workers do not race for a beat: one that got nothing lets the others go first. But only it can claim its live calls.
-  const yields = claim.nextIsBeat && turn.wasEmpty && request.tickets === undefined;
+  const yields = claim.nextIsBeat && tick.wasEmpty && request.tickets === undefined;
   const laterMs = yields ? (request.beat?.leadMs ?? 0) / 3 : 0;
   return Math.min(Math.max(0.5, claim.nextInMs - earlierMs + laterMs), pollMs);
 }

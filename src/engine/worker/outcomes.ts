@@ -15,11 +15,11 @@ import type { ClaimLoop } from './claim-loop.ts';
 import { type ClaimedCall, type ClaimedCalls, leaseOf } from './claimed-calls.ts';
 import { type Closures, stopsOthers } from './closures.ts';
 import { maxUnwritten } from './next-claim.ts';
-import type { ClaimPace } from './prefetch-meter.ts';
+import type { PrefetchMeter } from './prefetch-meter.ts';
 import { SeenResponses } from './seen-responses.ts';
 import { manyRows, type Settler } from './settler.ts';
 
-/** Holds calls back until the outcomes of earlier ones are known. */
+/** Delays calls until the outcomes of earlier ones are known. */
 export interface Valve {
   /** The most jobs that the worker may have claimed and not settled. Infinity: the valve is open. */
   readonly maxJobs: number;
@@ -35,7 +35,7 @@ export interface OutcomesParts {
   readonly notifyWorkers?: (() => void) | undefined;
   readonly calls: ClaimedCalls;
   readonly closures: Closures;
-  readonly pace: ClaimPace;
+  readonly meter: PrefetchMeter;
   readonly claims: ClaimLoop;
   readonly settler: Settler;
   readonly tickets: Tickets;
@@ -59,13 +59,13 @@ export class Outcomes {
 
   /** Returns the row that will be written. */
   ended(call: ClaimedCall, outcome: SettleRow): SettleRow {
-    const { calls, closures, pace, settler, journal, logger } = this.#parts;
+    const { calls, closures, meter, settler, journal, logger } = this.#parts;
     const { job, permit } = call;
     const noted = this.#responses.note(call.target, permit.checkTimes(outcome));
     const row = job.token === undefined ? noted : { ...noted, tokenVersion: job.token.version };
     if (row.permitUnused && row.asksFirst === undefined && job.permitMs !== null && !permit.isWithdrawn) {
       // A prefetched job has only waited too long for its slot.
-      if (!job.prefetched) pace.expired();
+      if (!job.prefetched) meter.expired();
       journal.permitsExpired(1);
     }
     journal.callEnded(job, row);
@@ -124,11 +124,11 @@ export class Outcomes {
 
   /** Outcomes are written together if more will follow soon, unless other calls may depend on them. */
   #mayWaitMs({ job, permit }: ClaimedCall, row: SettleRow, isUrgent: boolean): number {
-    const { valve, calls, pace, settler } = this.#parts;
+    const { valve, calls, meter, settler } = this.#parts;
     const { next, costs, outage } = row;
     const isOpen = (valve?.maxJobs ?? Infinity) === Infinity;
     if (job.step === 'live' || next.kind !== 'done' || costs !== null || outage !== null || !isOpen) return 0;
-    if (isUrgent) return job.counted && !stopsOthers(row) ? pace.gatherMs(job.groupId) : 0;
+    if (isUrgent) return job.counted && !stopsOthers(row) ? meter.gatherMs(job.groupId) : 0;
     if (permit.isBooked) return beatMs;
     const gatherMs = calls.unfinished >= gather.calls ? gather.ms : 0;
     return settler.unwritten < manyRows ? Math.max(gatherMs, fewWritesMs - settler.sinceWriteMs) : gatherMs;

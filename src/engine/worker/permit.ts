@@ -15,7 +15,7 @@ const wallClockErrorMs = 2;
 export interface Admission {
   readonly clock: Clock;
   readonly databaseTime: DatabaseTime;
-  readonly heartbeat: { hasHeldSince(monotonicMs: number): boolean };
+  readonly heartbeat: { hasLeaseSince(monotonicMs: number): boolean };
   /** Before the claim was sent, by both clocks. */
   readonly startedAtMs: number;
   readonly startedWallMs: number;
@@ -92,7 +92,7 @@ export class Permit {
   maySend(): boolean {
     const { clock, databaseTime, heartbeat, startedAtMs, startedWallMs } = this.#admission;
     const { permitMs, token } = this.#terms;
-    if (this.isWithdrawn || !heartbeat.hasHeldSince(startedAtMs)) return false;
+    if (this.isWithdrawn || !heartbeat.hasLeaseSince(startedAtMs)) return false;
     const nowMs = clock.monotonicMs();
     if (nowMs < this.startsAtMs) return false;
     if (token?.usableUntilMs != null && nowMs >= databaseTime.earliestMs(token.usableUntilMs)) return false;

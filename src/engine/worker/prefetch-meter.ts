@@ -11,7 +11,7 @@ const longestClaimMs = 5_000;
 const recentClaims = 15;
 /** Permits grow by a factor after a claim whose permits expired, and shrink again after each other claim. */
 const stretch = { growth: 1.5, decay: 0.95, max: longestClaimMs / marginMs };
-/** Jobs that a process holds beyond its slots. */
+/** Jobs that a process leases beyond its slots. */
 export const maxPrefetched = 1_024;
 /**
  * The fixed cost of a claim counts only at thousands of calls per second. So jobs that are cheap to prefetch wait longer
@@ -21,8 +21,8 @@ const extraWait = { msPerThousand: 15, longestMs: 80 };
 /** The speed of calls is measured over enough calls, so that two slow calls that end together do not look like fast ones. */
 const sample = { calls: 16, shortestMs: 10, longestMs: 500 };
 
-/** What it costs to prefetch a job. `holds_quota`: it has a short permit. `unsafe`: see `unsafe-to-repeat.ts`. */
-export type PrefetchCost = 'cheap' | 'holds_quota' | 'unsafe';
+/** What it costs to prefetch a job. `reserves_quota`: it has a short permit. `unsafe`: see `unsafe-to-repeat.ts`. */
+export type PrefetchCost = 'cheap' | 'reserves_quota' | 'unsafe';
 
 /** The calls of a group of lanes. */
 interface Activity {
@@ -40,7 +40,7 @@ interface Activity {
   untilPrefetch: number;
 }
 
-export class ClaimPace {
+export class PrefetchMeter {
   readonly #clock: Clock;
   readonly #groups = new Map<number, Activity>();
   #recentMs: number[] = [];
@@ -89,7 +89,7 @@ export class ClaimPace {
     return 2 * Math.min(longestClaimMs, (this.#claimMs + marginMs) * this.#stretch);
   }
 
-  /** How long a job without a rate limit may wait for its slot. It holds no quota, so it gets twice the time. */
+  /** How long a job without a rate limit may wait for its slot. It reserves no quota, so it gets twice the time. */
   unlimitedMs(groupId: number): number {
     return 2 * (this.permitMs + extraWaitMs(this.#groups.get(groupId)));
   }
@@ -100,7 +100,7 @@ export class ClaimPace {
   }
 
   /**
-   * How long an outcome that frees a place under `max_in_flight` should wait for the other calls of its group. Each write and
+   * How long an outcome that frees a slot under `max_in_flight` should wait for the other calls of its group. Each write and
    * its claim delay the next ones, so it waits if those calls end within the time of both.
    */
   gatherMs(groupId: number): number {
@@ -122,7 +122,7 @@ export class ClaimPace {
    * How many jobs of a group should wait for a slot: as many as start until the next claim returns. More if that is cheap,
    * because a few large claims cost less than many small ones.
    */
-  prefetch(groupId: number): number {
+  prefetchSize(groupId: number): number {
     const group = this.#activity(groupId);
     if (group.activeMs >= (group.ended >= sample.calls ? sample.shortestMs : sample.longestMs)) {
       group.speed = (group.speed * sample.shortestMs + group.ended) / (sample.shortestMs + group.activeMs);

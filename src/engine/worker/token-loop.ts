@@ -12,7 +12,7 @@ import { type FetchDependencies, failed, fetchToken } from '../io/tokens/fetch-t
 import { endFetch, type FetchEnd, leaseTokens, type TokenLease } from '../io/tokens/token-store.ts';
 import type { Upstream } from '../model/definitions/definitions.ts';
 
-/** The pause if another transaction holds a wanted token. */
+/** The pause if another transaction has locked a wanted token. */
 const busyMs = 20;
 const maxFetches = 64;
 /** So that a token endpoint that hangs leaves room for other upstreams. */

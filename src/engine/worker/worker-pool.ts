@@ -32,7 +32,7 @@ import { KnownUpstreams } from './known-upstreams.ts';
 import { LiveRunner } from './live-runner.ts';
 import { type Chores, maintenanceDuties } from './maintenance.ts';
 import { Outcomes, type Valve } from './outcomes.ts';
-import { ClaimPace } from './prefetch-meter.ts';
+import { PrefetchMeter } from './prefetch-meter.ts';
 import { bucketLevels } from './process-buckets.ts';
 import { Settler, slowWriteMs } from './settler.ts';
 import { SlotShares } from './slot-shares.ts';
@@ -89,7 +89,7 @@ export class WorkerPool {
     const identity = { workerId, host: hostname(), pid: process.pid, concurrency };
     const upstreams = new KnownUpstreams(options.mayIgnoreKeys, options.runTerms);
     const answers = new AnswerMemory(options.memory);
-    const pace = new ClaimPace(clock);
+    const meter = new PrefetchMeter(clock);
     const shares = new SlotShares(clock, concurrency);
     const calls = new ClaimedCalls({
       clock,
@@ -109,7 +109,7 @@ export class WorkerPool {
       leaseSeconds,
       buckets: () => bucketLevels(this.#dispatcher.claimMemory, clock.wallMs()),
       unwritten: () => this.unwritten,
-      onLapse: (held) => this.#dispatcher.abortLostCalls(held),
+      onLapse: (leased) => this.#dispatcher.abortLostCalls(leased),
       onOutdated: () => this.#retire(),
     });
     this.#settler = new Settler({
@@ -159,7 +159,7 @@ export class WorkerPool {
       notifyWorkers,
       calls,
       closures,
-      pace,
+      meter,
       claims: this.#claims,
       settler: this.#settler,
       tickets: this.#tickets,
@@ -169,7 +169,7 @@ export class WorkerPool {
       logger,
       workerId,
       calls,
-      pace,
+      meter,
       shares,
       answers,
       outcomes,
@@ -188,7 +188,7 @@ export class WorkerPool {
       calls,
       closures,
       upstreams,
-      pace,
+      meter,
       shares,
       answers,
       jobRunner,

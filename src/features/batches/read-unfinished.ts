@@ -1,6 +1,6 @@
 /**
  * Checks quickly whether a batch may have ended. As long as one known job is unfinished, the batch is unfinished too,
- * and its jobs need not be counted. Uses only look-ups by primary key.
+ * and its jobs need not be counted. Reads only by primary key.
  */
 
 import type { Database } from '../../db/database.ts';

@@ -91,7 +91,7 @@ export interface WaitFacts {
   /** Only for a scheduled job. */
   readonly dueAtUs: number | null;
   readonly hasInheritedBackoff?: boolean | null;
-  readonly waitsForTurn?: boolean;
+  readonly waitsForRepeat?: boolean;
   /** Only for a running job. */
   readonly lease: { readonly workerId: string; readonly expiresAtUs: number | null } | null;
   /** Ready jobs before it in its lane, and what they cost together. */
@@ -206,8 +206,8 @@ function scheduledWaits(facts: WaitFacts): Wait[] {
   return [wait('scheduled', null, { untilUs: dueAtUs, detail: whyLater(facts) }), ...laneWaits(facts).filter(outlasts)];
 }
 
-function whyLater({ calls, reason, hasInheritedBackoff, waitsForTurn, doubt }: WaitFacts): string {
-  if (waitsForTurn)
+function whyLater({ calls, reason, hasInheritedBackoff, waitsForRepeat, doubt }: WaitFacts): string {
+  if (waitsForRepeat)
     return 'its last call has failed, and it waits for its turn, because such jobs share about a fifth of each rate limit';
   if (reason === 'following') {
     const seen = doubt?.seen ? `; its last poll: ${doubt.seen}` : '';

@@ -12,11 +12,11 @@ import {
   readAttempts,
   readFoundRecord,
   readJob,
-  readReconciliations,
+  readLookups,
   readReportedBody,
   type StoredAttempt,
   type StoredJob,
-  type StoredReconciliation,
+  type StoredLookup,
 } from './read-jobs.ts';
 
 export interface JobDependencies extends WorkHints {
@@ -30,7 +30,7 @@ export interface JobView extends Omit<StoredJob, 'headers' | 'maxAttempts'>, Ove
   readonly maxAttempts: number | null;
   readonly attempts: readonly StoredAttempt[];
   /** Reconcile calls, which asked for the outcome of an attempt. */
-  readonly reconciliations: readonly StoredReconciliation[];
+  readonly reconciliations: readonly StoredLookup[];
   /** The response that ended the job, from an attempt or from a receipt. */
   readonly response: Response | null;
 }
@@ -56,7 +56,7 @@ export async function getJob(
     headers: job.headers === null ? {} : masked(JSON.parse(job.headers) as Record<string, string>),
     maxAttempts: job.maxAttempts ?? upstream?.definition.retry.max_attempts ?? null,
     attempts,
-    reconciliations: await readReconciliations(database, jobId),
+    reconciliations: await readLookups(database, jobId),
     response: await responseOf(database, job, attempts),
   };
 }

@@ -77,10 +77,10 @@ export async function readAttempts(database: Database, jobId: string, last = Num
   );
 }
 
-export type StoredReconciliation = Pick<typeof reconciliations.$inferSelect, 'at' | 'status' | 'verdict' | 'error'>;
+export type StoredLookup = Pick<typeof reconciliations.$inferSelect, 'at' | 'status' | 'verdict' | 'error'>;
 
 /** In order. */
-export async function readReconciliations(database: Database, jobId: string): Promise<StoredReconciliation[]> {
+export async function readLookups(database: Database, jobId: string): Promise<StoredLookup[]> {
   return orm(database, 'read-reconciliations')
     .select({
       at: reconciliations.at,

@@ -71,7 +71,7 @@ async function readPosition(client: TransactionClient, tenant: string, jobId: st
             job.cost, coalesce(job.costs, '{}') as costs, coalesce(${fn}.cost_factors(job.lane_id), '{}') as "costFactors",
             coalesce(done.calls, running.calls, parked.calls, ready.calls) as calls, ${fn}.us_of(parked.due_at)::float8 as "dueAtUs",
             job.supersede and parked.calls = 0 and parked.due_at is distinct from job.run_at as "hasInheritedBackoff",
-            parked.budget_id is not null as "waitsForTurn",
+            parked.budget_id is not null as "waitsForRepeat",
             job.lane_id as "laneId", lane.group_id as "groupId", job.rank, job.seq, ${fn}.pack_facts(job.id) as pack,
             case when running.worker_id is not null
                  then json_build_object('workerId', running.worker_id, 'expiresAtUs', ${fn}.us_of(worker.lease_expires_at)) end as lease
@@ -113,7 +113,7 @@ async function readAhead(client: TransactionClient, { laneId, rank, seq }: JobPo
 }
 
 /**
- * A running job holds its lane, whatever its position. Otherwise, the job that was accepted first holds it, parked or ready.
+ * A running job blocks its lane, whatever its position. Otherwise, the job that was accepted first blocks it, parked or ready.
  */
 async function readOrder(
   client: TransactionClient,

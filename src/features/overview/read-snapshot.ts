@@ -1,5 +1,5 @@
 /**
- * The snapshot: a cache of the obstacles and counts of the whole service (sql/reports/snapshot.sql). Reading it is one look-up, whatever
+ * The snapshot: a cache of the obstacles and counts of the whole service (sql/reports/snapshot.sql). It takes one read by key, whatever
  * the number of jobs. Instants in it are texts, as PostgreSQL writes them into JSON.
  */
 import type { Database } from '../../db/database.ts';

@@ -72,7 +72,7 @@ async function accountSecretsOf(cell: Database, upstream: string): Promise<strin
 }
 
 /**
- * Holds the rows until the other cell has them, so no fetch begins meanwhile. After a crash in between, both cells have a refresh
+ * Locks the rows until the other cell has them, so no fetch begins meanwhile. After a crash in between, both cells have a refresh
  * token, but this one is paused, and the next run ends the move. Returns the last key; null: there was no row.
  */
 async function copyPage(from: Database, to: Database, upstream: string, after: string | null, counts: CopiedAccounts) {

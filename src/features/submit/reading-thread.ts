@@ -11,7 +11,7 @@ import { namesIn, readSubmission, textOf } from './read-submission.ts';
 
 /**
  * Items, headers, costs and errors per message. The main event loop needs about 20 ms to receive this many. With smaller
- * messages, a batch would wait for many turns of a busy loop.
+ * messages, a batch would wait for many ticks of a busy loop.
  */
 const maxParts = 2_000;
 

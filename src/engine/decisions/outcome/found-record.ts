@@ -30,7 +30,7 @@ export function decideRecord(job: SettledJob, upstream: Upstream, { rules }: Loo
   const followsFailure = job.lastCall?.followsFailure === true;
   if (rules === undefined) return followsFailure ? held(`a record, ${mayBeOfEarlierCall}`) : applied;
   const match = applyRules(rules, asJudged(record));
-  if (match === null) return keepSearching(job, upstream);
+  if (match === null) return lookUpAgain(job, upstream);
   const judged = `a record that rule ${match.at} of its entry reads as "${match.rule.then}"`;
   switch (match.rule.then) {
     case 'success':
@@ -45,7 +45,7 @@ export function decideRecord(job: SettledJob, upstream: Upstream, { rules }: Loo
   }
 }
 
-function keepSearching({ lastCall, firstSentAgeMs }: SettledJob, upstream: Upstream): RecordDecision {
+function lookUpAgain({ lastCall, firstSentAgeMs }: SettledJob, upstream: Upstream): RecordDecision {
   // A person's retry starts the age of the key again, and so the wait.
   const ageMs = Math.max(0, Math.min(lastCall?.ageMs ?? 0, firstSentAgeMs ?? Infinity));
   const isOver = ageMs > (longestWorkMs(upstream) || defaultWorkMs);

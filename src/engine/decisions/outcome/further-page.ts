@@ -1,4 +1,4 @@
-/** Whether the response to a search says that it is not the whole result. It knows common forms, and no providers. */
+/** Whether the response to a lookup says that it is not the whole result. It knows common forms, and no providers. */
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson } from './answer-json.ts';
 import { isEmpty } from './conditions.ts';

@@ -21,7 +21,7 @@ export interface JobLookup {
   readonly reference: string;
   /** `get`, filled in. */
   readonly path: string;
-  /** A value with a slash stands in that path. Many proxies decode it, so the search may reach no route. */
+  /** A value with a slash stands in that path. Many proxies decode it, so the lookup may reach no route. */
   readonly mayMissRoute: boolean;
 }
 
@@ -41,8 +41,8 @@ export function findLookup(
     if (stars === null || (entry.body !== undefined && !matchesBody(entry.body, parseJson(body)))) continue;
     const reference = asKey(jsonAt(Buffer.from(body), [entry.key])?.[0]);
     if (reference === null || unusableReference.test(reference)) return null;
-    const search = fillPath(entry.get, reference, stars, splitQuery(path)[1]);
-    return search && { entry, reference, ...search };
+    const filled = fillPath(entry.get, reference, stars, splitQuery(path)[1]);
+    return filled && { entry, reference, ...filled };
   }
   return null;
 }

@@ -22,12 +22,12 @@ export function retryOrEnd(
   if (upstream.reconcile === null && keyMayBeForgotten(key, upstream, delayMs ?? 0)) {
     return afterForgottenKey(job, upstream, nextInMs);
   }
-  const next = inTurn(key, upstream, context, delayMs);
+  const next = scheduleRepeat(key, upstream, context, delayMs);
   return next.kind === 'scheduled' && attemptsSpent(job, upstream, 1) ? { ...next, isOvertime: true } : next;
 }
 
-/** After a call that spent an attempt. With `for_s`, the job may have to wait for its turn. */
-export function inTurn(
+/** After a call that spent an attempt. With `for_s`, the job may have to wait for the budget for repeats. */
+export function scheduleRepeat(
   job: SettledJob,
   upstream: Upstream,
   { random01, tookMs = 0 }: SettleContext,
@@ -35,15 +35,15 @@ export function inTurn(
 ): Next {
   if (delayMs === null || tryForMs(job, upstream) === 0) return laterOrNow(delayMs);
   const ageMs = (job.failingAgeMs ?? 0) + tookMs;
-  // A search makes the repeat safe, however old the key is.
+  // A lookup makes the repeat safe, however old the key is.
   const keyMs = upstream.reconcile === null && findLookup(job, upstream) === null ? keyLeftMs(job, upstream) : Infinity;
-  const turn = {
+  const repeat = {
     timeLeftMs: tryForMs(job, upstream) - ageMs,
     keyLeftMs: keyMs === Infinity ? null : keyMs - tookMs,
     // Chance parts the jobs that have failed together, so that one of them finds a recovery early.
     longestMs: attemptsSpent(job, upstream, 1) ? Math.round(ageMs * (1 - random01 / 3)) : null,
   };
-  return { kind: 'scheduled', delayMs, reason: null, turn };
+  return { kind: 'scheduled', delayMs, reason: null, repeat };
 }
 
 function isOnlyTimeLeft(job: SettledJob, upstream: Upstream): boolean {

@@ -88,7 +88,7 @@ export function readQuota(form: RateHeaderForm, headers: Headers, context: Conte
   const { calls, resetMs, header } = tightest;
   const amounts = tokens.length === 0 ? {} : { requests, tokens };
   if (isGuess(resetMs)) return { calls, size: Math.max(1, calls), resetMs: waitMs(resetMs), header, ...amounts };
-  // A quota that resets later still holds after this reset.
+  // A quota that resets later still applies after this reset.
   const lasting = others.filter((other) => other.resetMs > resetMs).map((other) => other.calls);
   const size = tightest.size === null ? null : Math.min(tightest.size, ...lasting);
   return { ...(resetMs > capMs ? { calls, resetMs: capMs, header } : tightest), size, ...amounts };

@@ -25,7 +25,7 @@ export const notListed: Finding = {
 
 const cutOff: Finding = { verdict: 'unclear', why: ', but its body broke off' };
 
-/** Where APIs put the results of a search. */
+/** Where APIs put the results of a lookup. */
 const listMembers = ['data', 'items', 'results', 'records', 'value', 'hits'];
 
 /**
@@ -63,7 +63,7 @@ function matches({ status, header, body, contains }: Conditions, answer: Upstrea
   );
 }
 
-/** A search has the same status whether or not it finds anything. */
+/** A lookup has the same status whether or not it finds anything. */
 function doubtAboutBody(answer: UpstreamAnswer): Finding | null {
   const json = answerJson(answer);
   if (isEmptyList(json)) {

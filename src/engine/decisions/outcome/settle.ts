@@ -1,6 +1,6 @@
 /**
  * Decides what a response, or its absence, means for a job: where the job goes, what the call has spent, and how long to
- * wait. The search for a job's record is decided in `decide-lookup.ts`.
+ * wait. The lookup for a job's record is decided in `decide-lookup.ts`.
  *
  * Invariants:
  * - A throttle spends no attempt, except for a callback.
@@ -16,7 +16,7 @@ import { isGatewayFailure } from './gateway-failure.ts';
 import { outlastsThrottle } from './give-up.ts';
 import { findLookup } from './lookup.ts';
 import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
-import { afterForgottenKey, backoff, inTurn, pauseAfterAttempt, retryOrEnd } from './next-call.ts';
+import { afterForgottenKey, backoff, pauseAfterAttempt, retryOrEnd, scheduleRepeat } from './next-call.ts';
 import { mayFollowEffect, redirectError, unknownRedirectMessage } from './redirect.ts';
 import type { RetryAfter } from './retry-after.ts';
 import { backoffMs } from './retry-policy.ts';
@@ -72,7 +72,7 @@ export function lookFirst<S extends Settlement>(
   const delayMs = pauseAfterAttempt(job, upstream, context, retryAfterMs || backoff(job, upstream, context));
   // A job without throttles left spends its attempts, so that its repeats end.
   const charge = next.kind === 'done' ? 'attempt' : decided.charge;
-  const asking = { ...decided, next: inTurn(job, upstream, context, delayMs), charge, asksFirst: true };
+  const asking = { ...decided, next: scheduleRepeat(job, upstream, context, delayMs), charge, asksFirst: true };
   if (!mayBeLost) return asking;
   if (lookup.entry.absent_after_s !== undefined)
     return { ...asking, outcome: 'unknown', effect: 'in_doubt', outcomeUnknown: true };
@@ -281,7 +281,7 @@ function outcomeUnknown(
   const isUnsafe = isNeverRepeated(job, upstream);
   // A reconcile call spends no attempt and has no effect, so it comes first.
   if (upstream.reconcile !== null) {
-    const next = inTurn(job, upstream, context, pauseAfterAttempt(job, upstream, context, delayMs));
+    const next = scheduleRepeat(job, upstream, context, pauseAfterAttempt(job, upstream, context, delayMs));
     return { ...doubt, next, ...(isUnsafe && { asksFirst: true }) };
   }
   return { ...doubt, next: isUnsafe ? heldUnknown : retryOrEnd(job, upstream, context, 'in_doubt', delayMs) };

@@ -21,15 +21,15 @@ export type Next =
       readonly reason: string | null;
       /** Only `for_s` keeps the job from failing. */
       readonly isOvertime?: true;
-      /** Absent: the job takes no turns. */
-      readonly turn?: Turn;
+      /** Absent: the job does not wait for the budget for repeats. */
+      readonly repeat?: Repeat;
     }
   | { readonly kind: 'held'; readonly reason: string }
   /** No call of the lane would succeed, so the lane stops, and the job waits in it. Without `probeSeconds`, it waits for a person. */
   | { readonly kind: 'stopped'; readonly probeSeconds?: number };
 
-/** What bounds a job's wait for its turn (sql/windows/repeats.sql). The times start when the settlement is written. */
-interface Turn {
+/** Bounds the wait for a failed job's next call (sql/windows/repeats.sql). The times count from the settle. */
+interface Repeat {
   /** Until `for_s` is up. */
   readonly timeLeftMs: number;
   /** null: no key can be forgotten. */

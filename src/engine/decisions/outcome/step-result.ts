@@ -17,9 +17,9 @@ export type Reception = 'answered' | 'refused' | 'failed';
 export interface LookupResult {
   /** `applied`: the earlier call had its effect. `absent`: it had none. `failed`, `held` and `unfinished` describe its record. */
   readonly verdict?: 'applied' | 'absent' | 'failed' | 'held' | 'unfinished' | 'throttled' | 'unclear';
-  /** Absent for `reconcile`, whose search counts as a call for its target. */
+  /** Absent for `reconcile`, whose lookup counts as a call for its target. */
   readonly reception?: Reception;
-  /** The search brings the job no nearer to a hold. */
+  /** The lookup brings the job no nearer to a hold. */
   readonly isUncounted?: boolean;
 }
 

@@ -153,7 +153,7 @@ function isOnlyCall(call: Call, { inPack, effect }: Call['row'] = call.row): boo
   return ((inPack ?? call).maxAttempts ?? call.lane.maxAttempts) === 1 && effect !== 'none';
 }
 
-/** A job that is to blame, and that `for_s` keeps alive, gets no attempt back. Otherwise, it would never take turns. */
+/** A job that is to blame, and that `for_s` keeps alive, gets no attempt back. Otherwise, no budget would apply. */
 export function spendsInOutage(target: Target, call: Call): boolean {
   const hasTime = call.lane.isPatient === true && call.maxAttempts === null && call.row.next.kind !== 'done';
   return hasTime && blameForFailure(target, call) === 'sure';
@@ -196,7 +196,7 @@ function remember(level: Target, { row }: Call, own: Failure): void {
   level.failed_job = own.jobId;
 }
 
-/** An API can answer searches while its writes fail. So only the success of a call ends what calls have begun. */
+/** An API can answer lookups while its writes fail. So only the success of a call ends what calls have begun. */
 export function haveCallsFailed({ memory }: Target): boolean {
   return memory.failures?.some(({ isOfLookups }) => !isOfLookups) === true;
 }

@@ -17,13 +17,13 @@ const maxStraysPerCall = 0.6;
 /** A round measures the share of 503s for this many accepted calls, or this many 503s. Either shows a share of a fifth. */
 const measuredCalls = 20;
 const measuredStrays = 4;
-/** A search measures for six doublings. By then, the worker slots may be what holds the calls back. */
+/** A search measures for six doublings. By then, the worker slots may be what limits the calls. */
 const measuredSearchS = 3;
 /** Under a slower pace, a test would take over ten seconds. */
 const minMeasuredRate = 4;
 /** A limiter accepts this part of a rate that it has just accepted, even if it has halved its quota. */
 const surelyAcceptedPart = 0.4;
-/** The test holds the pace just below that, for this many calls. If a fifth are refused at random, it sees one in 96 of 100 cases. */
+/** The test keeps the pace just below that, for this many calls. If a fifth are refused at random, it sees one in 96 of 100 cases. */
 const testedPart = 0.38;
 const testedCalls = 15;
 

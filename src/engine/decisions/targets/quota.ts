@@ -10,7 +10,7 @@ import { type Call, type QuotaMemory, startOf, type Target, type TokensLeft } fr
 
 /** The order of the calls can differ from the order of their admission, by the length of a permit. */
 const maxPermitMs = 1_000;
-/** A fleet holds calls beyond its slots: it claims them ahead, and writes their outcomes late. */
+/** A fleet leases jobs beyond its slots: it claims them ahead, and writes their outcomes late. */
 const maxCallsBeyondSlots = 2_000;
 /** A later call than this after a reset also sees what a bucket has gained since. */
 const promptMs = 250;

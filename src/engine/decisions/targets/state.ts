@@ -45,7 +45,7 @@ export interface Target extends TargetKey {
     failures?: readonly Failure[] | undefined;
     /** Since when jobs that are probably bad have counted as an outage. */
     doubtSinceMs?: number | undefined;
-    /** A broken path could explain the outage, so it holds back only jobs that have failed. */
+    /** A broken path could explain the outage, so it delays only jobs that have failed. */
     isSmall?: true | undefined;
     /** The probes of this outage by new jobs (sql/targets/outage.sql). */
     invited?: { readonly count: number; readonly atMs: number; readonly laneId: number } | undefined;
@@ -128,7 +128,7 @@ export interface Stop {
   tries: number;
   probe_at?: number | null;
   probe_s?: number | null;
-  /** The stop holds the batches of these jobs. The database derives `last_seq` from them. */
+  /** The stop applies to the batches of these jobs. The database derives `last_seq` from them. */
   holds?: readonly string[] | undefined;
 }
 
@@ -195,7 +195,7 @@ export interface Lease {
   /** These two are read only for refused calls, and for calls that may be the try of a stop. */
   readonly createdMs: number | null;
   readonly maxAttempts: number | null;
-  /** It is later than the batches that the stop holds, and has other headers. */
+  /** It is later than the batches that the stop applies to, and has other headers. */
   readonly passesStop: boolean | null;
   /** Of the job's earlier calls. */
   readonly calls: number;
@@ -263,12 +263,12 @@ export function healthyTarget({ kind, name, partition_key }: TargetKey): Target 
 }
 
 /** Whether a claim has to obey anything in this row. */
-export function holdsCalls({ until, ramp, quota_until, per_second }: Target, nowMs: number): boolean {
+export function delaysCalls({ until, ramp, quota_until, per_second }: Target, nowMs: number): boolean {
   return until > nowMs || ramp !== null || quota_until !== null || per_second !== null;
 }
 
 /** Such a target needs no row. */
 export function isHealthy(target: Target, nowMs: number): boolean {
   const remembers = Object.values(target.memory).some((value) => value !== undefined);
-  return !holdsCalls(target, nowMs) && !remembers && target.in_row === 0 && target.outage_since === null;
+  return !delaysCalls(target, nowMs) && !remembers && target.in_row === 0 && target.outage_since === null;
 }

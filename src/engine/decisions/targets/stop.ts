@@ -2,7 +2,7 @@
  * Stopped lanes. After a 401, or another response that means `stop`, probably no call of the lane can succeed.
  *
  * - `asking`: one job that was not refused may try. If it succeeds, only the refused jobs fail.
- * - `stopped`: it was refused too. The stop holds the refused batches, and a later job with other headers may try once.
+ * - `stopped`: it was refused too. The stop applies to the refused batches, and a later job with other headers may try once.
  * - `resumed`: the credentials may be new, so one call goes out at a time until one succeeds. No job fails for the old refusals.
  *   A job in `refused` has its last chance: it fails if the new token is refused too.
  *

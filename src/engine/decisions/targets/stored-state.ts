@@ -1,7 +1,7 @@
 /** The controller's state as the functions in sql/targets/targets.sql give and take it. */
 import { storable } from '../../../system/storable-text.ts';
 import type { Reaction } from './controller.ts';
-import { holdsCalls, isHealthy, type State } from './state.ts';
+import { delaysCalls, isHealthy, type State } from './state.ts';
 
 /** The columns of targets and stops that are times. */
 const times = new Set(
@@ -28,7 +28,7 @@ export function writeChanges(
     targets: targets.map(({ before, after }) => ({
       ...after,
       is_healthy: isHealthy(after, nowMs),
-      holds_calls: holdsCalls(before, nowMs) || holdsCalls(after, nowMs),
+      holds_calls: delaysCalls(before, nowMs) || delaysCalls(after, nowMs),
       begins_count:
         (before.quota_until === null && after.quota_until !== null) ||
         (before.pace_in_flight === null && after.pace_in_flight !== null),

@@ -1,6 +1,6 @@
 /** The outcome of a lease whose worker is gone. The request of its step may have left, and no response is known. */
 import { decidePoll } from '../../decisions/operations/poll.ts';
-import { decideReconciliation } from '../../decisions/outcome/decide-lookup.ts';
+import { decideLookup } from '../../decisions/outcome/decide-lookup.ts';
 import { decideSettlement } from '../../decisions/outcome/settle.ts';
 import { noResponse, returnUnstarted, type SettleRow } from '../../decisions/outcome/settle-row.ts';
 import type { SettleContext, Settlement } from '../../decisions/outcome/settlement.ts';
@@ -25,7 +25,7 @@ export function lostLeaseRow(jobs: readonly OrphanedJob[], upstream: Upstream, c
       return { ...rowOf(job, decided.call), jobRows: jobs.map((each, at) => rowOf(each, decided.jobs[at]!)) };
     }
     case 'lookup':
-      return questionRow(job, decideReconciliation(job, upstream, lost, context));
+      return questionRow(job, decideLookup(job, upstream, lost, context));
     case 'poll': {
       const jobRows = jobs.map((each) => questionRow(each, decidePoll(each, upstream, lost, context)));
       return { ...jobRows[0]!, jobRows };

@@ -58,7 +58,7 @@ export interface SlowLanes {
   /** A lane is slow if its calls take this many seconds, unless it is the fastest. */
   readonly fromS: number;
   readonly fastest: number;
-  /** The share of the slots that slow lanes may hold together. */
+  /** The share of the slots that slow lanes may use together. */
   readonly share: number;
 }
 
@@ -89,7 +89,7 @@ export interface Claim {
   readonly beganAtMs: number | null;
   /** A time of that clock before the result was sent. */
   readonly endedAtMs: number | null;
-  /** Another claim held what this one wanted: come back after a moment. */
+  /** Another claim had locked what this one wanted: come back after a moment. */
   readonly busy: boolean;
   /** Another claim would return more jobs at once. */
   readonly more: boolean;
@@ -149,10 +149,10 @@ const emptyClaim: Claim = {
   partitioned: [],
 };
 
-/** The most body bytes in one claim, so that it does not hold up the process or the connection for long. */
+/** The most body bytes in one claim, so that it does not block the process or the connection for long. */
 const usualBytes = 16 * 1024 * 1024;
 
-/** Claims jobs for a worker that holds a live lease. */
+/** Claims jobs for a worker that has a live lease. */
 export async function claimJobs(database: Database, request: ClaimRequest): Promise<Claim> {
   const claimId = newId();
   const rows = await withClient(database, async (client) => {

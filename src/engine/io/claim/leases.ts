@@ -60,7 +60,7 @@ export async function renewLease(
 }
 
 /** The jobs that are leased to a worker: job id → epoch. */
-export async function heldJobs(database: Database, workerId: string): Promise<Map<string, number>> {
+export async function leasedJobs(database: Database, workerId: string): Promise<Map<string, number>> {
   const rows = await orm(database)
     .select({ jobId: runningJobs.jobId, epoch: runningJobs.epoch })
     .from(runningJobs)

@@ -1,5 +1,5 @@
 /**
- * Seals the stored credentials and tokens again under the first key. It holds few rows at a time, and skips those that others hold,
+ * Seals the stored credentials and tokens again under the first key. It locks few rows at a time, and skips locked ones,
  * so it can run beside PUTs and refreshes. It changes no version, so it causes no fetch and resumes no lane.
  */
 
@@ -18,7 +18,7 @@ type SealedColumn = (typeof sealedColumns)[number];
 
 /** Claims that need a row wait while its page is sealed. */
 const pageRows = 200;
-/** Later passes find the rows that were held. */
+/** Later passes find the rows that were locked. */
 const maxPasses = 3;
 const pauseMs = 200;
 

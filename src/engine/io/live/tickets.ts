@@ -45,7 +45,7 @@ export interface TicketsOptions {
   readonly database: Database;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** A claim may find tickets, or room that tickets have held. */
+  /** A claim may find tickets, or room that tickets have reserved. */
   readonly onPosted: () => void;
 }
 

@@ -114,7 +114,7 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
   }
 
   /**
-   * undici calls this with the socket open and free, right before it writes, in the same turn. An exception from here fails
+   * undici calls this with the socket open and free, right before it writes, in the same tick. An exception from here fails
    * this request alone: nothing is written, and the socket stays open for the next.
    */
   onRequestStart(controller: Dispatcher.DispatchController): void {

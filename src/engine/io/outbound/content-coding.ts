@@ -68,7 +68,7 @@ async function* checked(coded: AsyncIterable<Buffer>, maxBytes: number): AsyncGe
   if (lone !== null) yield lone;
 }
 
-/** Each piece takes one turn of the event loop, so the default of 16 KiB makes a long body slow in a busy process. */
+/** Each piece takes one tick of the event loop, so the default of 16 KiB makes a long body slow in a busy process. */
 const options = { chunkSize: 64 * 1024 };
 
 function decoderOf(coding: string, start: Buffer): Transform {

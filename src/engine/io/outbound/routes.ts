@@ -26,7 +26,7 @@ export interface RouteOptions {
   readonly clock: Clock;
   /**
    * Sockets per origin; further calls wait. Set it to the number of concurrent calls. Without a limit (the default),
-   * back-to-back calls open extra sockets, because a socket becomes free one turn of the event loop late.
+   * back-to-back calls open extra sockets, because a socket becomes free one tick of the event loop late.
    */
   readonly connectionsPerOrigin?: number;
   /** Resolver in place of `dns.lookup`. */

@@ -22,7 +22,7 @@ export interface BatchObstacles extends Obstacles {
 
 type Reader = Pick<Database, 'query'>;
 
-/** While a full disk holds up jobs, writes fail more often than this. */
+/** While a full disk delays jobs, writes fail more often than this. */
 const fullDiskMs = 60_000;
 
 const withClock = `with clock as materialized (select ${fn}.at_us(${fn}.clock_us()) as now)`;

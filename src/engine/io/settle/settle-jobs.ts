@@ -31,14 +31,14 @@ export interface SettleOptions {
   readonly onlyExpired?: boolean;
   /** Called after the write, if the controller has seen the outcomes. */
   readonly onReaction?: (reaction: Reaction) => void;
-  /** Called after the write, if a job that waited for its ordering key or its turn may be able to start. */
+  /** Called after the write, if a job that waited for its ordering key or its repeat may be able to start. */
   readonly onNextInOrder?: (() => void) | undefined;
   /** For the jitter of cooldowns. Default: `Math.random`. */
   readonly random?: () => number;
 }
 
 /**
- * Writes ended calls and returns the ids of the jobs that this worker still held or had already settled. A job that is
+ * Writes ended calls and returns the ids of the jobs that this worker still leased or had already settled. A job that is
  * missing from the answer was taken over: its result is kept as evidence on the attempt, and nothing else may be done
  * with it.
  */
@@ -217,9 +217,9 @@ const writeOutcome = recordWriter<[row: SettleRow, bodies: Buffer[]]>('outcome',
   reason: ({ next }) => ('reason' in next ? next.reason : null),
   evidence: ({ next }) => (next.kind === 'done' ? next.evidence : null),
   delay_ms: ({ next }) => (next.kind === 'scheduled' ? next.delayMs : null),
-  time_left_ms: ({ next }) => (next.kind === 'scheduled' ? (next.turn?.timeLeftMs ?? null) : null),
-  key_left_ms: ({ next }) => (next.kind === 'scheduled' ? (next.turn?.keyLeftMs ?? null) : null),
-  longest_ms: ({ next }) => (next.kind === 'scheduled' ? (next.turn?.longestMs ?? null) : null),
+  time_left_ms: ({ next }) => (next.kind === 'scheduled' ? (next.repeat?.timeLeftMs ?? null) : null),
+  key_left_ms: ({ next }) => (next.kind === 'scheduled' ? (next.repeat?.keyLeftMs ?? null) : null),
+  longest_ms: ({ next }) => (next.kind === 'scheduled' ? (next.repeat?.longestMs ?? null) : null),
   outcome: (row) => row.outcome,
   charged: (row) => row.charge,
   status: (row) => row.status,

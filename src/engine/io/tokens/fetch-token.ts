@@ -102,7 +102,7 @@ export async function fetchToken(
   if (lease.failures === 0) {
     return { ...failed(lease, delayed('The token endpoint took longer than its token may be used')), ...rotated };
   }
-  // An endpoint that is always this slow would hold its jobs for ever. Its tokens can only work if they begin with the response.
+  // An endpoint that is always this slow would block its jobs for ever. Its tokens can only work if they begin with the response.
   return { ...token, usableForMs: read.usableForMs + tookMs, refreshAfterMs: tookMs };
 }
 

@@ -48,9 +48,9 @@ export interface Ledger {
   readonly outcomeUnknown: boolean;
   /** With `outcomeUnknown`: since the end of the last call on which the API may still be working. */
   readonly doubtAgeMs?: number | null;
-  /** Searches for its record in a row without a clear result. */
+  /** Lookups for its record in a row without a clear result. */
   readonly reconcileFailures: number;
-  /** It would be held if no search could end its doubt. So it must not make its own call. */
+  /** It would be held if no lookup could end its doubt. So it must not make its own call. */
   readonly asksFirst?: boolean;
   readonly lastCall?: LastCall | null;
   /** The API is working on its last call, so a poll takes the place of the next one. */

@@ -1,6 +1,6 @@
 /**
  * The legal transitions of a job, in one table: stores move jobs along it, tests and the documented diagram follow it.
- * The store decides which table holds a job. `settle.ts` and the use cases decide when the job moves.
+ * The store decides which table contains a job. `settle.ts` and the use cases decide when the job moves.
  */
 import type { EndedState, JobState } from './job.ts';
 

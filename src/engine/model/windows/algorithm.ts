@@ -1,6 +1,6 @@
 /**
  * The interface of a rate limit algorithm. `rate-window.ts` calls it, and has the rules that all algorithms share.
- * Times are microseconds since 1970 on the database's clock. `sql/window-*.sql` does the same in the database, where
+ * Times are microseconds since 1970 on the database's clock. `sql/windows/window-*.sql` does the same in the database, where
  * claims count; tests check that the two agree.
  */
 import type { z } from 'zod';
@@ -45,7 +45,7 @@ export interface WindowAlgorithm<Rule extends PeriodRule = PeriodRule> {
   readonly periodField: string;
   /** Fields that follow from others and are stored with them. */
   complete?(rule: Rule): Partial<Rule>;
-  /** The most that the window holds. */
+  /** The most that the window admits. */
   capacity(rule: Rule & { readonly limit: number }): number;
   /** The most starts in any interval of one period, wherever it lies. */
   bound(rule: Rule & { readonly limit: number }, permitMs: number): number;

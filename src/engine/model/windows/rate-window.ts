@@ -59,7 +59,7 @@ export function completeRule<Rule extends WindowRule>(rule: Rule): Rule {
   return { ...rule, ...algorithmOf(rule).complete?.(rule) };
 }
 
-/** The most that the window holds. null: it has no limit, or the limit is 0 and only pauses. */
+/** The most that the window admits. null: it has no limit, or the limit is 0 and only pauses. */
 export function windowCapacity(rule: WindowRule): number | null {
   return rule.limit === null || rule.limit === 0 ? null : algorithmOf(rule).capacity(rule as Limited);
 }

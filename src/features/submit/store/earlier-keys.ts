@@ -1,6 +1,6 @@
 /**
  * Recognises what an earlier release has stored. Its fingerprints have rounded numbers, and its keys have `exact_numbers`
- * false. Only items with a number that loses digits as a double need these look-ups. Index used: idempotency_keys_pkey.
+ * false. Only items with a number that loses digits as a double need these reads. Index used: idempotency_keys_pkey.
  *
  * Invariant: a rounded fingerprint never matches a key that was stored with exact numbers.
  */

@@ -3,7 +3,7 @@
  * of a JSON batch needs no row, because its job has all its data (the view `batch_items`). Jobs with a `run_at` in the
  * future are parked; the database's clock decides. Jobs with an ordering key are parked as blocked (order-jobs.ts).
  * The others are ready; `opensLanes` opens their lanes. `job_seq` numbers the
- * accepted items in their order. The caller holds the lanes FOR KEY SHARE.
+ * accepted items in their order. The caller has locked the lanes FOR KEY SHARE.
  */
 
 import type { ColumnValue } from '../../../db/column.ts';

@@ -2,7 +2,7 @@
  * Finds the new keys of a batch, and the known jobs of the others. The first transaction that inserts a key owns it. A
  * concurrent batch with the same key waits for that commit, so exactly one of several equal requests is accepted. Keys are
  * inserted in sorted order, which prevents deadlocks. Index used: idempotency_keys_pkey. At most two statements.
- * The first one also holds the lanes of the items, which come next in the lock order.
+ * The first one also locks the lanes of the items, which come next in the lock order.
  */
 
 import { textArray, uuidArray } from '../../../db/binary-array.ts';

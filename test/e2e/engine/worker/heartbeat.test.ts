@@ -37,5 +37,5 @@ t.test('a worker ends its calls when its lease expires during a renewal', async 
     t.equal(seen.renewals, renewals, 'the same renewal still waits');
   });
   await eventually('a new lease', () => heartbeat.valid);
-  t.notOk(heartbeat.hasHeldSince(claimedAtMs), 'a job from before the gap may not start');
+  t.notOk(heartbeat.hasLeaseSince(claimedAtMs), 'a job from before the gap may not start');
 });

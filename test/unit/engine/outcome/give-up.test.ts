@@ -1,5 +1,5 @@
 import t from 'tap';
-import { decideReconciliation } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
+import { decideLookup } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
 import { decidePathProbe } from '../../../../src/engine/decisions/outcome/path-probe.ts';
 import { decideSettlement, refuseLateResend } from '../../../../src/engine/decisions/outcome/settle.ts';
 import type { CallResult } from '../../../../src/engine/model/jobs/outcome.ts';
@@ -97,11 +97,11 @@ t.test('a time outlasts the throttles of a failing job, but a 429 does not start
 t.test('reconcile calls go on while the API is down and the job has time', async (t) => {
   const job = { outcomeUnknown: true, reconcileFailures: 100, failingAgeMs: hourMs };
   const reconcile = { path: '/find?key={key}' };
-  t.equal(fate(answered(502), job, { ...forADay, reconcile }, decideReconciliation), 'scheduled');
-  t.equal(fate(answered(502), job, { reconcile }, decideReconciliation), 'outcome_unknown');
-  t.equal(fate(answered(429), job, { ...forADay, reconcile }, decideReconciliation), 'ready', 'when it comes back');
-  t.equal(fate(answered(429), job, { reconcile }, decideReconciliation), 'outcome_unknown');
-  t.equal(fate(answered(400), job, { ...forADay, reconcile }, decideReconciliation), 'outcome_unknown');
+  t.equal(fate(answered(502), job, { ...forADay, reconcile }, decideLookup), 'scheduled');
+  t.equal(fate(answered(502), job, { reconcile }, decideLookup), 'outcome_unknown');
+  t.equal(fate(answered(429), job, { ...forADay, reconcile }, decideLookup), 'ready', 'when it comes back');
+  t.equal(fate(answered(429), job, { reconcile }, decideLookup), 'outcome_unknown');
+  t.equal(fate(answered(400), job, { ...forADay, reconcile }, decideLookup), 'outcome_unknown');
 });
 
 t.test('the probe of a path passes with any response that does not say that the API is down', async (t) => {

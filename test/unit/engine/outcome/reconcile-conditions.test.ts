@@ -1,6 +1,6 @@
 import t from 'tap';
 import { checkDefinition } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
-import { decideReconciliation } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
+import { decideLookup } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { buildSearch } from '../../../support/questions.ts';
 
@@ -11,7 +11,7 @@ const some = { status: 200, body: { '': { empty: false } } };
 function ask(lists: object, status: number, excerpt: string, more: object = {}, rules: object[] = []) {
   const body = Buffer.from(excerpt);
   const answer = { status, headers: {}, body, complete: true, excerpt, truncated: false, sha256: '', ...more };
-  return decideReconciliation(
+  return decideLookup(
     claimedJob({ outcomeUnknown: true, attemptsUsed: 1 }),
     upstream({ reconcile: { path, ...lists }, rules }),
     { kind: 'answered', answer, sentAfterMs: 1 },

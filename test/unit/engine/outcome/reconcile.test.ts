@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { decideReconciliation } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
+import { decideLookup } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
 import { decideSettlement, refuseLateResend } from '../../../../src/engine/decisions/outcome/settle.ts';
 import type { SettledCall, SettledJob, Settlement } from '../../../../src/engine/decisions/outcome/settlement.ts';
 import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';
@@ -32,7 +32,7 @@ function ask(
   definition: Upstream = askable(),
   random = context,
 ): Settlement {
-  return decideReconciliation(claimedJob({ ...unknown, ...job }), definition, result, random);
+  return decideLookup(claimedJob({ ...unknown, ...job }), definition, result, random);
 }
 
 const held = { kind: 'held', reason: 'outcome_unknown' } as const;

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { checkDefinition } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
-import { decideReconciliation } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
+import { decideLookup } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
 import { findRuling } from '../../../../src/engine/decisions/outcome/rules.ts';
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
 import { rulesSchema } from '../../../../src/engine/model/definitions/rule.ts';
@@ -132,7 +132,7 @@ t.test('a throttle in a 200 does not tell that a call was applied', async (t) =>
     ],
   });
   const ask = (body: object) =>
-    decideReconciliation(
+    decideLookup(
       claimedJob({ outcomeUnknown: true }),
       asked,
       { kind: 'answered', answer: answer(200, body), sentAfterMs: 1 },

@@ -1,7 +1,7 @@
 /** What a worker asks for, how far it books, and when it claims again. */
 import t from 'tap';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
-import { chooseBeat, noTurn, turnAfter } from '../../../../src/engine/worker/beat.ts';
+import { chooseBeat, noTick, tickAfter } from '../../../../src/engine/worker/beat.ts';
 import { type Load, nextClaim } from '../../../../src/engine/worker/next-claim.ts';
 import { type AfterClaim, nextWakeUpMs } from '../../../../src/engine/worker/next-wake-up.ts';
 
@@ -21,7 +21,7 @@ const empty = { jobs: [], more: false, short: false, busy: false, nextInMs: 95, 
 function pauseAfter(claim: Partial<AfterClaim['claim']>, rest: Partial<AfterClaim> = {}): number {
   const usual = {
     request,
-    turn: noTurn,
+    tick: noTick,
     canTake: true,
     hasFreedSlot: false,
     roundTripMs: 4,
@@ -64,16 +64,16 @@ t.test('a claim follows at once if jobs are left, and otherwise when a lane open
 });
 
 t.test('a claim comes just after the beat, and later if the last beat brought nothing', async (t) => {
-  const turn = { isOnBeat: true, wasEmpty: true };
-  t.same([pauseAfter({}), pauseAfter({}, { roundTripMs: 50 }), pauseAfter({}, { turn })], [95, 55, 125]);
-  t.equal(pauseAfter({}, { turn, request: { ...request, tickets: () => ['a'] } }), 95, 'not with live calls');
-  t.equal(pauseAfter({ busy: true }, { turn }), 10);
+  const tick = { isOnBeat: true, wasEmpty: true };
+  t.same([pauseAfter({}), pauseAfter({}, { roundTripMs: 50 }), pauseAfter({}, { tick })], [95, 55, 125]);
+  t.equal(pauseAfter({}, { tick, request: { ...request, tickets: () => ['a'] } }), 95, 'not with live calls');
+  t.equal(pauseAfter({ busy: true }, { tick }), 10);
 });
 
 t.test('a beat is empty only if none of its claims brought a job', async (t) => {
-  const won = turnAfter(turnAfter(noTurn, empty, 0), { ...empty, jobs: [{} as ClaimedJob], more: true }, 100);
-  const finished = turnAfter(won, empty, 105);
+  const won = tickAfter(tickAfter(noTick, empty, 0), { ...empty, jobs: [{} as ClaimedJob], more: true }, 100);
+  const finished = tickAfter(won, empty, 105);
   t.has(finished, { isOnBeat: true, wasEmpty: false });
-  t.has(turnAfter(finished, empty, 150), { isOnBeat: false, wasEmpty: false });
-  t.has(turnAfter(finished, empty, 205), { isOnBeat: true, wasEmpty: true });
+  t.has(tickAfter(finished, empty, 150), { isOnBeat: false, wasEmpty: false });
+  t.has(tickAfter(finished, empty, 205), { isOnBeat: true, wasEmpty: true });
 });

@@ -20,7 +20,7 @@ function waitOf({
     logger: { isLevelEnabled: () => false },
     journal: { callEnded: nothing },
     calls: { unfinished: 1, remove: nothing, keepUntilWritten: nothing },
-    pace: { gatherMs: () => gatherMs },
+    meter: { gatherMs: () => gatherMs },
     settler: {
       sinceWriteMs,
       unwritten,

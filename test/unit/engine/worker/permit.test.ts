@@ -14,7 +14,7 @@ function setup(terms: Partial<ConstructorParameters<typeof Permit>[0]> = {}) {
   };
   const databaseTime = new DatabaseTime();
   databaseTime.claimed({ sentAtMs: 0, beganAtMs: 1_002, endedAtMs: 1_008, arrivedAtMs: 10 });
-  const heartbeat = { hasHeldSince: () => world.hasLease };
+  const heartbeat = { hasLeaseSince: () => world.hasLease };
   const admission = { clock, databaseTime, heartbeat, startedAtMs: 0, startedWallMs: 0, arrivedAtMs: 10 };
   const permit = new Permit({ permitMs: 140, startsAtMs: null, ...terms }, admission);
   const maySendAt = (nowMs: number) => {

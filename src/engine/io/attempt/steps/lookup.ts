@@ -1,12 +1,12 @@
 /**
- * The search for the record of a job whose call is in doubt. An entry of `lookups` describes it, or else `reconcile`.
- * `decideReconciliation` says what the response means for the job.
+ * The lookup for the record of a job whose call is in doubt. An entry of `lookups` describes it, or else `reconcile`.
+ * `decideLookup` says what the response means for the job.
  */
 import { hasParentSegment } from '../../../../system/request/path-segments.ts';
 import { splitQuery } from '../../../../system/request/request-rules.ts';
 import { keptBytesOf } from '../../../decisions/outcome/answer-body.ts';
 import { maxParsedBytes } from '../../../decisions/outcome/answer-json.ts';
-import { decideReconciliation, withoutSearch } from '../../../decisions/outcome/decide-lookup.ts';
+import { decideLookup, withoutLookup } from '../../../decisions/outcome/decide-lookup.ts';
 import { findLookup } from '../../../decisions/outcome/lookup.ts';
 import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
 import { elementAnswer } from '../../../decisions/packs/element-answer.ts';
@@ -23,7 +23,7 @@ export function openLookup(job: JobAt<'lookup'>, upstream: Upstream): OpenStep {
   let isBlind = false;
   return {
     job,
-    refuse: () => refuseUnknownAccount(job, upstream) ?? ((lookup ?? upstream.reconcile) ? null : withoutSearch(job)),
+    refuse: () => refuseUnknownAccount(job, upstream) ?? ((lookup ?? upstream.reconcile) ? null : withoutLookup(job)),
     build(ofAccount, sources, traceparent) {
       if (lookup !== null) {
         if (hasDotSegment(lookup.path)) return invalidPath('the lookup would lead to another path');
@@ -42,7 +42,7 @@ export function openLookup(job: JobAt<'lookup'>, upstream: Upstream): OpenStep {
     },
     async read(ended, context) {
       const { result, accept } = ended;
-      const { record, ...settlement } = decideReconciliation(job, upstream, result, context, isBlind);
+      const { record, ...settlement } = decideLookup(job, upstream, result, context, isBlind);
       if (record === undefined || result.kind !== 'answered')
         return toRow(job, upstream, settlement, { ...ended, response: null });
       const answer = elementAnswer(result.answer, record, keptBytesOf(upstream));

@@ -385,7 +385,7 @@ export const lanes = sluice.table(
     tenant: exactText('tenant').notNull(),
     /** Empty: jobs without a partition key. */
     partitionKey: exactText('partition_key').notNull(),
-    /** Its position among the lanes of its tenant and group (sql/lanes/lanes.sql). */
+    /** Its position among the lanes of its tenant and group (`fn.advance_lane`). */
     virtualTime: doublePrecision('virtual_time').notNull().default(0),
     /** When a closed lane opens. It is only a hint (sql/lanes/wake.sql). */
     opensAt: instant('opens_at').notNull().default(longAgo),

@@ -4,7 +4,7 @@
  *
  * If a target is full, only its oldest response is read on, and the others wait at their upstream. If all of the memory is used
  * up, only two targets read on in this way. So responses end one after the other, and cannot deadlock. The wait counts
- * for the timeout of a call, so the worker claims no job of a full target (sql/claim/full-targets.sql).
+ * for the timeout of a call, so the worker claims no job of a full target (sql/claim/4-visit/slow-lanes.sql).
  */
 import type { MemoryBudget } from '../../system/memory-budget.ts';
 import type { ClaimedCall } from './claimed-calls.ts';

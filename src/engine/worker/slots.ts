@@ -1,6 +1,6 @@
 /**
  * Limits the calls that a worker makes at once. Each claim also says how many calls a group of lanes may have at once
- * (sql/claim/2-slots/offers.sql), so a group whose calls never end leaves slots to the others. Prefetched jobs wait here for some
+ * (sql/claim/4-visit/free-slots.sql), so a group whose calls never end leaves slots to the others. Prefetched jobs wait here for some
  * milliseconds: first for their release, then for a slot. If they wait too long, they go back.
  */
 import type { Clock } from '../../system/clock.ts';

@@ -1,4 +1,4 @@
-/** Who may use the free slots of a worker: reserved slots, weights, and an upstream that never answers (sql/claim/2-slots/offers.sql). */
+/** Who may use the free slots of a worker: reserved slots, weights, and an upstream that never answers (sql/claim/4-visit/free-slots.sql). */
 import t, { type Test } from 'tap';
 import { type ClaimMemory, claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';

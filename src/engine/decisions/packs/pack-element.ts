@@ -1,6 +1,6 @@
 /**
  * Finds the entry of `packs` that applies to a call, and the one element of its body. `fn.pack_entry_of` and
- * `fn.pack_element_of` in sql/claim/7-take/packs.sql decide the same for a claim.
+ * `fn.pack_element_of` in sql/jobs/pack-entries.sql decide the same for a claim.
  */
 import { asKey, jsonAt } from '../../../system/json/json-spans.ts';
 import type { PackEntry } from '../../model/definitions/pack-entry.ts';

@@ -1,6 +1,6 @@
 /**
  * What the controller reads and writes. Targets, stops and tokens have the names of their columns (src/db/schema.ts), and their
- * times are milliseconds since 1970 by the database's clock. `fn.read_state` in sql/targets/targets.sql supplies the values.
+ * times are milliseconds since 1970 by the database's clock. `fn.read_state` in sql/settle/target-state.sql supplies the values.
  */
 import type { SettleRow } from '../outcome/settle-row.ts';
 import type { Pace } from './pace-state.ts';

@@ -1,4 +1,4 @@
-/** The controller's state as the functions in sql/targets/targets.sql give and take it. */
+/** The controller's state as sql/settle/target-state.sql reads it and target-changes.sql stores it. */
 import { storable } from '../../../system/storable-text.ts';
 import type { Reaction } from './controller.ts';
 import { delaysCalls, isHealthy, type State } from './state.ts';

@@ -1,6 +1,6 @@
 /**
  * An entry of `packs` on an upstream: a bulk endpoint, and how its response names the result of each element.
- * `sql/claim/7-take/packs.sql` reads the same entries, and decides which jobs share a call.
+ * `sql/jobs/pack-entries.sql` reads the same entries, so that a claim can decide which jobs share a call.
  */
 import { z } from 'zod';
 import { jsonPointerOrRootSchema } from '../../../system/json/pointer-schemas.ts';

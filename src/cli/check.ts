@@ -9,11 +9,12 @@ import { expandVariables, type Variables } from '../engine/decisions/definitions
 import { repeatRisk } from '../engine/decisions/outcome/effect.ts';
 import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
 import { retryPolicySchema, type Upstream, upstreamSchema } from '../engine/model/definitions/definitions.ts';
-import { membersOf, soundFields } from '../engine/model/definitions/sound-fields.ts';
+import { soundFields } from '../engine/model/definitions/sound-fields.ts';
 import { strictIssuesOfFile } from '../features/definitions/strict-mode.ts';
 import { findWarnings, type WarningOptions } from '../features/definitions/warnings.ts';
 import type { Issue } from '../system/errors.ts';
 import { methods } from '../system/job-values.ts';
+import { membersOf } from '../system/json/members.ts';
 import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';
 

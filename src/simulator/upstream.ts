@@ -34,8 +34,6 @@ export interface UpstreamOptions {
   readonly bulk?: BulkOptions;
   /** For benches: the log has no headers, and only the bodies of bulk calls. */
   readonly lean?: boolean;
-  /** How long an idle connection stays open, in milliseconds; default 60,000. */
-  readonly keepAliveMs?: number;
   /** Records `earliestMs` for each call, at the cost of a frequent timer. */
   readonly watchesBacklog?: boolean;
 }
@@ -76,9 +74,7 @@ export class Upstream {
     this.#faults = options.faults ?? {};
     this.setQuota(options.quota ?? null);
     this.script(...(options.rules ?? []));
-    this.#server = createServer({ keepAliveTimeout: options.keepAliveMs ?? 60_000 }, (request, response) =>
-      this.#receive(request, response),
-    );
+    this.#server = createServer({ keepAliveTimeout: 60_000 }, (request, response) => this.#receive(request, response));
     if (options.watchesBacklog) this.#backlog = new BacklogWatch(this.#server, clock, this.#closing.signal);
     this.#server.on('connection', (socket) => {
       this.#connectionCount += 1;

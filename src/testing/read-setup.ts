@@ -5,8 +5,8 @@ import { type Config, isLoopback, loadConfig } from '../config.ts';
 import { keyBytes, keysVariable } from '../engine/decisions/credentials/vault.ts';
 import { checkConfigFile } from '../engine/decisions/definitions/check-definitions.ts';
 import { expandVariables } from '../engine/decisions/definitions/expand-variables.ts';
-import { membersOf } from '../engine/model/definitions/sound-fields.ts';
 import { strictIssuesOfFile } from '../features/definitions/strict-mode.ts';
+import { membersOf } from '../system/json/members.ts';
 import { StartError } from '../system/start-error.ts';
 import type { Setup } from './messages.ts';
 

@@ -1,7 +1,7 @@
 /** A job under a lease and an upstream, as the rules of settling and sending take them; a test names only what matters to it. */
 
 import { type Upstream, upstreamSchema } from '../../src/engine/model/definitions/definitions.ts';
-import { type ClaimedJob, firstLedger, noCallOptions } from '../../src/engine/model/jobs/job.ts';
+import { type ClaimedJob, noCallOptions } from '../../src/engine/model/jobs/job.ts';
 
 export function claimedJob(overrides: Partial<ClaimedJob> = {}): ClaimedJob {
   return {
@@ -33,7 +33,13 @@ export function claimedJob(overrides: Partial<ClaimedJob> = {}): ClaimedJob {
     groupSlots: 32,
     prefetched: false,
     counted: false,
-    ...firstLedger,
+    epoch: 1,
+    calls: 0,
+    attemptsUsed: 0,
+    throttles: 0,
+    firstSentAgeMs: null,
+    outcomeUnknown: false,
+    reconcileFailures: 0,
     ...overrides,
   };
 }

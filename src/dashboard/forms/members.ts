@@ -1,7 +1,9 @@
 /** Converts between the members of a definition and the texts of their fields. */
+
+import { isObject } from '../../system/json/members.ts';
 import type { FieldLook } from './field.tsx';
 import { InvalidInput } from './form.tsx';
-import { type Definition, isObject } from './merge.ts';
+import type { Definition } from './merge.ts';
 
 export interface Member extends FieldLook {
   /** Its name, or `outer/inner` for a member of an object. */

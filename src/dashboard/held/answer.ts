@@ -1,4 +1,5 @@
 /** What a person gives as the API's answer to a held call, and the body that the application gets for it. Pure. */
+import { parseJson } from '../../system/json/json-pointer.ts';
 
 /** A receipt keeps no more of a body. */
 const maxBytes = 65_536;
@@ -29,7 +30,8 @@ export function readAnswer(written = ''): Answer {
   const isJson = /^[[{]/.test(text);
   const body = isJson ? text : JSON.stringify({ id: text });
   if (new TextEncoder().encode(body).length > maxBytes) return { is: 'wrong', why: 'An answer has at most 64 KiB.' };
-  if (isJson) return parses(text) ? { is: 'given', body } : { is: 'wrong', why: 'This is not valid JSON.' };
+  if (isJson)
+    return parseJson(text) !== undefined ? { is: 'given', body } : { is: 'wrong', why: 'This is not valid JSON.' };
   if (roundedBySpreadsheet.test(text)) {
     return { is: 'wrong', why: 'A spreadsheet has rounded this id. Format its column as text.' };
   }
@@ -40,13 +42,4 @@ export function readAnswer(written = ''): Answer {
     return { is: 'wrong', why: 'This does not look like an id. Write the id, or JSON such as {}.' };
   }
   return { is: 'given', body };
-}
-
-function parses(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -3,9 +3,10 @@
  * Equal values alone prove nothing: ids fit row numbers, and a customer fits each of that customer's invoices.
  */
 import type { JobSummary } from '../../client/api-types.ts';
+import { groupBy } from '../../system/group-by.ts';
 import { firstCallAt, kindOfCreate, listReferences, namesChange } from './calls.ts';
 import { simplify } from './near-match.ts';
-import { type Comparison, groupBy, groupRecords, type Pairs, pairCalls } from './pair.ts';
+import { type Comparison, groupRecords, type Pairs, pairCalls } from './pair.ts';
 import type { ApiRecord } from './read-export.ts';
 
 export interface Matching extends Comparison {

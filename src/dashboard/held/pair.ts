@@ -3,6 +3,7 @@
  * A record is an answer only if no other record or call has its value. A call is absent only if no record may be its own.
  */
 import type { JobSummary } from '../../client/api-types.ts';
+import { groupBy } from '../../system/group-by.ts';
 import { splitPath } from './calls.ts';
 import { listCellForms, listSoughtForms, listWords, simplify } from './near-match.ts';
 import type { ApiRecord } from './read-export.ts';
@@ -80,14 +81,4 @@ export function findAbsent({ calls, records, field, column, accountColumn }: Com
 
 function toKey(value: string, account: string | undefined): string {
   return JSON.stringify([value.normalize(), account]);
-}
-
-export function groupBy<T, K>(items: readonly T[], keyFor: (item: T) => K): Map<K, T[]> {
-  const groups = new Map<K, T[]>();
-  for (const item of items) {
-    const key = keyFor(item);
-    if (groups.has(key)) groups.get(key)!.push(item);
-    else groups.set(key, [item]);
-  }
-  return groups;
 }

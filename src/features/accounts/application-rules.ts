@@ -14,8 +14,8 @@ import { filedNameOf, readFiled } from '../../engine/io/definitions/filed-defini
 import type { Account } from '../../engine/model/definitions/account.ts';
 import { hasAllowedOrigin } from '../../engine/model/definitions/account-origins.ts';
 import { isSameAddress, type Upstream } from '../../engine/model/definitions/definitions.ts';
-import { isObject, membersOf } from '../../engine/model/definitions/sound-fields.ts';
 import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
+import { isObject, membersOf } from '../../system/json/members.ts';
 
 export function requireOpenUpstream(name: string, { accounts, account_origins }: Upstream): void {
   if (accounts === 'required' && account_origins !== undefined) return;

@@ -27,9 +27,9 @@ import { readDefinitions } from '../../engine/io/definitions/stored-definitions.
 import { highestRevision } from '../../engine/io/definitions/write-definitions.ts';
 import { accountSchema } from '../../engine/model/definitions/account.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
-import { isObject } from '../../engine/model/definitions/sound-fields.ts';
 import { isIsolated } from '../../engine/model/definitions/written-by.ts';
 import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
+import { isObject } from '../../system/json/members.ts';
 import { refuseIssues } from '../definitions/change-definitions.ts';
 import { type DefinitionDependencies, getDefinition } from '../definitions/manage-definitions.ts';
 import { applyPatch, readCredentialsToPatch } from '../definitions/merge-patch.ts';

@@ -20,8 +20,8 @@ import { readAllStored, readDefinitions, readStored } from '../../engine/io/defi
 import { asRead } from '../../engine/io/definitions/write-definitions.ts';
 import { resumeLanesOfUpstream } from '../../engine/io/jobs/stopped-lanes.ts';
 import type { DefinitionKind, Upstream } from '../../engine/model/definitions/definitions.ts';
-import { membersOf } from '../../engine/model/definitions/sound-fields.ts';
 import { type Issue, ProblemError } from '../../system/errors.ts';
+import { membersOf } from '../../system/json/members.ts';
 import { jsonPointer } from '../../system/json/schema-issues.ts';
 import { type AccountChange, publishAccounts, writeAccount } from '../accounts/change-account.ts';
 import {

@@ -19,8 +19,8 @@ import {
   type Upstream,
   kindWords as words,
 } from '../../engine/model/definitions/definitions.ts';
-import { isObject } from '../../engine/model/definitions/sound-fields.ts';
 import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
+import { isObject } from '../../system/json/members.ts';
 import {
   accountRefOfUpstream,
   change,

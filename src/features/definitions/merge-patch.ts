@@ -13,9 +13,9 @@ import { type AccountRef, Vault } from '../../engine/decisions/credentials/vault
 import { openCredentials } from '../../engine/io/credentials/store-credentials.ts';
 import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
 import { rateLimitSchema } from '../../engine/model/definitions/definitions.ts';
-import { isObject, membersOf } from '../../engine/model/definitions/sound-fields.ts';
 import { algorithmNames, foreignFieldsOf } from '../../engine/model/windows/rate-window.ts';
 import type { Issue } from '../../system/errors.ts';
+import { isObject, membersOf } from '../../system/json/members.ts';
 
 export const mergePatchType = 'application/merge-patch+json';
 

@@ -1,6 +1,7 @@
 /** Lets a client send back in a PUT what a GET has returned. */
-import { isObject } from '../../engine/model/definitions/sound-fields.ts';
+
 import { ProblemError } from '../../system/errors.ts';
+import { isObject } from '../../system/json/members.ts';
 
 /**
  * The body without the members that only responses have. Throws ProblemError `invalid_definition` if it names another definition.

@@ -2,8 +2,9 @@
 
 import { matchesStatus } from '../../engine/decisions/outcome/conditions.ts';
 import { type Upstream, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
-import { membersOf, soundFields } from '../../engine/model/definitions/sound-fields.ts';
+import { soundFields } from '../../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../../system/errors.ts';
+import { membersOf } from '../../system/json/members.ts';
 import { listPresets } from './presets.ts';
 
 /** These are valid names of a header, but their author means that there is none. */

@@ -7,7 +7,7 @@ import { aboutGivenCredentials, withoutCredentials } from '../../engine/decision
 import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
 import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
 import { definitionNamePattern } from '../../engine/model/definitions/definitions.ts';
-import { membersOf } from '../../engine/model/definitions/sound-fields.ts';
+import { membersOf } from '../../system/json/members.ts';
 
 const stateSchema = z
   .strictObject({

@@ -4,8 +4,9 @@
  */
 import { below } from '../../engine/decisions/definitions/check-definitions.ts';
 import { type DefinitionKind, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
-import { membersOf, soundFields } from '../../engine/model/definitions/sound-fields.ts';
+import { soundFields } from '../../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../../system/errors.ts';
+import { membersOf } from '../../system/json/members.ts';
 import { unjudgedRecordWarnings } from './repeat-warnings.ts';
 import { findWarnings, ignoresBurst } from './warnings.ts';
 

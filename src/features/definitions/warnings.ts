@@ -12,8 +12,9 @@ import type { FiledKind } from '../../engine/decisions/definitions/difference.ts
 import { packWarnings } from '../../engine/decisions/packs/pack-warnings.ts';
 import { accountSchema } from '../../engine/model/definitions/account.ts';
 import { type RateLimit, rateLimitSchema, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
-import { membersOf, soundFields } from '../../engine/model/definitions/sound-fields.ts';
+import { soundFields } from '../../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../../system/errors.ts';
+import { membersOf } from '../../system/json/members.ts';
 import { jsonPointer } from '../../system/json/schema-issues.ts';
 import { repeatWarnings } from './repeat-warnings.ts';
 

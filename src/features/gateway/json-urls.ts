@@ -4,6 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import type { LiveResponse } from '../../engine/io/live/exchange.ts';
+import { parseJson } from '../../system/json/json-pointer.ts';
 
 /** Node accepts 16 KiB for the head of a request, so no longer URL can be called. The rest is room for escapes. */
 const maxLiteralBytes = 64 * 1024;
@@ -77,9 +78,5 @@ function replaceLiteral(literal: string, replace: Replace): string {
 }
 
 function parseLiteral(bytes: Buffer): string | null {
-  try {
-    return isUtf8(bytes) ? (JSON.parse(bytes.toString()) as string) : null;
-  } catch {
-    return null;
-  }
+  return isUtf8(bytes) ? ((parseJson(bytes.toString()) as string | undefined) ?? null) : null;
 }

@@ -2,6 +2,7 @@
 import { limitCondition, upstreamCondition } from '../../engine/decisions/reports/condition.ts';
 import type { Obstacle } from '../../engine/decisions/reports/obstacle.ts';
 import { upstreamState, windowState } from '../../engine/decisions/reports/states.ts';
+import { groupBy } from '../../system/group-by.ts';
 import type { JobGroup, Snapshot } from './read-snapshot.ts';
 
 export const maxShown = 20;
@@ -110,8 +111,7 @@ function namesOf(obstacles: readonly Obstacle[], kind: Obstacle['kind']): string
 
 /** A service can have thousands of upstreams, so none may search all rows. */
 function grouped<Row>(rows: readonly Row[], field: keyof Row): (value: string) => Row[] {
-  const groups = new Map<unknown, Row[]>();
-  for (const row of rows) groups.set(row[field], [...(groups.get(row[field]) ?? []), row]);
+  const groups = groupBy<Row, unknown>(rows, (row) => row[field]);
   return (value) => groups.get(value) ?? [];
 }
 

@@ -2,6 +2,7 @@
  * The members of a JSON body, by path. As in a merge patch (RFC 7396), a nested object only groups members, because many APIs wrap
  * all fields in one, such as `properties`. Each path ends with a slash, so a member contains those whose path starts with its own.
  */
+import { isObject } from '../../system/json/members.ts';
 
 /** The path '' is the whole body. @param depth how many levels of objects are opened */
 export function membersByPath(body: unknown, depth = Infinity): Map<string, unknown> {
@@ -21,8 +22,4 @@ export function membersByPath(body: unknown, depth = Infinity): Map<string, unkn
 
 export function overlap(some: readonly string[], others: readonly string[]): boolean {
   return some.some((one) => others.some((other) => one.startsWith(other) || other.startsWith(one)));
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -1,10 +1,11 @@
 /** Finds all errors in an account, with the codes of `check-definitions.ts`. A message never repeats a header or a credential. */
 import { type Issue, quoted } from '../../../system/errors.ts';
+import { isObject, membersOf } from '../../../system/json/members.ts';
 import { checkShape, jsonPointer } from '../../../system/json/schema-issues.ts';
 import { didYouMean } from '../../../system/near-name.ts';
 import { accountSchema } from '../../model/definitions/account.ts';
 import { definitionNamePattern, type RateLimit, type Upstream } from '../../model/definitions/definitions.ts';
-import { isObject, membersOf, soundFields } from '../../model/definitions/sound-fields.ts';
+import { soundFields } from '../../model/definitions/sound-fields.ts';
 import { keyIssue } from '../items/idempotency.ts';
 import { baseUrlIssues, type CheckOptions, headersIssues } from './check-upstream.ts';
 import { givenCredentialsIssues, withoutCredentials } from './given-credentials.ts';

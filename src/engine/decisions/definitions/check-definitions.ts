@@ -6,6 +6,7 @@
  */
 
 import { type Issue, quoted } from '../../../system/errors.ts';
+import { isObject, membersOf } from '../../../system/json/members.ts';
 import { checkShape, jsonPointer } from '../../../system/json/schema-issues.ts';
 import { didYouMean } from '../../../system/near-name.ts';
 import {
@@ -18,7 +19,7 @@ import {
   type Upstream,
   upstreamSchema,
 } from '../../model/definitions/definitions.ts';
-import { isObject, membersOf, soundFields } from '../../model/definitions/sound-fields.ts';
+import { soundFields } from '../../model/definitions/sound-fields.ts';
 import { foreignFieldsOf, periodFieldOf } from '../../model/windows/rate-window.ts';
 import { checkAccount } from './check-account.ts';
 import { type CheckOptions, upstreamIssues } from './check-upstream.ts';

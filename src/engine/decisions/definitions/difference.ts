@@ -2,9 +2,10 @@
  * Compares a definition in the config file with the stored one, and words the result for the log and the overview. Pure.
  * A difference never contains a value of `headers`, `credentials` or `tls`, at whatever depth.
  */
+
+import { isObject, ownMember } from '../../../system/json/members.ts';
 import { jsonPointer } from '../../../system/json/schema-issues.ts';
 import { type DefinitionKind, kindWords } from '../../model/definitions/definitions.ts';
-import { isObject } from '../../model/definitions/sound-fields.ts';
 import type { AccountRef } from '../credentials/vault.ts';
 
 export interface FieldDifference {
@@ -38,7 +39,9 @@ const maxFieldsInSentence = 8;
 export function compareDefinitions(file: unknown, stored: unknown, path: readonly string[] = []): FieldDifference[] {
   if (isObject(file) && isObject(stored)) {
     const names = new Set([...Object.keys(file), ...Object.keys(stored)]);
-    return [...names].flatMap((name) => compareDefinitions(own(file, name), own(stored, name), [...path, name]));
+    return [...names].flatMap((name) =>
+      compareDefinitions(ownMember(file, name), ownMember(stored, name), [...path, name]),
+    );
   }
   const areEqual =
     Array.isArray(file) && Array.isArray(stored)
@@ -83,8 +86,4 @@ function show(value: unknown, isSecret: boolean): string {
   if (isSecret && value !== null) return hidden;
   const text = JSON.stringify(value, (name, member) => (secretFields.has(name) ? hidden : member));
   return text.length > maxValueLength ? `${[...text].slice(0, maxValueLength).join('')}…` : text;
-}
-
-function own(object: Record<string, unknown>, name: string): unknown {
-  return Object.hasOwn(object, name) ? object[name] : undefined;
 }

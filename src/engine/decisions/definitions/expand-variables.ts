@@ -3,10 +3,10 @@
  * The result is stored and shown, so a variable that holds a secret is refused. The admin API never comes here.
  */
 import type { Issue } from '../../../system/errors.ts';
+import { isObject, membersOf } from '../../../system/json/members.ts';
 import { jsonPointer } from '../../../system/json/schema-issues.ts';
 import { secretPattern } from '../../../system/request/request-rules.ts';
 import { baseUrlSchema } from '../../model/definitions/definitions.ts';
-import { isObject, membersOf } from '../../model/definitions/sound-fields.ts';
 
 export interface Variables {
   /** The names in SLUICE_SECRETS. */

@@ -4,9 +4,9 @@
  */
 import type { z } from 'zod';
 import type { Issue } from '../../../system/errors.ts';
+import { isObject } from '../../../system/json/members.ts';
 import { checkShape } from '../../../system/json/schema-issues.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import { isObject } from '../../model/definitions/sound-fields.ts';
 import { type Credentials, credentialsSchema } from '../credentials/schema.ts';
 import { checkCredentials } from './check-credentials.ts';
 import type { CheckOptions } from './check-upstream.ts';

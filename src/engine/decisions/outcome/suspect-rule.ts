@@ -4,6 +4,7 @@
  * match the other errors of the API. Such a rule repeats calls, so it must not match a response that has results.
  */
 import { valueAt } from '../../../system/json/json-pointer.ts';
+import { jsonPointer } from '../../../system/json/schema-issues.ts';
 import { storable } from '../../../system/storable-text.ts';
 import type { Rule } from '../../model/definitions/rule.ts';
 import { isEmpty } from './conditions.ts';
@@ -63,15 +64,11 @@ export function wordsOfError(signs: readonly Sign[]): string | null {
   return ([...named, ...inError][0]?.value as string | undefined) ?? null;
 }
 
-export function pointerOf(path: Path): string {
-  return path.map((key) => `/${String(key).replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
-}
-
 /** Indexes, and names that look like ids or numbered aliases, become `*`. */
 function patternOf(path: Path): string {
   const isFixed = (key: Path[number]) =>
     typeof key === 'string' && key.length <= longestName && /^[a-z_$@][a-z_$:. -]*(?:V\d[a-z]*)?$/i.test(key);
-  return pointerOf(path.map((key) => (isFixed(key) ? key : '*')));
+  return jsonPointer(path.map((key) => (isFixed(key) ? key : '*')));
 }
 
 function conditionOf({ kind, path, value }: Sign): Conditions {

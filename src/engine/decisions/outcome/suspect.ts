@@ -5,13 +5,14 @@
  * `suspect-page.ts` does all three for pages.
  */
 
+import { jsonPointer } from '../../../system/json/schema-issues.ts';
 import type { Rule } from '../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson, maxParsedBytes } from './answer-json.ts';
 import { answerText, contentTypeOf } from './answer-text.ts';
 import { hasErrorForm, textOf } from './suspect-forms.ts';
 import { anyPageRule, asksOnlyForJson, findPage } from './suspect-page.ts';
-import { pointerOf, proposeRule, wordsOfError } from './suspect-rule.ts';
+import { proposeRule, wordsOfError } from './suspect-rule.ts';
 import { findSigns } from './suspect-signs.ts';
 import { firstCharacters } from './upstream-message.ts';
 
@@ -42,7 +43,7 @@ export function findSuspect(answer: Judged, accept?: string): Suspect | null {
   if (sign === undefined) return null;
   const message = wordsOfError(signs) ?? `${sign.path.at(-1)} is ${textOf(sign.value) || 'not empty'}`;
   return {
-    pointer: firstCharacters(pointerOf(sign.path), longestPointer),
+    pointer: firstCharacters(jsonPointer(sign.path), longestPointer),
     message: firstCharacters(message.trim(), longestMessage),
     rule: proposeRule(signs, answer.status),
   };

@@ -8,6 +8,7 @@ import type { Queryable } from '../../../db/database.ts';
 import { anyOf, orm } from '../../../db/orm.ts';
 import { filedDefinitions as filed } from '../../../db/schema.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
+import { membersOf } from '../../../system/json/members.ts';
 import type { AccountRef } from '../../decisions/credentials/vault.ts';
 import {
   accountRefOfFiled,
@@ -16,7 +17,6 @@ import {
   type FiledKind,
 } from '../../decisions/definitions/difference.ts';
 import { accountSchema } from '../../model/definitions/account.ts';
-import { membersOf } from '../../model/definitions/sound-fields.ts';
 import { fromStoredForm, toStoredForm } from '../../model/definitions/stored-form.ts';
 import { readCredentialStates } from './credential-states.ts';
 import { allowNewFeatures } from './new-features.ts';

@@ -69,9 +69,8 @@ export async function allowNewFeatures(
   client: TransactionClient,
   kind: NewFeature['kind'],
   definition: unknown,
-  features = newFeatures,
 ): Promise<void> {
-  for (const { pointer, value, part, since } of features.filter((feature) => feature.kind === kind)) {
+  for (const { pointer, value, part, since } of newFeatures.filter((feature) => feature.kind === kind)) {
     const given = valuesAt(definition, pointer).filter((each) => each !== undefined);
     const isUsed = given.some((each) => (part === undefined ? (value ?? each) === each : String(each).includes(part)));
     const text = value ?? part;

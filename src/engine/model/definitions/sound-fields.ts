@@ -1,5 +1,6 @@
 /** Reads what is valid in a definition that may have errors, so that one wrong field does not hide the errors of the others. */
 import type { z } from 'zod';
+import { membersOf } from '../../../system/json/members.ts';
 
 /** Returns the fields that are valid on their own, with defaults applied. */
 export function soundFields<S extends z.ZodObject>(schema: S, definition: unknown): Partial<z.output<S>> {
@@ -9,13 +10,4 @@ export function soundFields<S extends z.ZodObject>(schema: S, definition: unknow
     if (success) sound[field] = data;
   }
   return sound as Partial<z.output<S>>;
-}
-
-/** Empty if the value is no object. */
-export function membersOf(value: unknown): Record<string, unknown> {
-  return isObject(value) ? value : {};
-}
-
-export function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

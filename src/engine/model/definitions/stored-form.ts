@@ -2,7 +2,7 @@
  * Release ac26aa64 ignores an unknown field of an upstream, but refuses an unknown field of a rule.
  * So `probe_s` is stored beside the rules, where 1.0.0 reads it too: in `rule_probes`, by the index of its rule.
  */
-import { membersOf } from './sound-fields.ts';
+import { membersOf } from '../../../system/json/members.ts';
 
 export function toStoredForm<T>(definition: T): T {
   const { rules } = membersOf(definition);

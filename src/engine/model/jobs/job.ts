@@ -99,17 +99,6 @@ export interface LastCall {
   readonly followsFailure?: boolean;
 }
 
-/** The ledger of a job under its first lease. */
-export const firstLedger: Ledger = {
-  epoch: 1,
-  calls: 0,
-  attemptsUsed: 0,
-  throttles: 0,
-  firstSentAgeMs: null,
-  outcomeUnknown: false,
-  reconcileFailures: 0,
-};
-
 /** A row of `accounts` with its token. Sealed values are in base64. */
 export interface ClaimedAccount {
   /** Empty: the credentials of the upstream itself. */

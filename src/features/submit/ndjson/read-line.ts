@@ -9,6 +9,7 @@ import { requestFingerprint } from '../../../engine/decisions/items/idempotency.
 import { maxNesting, maxValues, type SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import { linesAdvice } from '../../../http/invalid-json.ts';
 import type { Issue } from '../../../system/errors.ts';
+import { parseJson } from '../../../system/json/json-pointer.ts';
 import { JsonReader, type WrittenJson, writtenMember } from '../../../system/json/json-reader.ts';
 import { exceededLimit } from '../../../system/json/json-source.ts';
 import { secondValue, syntaxIssueIn } from '../../../system/json/syntax-issue.ts';
@@ -55,37 +56,27 @@ export function readLine(raw: RawLine, index: number, context: LineContext): Str
   if (exceeded !== null) {
     return rejectedLine(asBytes(), 'line_too_long', `the line has more than ${maxValues} arrays, objects and members`);
   }
-  const parsed = parse(text);
+  const parsed = parseJson(text);
   if (parsed === undefined) {
     const issue = syntaxIssueIn(text);
     const why = issue === null ? '' : `, at position ${issue.position} (column ${issue.column}): ${issue.cause}`;
     const advice = issue?.cause === secondValue ? `. ${linesAdvice}` : '';
     return rejectedLine(asBytes(), 'malformed_json', `the line is not valid JSON${why}${advice}`);
   }
-  const body = writtenMember(new JsonReader(text), 'body', parsed.value);
-  const metadata = writtenMetadata(text, parsed.value);
+  const body = writtenMember(new JsonReader(text), 'body', parsed);
+  const metadata = writtenMetadata(text, parsed);
   const losesDigits = [body, metadata].some((written) => written !== undefined && written.rounding !== 'none');
-  const compared = itemWithoutLabel({ text, value: parsed.value });
+  const compared = itemWithoutLabel({ text, value: parsed });
   const prints = requestFingerprint(compared.text, compared.value, losesDigits);
   return {
     sha256: prints.fingerprint,
     roundedSha256: prints.roundedFingerprint,
     labelledSha256:
-      compared.value === parsed.value
-        ? undefined
-        : () => requestFingerprint(text, JSON.parse(text), losesDigits).fingerprint,
+      compared.value === parsed ? undefined : () => requestFingerprint(text, JSON.parse(text), losesDigits).fingerprint,
     bytes: sizeOf(raw),
     // Parsed again, because a value can take twenty times the memory of its text.
     item: () => readValue(JSON.parse(text), body, index, context, metadata),
   };
-}
-
-function parse(text: string): { readonly value: unknown } | undefined {
-  try {
-    return { value: JSON.parse(text) };
-  } catch {
-    return undefined;
-  }
 }
 
 function readValue(

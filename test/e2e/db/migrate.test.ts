@@ -10,7 +10,7 @@ import { fn, keepFunctions } from '../../../src/db/functions.ts';
 import { grantsFor } from '../../../src/db/grants.ts';
 import { dropUnusedFunctions, migrate } from '../../../src/db/migrate.ts';
 import { initialQueue } from '../../../src/engine/io/definitions/initial-queue.ts';
-import { readAgenda } from '../../../src/engine/io/duties/read-agenda.ts';
+import { readAgenda } from '../../../src/engine/io/duties/duty-loop.ts';
 import { takeSnapshot } from '../../../src/features/overview/read-snapshot.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import type { Logger } from '../../../src/system/logger.ts';

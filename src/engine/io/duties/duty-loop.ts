@@ -1,15 +1,15 @@
 /**
- * Starts the background work of a process when it is due. One statement says what is due (read-agenda.ts). The loop
- * sends it once a second while there is work, and at least every 5 s at rest. So a lost notification costs 5 s at most.
+ * Starts the background work of a process when it is due. One statement says what is due (sql/duties/duties.sql). The
+ * loop sends it once a second during work, and at least every 5 s at rest. So a lost notification costs 5 s at most.
  *
  * Some duties have no time in the database, because they search for what work has left behind. Their pause doubles
  * while no work comes. Duties run side by side, so a slow one delays no other. All replicas may run the same duty.
  */
 import type { Queryable } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
 import type { Clock } from '../../../system/clock.ts';
 import type { Logger } from '../../../system/logger.ts';
 import { WakeSignal } from '../../../system/wake-signal.ts';
-import { type Agenda, type Occasion, readAgenda } from './read-agenda.ts';
 
 const shortestPauseMs = 1_000;
 const longestPauseMs = 5_000;
@@ -17,6 +17,22 @@ const longestPauseMs = 5_000;
 const afterWorkMs = 250;
 /** Below the pause at rest, so that each statement of an idle process commits. */
 const commitEveryMs = 3_500;
+
+/**
+ * - `claim`: a group opens, or a job becomes due or expires.
+ * - `leases`: the lease of a worker ends.
+ * - `tokens`: a token is to be fetched.
+ * - `ends`: a batch with a callback may have ended.
+ * - `watched`: a batch with a callback has not been checked for a while.
+ * - `snapshot`: the snapshot of the overview is old.
+ */
+export type Occasion = 'claim' | 'leases' | 'tokens' | 'ends' | 'watched' | 'snapshot';
+
+/** The milliseconds until each occasion. 0: it has come. Absent: not in the next seconds. */
+export interface Agenda extends Readonly<Partial<Record<Occasion, number>>> {
+  /** Changes when any process stores or ends a job. */
+  readonly mark: number;
+}
 
 export interface Duty {
   /** For the log. */
@@ -201,4 +217,11 @@ export class DutyLoop {
 
 function dueInMs(agenda: Agenda, occasion: Occasion | undefined): number {
   return (occasion === undefined ? undefined : agenda[occasion]) ?? Infinity;
+}
+
+/** Also records whether commits wait for a standby. With `commits`, it waits for that standby as a write does. */
+export async function readAgenda(database: Queryable, commits: boolean): Promise<Agenda> {
+  const text = `select ${fn}.check_duties($1, $2) as agenda`;
+  const [row] = await database.query<{ agenda: Agenda }>(text, [fn, commits], 'check-duties');
+  return row!.agenda;
 }

@@ -1,6 +1,6 @@
 /** What the database names as due. Jobs that only wait must cause no duty. */
 import t from 'tap';
-import { readAgenda } from '../../../../src/engine/io/duties/read-agenda.ts';
+import { readAgenda } from '../../../../src/engine/io/duties/duty-loop.ts';
 import { refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 
 t.test('each occasion comes with its cause, and with no other job', async (t) => {

@@ -1,7 +1,6 @@
 /** When the loop asks the database and starts duties, by a stepped clock and a database that gives a set agenda. */
 import t, { type Test } from 'tap';
-import { type Duty, DutyLoop } from '../../../../src/engine/io/duties/duty-loop.ts';
-import type { Agenda } from '../../../../src/engine/io/duties/read-agenda.ts';
+import { type Agenda, type Duty, DutyLoop } from '../../../../src/engine/io/duties/duty-loop.ts';
 import { expectError, testLogger } from '../../../support/log.ts';
 import { SteppedClock } from '../../../support/stepped-clock.ts';
 

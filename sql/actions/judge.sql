@@ -124,7 +124,7 @@ begin
     into ended_again, held, ended, lanes_to_wake, succeeded, failed;
   perform fn.end_jobs_again(ended_again), fn.park(held), fn.end_jobs(ended, v_now);
   perform fn.return_to_order(array(select h.job_id from unnest(held) h));
-  perform fn.correct_marks(fn.orders_of(failed || array(select h.job_id from unnest(held) h)));
+  perform fn.lower_effect_positions(fn.orders_of(failed || array(select h.job_id from unnest(held) h)));
   if lanes_to_wake <> '{}' then perform fn.wake_lanes(lanes_to_wake); end if;
   perform fn.tell_ended('succeeded', null, succeeded);
   perform fn.tell_ended('failed', 'rejected_by_upstream', failed);

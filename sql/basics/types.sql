@@ -98,7 +98,7 @@ create type fn.packing as (
 create type fn.member as (
   lane_group sluice.lane_groups, weight float8, gate fn.gate, partition_rules sluice.rate_limits[],
   tracks_in_flight boolean,
-  has_lane_gates boolean, -- windows, targets, tokens or an order may close single lanes
+  has_lane_gates boolean, -- windows, targets, stops, tokens or an order may close single lanes
   may_close boolean,      -- the claim has locked the group (wake.sql)
   has_tokens boolean,     -- the upstream or one of its accounts has OAuth credentials (token.sql)
   has_sizes boolean,      -- accounts may size its windows (account-limits.sql)

@@ -2,7 +2,7 @@
 -- process sends little else, so the subqueries read only the first entry of an index, or a small table. They read the
 -- tables and rely on no notification, so they also find the work of older versions.
 
--- Returns `Agenda` (src/engine/io/duties/read-agenda.ts). p_version: this version's row of the cache `snapshots`.
+-- Returns `Agenda` (src/engine/io/duties/duty-loop.ts). p_version: this version's row of the cache `snapshots`.
 -- p_commits: also writes to the WAL, as `commitNothing` does, so that an idle process notices commits that hang.
 create function fn.check_duties(p_version text, p_commits boolean) returns json language plpgsql
 set sluice.plan = 'lookups generic no_bitmaps' as $$

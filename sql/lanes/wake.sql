@@ -1,6 +1,6 @@
 -- Keeps claims from reading jobs that cannot start. A claim *closes* a lane (the jobs of one tenant, queue, upstream
--- and account) or a group (all lanes of a queue at an upstream): it stores the reason in `closed_by`, and the end in
--- `opens_at`. To *wake* is to open it early. That is always safe, because each claim checks the limits again.
+-- and account) or a group (all lanes of a queue at an upstream): it stores the reason in `closed_by`, and the next
+-- check in `opens_at`. To *wake* is to open it early. That is always safe, because each claim checks the limits again.
 -- Wake when a lane's jobs change (fn.wake_lanes), a call frees room (fn.wake_rivals) or the rules change (fn.wake_all).
 --
 -- A claim must not close what another transaction is waking. So a waker locks its lanes FOR KEY SHARE and shares the

@@ -46,7 +46,7 @@ declare
              group by 1 offset 0) h
      where h.id is not null and (fn.lock_job(h.id)).state = 'running');
 begin
-  perform fn.correct_marks(fn.orders_of(p_jobs));
+  perform fn.lower_effect_positions(fn.orders_of(p_jobs));
   return before_running || array(select x.job_id from fn.overtaken(p_jobs) x);
 end $$;
 
@@ -75,7 +75,7 @@ end $$;
 
 -- Lowers each `effect_position` that is too high. The caller has locked the keys. It is one statement, so that it does
 -- not lower the bound of a job that ends meanwhile.
-create function fn.correct_marks(p_orders uuid[]) returns void language plpgsql as $$
+create function fn.lower_effect_positions(p_orders uuid[]) returns void language plpgsql as $$
 begin
   with effect as materialized (
     select k.id, (fn.last_effect(k)).at from sluice.ordering_keys k where k.id = any (p_orders)),

@@ -21,7 +21,7 @@ begin
   for v_counts in
     select * from fn.count_by_merge(p_batch, ends.first_id, ends.last_id) x where v_batch_row.accepted >= k_large
     union all
-    select * from fn.count_by_look_up(p_batch) x where v_batch_row.accepted < k_large
+    select * from fn.count_by_key(p_batch) x where v_batch_row.accepted < k_large
     union all
     select 'running', count(*), null, 0, 0, 0
       from (select r.job_id from sluice.running_jobs r where r.job_id between ends.first_id and ends.last_id offset 0) r
@@ -58,7 +58,7 @@ begin
 end $$;
 
 -- For small batches. Reads each job by key.
-create function fn.count_by_look_up(p_batch uuid)
+create function fn.count_by_key(p_batch uuid)
 returns table (state text, n bigint, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint)
 language plpgsql stable
 set sluice.plan = 'lookups' as $$

@@ -11,8 +11,8 @@ declare
   x record;
   needs fn.needed_lock[] := array(
     select row(t.kind, t.name, case t.kind when 'host' then '@' else '' end || t.partition_key,
-               t.holds_calls and (t.kind = 'host' or t.partition_key = ''))::fn.needed_lock
-      from jsonb_to_recordset(p -> 'targets') t (kind text, name text, partition_key text, holds_calls boolean)
+               t.delays_calls and (t.kind = 'host' or t.partition_key = ''))::fn.needed_lock
+      from jsonb_to_recordset(p -> 'targets') t (kind text, name text, partition_key text, delays_calls boolean)
     union all
     select row('upstream', g.upstream, fn.partition_scope(l.partition_key), false)::fn.needed_lock
       from jsonb_to_recordset(p -> 'stops') s (lane_id bigint) cross join lateral fn.lanes_by_id(array[s.lane_id]) l

@@ -70,7 +70,7 @@ $$;
 -- How a lease records its charge in each window, so that it can be corrected later: `s` (shared) or `p` (of the partition
 -- key), the time of the charge in microseconds, the name of the limit and the cost, as in `s:1790000000000000:stripe:1`.
 -- It leaves out the buckets of the worker, and windows that count no starts.
-create function fn.charge_marks(p_windows fn.locked_window[], p_start_us bigint, p_costs bigint[]) returns text
+create function fn.charges_text(p_windows fn.locked_window[], p_start_us bigint, p_costs bigint[]) returns text
 language plpgsql immutable as $$
 declare
   charges text;
@@ -88,7 +88,7 @@ begin
   return charges;
 end $$;
 
--- The charges of a lease (fn.charge_marks) as rows. p_cost: the cost in windows for which the charge names none.
+-- The charges of a lease (fn.charges_text) as rows. p_cost: the cost in windows for which the charge names none.
 create function fn.read_charges(p_charges text, p_cost int)
 returns table (name text, of_partition boolean, us bigint, cost bigint) language sql immutable as $$
   select split_part(x, ':', 3), x like 'p:%', split_part(x, ':', 2)::bigint, coalesce(nullif(split_part(x, ':', 4), '')::bigint, p_cost)

@@ -30,7 +30,7 @@ begin
     if room.estimates or not fn.costs_the_same(job, last_priced) then
       last_priced := job;
       price := fn.price_of(fn.costs_of(job, room.windows), room.windows);
-      if p_gate.permit_ms is not null then charges := fn.charge_marks(room.windows, null, price.costs); end if;
+      if p_gate.permit_ms is not null then charges := fn.charges_text(room.windows, null, price.costs); end if;
     end if;
     if price.is_too_large then
       perform fn.end_jobs(fn.take_ready(array[job.job_id]), 'failed', 'cost_exceeds_limit', fn.at_us(p_now_us));
@@ -59,13 +59,13 @@ begin
     if (p_allowance.packing).entries is not null then
       pack := coalesce(search.sealed, fn.form_pack(job, price, p_gate, p_allowance, room, costs, booking, p_now_us));
       price := pack.price;
-      if p_gate.permit_ms is not null then charges := fn.charge_marks(room.windows, null, price.costs); end if;
+      if p_gate.permit_ms is not null then charges := fn.charges_text(room.windows, null, price.costs); end if;
     end if;
     for nth in 1 .. cardinality(costs) loop
       costs[nth] := costs[nth] + price.costs[nth];
     end loop;
     if is_booking then
-      charges := fn.charge_marks(room.windows, booking.start_us, price.costs);
+      charges := fn.charges_text(room.windows, booking.start_us, price.costs);
       room.windows := fn.charge(room.windows, booking.start_us, price.costs, 1);
     end if;
     picks := picks || fn.new_picked_job(

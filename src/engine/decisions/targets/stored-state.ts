@@ -28,7 +28,7 @@ export function writeChanges(
     targets: targets.map(({ before, after }) => ({
       ...after,
       is_healthy: isHealthy(after, nowMs),
-      holds_calls: delaysCalls(before, nowMs) || delaysCalls(after, nowMs),
+      delays_calls: delaysCalls(before, nowMs) || delaysCalls(after, nowMs),
       begins_count:
         (before.quota_until === null && after.quota_until !== null) ||
         (before.pace_in_flight === null && after.pace_in_flight !== null),

@@ -63,6 +63,6 @@ t.test('both ways of counting, by merges and by look-ups, agree with a look at e
       database.query(`select c.* from ${fn}.ends_of_batch($1) e cross join lateral ${way} c order by c.state`, [
         batchId,
       ]);
-    t.same(await by(`${fn}.count_by_merge($1, e.first_id, e.last_id)`), await by(`${fn}.count_by_look_up($1)`));
+    t.same(await by(`${fn}.count_by_merge($1, e.first_id, e.last_id)`), await by(`${fn}.count_by_key($1)`));
   }
 });

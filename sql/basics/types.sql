@@ -357,7 +357,7 @@ create type fn.outcome as (
   pack_list text          -- as in attempts
 );
 
--- What a settle must lock for one change (targets.sql).
+-- What a settle must lock for one change (target-changes.sql).
 create type fn.needed_lock as (
   kind text, name text,
   scope text,             -- null: no partition

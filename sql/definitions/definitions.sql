@@ -49,21 +49,22 @@ language sql stable as $$
          coalesce(array_agg(l.name::text order by l.name) filter (where l.by_partition), '{}'),
          coalesce(array_agg(l.name::text order by l.name) filter (where l.scope = 'process'), '{}'),
          coalesce(bool_or(l.max_in_flight is not null), false)
+           -- The API reports its remaining quota in headers, which cannot include the calls in flight.
            or exists (select 1 from sluice.upstreams u where u.name = p_upstream and u.definition ->> 'rate_headers' not in ('off', 'auto')),
          p.by, p.name
-    from (select 'queue_paused', p_queue from sluice.queues q where q.name = p_queue and (q.definition->>'paused')::boolean
+    from (select 'queue_paused', p_queue from sluice.queues q where q.name = p_queue and fn.is_paused(q.definition)
           union all
           select 'upstream_paused', p_upstream from sluice.upstreams u
-           where u.name = p_upstream and (u.definition->>'paused')::boolean
+           where u.name = p_upstream and fn.is_paused(u.definition)
           union all
-          select null, null
+          select null, null  -- neither is paused
           limit 1) p (by, name)
     left join sluice.rate_limits l on l.deleted_at is null
       and (l.upstreams @> array[p_upstream collate "default"] or l.queues @> array[p_queue collate "default"])
    group by p.by, p.name
 $$;
 
--- The lane groups (each is one queue at one upstream) to which any of these limits applies.
+-- The groups to which any of these limits applies.
 create function fn.groups_under(p_limits text[]) returns int[] language plpgsql stable as $$
 declare
   v_upstreams text[] := array(select unnest(l.upstreams) from sluice.rate_limits l where l.name = any (p_limits));

@@ -14,7 +14,7 @@ create function fn.parent_limit(p_limit text) returns text language sql immutabl
   select split_part(p_limit, '~', 1)
 $$;
 
--- Live calls ignore job limits. Jobs obey all limits.
+-- Live calls ignore job limits. Jobs (p_is_live false or null) obey all limits.
 create function fn.obeys(p_is_live boolean, p_limit text) returns boolean language sql immutable as $$
   select (fn.is_job_limit(p_limit) and p_is_live) is not true
 $$;
@@ -27,5 +27,6 @@ end $$;
 
 -- What limit r gets of a size that is stated for its parent. In float8, 10 * (1 - 0.8) would be rounded down to 1.
 create function fn.share_of(r sluice.rate_limits, p_size int) returns int language sql immutable as $$
-  select case when p_size > 0 and fn.is_job_limit(r.name) then greatest(1, floor(p_size * (1 - r.live_reserve::numeric)))::int else p_size end
+  select case when p_size > 0 and fn.is_job_limit(r.name)
+              then greatest(1, floor(p_size * (1 - r.live_reserve::numeric)))::int else p_size end
 $$;

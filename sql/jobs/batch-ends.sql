@@ -10,6 +10,7 @@ create function fn.watch_batch(p_batch uuid, p_upstream text, p_path text, p_eve
 declare
   v_job uuid := (select j.id from sluice.jobs j where j.batch_id = p_batch order by j.item_index desc limit 1);
 begin
+  -- If that job has already ended, a check must pick another.
   if exists (select from sluice.done_jobs d where d.job_id = v_job) then v_job := null; end if;
   insert into sluice.batch_ends (batch_id, upstream, path, events, state, waits_for)
   values (p_batch, p_upstream, p_path, p_events, case when v_job is null then 'due' else 'waiting' end, v_job);
@@ -18,8 +19,8 @@ begin
   end if;
 end $$;
 
--- Notes a change for the next check, unless no batch is watched. A watched batch with a duplicate of these jobs may
--- still be stored before this transaction commits, so the lock then keeps checks away until the commit.
+-- Notes a change for the next check. If no batch is watched, it shares the lock of the checks instead: a watched batch
+-- with a duplicate of these jobs may still arrive, and its first check must not run before this commit.
 create function fn.note_change(p_kind text, p_ids uuid[]) returns void language plpgsql strict as $$
 begin
   if not fn.watches_batches() then
@@ -72,10 +73,12 @@ begin
     into v_changes, v_ended, v_retried, v_batches from taken t cross join unnest(t.ids) u (id);
   if v_changes = 0 then return 0; end if;
   update sluice.batch_ends e set state = 'due', waits_for = null where e.waits_for = any (v_ended);
+  -- A closed or retried batch is searched from its last item again. Only a retry reopens a reported one.
   v_batches := array(select e.batch_id from sluice.batch_ends e where e.batch_id = any (v_batches) and e.state <> 'reported')
             || array(select fn.batches_of_jobs(v_retried));
   update sluice.batch_ends e set state = 'due', waits_for = null, below = null, version = e.version + 1
    where e.batch_id = any (v_batches);
+  -- Resumes the `needs_action` callbacks, which fn.note_batch_end has suspended with 'infinity'.
   update sluice.action_callbacks c set check_at = 'epoch' where c.batch_id = any (v_batches) and not isfinite(c.check_at);
   return v_changes;
 end $$;
@@ -107,7 +110,7 @@ begin
                                   order by x.checked_at limit k_max_rechecked));
 end $$;
 
--- Searches the next p_max_items items, from the last to the first, for a job to wait for. Returns how many it has read.
+-- Searches p_max_items items, downwards from the index `below`, for a job to wait for. Returns how many it has read.
 -- An open stream waits to be closed. A cancelled batch waits only for its own jobs, and not for held ones.
 create function fn.check_batch_end(p_end sluice.batch_ends, p_max_items int) returns int language plpgsql as $$
 declare
@@ -165,14 +168,15 @@ begin
       from reserved e cross join lateral (select * from sluice.batches x where x.id = e.batch_id offset 0) b order by e.batch_id;
 end $$;
 
--- Records an end, unless another worker was first. p_ends, p_version: as they were found. If a retry has raised the version
--- since, the batch is still watched. A transaction records its ends in the order of their ids.
+-- Records an end, unless another worker was first. p_ends counts the earlier ends, and the text p_end identifies this
+-- one. If a retry has raised the version above p_version, the batch is still watched. Call it in the order of the ids.
 create function fn.note_batch_end(p_batch uuid, p_ends int, p_version int, p_end text) returns void language plpgsql
 set sluice.plan = 'indexes' as $$
 declare
   v_state text;
 begin
   perform fn.share_end_checks();
+  -- Only a subscriber to `ended_again` needs the row after the first end.
   delete from sluice.batch_ends e where e.batch_id = p_batch and 'ended_again' <> all (e.events);
   if found then
     delete from sluice.action_callbacks c where c.batch_id = p_batch;

@@ -33,7 +33,8 @@ begin
   if p_message ~ '\{\s*"|^\["' then return p_message; end if;
   for quote in select m[1] from regexp_matches(p_message, k_quote, 'g') m loop
     quoted := substr(quote, 2, length(quote) - 2);
-    continue when quoted ~ k_code_or_sentence and strpos(p_request, quoted) = 0;
+    continue when quoted ~ k_code_or_sentence and strpos(p_request, quoted) = 0;  -- the API's own words
+    -- The name of a field: it is a key in the request, or the words around it say so.
     continue when strpos(p_request, '"' || regexp_replace(quoted, '^.*\.', '') || '":') > 0
                or split_part(p_message, quote, 1) ~* k_before_name or split_part(p_message, quote, 2) ~* k_after_name;
     masked := replace(masked, quote, '#');
@@ -51,7 +52,7 @@ declare
   words text := regexp_replace(p_text, '\.[0-9]+\.(?=[A-Za-z])', '.', 'g');
 begin
   words := regexp_replace(words, k_address || '|' || k_id, ' # ', 'g');
-  return regexp_replace(' ' || words || ' ', '[\s!-"$-/:-?[-^`{-~]+', ' ', 'g');
+  return regexp_replace(' ' || words || ' ', '[\s!-"$-/:-?[-^`{-~]+', ' ', 'g');  -- all punctuation but #, @ and _
 end $$;
 
 -- Replaces by # the values of the request's JSON, form or query, the longest first. A list of values becomes one #.
@@ -68,6 +69,7 @@ begin
       from (select unnest(string_to_array(p_request, '"'))
             union
             select replace(replace(substr(m[1], 2), '+', ' '), '%20', ' ') from regexp_matches(p_request, '=[^&" ]+', 'g') m) x (value)
+     -- The message quotes the text, and the text is no JSON key.
      where length(x.value) > 1 and strpos(p_message, x.value) > 0 and strpos(p_request, '"' || x.value || '":') = 0
      order by length(x.value) desc, x.value
   loop

@@ -2,26 +2,26 @@
 -- A cancel, an expiry, a dismissal, a retry, the refusal of a later call and a changed definition are no evidence.
 -- Retries, cancels, expiry, replacements and reports all use this definition.
 --
--- Doubt is derived from `attempts` and `reconciliations` (the GETs that asked the API about a call), because every
+-- Doubt is derived from `attempts` and `reconciliations` (the lookups and polls), because every
 -- release writes those, and a success needs no further write. The worker's flag `outcome_unknown` also counts.
 
--- The calls of a job that got no usable response, or a 5xx other than 503 that no rule explains. Such a call is decided
--- if a later *lookup* (a GET for the record that the call would create) finds no record or a failed one. A bulk call
--- (pack) is also decided if the response to its repeat lists the job.
+-- The calls of a job that got no usable response, or a 5xx other than 503 that no rule explains.
 create function fn.undecided_calls(p_job uuid) returns setof sluice.attempts language sql stable as $$
   select a.*
     from sluice.attempts a
    where a.job_id = p_job and fn.effect_of(a) = 'in_doubt'
      and (a.outcome <> 'error' or a.status >= 500 and a.rule is null)
+     -- A later lookup decides the call if it finds no record or a failed one.
      and (select true from sluice.reconciliations q
            where q.job_id = a.job_id and q.epoch > a.epoch and q.verdict in ('absent', 'failed') limit 1) is null
+     -- So does a repeat of the same pack, if its response lists the job.
      and (select true from sluice.attempts b
            where b.job_id = a.job_id and b.number > a.number and b.pack_id = a.pack_id and b.pack_list is not null
            limit 1) is null
 $$;
 
 -- The doubt about the own calls of a job that has not succeeded. null: none. `error`: each undecided call got a 5xx
--- that Sluice may repeat. `unknown`: some call got no usable response, or a 5xx that needs a lookup first.
+-- that Sluice may repeat. `unknown`: some call got no usable response, or a 5xx that needs a lookup (`unconfirmed`).
 -- p_is_noted: `outcome_unknown`. It also covers an operation without a result, and a lookup at a changed address.
 create function fn.own_doubt(p_job uuid, p_is_noted boolean) returns text language plpgsql stable as $$
 begin

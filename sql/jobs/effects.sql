@@ -5,11 +5,11 @@
 -- attempt, such as a 401, was about the account and not the job, so its effect is `none`.
 create function fn.effect_of(a sluice.attempts) returns text language sql immutable as $$
   select case
-    when a.code = 'unconfirmed' then 'in_doubt'
+    when a.code = 'unconfirmed' then 'in_doubt'  -- the error may come from a gateway in front of the API
     when a.outcome in ('throttled', 'not_sent') or a.outcome = 'rejected' and a.charged = 'none'
-      or a.outcome = 'error' and a.code in ('unavailable', 'not_applied') then 'none'
+      or a.outcome = 'error' and a.code in ('unavailable', 'not_applied') then 'none'  -- the response says so
     when a.outcome = 'error' and a.status = 503 then 'turned_away'
-    when a.outcome = 'rejected' or a.code = 'judged_refusal' then 'refused'
+    when a.outcome = 'rejected' or a.code = 'judged_refusal' then 'refused'  -- the code: by changed rules
     when a.outcome = 'success' then 'applied'
     else 'in_doubt'
   end
@@ -57,7 +57,7 @@ declare
   v_retried_at timestamptz := (select j.retried_at from sluice.jobs j where j.id = p_job);
 begin
   with call as (
-    select a.number, a.outcome, a.ended_at, coalesce(a.status, a.late_status) as status
+    select a.number, a.outcome, a.ended_at, coalesce(a.status, a.late_status) as status  -- late: after the lease
       from sluice.attempts a where a.job_id = p_job)
   select coalesce(min(c.ended_at) filter (where c.ended_at > v_retried_at), min(c.ended_at)), max(c.ended_at)
     into first_at, last_at
@@ -76,7 +76,7 @@ declare
   first_call sluice.attempts;
 begin
   if p_first_sent is null then return null; end if;
-  -- p_first_sent can be the time of a call that was turned away.
+  -- p_first_sent can be the time of a call that was turned away (503). Then the next handled call counts.
   select * into first_call
     from sluice.attempts a
    where a.job_id = p_job and a.ended_at >= p_first_sent and fn.effect_of(a) <> 'none'

@@ -38,7 +38,7 @@ begin
       or not exists (select from sluice.jobs j where j.id = p_job);
 end $$;
 
--- The jobs that are held or ended without success, and are not dismissed. PostgreSQL inlines this function.
+-- The jobs that are held or ended without success, and are not dismissed.
 create function fn.failures() returns setof fn.failure language sql stable as $$
   select d.job_id, d.state, d.reason, d.status, d.cause, d.ended_at from sluice.done_jobs d
    where d.state <> 'succeeded' and d.dismissed_at is null
@@ -57,7 +57,7 @@ create function fn.ends_of_batch(p_batch uuid, out first_id uuid, out last_id uu
 language plpgsql stable
 set sluice.plan = 'lookups no_bitmaps' as $$
 begin
-  -- jobs_batch orders jobs of a stream by id, and jobs of a JSON batch by item. Both are the order of acceptance.
+  -- Reads the first and last accepted job: by id if `item_index` is -1, as in a stream, and otherwise by that index.
   select (array_agg(x.id order by x.id))[1], (array_agg(x.id order by x.id desc))[1],
          -- A job that supersedes another inherits its seq, so the ends alone do not bound the jobs between them.
          least(min(x.seq), (select b.inherited_seq from sluice.batches b where b.id = p_batch)),

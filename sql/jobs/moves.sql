@@ -23,6 +23,7 @@ begin
       left join lateral fn.account(j.upstream, nullif(j.partition_key, '')) a on true
      where u.name = j.upstream collate "C"
        and (fn.has_left(a.former_addresses, a.target_changed_at, p_since)
+            -- The account uses the upstream's address, at least since its own last move.
             or a.base_url is null
                and fn.has_left(u.former_addresses, u.target_changed_at, greatest(p_since, a.target_changed_at))));
 end $$;
@@ -33,6 +34,7 @@ create function fn.has_left(p_former jsonb, p_moved timestamptz, p_since timesta
 language sql stable as $$
   select p_moved > p_since is true and not exists (
     select from jsonb_to_recordset(p_former) f (since timestamptz, until timestamptz, is_current boolean)
+     -- The period that contains p_since had today's address. A null `since` means from the start.
      where f.is_current and (f.since > p_since) is not true and f.until > p_since
        and (p_former -> -1 ->> 'until')::timestamptz = p_moved)
 $$;

@@ -13,12 +13,13 @@ declare
 begin
   return exists (
     select from unnest(array[v_base, v_bare || v_query, v_bare || '/' || v_query]) form
+     -- `base` is the first 16 characters of the SHA-256 of the URL, in base64url.
      where j.operation ->> 'base'
            = translate(left(encode(sha256(convert_to(form, 'UTF8')), 'base64'), 16), '+/', '-_'));
 end $$;
 
 -- Whether a person's retry resumes the polls instead of sending the call again. p_reason: why the job ended or is held.
--- After a change of base_url, a cancelled job still polls and is then held, so that a person decides about a new call.
+-- A job held for a changed base_url polls only if that change was undone. Other jobs poll, and a change holds them.
 create function fn.retry_polls(j sluice.jobs, p_reason text) returns boolean language sql stable as $$
   select case when j.operation is null then false
               when p_reason = 'upstream_changed' then fn.is_at_base(j)
@@ -31,7 +32,7 @@ begin
   return not exists (
     select from sluice.upstreams u cross join lateral jsonb_array_elements(u.definition -> 'rules') r
      where u.name = p_upstream collate "C" and r #> '{follow,get}' = p_operation -> 'get'
-       and r - '{then,follow,retry_after,retry_after_ms}'::text[] = p_operation -> 'when');
+       and r - '{then,follow,retry_after,retry_after_ms}'::text[] = p_operation -> 'when');  -- the rule's conditions
 end $$;
 
 -- The stored accepting response, as an `Acceptance`. No row: it is erased, or the job's last call was not accepted.
@@ -75,7 +76,7 @@ begin
     select j.id from sluice.jobs j
      cross join lateral (select * from sluice.attempts x where x.job_id = j.id order by x.number desc limit 1) a
      where j.id = any (p_jobs) and j.operation is null
-       and case when a.code = 'accepted'
+       and case when a.code = 'accepted'  -- `case` skips the other tests for most jobs
                 then not fn.has_other_address(j, a.started_at)
                      and (select d.state from sluice.done_jobs d where d.job_id = j.id) is distinct from 'failed' end);
 end $$;
@@ -96,9 +97,10 @@ begin
     update sluice.attempts a set outcome = 'success', charged = 'none', error = null, message = null
       from job x where a.job_id = any (array[x.id]) and a.number = x.number)
   update sluice.jobs j
-     set asks_first = true, sealed_pack = null, last_lookup_since = null,
+     set asks_first = true, sealed_pack = null, last_lookup_since = null,  -- the next lease is a poll
          operation = x.operation || jsonb_build_object(
            'acceptedAt', fn.at_us(fn.clock_us()), 'failingSince', x.failing_since,
+           -- An earlier call is in doubt. Calls of the same pack do not count: this one has repeated them.
            'hadDoubt', exists (select from fn.undecided_calls(x.id) u
                                 where u.number < x.number and (u.pack_id = x.pack_id) is not true))
     from job x where j.id = any (array[x.id]);

@@ -19,20 +19,21 @@ declare
 begin
   with job as materialized (
     select o.*, r.calls, r.failing_since, r.pack_id, j.operation as stored, j.retried_at, j.expires_at,
-           o.concludes is not null and o.next in ('ready', 'scheduled') as returns,
-           r.outcome_unknown and j.sealed_pack is null as had_doubt
+           o.concludes is not null and o.next in ('ready', 'scheduled') as repeats,
+           r.outcome_unknown and j.sealed_pack is null as had_doubt  -- an accepted repeat decides a sealed pack
       from unnest(own) o
       join sluice.running_jobs r on r.job_id = any (array[o.job_id])
       join sluice.jobs j on j.id = any (array[o.job_id])),
-  ledger as (
+  -- Suspends the expiry and the time of failing. Both apply again if the job must repeat its call.
+  clocks as (
     update sluice.running_jobs r
-       set expires_at = case when x.returns then x.expires_at end,
-           failing_since = case when x.returns and (x.charged = 'attempt' or x.stored ->> 'failingSince' is not null)
+       set expires_at = case when x.repeats then x.expires_at end,
+           failing_since = case when x.repeats and (x.charged = 'attempt' or x.stored ->> 'failingSince' is not null)
                                 then fn.failing_before(x.stored, x.retried_at) end
       from job x where r.job_id = any (array[x.job_id])),
   operation as (
     update sluice.jobs j
-       set operation = x.operation || jsonb_build_object(
+       set operation = x.operation || jsonb_build_object(  -- null if the operation has ended
              'acceptedAt', p_now, 'failingSince', x.failing_since, 'hadDoubt', x.had_doubt)
       from job x where j.id = any (array[x.job_id])),
   attempt as (
@@ -42,7 +43,7 @@ begin
            sha256 = decode(x.sha256, 'hex'), content_type = x.content_type, headers = x.headers,
            pack_list = x.pack_list, is_erased = null
       from job x where x.concludes is not null and a.job_id = any (array[x.job_id]) and a.number = x.calls),
-  body as (
+  accepting_body as (
     delete from sluice.answers b using job x
      where x.concludes is not null and b.job_id = any (array[x.job_id]) and b.number = x.calls)
   select array_agg(distinct x.pack_id) into v_packs from job x where x.concludes is not null and x.pack_id is not null;
@@ -60,7 +61,7 @@ begin
      and (select p.state from sluice.parked_jobs p where p.job_id = p_job) is distinct from 'held';
 end $$;
 
--- The `Operation` that a claim gives to the worker (src/engine/model/jobs/job.ts). PostgreSQL inlines this function.
+-- The `Operation` that a claim gives to the worker (src/engine/model/jobs/job.ts).
 create function fn.claimed_operation(j sluice.jobs, p_now timestamptz) returns jsonb language sql stable as $$
   select case when j.operation is not null then j.operation || jsonb_build_object(
     'ageMs', fn.age_ms(greatest((j.operation ->> 'acceptedAt')::timestamptz, j.retried_at), p_now),
@@ -90,7 +91,7 @@ begin
                 from (select p.reason from sluice.parked_jobs p where p.lane_id = l.id
                        order by p.seq limit k_max_read) x
                where x.reason = 'following' limit 1)
-          or (select fn.is_following(r.job_id) from sluice.ready_jobs r
+          or (select fn.is_following(r.job_id) from sluice.ready_jobs r  -- the first ready question
                where r.lane_id = l.id and r.question_rank is not null order by r.question_rank, r.seq limit 1))
       or exists (select from sluice.running_jobs r where r.lane_id = any (v_lanes) and r.step = 'poll');
 end $$;

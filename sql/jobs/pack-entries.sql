@@ -5,7 +5,8 @@
 -- An upstream's settings for packs. null: it has none, or the queue is FIFO.
 create function fn.packing_of(p_upstream jsonb, p_is_fifo boolean) returns fn.packing language sql immutable as $$
   select case when p_upstream ? 'packs' and not p_is_fifo then row(
-    p_upstream -> 'packs', p_upstream ->> 'idempotency_header' is null and p_upstream ->> 'reconcile' is not null
+    p_upstream -> 'packs',  -- entries
+    p_upstream ->> 'idempotency_header' is null and p_upstream ->> 'reconcile' is not null  -- reconciles
   )::fn.packing end
 $$;
 
@@ -16,7 +17,7 @@ begin
   return (
     select e.entry from jsonb_array_elements(p_entries) with ordinality e (entry, nth)
      where e.entry ->> 'method' = j.method
-       and split_part(j.path, '?', 1) ~ ('^' || replace(
+       and split_part(j.path, '?', 1) ~ ('^' || replace(  -- only * is a wildcard, within one segment
              regexp_replace(e.entry ->> 'path', '[.+^$(){}|\\\[\]]', '\\\&', 'g'), '*', '[^/]*') || '$')
      order by e.nth limit 1);
 end $$;
@@ -28,18 +29,21 @@ declare
   body jsonb;
   items jsonb;
   v_key jsonb;
+  has_one boolean;
 begin
   body := p_body::jsonb;
   items := fn.json_at(body, p_items);
   v_key := fn.json_at(items -> 0, p_key);
-  if jsonb_typeof(items) is distinct from 'array' or items -> 0 is null or items -> 1 is not null
-     or p_key is not null and (jsonb_typeof(v_key) in ('string', 'number')) is not true then
-    return null;
+  has_one := jsonb_typeof(items) = 'array' and items -> 0 is not null and items -> 1 is null;
+  if has_one and (p_key is null or jsonb_typeof(v_key) in ('string', 'number')) then
+    return row(
+      v_key #>> '{}',  -- key
+      case when p_items = '{}' then '' else (body #- p_items)::text end,  -- outside: the body without the array
+      octet_length((p_body::json #> array_append(p_items, '0'))::text) + 1)::fn.pack_element;  -- bytes, with a comma
   end if;
-  return row(
-    v_key #>> '{}', case when p_items = '{}' then '' else (body #- p_items)::text end,
-    octet_length((p_body::json #> array_append(p_items, '0'))::text) + 1)::fn.pack_element;
+  return null;
 exception when data_exception or program_limit_exceeded or feature_not_supported then
+  -- jsonb refuses some valid JSON, such as an escaped NUL. So this tries once more with such escapes masked.
   if p_is_masked then return null; end if;
   return fn.pack_element_of(fn.mask_refused_escapes(p_body), p_items, p_key, true);
 end $$;

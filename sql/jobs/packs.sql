@@ -10,7 +10,7 @@ language sql stable as $$
     join sluice.packs p on p.id = any (array[own.pack_id])
     join sluice.attempts theirs on theirs.job_id = any (p.job_ids) and theirs.pack_id = p.id
    where own.job_id = p_job and own.number >= p_first_call and own.pack_size > 1
-     and theirs.job_id <> p_job and theirs.started_at = own.started_at
+     and theirs.job_id <> p_job and theirs.started_at = own.started_at  -- the same call, not a repeat of the pack
    group by 1
 $$;
 
@@ -63,8 +63,8 @@ begin
      and (select true from sluice.attempts a where a.job_id = any (p.job_ids) and a.pack_id = p.id limit 1) is null;
 end $$;
 
--- Whether the stored body is only evidence, and the job's answer is null. Such a body is the whole response to a pack,
--- and can have the results of other jobs. A refusal of the whole call is the answer of each job.
+-- Whether the job's answer is null, because the stored body is the whole response to a pack (`pack_list` is null) and
+-- can have the results of other jobs. `unlisted`: it omits this job. A refusal of the whole call is each job's answer.
 create function fn.lacks_answer(a sluice.attempts) returns boolean language sql immutable as $$
   select (a.pack_id is not null and a.pack_list is null and (a.outcome = 'success' or a.code = 'unlisted')) is true
 $$;

@@ -8,21 +8,24 @@ create function fn.record_questions(p_ended fn.ended[], p_outcomes fn.outcome[])
 begin
   insert into sluice.reconciliations (
     job_id, epoch, started_at, sent_at, at, status, verdict, error, cost, excerpt, truncated, sha256, headers)
-  select e.job_id, e.epoch, e.admitted_at, case when e.rides is null then e.sent_at end, e.ended_at, o.status,
-         o.verdict, case when o.concludes is null then o.error end,
-         (select 1 from sluice.jobs x where x.id = e.job_id and x.asks_first), answer.*
+  -- A poll that ends its operation (`concludes`) stores its response in the call's attempt instead (operations.sql).
+  select e.job_id, e.epoch, e.admitted_at,
+         case when e.rides is null then e.sent_at end,  -- a rider has sent nothing itself
+         e.ended_at, o.status, o.verdict, case when o.concludes is null then o.error end,
+         (select 1 from sluice.jobs x where x.id = e.job_id and x.asks_first) as cost,  -- null: that of the job's call
+         answer.*
     from unnest(p_outcomes) o
     join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
     left join lateral (
       select o.excerpt, o.truncated, decode(o.sha256, 'hex'), o.headers
        where o.has_answer and o.concludes is null) answer on true
-   -- One poll serves a whole pack. While the operation runs, only the first job stores it (the others have `rides`).
-   where o.verdict is not null and (e.rides and o.reason = 'following') is not true;
+   where o.verdict is not null  -- only questions have one
+     and (e.rides and o.reason = 'following') is not true;  -- only a pack's leader stores "still working"
   update sluice.jobs x set asks_first = o.asks_first
     from unnest(p_outcomes) o
     join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
-   where o.asks_first is not null and x.id = any (array[o.job_id]);
-  -- The lookup was unclear but lets the job go on, so the call counts as an ordinary error again.
+   where o.asks_first is not null and x.id = any (array[o.job_id]);  -- null: unchanged
+  -- The lookup was unclear but lets the job go on, so the `unconfirmed` call counts as an ordinary error again.
   update sluice.attempts a set code = null
     from unnest(p_outcomes) o
     join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)
@@ -47,7 +50,7 @@ begin
              'isUnconfirmed', a.code = 'unconfirmed' is true, 'followsFailure', fn.follows_failure(p_job, a.epoch),
              'hasOpenRecord', (select true from sluice.reconciliations q
                                 where q.job_id = p_job and q.epoch > coalesce(a.epoch, 0)
-                                  and q.verdict in ('held', 'unfinished') limit 1))
+                                  and q.verdict in ('held', 'unfinished') limit 1))  -- found, but the job did not end
       from sluice.jobs j
       left join lateral (select * from sluice.attempts x where x.job_id = p_job and fn.may_be_handled(x)
                           order by x.number desc limit 1) a on true
@@ -55,9 +58,8 @@ begin
      where j.id = p_job and last.ended_at is not null);
 end $$;
 
--- Whether a failed call or operation of the job, or of a job that it replaces, may have left a record that a lookup
--- could mistake for the last call's. A refusal leaves none, unless it is a 2xx, a declined payment or matched a rule.
--- p_epoch: of the job's last call. An operation of that call with an unknown result does not count.
+-- Whether an earlier failure of the job, or of a job that it replaces, may have left a record at the API. A lookup
+-- could mistake that record for the effect of the last call, which has p_epoch.
 create function fn.follows_failure(p_job uuid, p_epoch int) returns boolean language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin
@@ -72,11 +74,13 @@ begin
     select from chain c
      where (select true from sluice.attempts a
              where a.job_id = c.job_id
+               -- The call's operation has ended. The last call is left out if its result is unknown.
                and (a.accepted_status is not null and (a.job_id, a.epoch, a.outcome) <> (p_job, p_epoch, 'unknown')
+                    -- A refusal may leave a record if it is a 2xx, a declined payment or matched a rule.
                     or fn.effect_of(a) = 'refused' and (a.status < 300 or a.status = 402 or a.rule is not null))
              limit 1)
         or (select true from sluice.reconciliations q
-             where q.job_id = c.job_id and q.verdict = 'failed' limit 1));
+             where q.job_id = c.job_id and q.verdict = 'failed' limit 1));  -- a lookup has found a failed record
 end $$;
 
 -- The error of the last question after this call, which says why the call's effect is still unknown; null: none.
@@ -99,6 +103,7 @@ create function fn.has_lookup(j sluice.jobs, p_first_sent timestamptz) returns b
 declare
   v_lookups jsonb := (select u.definition -> 'lookups' from sluice.upstreams u where u.name = j.upstream collate "C");
 begin
+  -- `lookups` and `packs` match a job by the same rule.
   if p_first_sent is null or fn.pack_entry_of(j, v_lookups) is null then return false; end if;
   return not fn.has_other_address(j, coalesce(
     (select max(a.started_at) from sluice.attempts a where a.job_id = j.id), p_first_sent));
@@ -109,7 +114,8 @@ create function fn.number_of_question() returns int language sql immutable as $$
   select 0
 $$;
 
--- The response that ended a job: that of its last call, or the record that a lookup has found.
+-- The response that ended a job: that of its last call, or the record that a lookup has found (`reconciled`).
+-- The arguments are columns of `done_jobs`. Without p_status, no response has ended the job.
 create function fn.deciding_response(p_job uuid, p_status smallint, p_calls int, p_evidence text)
 returns table (
   number int, excerpt text, truncated boolean, sha256 bytea, content_type text, headers text, message text,

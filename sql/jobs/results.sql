@@ -33,7 +33,7 @@ begin
   select array_agg(x.id), coalesce(sum(x.jobs), 0) into v_notes, v_jobs
     from (select n.id, cardinality(n.job_ids) as jobs, sum(cardinality(n.job_ids)) over (order by n.id) as total
             from sluice.new_results n order by n.id limit p_max) x
-   where x.total - x.jobs < p_max;
+   where x.total - x.jobs < p_max;  -- the notes before this one have fewer than p_max jobs
   with note as (
     delete from sluice.new_results n where n.id = any (v_notes) returning n.*),
   entry as materialized (
@@ -48,13 +48,13 @@ begin
   -- This statement still sees the old `last_position`.
   insert into sluice.results (tenant, position, mark, job_id, at, upstream, queue, note_id)
   select e.tenant, e.nth + coalesce((select f.last_position from sluice.result_feeds f where f.tenant = e.tenant), 0),
-         floor(random() * 1e15), e.id, e.at, e.upstream, e.queue, e.note_id
+         floor(random() * 1e15) as tag, e.id, e.at, e.upstream, e.queue, e.note_id
     from entry e;
   return v_jobs >= p_max;
 end $$;
 
 -- `FeedPiece` (src/features/results/queries.ts), from one snapshot. p_after null: from the oldest entry.
--- Each filter has its own index, so that no more than p_max rows are read.
+-- Each filter has its own index, on the names joined by '/', so that no more than p_max rows are read.
 create function fn.read_results(p_tenant text, p_after bigint, p_upstream text, p_queue text, p_max int) returns json
 language plpgsql stable set sluice.plan = 'indexes no_bitmaps no_sorts' as $$
 declare
@@ -105,7 +105,7 @@ begin
 end $$;
 
 create function fn.empty_feed(p_tenant text) returns sluice.result_feeds language sql immutable as $$
-  select row(p_tenant, 0, 0, 0)::sluice.result_feeds
+  select row(p_tenant, 0, 0, 0)::sluice.result_feeds  -- last_position, deleted_position, deleted_mark
 $$;
 
 -- null: the feed has no such position.
@@ -137,7 +137,7 @@ begin
      where r.tenant = feed.tenant and r.at < p_before
        and r.position between feed.deleted_position + 1 and feed.deleted_position + p_max - v_gone
      order by r.position desc limit 1;
-    continue when not found;
+    continue when not found;  -- as when another replica has just cut the feed
     delete from sluice.results r where r.tenant = feed.tenant and r.position between feed.deleted_position + 1 and cut.position;
     update sluice.result_feeds f set deleted_position = cut.position, deleted_mark = cut.mark where f.tenant = feed.tenant;
     v_gone := v_gone + cut.position - feed.deleted_position;

@@ -5,7 +5,7 @@
 -- so that claims notice the jobs, because it must lock all its lanes in one order. A null counter means 0.
 -- The functions are strict, so the null that array_agg returns for no rows costs no call.
 
--- Returns the lanes (waiting lines) that have gained a job; null: none. `question_rank` lets a job go before older ones
+-- Returns the lanes that have gained a job; null: none. `question_rank` lets a job go before older ones
 -- if its next request only asks the API about an earlier call (`asks_first`, questions.sql).
 create function fn.make_ready(p_jobs fn.waiting_job[]) returns bigint[] language plpgsql strict as $$
 declare
@@ -17,7 +17,7 @@ begin
     select j.lane_id, j.rank, j.seq, j.job_id, j.cost, j.expires_at, j.eligible_at, coalesce(j.epoch, 0), coalesce(j.calls, 0),
            coalesce(j.attempts_used, 0), coalesce(j.throttles, 0), j.first_sent_at, j.outcome_unknown is true,
            coalesce(j.reconcile_failures, 0), j.failing_since,
-           case when j.first_sent_at is null then null
+           case when j.first_sent_at is null then null  -- never sent, so it has nothing to ask
                 when coalesce(j.asks_first, (select x.asks_first from sluice.jobs x where x.id = j.job_id))
                 then j.rank end
       from unnest(p_jobs) j returning lane_id)
@@ -32,6 +32,7 @@ declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   v_note bigint := (select fn.note_results(array_agg(j.job_id), v_now) from unnest(p_jobs) j where j.eligible_at is null);
 begin
+  -- Held jobs are reported: to the result feed above, and here to batch callbacks and to the calling process.
   perform fn.note_change('jobs_held', array_agg(j.job_id)), fn.tell_held(array_agg(j.job_id))
      from unnest(p_jobs) j where j.eligible_at is null;
   insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, cause, due_at, cost, expires_at, parked_at, epoch, calls,
@@ -49,9 +50,9 @@ end $$;
 create function fn.end_jobs(p_jobs fn.done_job[], p_now timestamptz) returns void language plpgsql strict as $$
 declare
   ids uuid[] := (select array_agg(j.job_id) from unnest(p_jobs) j);
-  v_note bigint := fn.note_results(ids, p_now);
+  v_note bigint := fn.note_results(ids, p_now);  -- for the result feed
 begin
-  perform fn.note_change('jobs_ended', ids);
+  perform fn.note_change('jobs_ended', ids);  -- for the callbacks of batches
   insert into sluice.done_jobs (job_id, state, reason, evidence, status, ended_at, epoch, calls, attempts_used, throttles,
                                 first_sent_at, outcome_unknown, message, cause, answer_missing, suspect, note_id)
   select j.job_id, j.state, j.reason, j.evidence, j.status, p_now, j.epoch, j.calls, j.attempts_used, j.throttles,
@@ -83,6 +84,7 @@ declare
 begin
   with closed as (
     update sluice.ordered_jobs o set is_open = false where o.job_id = any (p_jobs) returning o.*)
+  -- `effect_position` keeps earlier jobs from being sent again (sql/order/overtaken.sql).
   insert into sluice.order_checks (order_id, effect_position, due_at)
   select c.order_id, max(c.position) filter (where fn.may_have_effect(c.job_id)), v_now
     from closed c group by c.order_id;

@@ -1,7 +1,5 @@
--- The *step* says what a worker must send for a leased job (`Step` in src/engine/model/jobs/job.ts): its own `call`, a
--- `pack` (one bulk call for many jobs), a `lookup` (did a lost call take effect?), a `poll` (is accepted work done?), a
--- `probe` (is the API up again?) or a `live` call of the gateway. The claim decides the step and stores it, because the
--- definition may change before the lease ends.
+-- The *step* says what a worker sends for a leased job: `call`, `pack`, `lookup`, `poll`, `probe` or `live` (`Step` in
+-- src/engine/model/jobs/job.ts). The claim stores it, because the definition may change before the lease ends.
 
 -- PostgreSQL inlines this function, so the first call of a job reads nothing. A replacement that looks for the record
 -- of the replaced job has made no call, but has `p_first_sent`.
@@ -25,7 +23,7 @@ begin
   return (
     select case
       when j.operation is not null then 'poll'
-      when p_is_packed then null
+      when p_is_packed then null  -- a lookup is for one job alone
       when j.asks_first then 'lookup'
       when p_outcome_unknown and not fn.is_callback(j.key_source, j.idempotency_key)
        and (select jsonb_typeof(u.definition -> 'reconcile') = 'object'
@@ -33,14 +31,14 @@ begin
     end from sluice.jobs j where j.id = p_job);
 end $$;
 
--- Releases up to 1.2.0 store no step. Their lease counts as a lookup only if that is sure, because a call that counts
--- as a lookup leaves no attempt. 1.1.0 leaves `asks_first` set after a lookup has decided the outcome.
+-- Releases up to 1.2.0 store no step, so this derives it. A call mistaken for a lookup would leave no attempt.
 create function fn.step_of_lease(r sluice.running_jobs) returns text language plpgsql stable as $$
 declare
   v_step text := coalesce(
     r.step, fn.step_of(r.job_id, r.rank, r.probes_path, r.pack_id, r.calls, r.first_sent_at, r.outcome_unknown));
 begin
   if r.step is not null or v_step <> 'lookup' or r.outcome_unknown then return v_step; end if;
+  -- Only `asks_first` suggests a lookup, and 1.1.0 leaves it set after one. So it counts only with `lookups`.
   return (select case when u.definition ? 'lookups' then 'lookup' else 'call' end
             from sluice.jobs j join sluice.upstreams u on u.name = j.upstream collate "C" where j.id = r.job_id);
 end $$;

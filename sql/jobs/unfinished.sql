@@ -11,13 +11,13 @@ begin
     select i.job_id, i.index from sluice.batch_items i
      where i.batch_id = p_batch and i.index < p_below and i.index >= greatest(p_below - p_max, 0) and i.verdict in ('accepted', 'duplicate')
        and (select true from sluice.done_jobs d where d.job_id = i.job_id) is null
-       and (select true from sluice.jobs j where j.id = i.job_id)
+       and (select true from sluice.jobs j where j.id = i.job_id)  -- retention has not deleted it
        and (not p_own_active
             or i.verdict = 'accepted' and (select p.state from sluice.parked_jobs p where p.job_id = i.job_id) is distinct from 'held')
      order by i.index desc limit 1;
 end $$;
 
--- Returns the batches that were cancelled, or whose known unfinished job has ended.
+-- Returns the batches that were cancelled, or whose known unfinished job (in p_jobs) has ended or is deleted.
 create function fn.find_moved(p_batches uuid[], p_jobs uuid[])
 returns table (batch_id uuid, ended boolean, cancelled boolean) language plpgsql stable
 set sluice.plan = 'lookups no_bitmaps' as $$

@@ -2,7 +2,7 @@
 -- from `ready_jobs` or `parked_jobs` (scheduled, held for a person, or blocked by an ordering key), and returns them as
 -- values. The caller must pass these to fn.park, fn.end_jobs or fn.make_ready (states.sql) in the same transaction.
 
--- Parked jobs first, in a statement of their own: a job that falls due meanwhile is waited for, and then found ready.
+-- Takes parked jobs first, in a separate statement, so that it misses no job that becomes ready meanwhile.
 create function fn.take_waiting(p_jobs uuid[]) returns fn.waiting_job[] language plpgsql as $$
 declare
   parked fn.waiting_job[] := fn.take_parked(p_jobs);
@@ -86,7 +86,7 @@ begin
   perform fn.park(parked);
 end $$;
 
--- Ends all jobs in one state, and returns their ids. The stand-ins of live calls just vanish (sql/basics/tickets.sql).
+-- Ends all jobs in one state, and returns their ids. The tickets of live calls just vanish (sql/basics/tickets.sql).
 create function fn.end_jobs(p_jobs fn.waiting_job[], p_state text, p_reason text, p_now timestamptz) returns uuid[] language plpgsql as $$
 declare
   ids uuid[] := array(select j.job_id from unnest(p_jobs) j where j.rank <> fn.ticket_rank());
@@ -99,7 +99,7 @@ begin
   return ids;
 end $$;
 
--- Lets claims read the lanes (waiting lines) of these removed jobs again, because the next jobs may be able to start.
+-- Lets claims read the lanes of these removed jobs again, because the next jobs may be able to start.
 create function fn.wake_lanes_of(p_jobs fn.waiting_job[]) returns void language plpgsql as $$
 begin
   perform fn.wake_lanes(array(select distinct j.lane_id from unnest(p_jobs) j));

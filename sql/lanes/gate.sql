@@ -1,6 +1,5 @@
--- A *gate* is a verdict on a lane (the jobs of one tenant, queue, upstream and account): how many calls may start now,
--- or else why none may, and until when. A claim gets a gate from each rule, such as a cooldown or a pace, and combines
--- them (sql/claim/5-gates). sql/basics/types.sql explains the fields. wake.sql stores a closed gate with its lane.
+-- A *gate* is a verdict on a lane: how many calls may start now, or else why none may, and until when. A claim combines
+-- the gates of all rules, such as a cooldown or a pace (sql/claim/5-gates). sql/basics/types.sql explains the fields.
 
 create function fn.open_gate() returns fn.gate language sql immutable as $$
   select fn.new_gate(
@@ -35,7 +34,7 @@ begin
   a.tracks_in_flight := a.tracks_in_flight or b.tracks_in_flight;
   a.is_probe := a.is_probe or b.is_probe;
   a.risks_one_job := a.risks_one_job or b.risks_one_job;
-  -- If gate b needs another job for its test call, it has checked only that its own exclusions leave one.
+  -- The lists of jobs that must not probe are not merged, because together they could exclude every job.
   if b.probe_needs_other_job or a.probe_excludes is null then a.probe_excludes := b.probe_excludes; end if;
   a.probe_needs_other_job := a.probe_needs_other_job or b.probe_needs_other_job;
   a.probe_any_position := a.probe_any_position or b.probe_any_position;

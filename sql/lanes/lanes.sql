@@ -23,7 +23,7 @@ begin
      order by l.virtual_time, l.id limit 1) x);
 end $$;
 
--- null: the tenant has no open lane in this group.
+-- The lowest virtual time of a tenant's open lanes in a group. null: none is open.
 create function fn.front_time(p_group int, p_tenant text) returns float8 language plpgsql stable
 set sluice.plan = 'no_sorts' as $$
 begin
@@ -32,7 +32,7 @@ begin
            order by l.virtual_time limit 1);
 end $$;
 
--- Includes closed lanes, unless they are empty.
+-- The highest virtual time. It includes closed lanes, unless they are empty.
 create function fn.back_time(p_group int, p_tenant text) returns float8 language plpgsql stable
 set sluice.plan = 'no_sorts' as $$
 begin
@@ -51,7 +51,7 @@ set sluice.plan = 'no_sorts' as $$
 declare
   tenants text[] := '{}';
   v_after text collate "C" := g.last_tenant;
-  has_wrapped boolean := v_after = '';
+  has_wrapped boolean := v_after = '';  -- '' sorts before all tenants
 begin
   while cardinality(tenants) < fn.max_groups() loop
     select l.tenant into v_after from sluice.lanes l
@@ -60,7 +60,7 @@ begin
     if found and v_after <> all (tenants) then
       tenants := tenants || v_after;
     else
-      exit when found or has_wrapped;
+      exit when found or has_wrapped;  -- a tenant came twice, or the end did
       has_wrapped := true;
       v_after := '';
     end if;
@@ -80,7 +80,7 @@ language plpgsql as $$
 declare
   ids bigint[];
 begin
-  for tries in 1 .. 3 loop
+  for tries in 1 .. 3 loop  -- repeats if another intake creates one of the lanes first
     -- The comparison of pairs makes PostgreSQL use the index of the names. A plan from a time when the table was empty
     -- could use another index, and read all lanes of the group.
     ids := array(

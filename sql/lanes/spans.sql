@@ -1,4 +1,4 @@
--- Reads the ready jobs of a lane (one waiting line, ordered by `rank` and `seq`) without scanning dead index entries.
+-- Reads the ready jobs of a lane (ordered by `rank` and `seq`) without scanning dead index entries.
 --
 -- While another session keeps a snapshot open, as a backup does, vacuum cannot remove the entries of claimed jobs. A
 -- claim that meets many stores a *mark* on the lane: the *spans* (ranges of positions) in which it saw jobs, and the
@@ -37,7 +37,6 @@ begin
      order by r.rank desc limit 1;
 end $$;
 
--- PostgreSQL inlines this function and the next two.
 create function fn.is_between(r sluice.ready_jobs, p_lane bigint, p_first fn.position, p_last fn.position)
 returns boolean language sql immutable as $$
   select r.lane_id = p_lane
@@ -45,7 +44,7 @@ returns boolean language sql immutable as $$
 $$;
 
 create function fn.span_from(p_rank int default -2147483648) returns fn.span language sql immutable as $$
-  select row(row(p_rank, 0), row(2147483647, 0))::fn.span
+  select row(row(p_rank, 0), row(2147483647, 0))::fn.span  -- (rank, seq) from p_rank to the end of the lane
 $$;
 
 -- The spans to read, in order; no two share a rank. Without a valid mark, one span covers the lane. Transaction numbers
@@ -67,8 +66,9 @@ declare
   v_spans fn.span[];
   v_unseen bigint;
 begin
+  -- One span for each rank. The ranks from `rest_from` on share one open span, which the last line adds.
   select coalesce(array_agg(g.span) filter (where (g.rank >= m.rest_from) is not true), '{}'),
-         sum(g.positions) - 2 * cardinality(m.spans)
+         sum(g.positions) - 2 * cardinality(m.spans)  -- the two ends of each old span are no new jobs
     into v_spans, v_unseen
     from (
       select p.rank, row(row(p.rank, min(p.seq)), row(p.rank, max(p.seq)))::fn.span as span, count(*) as positions
@@ -77,6 +77,7 @@ begin
               select (s.last).* from unnest(m.spans) s
               union all
               (select r.rank, r.seq
+                 -- Ranges of transactions: each that was in progress, and all from `unseen_from` on.
                  from unnest(m.unseen || m.unseen_from, m.unseen || v_newest) writers (first, last)
                 cross join lateral (select x.rank, x.seq from sluice.ready_jobs x
                                      where x.lane_id = p_lane and x.written_by between writers.first and writers.last
@@ -134,6 +135,7 @@ begin
         v_rest_from := v_first.rank;
         exit ranks;
       end if;
+      -- Moves past this rank, and then finds its last job.
       rest.first := fn.new_position(rank => v_first.rank, seq => 9223372036854775807);
       v_last := least(rest.first, rest.last);
       select r.rank, r.seq into v_last from sluice.ready_jobs r

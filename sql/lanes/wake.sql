@@ -1,12 +1,12 @@
--- Keeps claims from reading jobs that cannot start. A claim *closes* a lane (the jobs of one tenant, queue, upstream
--- and account) or a group (all lanes of a queue at an upstream): it stores the reason in `closed_by`, and the next
--- check in `opens_at`. To *wake* is to open it early. That is always safe, because each claim checks the limits again.
+-- Keeps claims from reading jobs that cannot start. A claim *closes* a lane or a group: `closed_by` has the reason, and
+-- `opens_at` the next check. To *wake* is to open it early, which is safe because each claim checks the limits again.
 -- Wake when a lane's jobs change (fn.wake_lanes), a call frees room (fn.wake_rivals) or the rules change (fn.wake_all).
 --
 -- A claim must not close what another transaction is waking. So a waker locks its lanes FOR KEY SHARE and shares the
 -- lock of their groups. A claim closes for longer than a moment only if it got the conflicting locks before it decided.
 -- sql/duties/stalls.sql finds wake-ups that were lost all the same.
 
+-- Wakes these lanes and their groups, but not from a cooldown.
 create function fn.wake_lanes(p_lanes bigint[]) returns void language plpgsql
 set sluice.plan = 'lookups' as $$
 declare
@@ -47,6 +47,7 @@ begin
      cross join lateral (select * from sluice.lanes x where x.group_id = g.id and x.partition_key = p.key offset 0) l
      where l.closed_by = any (fn.waits_for_room() || array['probing'])));
   perform fn.wake_groups(array(
+    -- A group at `rest` has no open lane, so room does not help it.
     select g.id from sluice.lane_groups g where g.id = any (v_groups) and g.closed_by <> 'rest'));
 end $$;
 
@@ -128,6 +129,7 @@ declare
   reason text;
 begin
   select l.closed_by into reason from sluice.lanes l where l.id = p_lane for key share skip locked;
+  -- Only a closed lane needs an update.
   if reason is not null then perform 1 from sluice.lanes l where l.id = p_lane for no key update skip locked; end if;
   return found;
 end $$;

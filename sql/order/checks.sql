@@ -13,9 +13,9 @@ create function fn.check_new_orders(p_since timestamptz) returns boolean languag
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
 begin
-  if (fn.next_check_at(p_since) <= v_now) is not true then return false; end if;
+  if (fn.next_check_at(p_since) <= v_now) is not true then return false; end if;  -- no new check is due
   if (fn.advance_checked_orders(p_since, v_now)).has_released then return true; end if;
-  return fn.next_check_at(p_since) is not null;
+  return fn.next_check_at(p_since) is not null;  -- a check was skipped or postponed
 end $$;
 
 -- Runs the checks that are due in this period, and skips locked keys. `has_more`: there is more to do at once.
@@ -32,7 +32,7 @@ declare
   v_lanes bigint[] := fn.advance_orders(v_orders);
 begin
   if v_lanes <> '{}' then perform fn.wake_lanes(v_lanes); end if;
-  has_released := v_lanes is not null;
+  has_released := v_lanes is not null;  -- empty: the released jobs are scheduled for later
   has_more := has_released and cardinality(v_orders) = k_max;
 end $$;
 
@@ -48,5 +48,5 @@ end $$;
 -- only recent checks for two seconds (sql/claim/1-due/due.sql), and the checks of a slow transaction wait that long.
 create function fn.checks_read() returns bigint language sql volatile as $$
   select pg_stat_get_xact_tuples_returned('sluice.order_checks_due'::regclass)
-       + 100 * pg_stat_get_xact_blocks_fetched('sluice.order_checks_due'::regclass)
+       + 100 * pg_stat_get_xact_blocks_fetched('sluice.order_checks_due'::regclass)  -- a block counts as 100 entries
 $$;

@@ -20,6 +20,7 @@ declare
   due fn.waiting_job[];
   later fn.waiting_job[];
 begin
+  -- Consumes the checks, and keeps their bounds on the key's last effect (overtaken.sql).
   with checked as (
     delete from sluice.order_checks c where c.order_id = any (p_orders) returning c.*)
   update sluice.ordering_keys k
@@ -47,6 +48,7 @@ begin
   if heads is not null then
     perform fn.pass_on_pack_caps(earlier_heads, heads);
     foreach job in array fn.take_parked(heads) loop
+      -- `not_before` is the end of a backoff that the job has kept while it was blocked.
       job.eligible_at := greatest(v_now, (select o.not_before from fn.ordered_job(job.job_id) o),
                                   (select j.run_at from sluice.jobs j where j.id = job.job_id));
       if job.eligible_at > v_now then later := later || job; else due := due || job; end if;
@@ -73,22 +75,23 @@ declare
 begin
   if v_job is null then return; end if;
   select * into head from fn.ordered_job(v_job);
-  if not head.is_open then
+  if not head.is_open then  -- a receipt has ended it, but its call still runs
     check_at := p_now + k_poll;
     return;
   end if;
   v_successor := fn.successor_of(head);
   -- A running head is not superseded. If its call does not end it, the settle leaves a new check.
   if v_successor is not null and not exists (select from sluice.running_jobs r where r.job_id = v_job) then
-    check_at := p_now;
+    check_at := p_now;  -- tries again at once if a row is locked
     if not fn.try_lock_to_supersede(v_job, v_successor) then return; end if;
-    check_at := nullif(greatest(fn.doubt_ends_at(v_job), p_now), p_now);
+    check_at := nullif(greatest(fn.doubt_ends_at(v_job), p_now), p_now);  -- null, unless the API may still apply it
     -- Nor is a head that polls for accepted work. Each poll leaves a check too.
     if check_at is null and not fn.is_following(v_job) then
       supersedes := v_job;
       return;
     end if;
   end if;
+  -- Only a blocked job needs a release.
   if (select p.state from sluice.parked_jobs p where p.job_id = v_job) is distinct from 'ready' then return; end if;
   if p_retrying <> '{}' and fn.awaits_retry(k, head, p_retrying) then
     check_at := p_now + k_poll;
@@ -96,7 +99,7 @@ begin
                               where p.job_id = v_job for update skip locked)) then
     releases := v_job;
   else
-    check_at := p_now;
+    check_at := p_now;  -- the job or its lane is locked
   end if;
 end $$;
 
@@ -113,7 +116,7 @@ end $$;
 create function fn.lock_orders(p_orders uuid[]) returns void language plpgsql as $$
 begin
   if p_orders = '{}' then return; end if;
-  perform fn.share_definitions();
+  perform fn.share_definitions();  -- comes before the keys in the lock order
   insert into sluice.ordering_keys (id) select distinct u.id from unnest(p_orders) u (id) order by u.id
       on conflict (id) do update set head = null where false;
 end $$;
@@ -123,7 +126,6 @@ begin
   return array(select distinct o.order_id from sluice.ordered_jobs o where o.job_id = any (p_jobs));
 end $$;
 
--- In SQL, so that PostgreSQL can plan it as a part of the calling query.
 create function fn.ordered_job(p_job uuid) returns setof sluice.ordered_jobs language sql stable as $$
   select * from sluice.ordered_jobs o where o.job_id = p_job offset 0
 $$;

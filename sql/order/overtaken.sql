@@ -12,7 +12,7 @@ language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps' as $$
 #variable_conflict use_column
 begin
   return query
-    with record as materialized (
+    with by_key as materialized (
       select o.order_id, array_agg(o) as jobs
         from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
        group by o.order_id)
@@ -21,15 +21,16 @@ begin
               from sluice.jobs newer
              where newer.id = last.job_id
                and (select d.state from sluice.done_jobs d where d.job_id = last.job_id) = 'succeeded') is true
-      from record r
+      from by_key r
      cross join lateral (select x from sluice.ordering_keys x where x.id = r.order_id offset 0) k (key)
      cross join lateral (
+       -- The later of the last effect and an open head that runs or may have had an effect.
        select e.job_id, e.at from fn.last_effect(k.key) e
         union all
        select h.job_id, h.position from fn.ordered_job((k.key).head) h
         where h.is_open
           and (exists (select from sluice.running_jobs x where x.job_id = h.job_id) or fn.may_have_effect(h.job_id))
-        order by 2 desc limit 1) last
+        order by at desc limit 1) last
      cross join lateral unnest(r.jobs) job
      where job.position < last.at;
 end $$;
@@ -38,7 +39,7 @@ end $$;
 -- other jobs are not overtaken until the commit.
 create function fn.lock_overtaken(p_jobs uuid[]) returns uuid[] language plpgsql set sluice.plan = 'lookups' as $$
 declare
-  -- A running head has no row to lock. It could return and be claimed again.
+  -- A running head has no row to lock. It could return and be claimed again, so it counts as overtaking.
   before_running uuid[] := array(
     select unnest(h.jobs)
       from (select fn.later_head(o) as id, array_agg(o.job_id) as jobs
@@ -60,7 +61,7 @@ begin
   select greatest(k.effect_position, max(c.effect_position)), greatest(k.deleted_position, max(c.deleted_position))
     into v_bound, v_deleted
     from sluice.order_checks c where c.order_id = k.id;
-  -- Release 1.0.0 does not record what it deletes.
+  -- Release 1.0.0 does not record what it deletes. So a missing job at the bound counts as a deleted effect.
   if not exists (select from sluice.ordered_jobs o where o.order_id = k.id and o.position = v_bound) then
     v_deleted := v_bound;
   end if;

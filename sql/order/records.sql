@@ -25,6 +25,7 @@ create function fn.first_refusals(p_job uuid, p_calls int) returns jsonb languag
 begin
   return (
     select jsonb_object_agg(x.kind, jsonb_build_object(
+             -- `unavailable`: a rule says that the API is down, so the call counts as not sent.
              'number', x.number, 'status', case when x.code is distinct from 'unavailable' then x.status end,
              'wasSent', x.sent_at is not null and x.code is distinct from 'unavailable',
              'admittedMs', fn.ms_of(x.started_at), 'endedMs', fn.ms_of(x.ended_at),
@@ -35,7 +36,7 @@ begin
                                                   and fn.attempt_code(a.code, a.error) is distinct from 'stop_probe' then 'stop'
                                              when a.outcome not in ('success', 'rejected') and a.charged <> 'throttle' then 'failure' end) k (kind)
              where a.job_id = p_job and k.kind is not null
-               -- A bulk call that failed with a status below 500 shows that the API works.
+               -- A bulk call that failed with a status below 500 is left out: it shows that the API works.
                and (k.kind = 'failure' and a.pack_id is not null and a.status < 500
                     and a.code is distinct from 'unavailable') is not true
                and a.started_at >= coalesce((select j.retried_at from sluice.jobs j where j.id = p_job), '-infinity')

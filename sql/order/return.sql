@@ -22,9 +22,10 @@ begin
   update sluice.ordering_keys k set head = null from unnest(v_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
    where k.id = any (array[o.order_id]) and k.head = o.job_id;
   taken := fn.take_waiting(v_not_held);
+  -- A blocked job has no due time, so `not_before` keeps its backoff.
   update sluice.ordered_jobs o set not_before = t.eligible_at from unnest(taken) t
    where o.job_id = any (array[t.job_id]) and t.eligible_at is not null;
-  perform fn.park(taken, 'ready', null, fn.at_us(fn.clock_us()));
+  perform fn.park(taken, 'ready', null, fn.at_us(fn.clock_us()));  -- parked as `ready` means blocked
   perform fn.wake_lanes_of(taken);
 end $$;
 
@@ -50,6 +51,7 @@ begin
       from (select x.job_id, row_number() over (order by x.position desc) as nth from sluice.ordered_jobs x
              where x.order_id = k.id and x.position >= k.effect_position and x.position < o.position
              order by x.position desc) earlier
+     -- The retry covers the jobs that had failed when it began.
      where earlier.nth > k_max or (select f.at from fn.failures() f where f.job_id = earlier.job_id) <= v_began
      limit 1) is not null;
 end $$;

@@ -17,7 +17,7 @@ declare
 begin
   -- The new value may be a correction, so it inherits no more than the longest usual pause.
   update sluice.parked_jobs p set due_at = fn.due_without_budget(p, '15 minutes')
-   where p.job_id = any (locked) and (p.budget_id is null) is false;
+   where p.job_id = any (locked) and (p.budget_id is null) is false;  -- it waits under a retry budget
   -- A separate statement, so that it sees the last call of each locked job.
   taken := fn.take_waiting(array(
     select u.id from unnest(locked) u (id)
@@ -33,7 +33,7 @@ begin
                           order by x.position limit 1) n
      order by o.order_id, o.position
   loop
-    if oldest.job_id is null then
+    if oldest.job_id is null then  -- a run begins
       oldest := link.job;
       -- A backoff is inherited, but a `run_at` is not.
       select coalesce(nullif(oldest.eligible_at, j.run_at), nullif(link.not_before, j.run_at)) into oldest.eligible_at
@@ -41,14 +41,14 @@ begin
     end if;
     superseded := superseded || (link.job).job_id;
     successors := successors || link.successor;
-    continue when link.successor = link.next_taken;
+    continue when link.successor = link.next_taken;  -- the run goes on: the successor is superseded too
     perform fn.inherit(link.successor, oldest);
     oldest := null;
   end loop;
   perform fn.end_jobs(taken, 'cancelled', 'superseded', v_now);
   update sluice.done_jobs d set dismissed_at = v_now, replaced_by = u.successor
     from unnest(superseded, successors) u (job_id, successor) where d.job_id = any (array[u.job_id]);
-  -- For fn.ends_of_batch, which reads the job of the first item anyway.
+  -- fn.ends_of_batch needs the lowest `seq` of a batch. It reads that of item 0 from the job itself.
   update sluice.batches b set inherited_seq = least(b.inherited_seq, s.seq)
     from (select j.batch_id, min(j.seq) as seq from unnest(successors) u (id)
            cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
@@ -72,7 +72,7 @@ begin
   update sluice.parked_jobs p
      set seq = p_from.seq, throttles = p_from.throttles,
          attempts_used = least(p_from.attempts_used, v_max_attempts - 1),
-         failing_since = case when is_for_later is not true then p_from.failing_since end
+         failing_since = case when is_for_later then null else p_from.failing_since end
    where p.job_id = p_job;
   if p_from.throttles > 0 or p_from.failing_since is not null then
     v_refusals := nullif(fn.record_refusals(p_from.job_id, p_from.calls) - 'stop', '{}');
@@ -123,8 +123,8 @@ begin
              order by x.position limit 1) next
      cross join fn.follower(o) f
      where (select fn.can_supersede(j, older) from sluice.jobs j where j.id = next.job_id)
-       and (select p.state from sluice.parked_jobs p where p.job_id = next.job_id) = 'ready'
-       and (f.position = next.position
+       and (select p.state from sluice.parked_jobs p where p.job_id = next.job_id) = 'ready'  -- blocked
+       and (f.position = next.position  -- it follows directly, or the direct follower was superseded
             or (select d.reason from sluice.done_jobs d where d.job_id = f.job_id) = 'superseded')
        and (older.retried_at is null
             or exists (select from sluice.attempts a where a.job_id = o.job_id and a.started_at > older.retried_at)));
@@ -154,7 +154,7 @@ declare
 begin
   if not (fn.try_lock_waiting(p_head) and fn.try_lock_waiting(p_successor)) then return false; end if;
   select j.batch_id, j.item_index into newer from sluice.jobs j where j.id = p_successor for no key update skip locked;
-  if found and newer.item_index <> 0 then
+  if found and newer.item_index <> 0 then  -- then its batch gets an `inherited_seq`
     perform from sluice.batches b where b.id = newer.batch_id for no key update skip locked;
   end if;
   return found;

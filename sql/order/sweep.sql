@@ -11,11 +11,12 @@ declare
   v_orders uuid[];
   stuck uuid[];
 begin
-  if not is_upgrade and p_after = '00000000-0000-0000-0000-000000000000' then
+  if not is_upgrade and p_after = '00000000-0000-0000-0000-000000000000' then  -- a new walk
     p_max := least(p_max, k_sample);
     if exists (select from sluice.ordering_keys offset p_max) then p_after := gen_random_uuid(); end if;
   end if;
   v_orders := array(select k.id from sluice.ordering_keys k where k.id > p_after order by k.id limit p_max);
+  -- The head has ended, but the old replica has left no check.
   stuck := array(select k.id from sluice.ordering_keys k
                   where is_upgrade and k.id = any (v_orders) and fn.blocks_nothing(fn.next_head(k))
                     for update skip locked);

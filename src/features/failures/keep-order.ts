@@ -20,7 +20,7 @@ const register = `
   insert into sluice.bulk_retries (id, tenant, began_at, until) values ($1, $2, ${fn}.at_us($3), ${now} + interval '${leaseSeconds} seconds')
       on conflict (id) do update set until = excluded.until`;
 
-export async function holdLaterJobs({ database, id, tenant, beganUs }: Run): Promise<void> {
+export async function blockLaterJobs({ database, id, tenant, beganUs }: Run): Promise<void> {
   await database.query(register, [id, tenant, beganUs], 'hold-later-jobs');
 }
 

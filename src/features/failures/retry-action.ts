@@ -6,7 +6,7 @@ import { idsOf, type JobAction, type Run } from '../actions/act-on-jobs.ts';
 import type { JobFilter } from '../jobs/job-filter.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
 import { type SelectedJob, selectJobs } from '../jobs/lists.ts';
-import { blockLaterHeads, holdLaterJobs, releaseLaterJobs } from './keep-order.ts';
+import { blockLaterHeads, blockLaterJobs, releaseLaterJobs } from './keep-order.ts';
 import { readHeldInPacks } from './queries.ts';
 import { findJobsAfter, findLastDoubts, findUnsafeRepeats } from './repeats.ts';
 import { retryable, retryableIn } from './retry.ts';
@@ -44,7 +44,7 @@ export function retryAction(options: RetryOptions): JobAction {
     order: 'asc',
     // It leaves out later failures, so that it ends.
     usualFilter: (beganUs) => ({ states: retryable, restingSinceUs: beganUs }),
-    beforeEachStep: holdLaterJobs,
+    beforeEachStep: blockLaterJobs,
     prepare: (run, jobs) => blockLaterHeads(run, idsOf(jobs)),
     finish: releaseLaterJobs,
     async step(run, selected) {

@@ -1,8 +1,6 @@
 -- The main step of fn.settle, which writes the outcomes of a worker's calls. One statement deletes the jobs from
 -- running_jobs, writes their attempts, and puts each job into the table of its next state.
---
--- A lease can also be for a "question": a poll of work that the API has accepted, or a lookup, the GET that asks
--- whether a lost call took effect. Its result is in `verdict`, where `absent` means that the call had no effect.
+-- A call has an `outcome`, and a question a `verdict` (`absent`: the call had no effect). An unused lease has none.
 
 create function fn.end_leases(p_worker uuid, p_outcomes fn.outcome[], p_now timestamptz) returns fn.ended[]
 language plpgsql as $$
@@ -27,7 +25,7 @@ begin
               r.admitted_at + o.sent_after_ms * interval '1 millisecond' as sent_at,
               coalesce(r.admitted_at + o.ended_after_ms * interval '1 millisecond', p_now) as ended_at,
               r.outcome_unknown and o.counts_as_sent as is_repeat),
-  repeated as (
+  repeated as (  -- jobs whose effect may have happened twice
     insert into sluice.repeated_jobs (job_id)
     select j.job_id from job j
      where j.is_repeat and (select x.method from sluice.jobs x where x.id = j.job_id) in ('POST', 'PATCH')
@@ -90,10 +88,10 @@ end $$;
 create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns text language sql stable as $$
   select case
     when r.rank = fn.ticket_rank() then null
-    -- It is then cancelled or expires, also if it has no attempt left (last-lookups.sql).
+    -- A cancel or an expiry waited for this lookup. It ends the ready job, even without attempts (last-lookups.sql).
     when o.next = 'done' and o.verdict = 'absent' and fn.is_called_off(r.job_id) then 'ready'
     when o.next in ('done', 'held') then o.next
-    -- Its next poll compares the address itself.
+    -- An operation begins or goes on. Its next poll compares the address itself.
     when o.operation is not null or r.step = 'poll' and o.concludes is null then o.next
     when (o.counts_as_sent or r.first_sent_at is not null) and fn.has_moved(o.upstream, r.lane_id, r.admitted_at)
     then 'held'
@@ -101,7 +99,7 @@ create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns
   end
 $$;
 
--- How many lookups in a row have given no clear verdict.
+-- How many lookups in a row have given no clear verdict. Calls and polls (`following`) leave the count as it is.
 create function fn.reconcile_failures_after(r sluice.running_jobs, o fn.outcome) returns int language sql stable as $$
   select case
     when o.verdict is null or o.is_uncounted or o.reason = 'following' then r.reconcile_failures
@@ -114,7 +112,7 @@ $$;
 create function fn.first_sent_after(r sluice.running_jobs, o fn.outcome) returns timestamptz language sql stable as $$
   select case
     when coalesce(o.verdict, '') = 'absent' and not fn.has_moved(o.upstream, r.lane_id, r.admitted_at) then null
-    when o.code = 'not_applied' and not o.unknown then null
+    when o.code = 'not_applied' and not o.unknown then null  -- the response to its pack says so
     else coalesce(
       r.first_sent_at,
       case when o.counts_as_sent then r.admitted_at + coalesce(o.sent_after_ms, 0) * interval '1 millisecond' end)
@@ -137,7 +135,7 @@ $$;
 create function fn.is_unknown_after(r sluice.running_jobs, o fn.outcome) returns boolean language sql stable as $$
   select case
     when coalesce(o.verdict, '') = 'absent' and fn.has_moved(o.upstream, r.lane_id, r.admitted_at)
-      or o.outcome is null and o.verdict is null
+      or o.outcome is null and o.verdict is null  -- the lease was not used
     then r.outcome_unknown
     else o.unknown
   end

@@ -16,7 +16,7 @@ begin
     select x.* from unnest(p_outcomes) x
       join sluice.attempts a on a.job_id = any (array[x.job_id]) and a.epoch = x.epoch and a.worker_id = p_worker
      where x.operation is not null and a.outcome = 'unknown' and a.code is null and a.late_at is null
-       and a.accepted_status is null
+       and a.accepted_status is null  -- no response has been stored in the attempt yet
      order by x.job_id
   loop
     v_state := (fn.lock_job(o.job_id)).state;
@@ -25,12 +25,18 @@ begin
       select r.is_cancelled into v_is_cancelled from sluice.running_jobs r
        where r.job_id = o.job_id and fn.step_of_lease(r) in ('lookup', 'probe')
          for update;
-      continue when not found;
+      continue when not found;  -- the new lease is for a call or a poll
     end if;
+    -- A later attempt means that the job was sent again.
     continue when exists (select from sluice.attempts a where a.job_id = o.job_id and a.epoch > o.epoch);
-    perform fn.store_late_acceptance(o);
+    update sluice.attempts a
+       set code = o.code, status = o.status, rule = o.rule, excerpt = o.excerpt, sha256 = decode(o.sha256, 'hex'),
+           truncated = coalesce(o.truncated, false), content_type = o.content_type, headers = o.headers,
+           sent_at = a.started_at + o.sent_after_ms * interval '1 millisecond'
+     where a.job_id = o.job_id and a.epoch = o.epoch;
+    perform fn.adopt_operations(jsonb_build_object(o.job_id, o.operation));
     job := fn.take_for_poll(o.job_id, v_state);
-    continue when job.job_id is null;
+    continue when job.job_id is null;  -- it stays in its state
     job.eligible_at := p_now + o.delay_ms * interval '1 millisecond';
     if v_state = 'running' and v_is_cancelled then
       perform fn.end_jobs(array[job], 'cancelled', 'cancelled', p_now);
@@ -41,17 +47,6 @@ begin
     lanes := lanes || job.lane_id;
   end loop;
   return lanes;
-end $$;
-
--- Puts the response into the attempt that was given up as unknown.
-create function fn.store_late_acceptance(o fn.outcome) returns void language plpgsql as $$
-begin
-  update sluice.attempts a
-     set code = o.code, status = o.status, rule = o.rule, excerpt = o.excerpt, truncated = coalesce(o.truncated, false),
-         sha256 = decode(o.sha256, 'hex'), content_type = o.content_type, headers = o.headers,
-         sent_at = a.started_at + o.sent_after_ms * interval '1 millisecond'
-   where a.job_id = o.job_id and a.epoch = o.epoch;
-  perform fn.adopt_operations(jsonb_build_object(o.job_id, o.operation));
 end $$;
 
 -- Takes a locked job out of its state, and prepares it for polling. A running lookup of the lost call loses its lease.

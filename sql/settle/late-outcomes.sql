@@ -6,10 +6,12 @@
 create function fn.keep_late_outcomes(p_worker uuid, p_outcomes fn.outcome[], p_settled uuid[]) returns uuid[]
 language plpgsql as $$
 begin
+  -- A job that was ended during its call has kept its ordering key blocked until this report.
   perform fn.unblock_after_calls(p_worker, array(select o.job_id from unnest(p_outcomes) o));
   update sluice.attempts a
      set late_outcome = case when o.code = 'accepted' then 'unknown' else o.outcome end,
-         -- A corrected `get` may find the operation of such a call.
+         -- `accepted`: the API took the work on, as with a 202, so its result is still unknown. The code is kept,
+         -- because the job may yet poll for it once an admin corrects the address for polls (`get`).
          code = case when o.code = 'accepted' then o.code else a.code end,
          late_status = o.status, late_at = fn.at_us(fn.clock_us()),
          sent_at = coalesce(a.sent_at, a.started_at + o.sent_after_ms * interval '1 millisecond'),
@@ -17,8 +19,10 @@ begin
          content_type = o.content_type, headers = o.headers, pack_list = o.pack_list
     from unnest(p_outcomes) o
    where a.job_id = any (array[o.job_id]) and a.epoch = o.epoch and a.outcome = 'unknown' and a.worker_id = p_worker
-     and o.outcome is not null and (o.outcome <> 'unknown' or a.sent_at is null) and a.late_at is null
-     and a.accepted_status is null and o.job_id <> all (p_settled);
+     and o.outcome is not null and o.job_id <> all (p_settled)
+     and (o.outcome <> 'unknown' or a.sent_at is null)  -- the report adds an outcome, or at least the time of sending
+     and a.late_at is null  -- only the first late report counts
+     and a.accepted_status is null;  -- otherwise, the attempt already has the final response of its polls
   return array(
     select a.job_id from unnest(p_outcomes) o
       join sluice.attempts a

@@ -1,6 +1,6 @@
 -- The "settle": the transaction in which a worker (src/engine/io/settle) writes the outcomes of many calls. A row
 -- leaves running_jobs only if job, worker and epoch match, and moves to exactly one other table. A job that goes back
--- keeps its position in its lane (the jobs of one tenant, queue, upstream and account).
+-- keeps its position in its lane.
 --
 -- An outcome such as a 429 or a 401 affects other jobs too. The "controller" (src/engine/decisions/targets) decides
 -- how. If its decision (p_changes) is needed but missing, fn.settle only returns the `state` to decide on.
@@ -24,10 +24,10 @@ declare
   ended fn.ended[];
   settled uuid[];
   late_jobs uuid[];
-  departed uuid[];
+  pack_fellows uuid[];  -- the other jobs of packs with an operation, whose response may quote an erased job
   polling_lanes bigint[];
-  has_recovered boolean;
-  has_repeats boolean;
+  has_recovered boolean;  -- a job has succeeded after a failure
+  has_repeats boolean;  -- a failed job needs the budget for repeats
 begin
   -- Cancelling a batch waits for the current settles (src/engine/io/jobs/cancel-jobs.ts).
   perform fn.share_settles();
@@ -35,6 +35,7 @@ begin
   needs_decision := case
     when p_changes is null
     then fn.has_state(v_lanes, (p_request ->> 'quota')::int, (p_request ->> 'hasTokens')::boolean)
+    -- `overwrites`: after repeated conflicts, the changes are stored even if they are outdated.
     else not (p_changes ->> 'overwrites')::boolean and not fn.is_unchanged(p_changes)
   end;
   if needs_decision then
@@ -44,10 +45,15 @@ begin
     return;
   end if;
   ids := '[]';
-  if (p_request ->> 'onlyExpired')::boolean and not fn.lock_expired_worker(v_worker) then return; end if;
+  -- The sweep of dead workers settles in their name, unless they have renewed their lease meanwhile.
+  if (p_request ->> 'onlyExpired')::boolean then
+    perform 1 from sluice.workers w where w.id = v_worker for update;  -- a renewal waits, and then finds its jobs gone
+    if exists (select 1 from sluice.workers w
+                where w.id = v_worker and w.lease_expires_at > fn.at_us(fn.clock_us())) then return; end if;
+  end if;
   v_now := fn.at_us(fn.clock_us());
   if (p_request ->> 'hasOperations')::boolean then
-    departed := fn.settle_operations(v_worker, outcomes, v_now);
+    pack_fellows := fn.settle_operations(v_worker, outcomes, v_now);
     polling_lanes := fn.follow_late_acceptances(v_worker, outcomes, v_now);
   end if;
   ended := fn.end_leases(v_worker, outcomes, v_now);
@@ -68,7 +74,7 @@ begin
     settled := settled || fn.keep_late_outcomes(v_worker, outcomes, settled);
   end if;
   if cardinality(p_bodies) > 0 then perform fn.store_bodies(v_worker, outcomes, p_bodies); end if;
-  if late_jobs || departed is not null then perform fn.erase_late_outcomes(late_jobs || departed); end if;
+  if late_jobs || pack_fellows is not null then perform fn.erase_late_outcomes(late_jobs || pack_fellows); end if;
   needs_claim := fn.check_new_orders(v_now);
   if has_repeats or has_recovered then perform fn.book_repeats(ended, v_now); end if;
   if has_recovered then needs_claim := fn.release_repeats(ended, v_now) or needs_claim; end if;
@@ -98,15 +104,6 @@ begin
   return outcomes;
 end $$;
 
--- Whether the lease of this worker has expired. The row is locked first, so a renewal waits, and then finds its jobs
--- gone.
-create function fn.lock_expired_worker(p_worker uuid) returns boolean language plpgsql as $$
-begin
-  perform 1 from sluice.workers w where w.id = p_worker for update;
-  return not exists (
-    select 1 from sluice.workers w where w.id = p_worker and w.lease_expires_at > fn.at_us(fn.clock_us()));
-end $$;
-
 -- Stores the bodies that are too long for the rows of their attempts, including the bodies of late responses. If a
 -- settle is written again, the end of an operation or an erasure may have removed its body on purpose.
 create function fn.store_bodies(p_worker uuid, p_outcomes fn.outcome[], p_bodies bytea[]) returns void
@@ -117,8 +114,9 @@ begin
     from unnest(p_bodies) with ordinality b (body, nth)
     join unnest(p_outcomes) o on o.body = b.nth
     join sluice.attempts a on a.job_id = any (array[o.job_id]) and a.epoch = o.epoch and a.worker_id = p_worker
-   where a.accepted_status is null
+   where a.accepted_status is null  -- its operation, if any, has not ended
   union all
+  -- The bodies of questions. That of a final poll (`concludes`) belongs to the attempt that began the operation.
   select q.job_id, coalesce(accepted.number, fn.number_of_question()), p_bodies[o.body]
     from unnest(p_outcomes) o
     join sluice.reconciliations q on q.job_id = any (array[o.job_id]) and q.epoch = o.epoch and q.verdict = o.verdict
@@ -130,12 +128,12 @@ begin
 end $$;
 
 -- Corrects the rate windows, wakes lanes that may now go on, and applies cancels that came during a call. Most calls
--- need none of this, which their outcomes show without a query. `tracked`: a limit on calls in flight counted the call.
+-- need none of this, which their outcomes show without a query.
 create function fn.settle_side_effects(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
 declare
-  returned bigint[];
-  tracked bigint[];
-  corrected bigint[];
+  returned bigint[];  -- lanes with a job that waits again
+  tracked bigint[];  -- lanes with a call that a limit on calls in flight has counted
+  corrected bigint[];  -- lanes with a call that never left, or whose real cost is now known
   has_charges boolean;
   has_packs boolean;
 begin
@@ -167,7 +165,7 @@ begin
   update sluice.lanes x set call_s = c.call_s
     from (select l.id, e.call_s
             from (select y.lane_id, y.group_id, bool_or(y.next <> 'ready') as was_called,
-                         -- The outcome of a call that no other waits for can be written late.
+                         -- Others wait for a tracked call until this settle. Any other call may be settled late.
                          date_part('epoch', max(case when y.tracked or y.sent_at is null then p_now - y.admitted_at
                                                      else y.ended_at - y.sent_at end)) as call_s
                     from unnest(p_ended) y

@@ -1,7 +1,7 @@
 -- Stores, within fn.settle, what responses such as a 429, 503 or 401 mean for other jobs. The "controller"
 -- (src/engine/decisions/targets) has decided that from target-state.sql. `p` has its changes (stored-state.ts there):
 -- - `targets`: the cooldown, outage, pace and quota of an upstream, account, host or limit.
--- - `stops`: lanes (the jobs of one tenant, queue, upstream and account) whose credentials the API refuses.
+-- - `stops`: lanes whose credentials the API refuses.
 -- - `refunds`, `failed`, `tokens`: see fn.store_verdicts.
 
 -- Takes the locks of a settle, each kind in the order of its keys, so that two settles never wait for each other. A change that
@@ -9,7 +9,7 @@
 create function fn.lock_for_changes(p jsonb, p_shared text[]) returns void language plpgsql as $$
 declare
   x record;
-  needs fn.needed_lock[] := array(
+  needs fn.needed_lock[] := array(  -- kind, name, scope, is_whole (claims of the whole upstream must obey)
     select row(t.kind, t.name, case t.kind when 'host' then '@' else '' end || t.partition_key,
                t.delays_calls and (t.kind = 'host' or t.partition_key = ''))::fn.needed_lock
       from jsonb_to_recordset(p -> 'targets') t (kind text, name text, partition_key text, delays_calls boolean)
@@ -47,13 +47,14 @@ begin
   for change in select jsonb_array_elements(p -> 'targets') loop
     t := jsonb_populate_record(null::sluice.targets, change);
     delete from sluice.targets x where x.name = t.name and x.partition_key = t.partition_key and x.kind = t.kind returning * into old;
+    -- Lanes wait for the pause of an outage or for a new job's probe (outage.sql). This change may end that wait.
     if old.reason = 'outage' and old.partition_key = '' and (t.until < old.until or fn.invited_lane(old) is not null) then
       perform fn.wake_after_outage(t.name::text collate "default");
     end if;
     -- A change that overwrites a newer one must not shorten its cooldown, or turn it into an outage, which live calls pass.
     if old.version <> t.version and (old.reason <> 'outage' or old.kind = 'limit')
        and old.until > (case t.reason when 'outage' then fn.at_us(fn.clock_us()) else t.until end) then t := old;
-    elsif (change ->> 'is_healthy')::boolean then continue; end if;
+    elsif (change ->> 'is_healthy')::boolean then continue; end if;  -- the row stays deleted
     -- Nor may it raise a quota. One call stays, whose response corrects the report.
     if old.version <> t.version and old.quota_left < t.quota_left then t.quota_left := greatest(1, old.quota_left); end if;
     t.last_start_at := greatest(t.last_start_at, old.last_start_at);
@@ -104,6 +105,8 @@ begin
                      "isNew" boolean)
      order by t.upstream collate "C", t.partition_key collate "C"
   loop
+    -- A token that follows a refusal is "unproven", and has a `trial_until`, until a call with it is accepted. Dropping
+    -- a token sets 'infinity', and fn.end_fetch then begins the trial of the next one (sql/targets/token.sql).
     update sluice.tokens t
        set access_token = case when not x."isDropped" then t.access_token end, quiet_until = to_timestamp(x."quietUntilMs" / 1000),
            replaces_unproven = case when x."isDropped" and t.access_token is not null then t.trial_until is not null

@@ -1,7 +1,6 @@
--- Reads, for fn.settle, the input of the "controller" (src/engine/decisions/targets), which decides what a response
--- means for other jobs. It may slow or close a "target" (an upstream or one account) after a 429 or failures. After a
--- 401, it may "stop" a lane (the jobs of one tenant, queue, upstream and account). Its state.ts explains each JSON
--- field, and target-changes.sql stores its decisions. Healthy targets have no row, and mostly skip all this.
+-- Reads, for fn.settle, the input of the "controller" (src/engine/decisions/targets). That may slow or close a target
+-- after a 429 or failures, and stop a lane after a 401. Its state.ts explains each JSON field, and target-changes.sql
+-- stores its decisions. Healthy targets have no row, and mostly skip all this.
 
 -- Whether the outcomes of these lanes can change anything, even if no call was refused.
 -- p_quota: more worker slots than this can overrun a reported quota. p_has_tokens: a call had an OAuth token.
@@ -18,10 +17,11 @@ begin
   if not p_has_tokens then return false; end if;
   return exists (select from fn.lanes_by_id(p_lanes) l join sluice.lane_groups g on g.id = any (array[l.group_id])
                    join sluice.tokens t on t.upstream = fn.called_upstream(g.upstream, l.tenant) and t.partition_key = any (array['', l.partition_key])
-                  where t.trial_until is not null);
+                  where t.trial_until is not null);  -- no call has been accepted since a token was refused
 end $$;
 
--- State (src/engine/decisions/targets/state.ts) for these jobs, as far as the worker still has them. p_refused: those that were refused.
+-- The State (state.ts) for those of p_jobs that the worker still has leased. Costly fields are read only for refused
+-- calls (p_refused), and for `counted` ones, which count as in flight, as probes do.
 create function fn.read_state(p_worker uuid, p_jobs uuid[], p_refused uuid[]) returns text language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
@@ -83,6 +83,7 @@ begin
                             and exists (select
                                           from (select * from sluice.ready_jobs j where j.lane_id = l.id
                                                  order by j.rank, j.seq limit 100) y
+                                         -- The job has had no call, or only one, which was throttled.
                                          where y.calls = least(y.throttles, 1) and y.failing_since is null),
              'token', case when t.upstream is not null then
                json_build_object('upstream', t.upstream, 'partition_key', t.partition_key, 'version', t.version,
@@ -93,7 +94,7 @@ begin
       join sluice.upstreams u on u.name = any (array[g.upstream])
      cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
       left join lateral fn.account(fn.called_upstream(g.upstream, l.tenant), nullif(l.partition_key, '')) a on true
-      left join lateral fn.account(fn.called_upstream(g.upstream, l.tenant), '') own on true
+      left join lateral fn.account(fn.called_upstream(g.upstream, l.tenant), '') own on true  -- the upstream's own
       left join lateral (select * from fn.token_of(fn.called_upstream(g.upstream, l.tenant), l.partition_key)
                           where fn.is_oauth(a) or fn.is_oauth(own) offset 0) t on true
       left join lateral (select x as stop, x.xmin::text as version from sluice.stops x where x.lane_id = l.id) s on true);

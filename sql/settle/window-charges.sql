@@ -13,7 +13,6 @@ declare
   charged record;
   stored sluice.rate_windows;
   corrected sluice.rate_windows;
-  released sluice.rate_windows;
 begin
   if not (v_has_margins or p_has_corrections) then return; end if;
   for charged in
@@ -25,10 +24,10 @@ begin
      group by 1, 2 having count(x.actual) > 0 or fn.returns_margins(x.name, x.partition_key, p_now) order by 1, 2
   loop
     stored := fn.lock_window(charged.name, charged.partition_key);
-    continue when stored.limit_name is null;
+    continue when stored.limit_name is null;  -- the window has been deleted
     corrected := fn.correct_costs(stored, charged.charges);
-    released := case when fn.returns_margins(stored, p_now) then fn.release_margins(corrected, charged.charges) else corrected end;
-    if released is distinct from stored then perform fn.store_window(released); end if;
+    if fn.returns_margins(stored, p_now) then corrected := fn.release_margins(corrected, charged.charges); end if;
+    if corrected is distinct from stored then perform fn.store_window(corrected); end if;
   end loop;
 end $$;
 
@@ -42,7 +41,7 @@ begin
     select c.charged_us, (c.lease).unused, sum(c.actual - c.estimate)::bigint as difference
       from unnest(p_charges) c where c.actual is not null group by 1, 2 order by 1, 2
   loop
-    if r.name is null then
+    if r.name is null then  -- reads the limit once, and only if a cost changes
       select s.* into r from sluice.rate_limits x cross join fn.sized(x, w.partition_key) s where x.name = w.limit_name;
     end if;
     w := case when change.unused then fn.window_give_back(w, r, change.charged_us, - change.difference)
@@ -73,7 +72,7 @@ begin
              / w.width_us as to_slot,
            sum(coalesce(c.actual, c.estimate))::bigint as cost
       from unnest(p_charges) c cross join lateral (select (c.lease).*) e
-     -- Equal times mean an unmeasured start. In a ring built after the charge, the slot contains other calls' charges.
+     -- Equal times mean an unmeasured start. If the slots were rebuilt since (`anchor_at`), the charge is elsewhere.
      where e.sent_at > e.admitted_at and e.admitted_at >= coalesce(w.anchor_at, '-infinity')
      group by 1, 2
   loop

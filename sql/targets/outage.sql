@@ -3,7 +3,6 @@
 -- between them. While `reason` is `outage`, no Retry-After is in force, so two rules may shorten a pause:
 -- - In a "small" outage, few jobs have failed, and only they wait. The claim lets others pass (target-gate.sql).
 -- - Otherwise, the intake "invites" a newly submitted job to be the next probe.
--- A lane is the jobs of one tenant, queue, upstream and account.
 
 create function fn.is_small_outage(t sluice.targets) returns boolean language sql immutable as $$
   select t.reason = 'outage' and t.ramp is not null and t.memory ? 'isSmall' is true
@@ -13,20 +12,17 @@ create function fn.is_patient(u sluice.upstreams) returns boolean language sql i
   select (u.definition #>> '{retry,for_s}')::float8 > 0
 $$;
 
--- Whether a scarce quota has made the pause longer than any backoff.
-create function fn.has_rare_probes(t sluice.targets) returns boolean language sql immutable as $$
-  select t.until - t.at > interval '90 seconds'
-$$;
-
 -- The next job of a lane that may pass a small outage, and when. A job that has not failed may pass at once. If the
 -- probes are rare, it gets three repeats too, whose pauses grow tenfold. Otherwise, a good job with one failure would
--- queue behind the bad ones for hours.
+-- queue behind the bad ones for hours. Reads the first 500 jobs and the newest. `at` null: none may pass.
 create function fn.next_to_pass(t sluice.targets, p_lane bigint, p_is_fifo boolean, out rank int, out seq bigint,
   out at timestamptz) language plpgsql stable as $$
 begin
   select j.rank, j.seq,
          case when j.failing_since is null then '-infinity'
-              when fn.has_rare_probes(t) and j.calls < 4 then j.eligible_at + 9 * (j.eligible_at - j.failing_since) end
+              -- Probes are rare if a scarce quota has made their pause longer than any backoff.
+              when t.until - t.at > interval '90 seconds' and j.calls < 4
+              then j.eligible_at + 9 * (j.eligible_at - j.failing_since) end
     into rank, seq, at
     from (select * from fn.first_jobs(p_lane, case when p_is_fifo then 1 else 500 end)
           union all
@@ -64,10 +60,10 @@ begin
   for v_found in
     select l.id as lane_id, t.*, coalesce((t.memory #>> '{invited,count}')::int, 0) as probes, (t.memory #>> '{invited,atMs}')::float8 as last_ms
       from unnest(p_lanes[:k_max_lanes]) l (id) cross join lateral fn.targets_over(array[l.id]) t
-     where t.kind = 'upstream' and t.reason = 'outage' and t.ramp = 1
+     where t.kind = 'upstream' and t.reason = 'outage' and t.ramp = 1  -- only probes may leave
        and (not fn.is_small_outage(t) or fn.has_stop(l.id))
   loop
-    -- The last such probe has not failed yet.
+    -- The last invited probe has not failed yet. `at` is when the target last closed.
     continue when v_found.last_ms >= fn.ms_of(v_found.at);
     v_at := greatest(v_now, least(v_found.until, to_timestamp((coalesce(v_found.last_ms, 0) + k_spacing_ms) / 1000)));
     if v_found.probes >= k_max_probes then

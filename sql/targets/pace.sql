@@ -1,5 +1,5 @@
--- Spaces the calls of all replicas to a "target", which is an upstream or one of its accounts (targets.sql). That rate
--- is the "pace". Under `auto`, refusals set it (src/engine/decisions/targets/pace.ts), and `pace_status` is their HTTP
+-- Spaces the calls of all replicas to a target. That rate is the "pace".
+-- Under `auto`, refusals set it (src/engine/decisions/targets/pace.ts), and `pace_status` is their HTTP
 -- status. Under `even`, the rate limits set it too, and the pace of the whole upstream applies to all its targets.
 --
 -- A claim calls fn.judge_pace, books a start time for each call, and then calls fn.charge_paces. The worker waits for
@@ -9,10 +9,12 @@
 -- worker, which needs up to p_wanted_ms. Without `m.beat` (sql/windows/beat.sql), it books only a little further.
 create function fn.judge_pace(m fn.member, p_partition text, p_now timestamptz, p_wanted_ms float8) returns fn.gate language plpgsql as $$
 declare
+  -- From 10 to 99 ms, so that the 2.5 leads below stay within fn.max_booking_us.
   lead interval := least(396, greatest(40, p_wanted_ms)) / 4 * interval '1 millisecond';
   gate fn.gate := fn.open_gate();
   p sluice.targets;
 begin
+  -- Most targets have no pace, and need no lock. The others are read again under the lock.
   if m.pace_mode = 'auto' and (fn.pace_of(m, p_partition, p_now)).per_second is null then return gate; end if;
   if not fn.try_lock_target('upstream', (m.lane_group).upstream, p_partition) then return fn.busy_gate(); end if;
   p := fn.pace_of(m, p_partition, p_now);
@@ -42,6 +44,7 @@ begin
   for v_scope in select r.scope from fn.route_of((m.lane_group).upstream, (m.lane_group).partition_limits, l.partition_key) r union select '' where m.is_paced loop
     t := fn.pace_of(m, v_scope, p_now);
     continue when t.per_second is null;
+    -- A pace that no refusal has set is forgotten (`pace_until`) 5 s after its next start was due.
     insert into sluice.targets as x (kind, name, partition_key, per_second, pace_since, pace_status, last_start_at, pace_until)
     values ('upstream', (m.lane_group).upstream, v_scope, t.per_second, coalesce(t.pace_since, p_now), t.pace_status, p_last,
             greatest(t.pace_until, case when t.pace_status is null then p_last + (5 + 1 / t.per_second) * interval '1 second' end))
@@ -59,6 +62,7 @@ declare
 begin
   select * into t from fn.target('upstream', (m.lane_group).upstream, p_scope);
   if t.pace_until <= p_now then select null, null into t.pace_status, t.pace_since; end if;
+  -- A pace from refusals limits either the calls in flight (`pace_in_flight`) or their rate.
   t.per_second := case when t.pace_status is not null and t.pace_in_flight is null then least(t.per_second, fn.stated_rate(m.lane_group, p_scope))
                        when m.pace_mode = 'even' then fn.stated_rate(m.lane_group, p_scope) end;
   return t;
@@ -95,7 +99,6 @@ begin
            where p.upstream = t.name collate "C" and p.partition_key = t.partition_key collate "C");
 end $$;
 
--- A stored definition may lack `pace`.
 create function fn.pace_mode(u sluice.upstreams) returns text language sql immutable as $$
-  select coalesce(u.definition ->> 'pace', 'auto')
+  select coalesce(u.definition ->> 'pace', 'auto')  -- a stored definition may lack it
 $$;

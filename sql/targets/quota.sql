@@ -1,6 +1,6 @@
 -- How many calls may start under the quota that an API reports in its headers, such as `RateLimit-Remaining`.
 -- src/engine/decisions/targets/quota.ts puts the last report into `t`, the row of the upstream or account. Claims obey
--- it through target-gate.sql. A lane is the jobs of one tenant, queue, upstream and account.
+-- it through target-gate.sql. `quota_left` includes the calls before `quota_from`, and `quota_until` is the reset.
 --
 -- For calls and for (LLM) tokens alike, running calls that the report may not include count against it: with 10 left
 -- and 3 running, 7 may start. A reset does not say how much returns. So after it, one call "asks": it goes alone, and
@@ -39,7 +39,8 @@ create function fn.asking_calls(t sluice.targets, p_running sluice.running_jobs[
 language plpgsql stable as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
-  -- Each such wait has given at least one call back. The upper bound keeps one hung call from wasting a long window.
+  -- One more call may ask after each wait_s: the time from the report to its reset, which gives at least one call back.
+  -- The upper bound keeps one hung call from wasting a long window.
   wait_s float8 := least(10, greatest(1, extract(epoch from p_reset - t.quota_at)));
   asking bigint;
   waited_s float8;
@@ -47,7 +48,7 @@ begin
   if p_reset > v_now then return null; end if;
   select count(*), coalesce(extract(epoch from v_now - min(j.admitted_at)), 0) into asking, waited_s
     from unnest(p_running) j where j.admitted_at >= p_reset;
-  -- A new upstream (fn.expect_quota).
+  -- A new upstream has no report (fn.expect_quota). Its calls double each second until one has a response.
   if t.quota_at is null then
     return greatest(2 ^ floor(least(waited_s, 30)), case when waited_s >= 0.5 then t.quota_size end) - asking;
   end if;
@@ -92,6 +93,7 @@ begin
       select j.nth, fn.tokens_of(j.job_id, p_limit) as cost
         from sluice.lane_groups g
        cross join lateral (
+         -- For a whole upstream, its next open lanes. For an account, also the lanes that wait for this target.
          (select x.id, x.tenant, x.partition_key from sluice.lanes x where t.partition_key = '' and x.group_id = g.id and x.closed_by is null
            order by x.tenant, x.virtual_time limit k_max_lanes)
          union all

@@ -1,6 +1,6 @@
--- Which job a claim may take from a lane (the jobs of one tenant, queue, upstream and account) that has a "stop". A
--- response such as a 401 begins a stop, because the credentials may be wrong. Single jobs then try, to show whether the
--- job or the credentials are at fault. src/engine/decisions/targets/stop.ts sets the `state`:
+-- Which job a claim may take from a lane that has a "stop". A response such as a 401 begins a stop, because the
+-- credentials may be wrong. Single jobs then try, to show whether the job or the credentials are at fault.
+-- src/engine/decisions/targets/stop.ts sets the `state`:
 -- - `asking`: a job outside `refused` may try. The `suspects`, which were refused with older credentials, go last.
 -- - `stopped`: it was refused too. A job tries at `probe_at` (the "probe"). A new job with other headers may try.
 -- - `resumed`: the credentials may be new, so one call goes at a time until one succeeds.
@@ -10,7 +10,7 @@
 create function fn.judge_stop(g sluice.lane_groups, s sluice.stops, p_now timestamptz) returns fn.gate language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
-  v_cooled uuid[];
+  v_cooled uuid[];  -- the jobs that caused a cooldown from which their target is still recovering
 begin
   -- The next job with the ordering key of a refused job is a suspect too.
   s.suspects := s.suspects || array(
@@ -23,7 +23,7 @@ begin
   if s.state = 'stopped' then
     gate.after_seq := case when not g.fifo then fn.seq_past_stop(s) end;
     if gate.after_seq is null then return fn.judge_stop_probe(g, s, p_now); end if;
-    if s.later_jobs_pass then return gate; end if;
+    if s.later_jobs_pass then return gate; end if;  -- a job with other headers has already got through
   elsif not g.fifo and fn.has_other_job(s.lane_id, s.refused || s.suspects || v_cooled) then
     gate.probe_excludes := s.refused || s.suspects || v_cooled;
   elsif v_cooled <> '{}' and fn.has_other_job(s.lane_id, s.refused || v_cooled) then
@@ -53,10 +53,9 @@ begin
                   where s.lane_id = p_lane and l.closed_by = 'stopped' and l.opens_at >= s.probe_at);
 end $$;
 
--- Limits this gate to one call at a time.
-create function fn.one_try(g sluice.lane_groups, s sluice.stops, p_gate fn.gate, p_now timestamptz) returns fn.gate language plpgsql as $$
-declare
-  gate fn.gate := p_gate;
+-- Limits this gate to one call at a time. Jobs that must be repeated in one pack are excluded together.
+create function fn.one_try(g sluice.lane_groups, s sluice.stops, gate fn.gate, p_now timestamptz) returns fn.gate
+language plpgsql as $$
 begin
   gate.probe_excludes := fn.with_sealed_fellows(gate.probe_excludes);
   gate.probe_needs_other_job := gate.probe_excludes is not null;
@@ -89,7 +88,7 @@ begin
                   where s.lane_id = p_lane and o.order_id = p_job.order_id and o.job_id <> p_job.job_id);
 end $$;
 
--- Whether a lane that sends one call at a time has had such a call refused.
+-- Whether a lane that sends one call at a time has had such a call refused. Such a refusal spends no attempt.
 create function fn.has_refused_try(p_lane bigint) returns boolean language plpgsql stable as $$
 begin
   return exists (select from sluice.stops s join sluice.attempts a on a.job_id = any (s.suspects)
@@ -117,14 +116,16 @@ create function fn.reported_stop_state(s sluice.stops) returns text language plp
 declare
   v_next uuid;
 begin
-  if s.state = 'asking' and exists (select from sluice.running_jobs r where r.job_id = any (s.refused) and r.admitted_at >= s.probe_at) then
-    return 'stopped';
-  end if;
   if s.state <> 'asking' then return s.state; end if;
+  if exists (select from sluice.running_jobs r where r.job_id = any (s.refused) and r.admitted_at >= s.probe_at) then
+    return 'stopped';  -- a refused job is running as the probe
+  end if;
+  -- Nothing waits: no job is ready, and no refused job is in its backoff.
   if not fn.has_other_job(s.lane_id, '{}')
      and not exists (select from sluice.parked_jobs p where p.job_id = any (s.refused) and p.state = 'scheduled') then return s.state; end if;
   s.refused := fn.with_sealed_fellows(s.refused);
   select r.job_id into v_next from sluice.ready_jobs r where r.lane_id = s.lane_id and r.job_id <> all (s.refused) order by r.rank, r.seq limit 1;
+  -- The next job has the same credentials and can try, or a running call may still decide.
   if found and not fn.passes_stop(s, v_next) or exists (select from sluice.running_jobs r where r.lane_id = s.lane_id) then return s.state; end if;
   return 'stopped';
 end $$;

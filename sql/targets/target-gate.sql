@@ -1,8 +1,6 @@
 -- Tells a claim (sql/claim/5-gates/gates.sql) how many calls may start after a 429, in an outage or under a reported
--- quota. The result is a "gate": a number of calls, or a time until which none may start. It comes from the rows of
--- `targets`, each for an upstream, account, host or limit (targets.sql). No call starts before a row's `until`. After
--- that, `ramp` calls may be in flight. At a ramp of 1, the single call is the "probe", which tests the API.
--- A group is a queue at an upstream, and a lane is its jobs of one tenant and account.
+-- quota. It reads the rows of `targets`, each for an upstream, account, host or limit (targets.sql). No call starts
+-- before a row's `until`. After that, `ramp` calls may be in flight. At a ramp of 1, the single call is the probe.
 
 -- Combines the rows with these keys (fn.target_keys). A claim calls it once for the rows of the whole group (p_lane
 -- null), and then for each lane. p_is_live: for calls through the gateway, which ignore an outage and its ramp.
@@ -14,7 +12,7 @@ declare
   v_target sluice.targets;
   v_rank int;
   v_seq bigint;
-  passes_at timestamptz;
+  passes_at timestamptz;  -- when the job at v_rank and v_seq may pass a small outage; null: none may
 begin
   for v_target in
     select x.* from fn.target_keys(p_group.upstream, p_scope, p_host, p_group.shared_limits || p_group.partition_limits, array[p_limit_scope]) k
@@ -46,13 +44,14 @@ begin
         v_target.name));
       continue;
     end if;
+    -- An account whose last call has failed would be a poor probe of its host.
     if v_target.kind = 'upstream' and v_target.failed_job is not null and p_scope <> '' and not p_is_live then
       gate := fn.both(gate, fn.yield_probe(p_group, p_scope, p_now));
     end if;
     if v_target.memory ? 'blamed' and not p_group.fifo then
       gate.defers := gate.defers || fn.deferred_jobs(v_target, p_now);
     end if;
-    continue when not fn.limits_calls(v_target) and v_target.pace_in_flight is null;
+    continue when not fn.limits_calls(v_target) and v_target.pace_in_flight is null;  -- any number may start
     -- If another lane has a better job for the probe, this lane waits for a moment.
     if p_lane is not null and v_target.ramp = 1 and v_target.kind <> 'host' and fn.recheck_at(v_target.until) > p_now
         and coalesce(fn.invited_lane(v_target) <> p_lane, fn.leaves_probe(v_target, p_group.fifo, p_lane)) then
@@ -69,7 +68,7 @@ begin
     end if;
     if fn.probes_path(v_target, p_now) and not p_is_live then gate.probes_path := true; end if;
     -- The job that caused the cooldown may be the only one that fails, so the probe is another job if there is one.
-    -- fn.position_before_probe (sql/claim/7-take/probes.sql) chooses the job.
+    -- fn.position_before_probe (sql/claim/7-take/probes.sql) chooses it. A throttled pack is halved instead.
     if v_target.ramp = 1 and gate.calls <= 1 and v_target.job_id is not null and v_target.kind <> 'host'
        and not p_group.fifo and v_target.memory #> '{wave,isOfPack}' is null then
       gate.probe_excludes := fn.heads_of(array[v_target.job_id]);
@@ -80,7 +79,7 @@ begin
   return gate;
 end $$;
 
--- Whether the next probe is a GET of `outage.probe_path`, and no job (src/engine/decisions/targets/outage.ts).
+-- Whether the next probe is a GET of `outage.probe_path`, and no job. From `jobProbeMs` on, a job probes again.
 create function fn.probes_path(t sluice.targets, p_now timestamptz) returns boolean language sql immutable as $$
   select t.ramp = 1 and t.outage_since is not null and (t.memory ->> 'jobProbeMs')::float8 > fn.ms_of(p_now)
 $$;
@@ -103,6 +102,7 @@ begin
   return exists (
     select from unnest(case t.kind when 'limit' then fn.groups_under(array[t.name::text collate "default"])
                                    else array(select x.id from sluice.lane_groups x where x.upstream = t.name) end) x (id)
+     -- The lanes of the target, with one branch for each index: open, closed, or of one account.
      cross join lateral (select y.id from sluice.lanes y where y.group_id = x.id and t.partition_key = '' and y.closed_by is null
                          union all select y.id from sluice.lanes y where y.group_id = x.id and t.partition_key = '' and y.closed_by <> 'empty'
                          union all select y.id from sluice.lanes y
@@ -145,6 +145,8 @@ begin
        cross join lateral fn.route_of(g.upstream, g.partition_limits, l.partition_key) r
        where t.partition_key = case t.kind when 'upstream' then r.scope when 'host' then r.host else '' end);
   end if;
+  -- The ramp, or twice the accepted calls if that is more, less the calls since the cooldown. An outage does not count
+  -- live calls (tickets).
   return (select least(t.ramp + greatest(0, 2 * count(*) filter (where j.admitted_at between t.until and v_accepted_until) - t.ramp)
                          - count(*) filter (where j.admitted_at >= t.until and (t.reason <> 'outage' or j.rank <> fn.ticket_rank())),
                        fn.paced_in_flight(t) - count(*), fn.calls_within_quota(t, v_groups, v_lanes))

@@ -1,6 +1,6 @@
--- Finds the rows of `targets` that apply to a lane (the jobs of one tenant, queue, upstream and account). A "target" is
--- the calls that wait together after a 429 or in an outage. It is one account if that has its own origin or a limit
--- counts by partition, and otherwise the whole upstream. A lane also obeys the rows of its host and its limits.
+-- Finds the rows of `targets` that apply to a lane. A "target" is the calls that wait together after a 429 or in an
+-- outage. It is one account if that has its own origin or a limit counts by partition, and otherwise the whole
+-- upstream. A lane also obeys the rows of its host and its limits.
 --
 -- A healthy target has no row. src/engine/decisions/targets decides what the rows say, sql/settle/target-changes.sql
 -- stores them, and claims obey them through target-gate.sql. A "scope" is the `partition_key` of a row.
@@ -39,7 +39,7 @@ create function fn.target(p_kind text, p_name text, p_partition text) returns se
 $$;
 
 -- The `partition_key` of the row of one partition. An empty one stands for the whole, so jobs without a key get a space, which
--- no key can be.
+-- no key can be. btrim() turns a scope back into the key.
 create function fn.partition_scope(p_partition_key text) returns text language sql immutable as $$
   select case when p_partition_key = '' then ' ' else p_partition_key end
 $$;
@@ -54,7 +54,7 @@ create function fn.cooldowns() returns table (kind text, name text, partition_ke
   select case x.kind when 'limit' then 'limit' else 'upstream' end, x.name, x.partition_key, t.until, t.ramp, t.reason, t.status, t.header,
          t.job_id, t.at
     from sluice.targets x
-   -- The next jobs are read only where the tokens nearly ran out, because an upstream can have many accounts.
+   -- The next jobs are read only where the reported tokens last for one call, because there can be many accounts.
    cross join lateral unnest(array[case when x.quota_tokens is not null and x.memory #> '{quota,window,calls}' = '1'
                                         then fn.with_quota_wait(x) else x end]) t
    where x.kind <> 'host' or x.partition_key = ''
@@ -73,7 +73,7 @@ language sql as $$
 $$;
 
 -- A limit by partition has begun or ceased to cover a group of this upstream, so its jobs have other targets. A throttle of the old
--- ones still applies: for the whole host, or for the whole upstream.
+-- ones still applies: the longest one at the upstream's own origin moves to the host, or to the whole upstream.
 create function fn.carry_throttles(p_upstream text, p_to_partitions boolean) returns void language sql as $$
   insert into sluice.targets as x (kind, name, version, until, ramp, reason, status, header, job_id, at)
   select case when p_to_partitions then 'host' else 'upstream' end, t.name, txid_current(), t.until, 1, t.reason, t.status, t.header, t.job_id, t.at

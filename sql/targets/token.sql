@@ -1,6 +1,6 @@
--- Fetches OAuth tokens on demand, so that an idle account is never refreshed. If a lane (the jobs of one tenant, queue,
--- upstream and account) has no usable token, the claim closes it and sets `fetch_at` (fn.judge_token). A worker
--- (src/engine/io/tokens) leases the fetch (fn.lease_tokens), then stores the token and wakes the lanes (fn.end_fetch).
+-- Fetches OAuth tokens on demand, so that an idle account is never refreshed. If a lane has no usable token, the claim
+-- closes it and sets `fetch_at` (fn.judge_token). A worker (src/engine/io/tokens) leases the fetch (fn.lease_tokens),
+-- then stores the token and wakes the lanes (fn.end_fetch).
 --
 -- Both lock the row of the token before they close or wake lanes, so no wake-up is lost.
 
@@ -11,15 +11,17 @@ declare
   was_usable boolean := fn.is_usable(t, p_now);
   v_job uuid;
 begin
+  if t.upstream is null then return fn.open_gate(); end if;  -- the lane does not use OAuth
   if was_usable and fn.awaits_refresh(t, l.id) then
     return fn.closed_gate(fn.recheck_at(p_now), 'token', t.partition_key);
   end if;
-  if t.upstream is null or was_usable and (t.refresh_at > p_now or t.fetch_at is not null) then return fn.open_gate(); end if;
+  -- The token needs no refresh yet, or one is already requested.
+  if was_usable and (t.refresh_at > p_now or t.fetch_at is not null) then return fn.open_gate(); end if;
   select r.job_id into v_job from fn.first_jobs(l.id, 1) r;
-  if not found then return fn.open_gate(); end if;
+  if not found then return fn.open_gate(); end if;  -- an empty lane needs no token
   select * into t from sluice.tokens x where x.upstream = t.upstream and x.partition_key = t.partition_key for no key update skip locked;
   if not found then return case when was_usable then fn.open_gate() else fn.busy_gate() end; end if;
-  if t.refused_at is not null then
+  if t.refused_at is not null then  -- the provider has refused the credentials for good
     if fn.is_live(l.tenant) then return fn.closed_gate(fn.recheck_at(p_now), 'token', t.partition_key); end if;
     return fn.stop_for_refusal(g, l, t, v_job);
   end if;
@@ -29,7 +31,7 @@ begin
     perform set_config('sluice.wants_token', 'on', true);
   end if;
   if fn.is_usable(t, p_now) then return fn.open_gate(); end if;
-  -- A new token wakes only the lanes of its own upstream, and so no routed calls.
+  -- A new token wakes only its own upstream's lanes. Live calls that were routed to another upstream must check again.
   return fn.closed_gate(case when t.upstream = g.upstream then 'infinity' else fn.recheck_at(p_now) end, 'token', t.partition_key);
 end $$;
 
@@ -44,6 +46,7 @@ begin
   select * into a from sluice.accounts x where x.upstream = p_upstream and x.partition_key = p_partition;
   if p_partition <> '' then
     if a.tenant <> fn.tenant_of(p_tenant) then return t; end if;
+    -- Only an operator's account (`written_by` null) falls back on the credentials of the upstream.
     if a.credentials is null and a.written_by is null then
       select * into a from sluice.accounts x where x.upstream = p_upstream and x.partition_key = '';
     end if;
@@ -90,7 +93,7 @@ end $$;
 create function fn.stop_for_refusal(g sluice.lane_groups, l sluice.lanes, t sluice.tokens, p_job uuid) returns fn.gate language plpgsql as $$
 begin
   delete from sluice.stops s where s.lane_id = (select x.lane_id from sluice.stops x where x.lane_id = l.id for update skip locked);
-  if exists (select from sluice.stops s where s.lane_id = l.id) then return fn.busy_gate(); end if;
+  if exists (select from sluice.stops s where s.lane_id = l.id) then return fn.busy_gate(); end if;  -- it was locked
   insert into sluice.stops (lane_id, state, job_id, status, message, at) values (l.id, 'stopped', p_job, t.status, t.error, t.refused_at);
   return fn.closed_gate('infinity', 'stopped', g.upstream);
 end $$;
@@ -106,6 +109,7 @@ declare
   v_groups int[] := array(select g.id from sluice.lane_groups g where g.upstream = p_upstream);
 begin
   if p_partition = '' then
+    -- Any lane may use the upstream's own token. `<> 'empty'` is the condition of the index lanes_closed_until.
     perform fn.wake_lanes(array(select l.id from sluice.lanes l
                                  where l.group_id = any (v_groups) and l.closed_by <> 'empty' and l.opens_at = 'infinity'
                                    and l.closed_by = 'token' and l.closed_name = ''));
@@ -158,11 +162,11 @@ begin
         continue;
       end if;
       select * into v_account from sluice.accounts x where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
-      if not fn.is_oauth(v_account) then
+      if not fn.is_oauth(v_account) then  -- the credentials have changed since the token was requested
         update sluice.tokens x set fetch_at = null where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
         continue;
       end if;
-      v_until := v_now + (fn.token_timeout_ms(v_upstream_row) + 3000) * interval '1 millisecond';
+      v_until := v_now + (fn.token_timeout_ms(v_upstream_row) + 3000) * interval '1 millisecond';  -- 3 s to store it
       update sluice.tokens x set lease_id = p_lease, lease_until = v_until, fetch_at = v_until
        where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
       leases := leases || json_build_object(
@@ -206,22 +210,24 @@ begin
   if not found then return false; end if;
   is_newest := v_token.rotations = (p_fields ->> 'rotations')::int;
   if v_token.lease_id is distinct from (p_fields ->> 'id')::uuid then
+    -- The lease is lost. Only a new refresh token is kept, because the provider may have ended the old one.
     if v_rotated is null or not is_newest then return false; end if;
     update sluice.tokens x set refresh_token = v_rotated, rotations = x.rotations + 1
      where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
     return v_token.refused_at is not null and v_token.credentials_version = (p_fields ->> 'credentialsVersion')::int;
   end if;
-  -- Also after a PUT, which may have changed only the secret of the client.
+  -- A new refresh token is kept even after a PUT, which may have changed only the secret of the client.
   if v_rotated is not null then select v_rotated, v_token.rotations + 1 into v_token.refresh_token, v_token.rotations; end if;
   if v_token.credentials_version <> (p_fields ->> 'credentialsVersion')::int or p_fields ->> 'kind' = 'refused' and not is_newest then
-    null;  -- the result says nothing about what is stored now
+    null;  -- the result is about credentials or a refresh token that have been replaced since
   elsif p_fields ->> 'kind' = 'success' then
     v_token.version := v_token.version + 1;
     v_token.fetched_at := v_now;
     v_token.access_token := decode(p_fields ->> 'accessToken', 'base64');
     v_token.refresh_at := coalesce(v_began + (p_fields ->> 'refreshAfterMs')::float8 * interval '1 millisecond', 'infinity');
     v_token.usable_until := coalesce(v_began + (p_fields ->> 'usableForMs')::float8 * interval '1 millisecond', 'infinity');
-    -- A token that waits longer for its first call may have expired, so it is replaced once more.
+    -- 'infinity': this token replaces one that the API refused. Its trial begins now. If it is refused after that, it
+    -- may just have expired, and is replaced again. The trial has no end if the previous token never worked either.
     if v_token.trial_until = 'infinity' and not v_token.replaces_unproven then v_token.trial_until := v_now + fn.token_trial(); end if;
     select 0, null, null, null, null into v_token.failures, v_token.error_code, v_token.status, v_token.error, v_token.retry_at;
   else
@@ -242,7 +248,7 @@ begin
   return false;
 end $$;
 
--- For how long a token that may soon expire counts as new. If a new token is refused, its age is not the cause.
+-- The "trial": for how long a token counts as new. If the API refuses a new token, its age is not the cause.
 create function fn.token_trial() returns interval language sql immutable as $$
   select interval '5 seconds'
 $$;

@@ -18,6 +18,7 @@ begin
   loop
     own := fn.with_size(r, size);
     if least_rule.name is not null then
+      -- A bucket has the size 0 only while its account pauses it, so that size does not count.
       own.burst := case when r.algorithm = 'token_bucket'
                         then coalesce(least(nullif(fn.bucket_size(own), 0), nullif(fn.bucket_size(least_rule), 0)), 0) else 0 end;
       own."limit" := least(own."limit", least_rule."limit");

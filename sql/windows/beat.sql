@@ -25,6 +25,7 @@ declare
   v_at_us bigint;
 begin
   if b.length_us is null or p_start = 'infinity' then return p_start; end if;
+  -- Rounds down to a beat. To use a margin, a quarter of the lead is enough. If that beat is past, ignore the margin.
   v_at_us := (fn.us_of(p_start) - greatest(b.lead_us, p_margin_us + b.lead_us / 4)) / b.length_us * b.length_us;
   if v_at_us <= p_now_us then v_at_us := (fn.us_of(p_start) - b.lead_us) / b.length_us * b.length_us; end if;
   return least(p_start, fn.at_us(greatest(v_at_us, fn.next_beat_us(b.length_us, p_now_us))));

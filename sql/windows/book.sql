@@ -1,6 +1,6 @@
 -- Lets a claim (sql/claim/7-take/take.sql) "book" a call: find the earliest time at which all rate windows of the job
--- have room, and charge them for that time. The worker waits until then, and must send the call within a short time,
--- its "permit". For example, an empty bucket that gains a token every 50 ms can book starts in 50 and 100 ms.
+-- have room, and charge them for that time. The worker waits until then.
+-- For example, an empty bucket that gains a token every 50 ms can book starts in 50 and 100 ms.
 --
 -- The window is stored as of the claim, overdrawn by room that surely returns before the start: here, with -2 tokens.
 -- So no later claim finds room before that start, even in a release without bookings (docs/internals/design.md).
@@ -25,11 +25,13 @@ create function fn.free_room(h fn.locked_window) returns bigint language sql imm
   select fn.window_room(h.state, h.rule) - h.saved - h.kept
 $$;
 
--- Future room cannot be booked if other jobs compete for it, or after the clock was set back.
+-- Whether this claim may book future room of the window.
 create function fn.can_book(h fn.locked_window) returns boolean language plpgsql immutable as $$
 begin
-  return fn.is_bookable(h.rule) and h.saved = 0 and h.is_awaited is null and h.waiters is null and coalesce(cardinality(h.rivals), 0) <= 1
-     and ((h.state).anchor_at > fn.at_us(h.now_us)) is not true;
+  return fn.is_bookable(h.rule)
+     and h.saved = 0 and h.is_awaited is null  -- no job with an earlier turn waits for room
+     and h.waiters is null and coalesce(cardinality(h.rivals), 0) <= 1  -- nor does a spaced lane or another flow
+     and ((h.state).anchor_at > fn.at_us(h.now_us)) is not true;  -- the clock was not set back
 end $$;
 
 -- Whether room that has yet to return can be booked. A fixed window returns all its room at once, so one claim serves it anyway.
@@ -114,12 +116,13 @@ $$;
 -- (src/db/notices.ts). null: any. The notification is sent with the commit, so it also arrives if the writer dies.
 create function fn.recall(p_upstreams text[], p_partition text, p_lane bigint) returns void language plpgsql as $$
 begin
-  -- A payload has at most 8,000 bytes.
+  -- A payload has at most 8,000 bytes, so a long list becomes "any upstream".
   perform pg_notify('sluice_recall', json_strip_nulls(json_build_object(
     'upstreams', case when cardinality(p_upstreams) <= 64 then p_upstreams end, 'partitionKey', p_partition, 'laneId', p_lane))::text);
 end $$;
 
--- Recalls the calls that a row of `targets` covers, after its cooldown has begun or grown.
+-- Recalls the calls that a row of `targets` covers, after its cooldown has begun or grown. p_scope is '' for all
+-- partition keys, and ' ' for the jobs without one.
 create function fn.recall_target(p_kind text, p_name text, p_scope text) returns void language plpgsql as $$
 declare
   v_groups int[] := case when p_kind = 'limit' then fn.groups_under(array[p_name collate "default"]) end;
@@ -141,7 +144,8 @@ begin
   return exists (select from fn.find_window(p_limit, p_partition) n where fn.returns_margins(n.state, p_now));
 end $$;
 
--- How much earlier than at p_opens a window can have room, because it waits for a recent call that may yet return its margin.
+-- How much earlier than at p_opens a window can have room. If p_opens is over half a period away, the window waits for
+-- a recent call, which may yet return its margin.
 create function fn.pending_margin_us(w sluice.rate_windows, r sluice.rate_limits, p_now timestamptz, p_opens timestamptz) returns bigint
 language sql immutable as $$
   select case when r.algorithm = 'sliding_window' and p_opens > fn.at_us(fn.us_of(p_now) + r.per_seconds * 500000::bigint)

@@ -28,7 +28,7 @@ create function fn.highest_charge(r sluice.rate_limits) returns bigint language 
   select case when fn.is_job_limit(r.name) then fn.window_largest_cost(r) end
 $$;
 
--- The costs of the first ready job of a lane (the jobs of one tenant, queue, upstream and account). null: it has none.
+-- The costs of the first ready job of a lane. null: it has none.
 create function fn.next_costs(p_lane bigint, p_windows fn.locked_window[]) returns bigint[] language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
@@ -43,7 +43,7 @@ end $$;
 -- of any window that all lanes use, times the smallest capacity of these windows, and at least 1.
 create function fn.price_of(p_costs bigint[], p_windows fn.locked_window[]) returns fn.price language plpgsql as $$
 declare
-  price fn.price := row(p_costs, 1, false);
+  price fn.price := row(p_costs, 1, false);  -- costs, virtual_cost, is_too_large
   unit bigint := fn.lane_time_unit(p_windows);
   r sluice.rate_limits;
 begin

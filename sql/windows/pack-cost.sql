@@ -6,12 +6,11 @@ create function fn.sums_items(r sluice.rate_limits) returns boolean language sql
   select r.per_item is true or r.cost_from is not null
 $$;
 
--- For each window, whether it counts the sum.
 create function fn.summing_windows(p_windows fn.locked_window[]) returns boolean[] language sql immutable as $$
   select array(select fn.sums_items(h.rule) from unnest(p_windows) h)
 $$;
 
--- The costs of a pack with one more job. null: the job raises a cost beyond p_room.
+-- The costs of a pack with one more job. p_sums: fn.summing_windows. null: the job raises a cost beyond p_room.
 create function fn.joined_costs(p_pack bigint[], p_job bigint[], p_sums boolean[], p_room bigint[]) returns bigint[]
 language plpgsql immutable as $$
 declare
@@ -39,7 +38,7 @@ begin
   return p_room.free;
 end $$;
 
--- In the form of the `costs` of a job. null: no limit applies.
+-- As {limit: cost}, without the internal limits that `live_reserve` adds. null: no limit applies.
 create function fn.costs_by_limit(p_costs bigint[], p_windows fn.locked_window[]) returns jsonb
 language sql stable as $$
   select jsonb_object_agg((h.rule).name, p_costs[h.ordinality])

@@ -16,15 +16,15 @@ begin
   for booking in
     select b.*, c.*
       from (select e.lane_id, max(e.charges) as charges, min(e.latest_at) as latest_at, min(e.patient_at) as patient_at,
-                   bool_or(e.is_excused) as is_excused,
-                   array_agg(e.job_id) filter (where e.latest_at is not null) as jobs,
+                   bool_or(e.is_excused) as is_excused,  -- the call has spent no attempt
+                   array_agg(e.job_id) filter (where e.latest_at is not null) as jobs,  -- null: the call has succeeded
                    -- `asks_first`: a GET checks the effect of this call before the repeat, and costs too.
                    1 + count(*) filter (where e.asks_first) as calls
               from unnest(p_ended) e
              group by e.lane_id, coalesce(e.pack_id, e.job_id)
-            having count(e.latest_at) + count(e.failed_for) > 0) c
+            having count(e.latest_at) + count(e.failed_for) > 0) c  -- a repeat follows, or one has succeeded
      cross join lateral fn.budgets_of(c.lane_id, c.charges) b
-     where b.is_long or c.patient_at is not null
+     where b.is_long or c.patient_at is not null  -- only a job that is out of attempts has `patient_at`
      order by b.id, c.latest_at nulls first
   loop
     if booking.jobs is null then
@@ -34,12 +34,12 @@ begin
       continue;
     end if;
     v_due := fn.spend_budget(booking.id, booking.cost * booking.calls, booking.savings, p_now);
-    continue when v_due <= p_now;
+    continue when v_due <= p_now;  -- the budget is not in debt
     if booking.is_long and not booking.is_excused then
       v_due := fn.repeat_in_debt(booking.id, booking.cost * booking.calls, booking.savings, booking.jobs[1],
-                                 booking.patient_at is null, v_due, p_now);
+                                 p_has_attempts => booking.patient_at is null, p_due => v_due, p_now => p_now);
     else
-      -- An outage spaces its probes itself.
+      -- A short limit, or an outage, which spaces its probes itself.
       v_due := least(v_due, coalesce(booking.patient_at, p_now));
     end if;
     v_due := least(v_due, booking.latest_at);
@@ -95,7 +95,8 @@ declare
     select p from sluice.parked_jobs p where p.budget_id = p_budget order by p.due_at limit 1);
   v_at timestamptz := greatest(own.due_at, p_now + (p_now - least(own.failing_since, ahead.failing_since)) / 4);
 begin
-  -- The API may be down, so one of the waiting jobs keeps trying.
+  -- The API may be down, so one waiting job keeps trying, with pauses of a quarter of the time since the failures
+  -- began. This job does, unless the first waiting job (`ahead`) is due by about then.
   if is_small_debt and (ahead.due_at <= v_at + interval '1 minute') is not true then
     return least(p_due, v_at);
   end if;
@@ -128,7 +129,8 @@ begin
   -- No repeat follows a live call.
   if r.rank = fn.ticket_rank() then return null; end if;
   foreach v_end in array array[v_time_ends, v_key_ends, r.expires_at] loop
-    -- No pause of a job without attempts fits after that call.
+    -- "Shortly before" is a fortieth of the whole time, up to 450 s. It is at least half the current pause. No pause of
+    -- a job without attempts fits after that call.
     v_end := v_end - greatest(o.delay_ms / 2 * k_ms, least('450 seconds', (v_end - v_since) / 40));
     if v_end > p_now then v_latest := least(v_latest, v_end); end if;
   end loop;
@@ -147,7 +149,7 @@ declare
   has_found boolean := false;
 begin
   foreach e in array p_ended loop
-    continue when e.failed_for is null;
+    continue when e.failed_for is null;  -- not a success after a failure
     if e.failed_for > interval '30 seconds' then
       v_jobs := fn.lock_next_repeats(e.lane_id) || array(
         select y.job_id
@@ -190,7 +192,7 @@ begin
    where p.job_id = any (array(select unnest(fn.lock_next_repeats(l.id)) from unnest(v_lanes) l (id)));
 end $$;
 
--- The first few jobs that a budget delays in a lane (the jobs of one tenant, queue, upstream and account).
+-- The first few jobs that a budget delays in a lane.
 create function fn.lock_next_repeats(p_lane bigint) returns uuid[] language plpgsql set sluice.plan = 'no_sorts' as $$
 begin
   return array(select p.job_id from sluice.parked_jobs p where p.lane_id = p_lane and p.budget_id is not null

@@ -1,6 +1,5 @@
--- Start-time fair queuing: the arithmetic by which a claim (sql/claim/3-contest) shares a rate window among "flows". A
--- flow is the jobs of one tenant in one "group", which is a queue at an upstream. The tenant's live calls (those
--- through the gateway) are a separate flow.
+-- Start-time fair queuing: the arithmetic by which a claim (sql/claim/3-contest) shares a rate window among flows. A
+-- tenant's live calls (those through the gateway) are a separate flow.
 --
 -- The flow with the lowest virtual time goes next. Its time then grows by the share of the window that it took, divided
 -- by the relative weight of its queue: by 0.1 for 10 calls of 100, or by 0.05 at twice the lowest weight. Times are

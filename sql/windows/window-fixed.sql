@@ -26,6 +26,7 @@ begin
   return w;
 end $$;
 
+-- A charge from before the open window no longer counts, so it needs no correction.
 create function fn.fixed_correct(w sluice.rate_windows, charged_us bigint, difference bigint)
 returns sluice.rate_windows language sql immutable as $$
   select case when fn.us_of(w.anchor_at) <= charged_us then fn.fixed_add(w, charged_us, difference) else w end

@@ -15,7 +15,7 @@ returns sluice.rate_windows language plpgsql immutable as $$
 declare
   v_width bigint := r.per_seconds::bigint * 10000;
   v_horizon bigint := r.per_seconds::bigint * 1000000 + (40 + r.slack_ms)::bigint * 1000;
-  -- Permits end half a period after the start at the latest.
+  -- Permits end half a period (50 slots) after the start at the latest. 3 more slots allow for rounding.
   v_slots int := (v_horizon + fn.max_booking_us()) / v_width + 50 + 3;
   v_tail bigint;
   v_slot int;
@@ -42,7 +42,7 @@ begin
 end $$;
 
 -- Moves what counts into a ring of another size. Each charge moves to the latest time that it can stand for.
--- A released charge lies before its call by the old margin, so a smaller margin moves all charges by the difference.
+-- A charge that has returned its margin lies that much before its call, so a smaller margin shifts all charges.
 create function fn.sliding_rebuild(old sluice.rate_windows, p_width bigint, p_horizon bigint, p_slots int, now_us bigint)
 returns sluice.rate_windows language plpgsql immutable as $$
 declare
@@ -68,6 +68,7 @@ begin
   return w;
 end $$;
 
+-- A charge outside the ring goes to its nearest end. A refund (cost < 0) is dropped unless its slot still has it.
 create function fn.sliding_add(w sluice.rate_windows, charged_us bigint, cost bigint)
 returns sluice.rate_windows language plpgsql immutable as $$
 declare

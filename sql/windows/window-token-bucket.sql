@@ -2,6 +2,7 @@
 -- `level` is the number of tokens at `anchor_at`; `used` is how many are missing, rounded up. The level is below 0 after calls that
 -- have cost more than was charged for them, and before booked starts.
 
+-- Without a `burst`, the tokens of one second, rounded up.
 create function fn.bucket_size(r sluice.rate_limits) returns bigint language sql immutable as $$
   select case when r.burst > 0 then r.burst::bigint
               else (coalesce(r."limit", 0)::bigint + r.per_seconds - 1) / r.per_seconds end

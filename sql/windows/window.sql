@@ -1,6 +1,6 @@
 -- Rate windows: how much a limit has admitted, how much room is left, and when there is more. Claims, settles and
--- reports call these pure functions with a limit `r` and its counter `w`, which they first "roll" to the present. An
--- admitted call must leave within a short time, its "permit". Times are microseconds since 1970.
+-- reports call these pure functions with a limit `r` and its counter `w`, which they first "roll" to the present. Times
+-- are microseconds since 1970. The largest integer, 2147483647, stands for "unlimited".
 --
 -- Each algorithm has its own file. A property test compares them with src/engine/model/windows/rate-window.ts.
 
@@ -55,7 +55,7 @@ declare
   v_charged_us bigint := fn.window_charged_us(r, now_us, permit_ms);
 begin
   if r."limit" is null then return w; end if;
-  -- While a sliding window has a later charge, an earlier permit can outlast this one.
+  -- Notes the longest open permit. If a sliding window's newest slot ends after this charge, that can be an older one.
   w.permit_ms := greatest(ceil(permit_ms), case when (w.head + 1) * w.width_us > v_charged_us then w.permit_ms end);
   return fn.window_add(w, r, v_charged_us, cost);
 end $$;
@@ -114,7 +114,6 @@ returns sluice.rate_windows language sql immutable as $$
     else fn.no_algorithm(w.algorithm, w) end
 $$;
 
--- A window that has admitted nothing.
 create function fn.window_empty(r sluice.rate_limits, p_partition text, now_us bigint)
 returns sluice.rate_windows language plpgsql immutable as $$
 declare
@@ -138,11 +137,9 @@ create function fn.window_largest_cost(r sluice.rate_limits) returns bigint lang
   select case when coalesce(r."limit", 0) = 0 then 2147483647 else fn.window_capacity(r) end
 $$;
 
--- How long an admission at now_us may wait for its start, in milliseconds. null: no limit on starts, so no permit is
--- needed.
--- wanted_ms: how long the worker needs. The permit is half a period at most, so that a distant worker costs only a part of
--- the quota. Otherwise, it is a hundredth of the period, which leaves time to open a connection. This is a second at most,
--- because a change of the limit waits for the longest permit.
+-- The permit of an admission at now_us. null: no limit on starts. It is a hundredth of the period, to open a
+-- connection, from 40 ms to 1 s, because a change of the limit waits for the longest permit. A distant worker gets the
+-- wanted_ms that it needs, but half a period at most, so that it costs only a part of the quota.
 create function fn.window_permit_ms(w sluice.rate_windows, r sluice.rate_limits, now_us bigint, wanted_ms float8)
 returns float8 language sql immutable as $$
   select case when r."limit" is not null then

@@ -20,7 +20,7 @@ begin
                   where t.trial_until is not null);  -- no call has been accepted since a token was refused
 end $$;
 
--- The State (state.ts) for those of p_jobs that the worker still has leased. Costly fields are read only for refused
+-- The State (state.ts) for the p_jobs that the worker still has leased. Costly fields are read only for refused
 -- calls (p_refused), and for `counted` ones, which count as in flight, as probes do.
 create function fn.read_state(p_worker uuid, p_jobs uuid[], p_refused uuid[]) returns text language plpgsql
 set sluice.plan = 'lookups generic' as $$

@@ -27,6 +27,7 @@ begin
   if strpos(p_json, '\u') = 0 or strpos(p_json, k_kept) > 0 then return p_json; end if;
   p_json := replace(p_json, '\\', k_kept || k_kept);
   if current_setting('server_encoding') = 'UTF8' then
+    -- A complete surrogate pair is valid, so it stays.
     p_json := regexp_replace(p_json, '\\(ud[89ab]..)\\(ud[c-f]..)', k_kept || '\1' || k_kept || '\2', 'gi');
     refused := '\\(u0000|ud[89a-f][0-9a-f]{2})';
   end if;

@@ -2,7 +2,7 @@
 -- *ticket*: a job without a request. The request stays in the process that received it, so only that process claims the
 -- ticket. These functions tell tickets from jobs; sql/live/ticket-store.sql stores them.
 --
--- Tickets wait in lanes (waiting lines) of their own, under a made-up tenant: `acme/live` for the tenant `acme`. A
+-- Tickets wait in lanes of their own, under a made-up tenant: `acme/live` for the tenant `acme`. A
 -- ticket is never parked or done. A ready ticket expires within seconds unless its process renews it. To repeat a call,
 -- the process posts the ticket again, and the ticket keeps its position (`seq`).
 

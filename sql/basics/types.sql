@@ -1,10 +1,6 @@
 -- The composite types that the functions pass to each other. Most belong to the *claim*, which leases jobs to a worker
 -- (sql/claim/claim.sql), or to the *settle*, which records how their calls ended.
---
--- A *lane* has the jobs of one queue, upstream, tenant and partition key. A *group* is all lanes of a queue at an
--- upstream. A *window* is the counter of a rate limit, and *room* its unused quota. A *virtual time* is past usage: the
--- lowest goes next. A *slot* runs one call. A *ticket* stands for a live call of the gateway. A *target* is an API, or
--- a partition, that can fail as a whole. A *pace* spaces calls. To *book* is to lease a job for a later start.
+-- *Room* is the unused quota of a rate window. To *book* is to lease a job for a later start.
 
 -- How often claims come for lanes that wait, and how long before a start they come at least (beat.sql).
 create type fn.beat as (length_us int, lead_us int);
@@ -17,7 +13,7 @@ create type fn.gate as (
   horizon_us bigint,      -- earlier starts can be booked; null: none can
   opens_at timestamptz,   -- null: open
   closed_by text,         -- why it is closed
-  closed_name text,
+  closed_name text,       -- the limit, queue or upstream that has closed it
   tracks_in_flight boolean,  -- something counts the calls in flight, so the leases must be countable
   is_probe boolean,          -- the next call tests a target, and the lane may choose its job (probes.sql)
   risks_one_job boolean,     -- the next call tests an outage or refused credentials, so it is for one job only
@@ -99,7 +95,7 @@ create type fn.member as (
   lane_group sluice.lane_groups, weight float8, gate fn.gate, partition_rules sluice.rate_limits[],
   tracks_in_flight boolean,
   has_lane_gates boolean, -- windows, targets, stops, tokens or an order may close single lanes
-  may_close boolean,      -- the claim has locked the group (wake.sql)
+  blocks_wakers boolean,  -- the claim has locked the group, so closing it loses no wake-up (wake.sql)
   has_tokens boolean,     -- the upstream or one of its accounts has OAuth credentials (token.sql)
   has_sizes boolean,      -- accounts may size its windows (account-limits.sql)
   has_hosts boolean,      -- accounts of the upstream have addresses of their own
@@ -119,7 +115,7 @@ create type fn.contest as (
 );
 
 -- The slots that a claim offers to a group (offers.sql).
-create type fn.offer as (id int, starts int, weight float8, may_prefetch boolean);
+create type fn.offer as (id int, slots int, weight float8, may_prefetch boolean);
 
 -- A position in the order of a lane.
 create type fn.position as (rank int, seq bigint);
@@ -261,7 +257,7 @@ create type fn.lane_result as (
 create type fn.flow_result as (
   picks fn.picked_job[], windows fn.locked_window[], costs bigint[], bytes bigint, tracks_in_flight boolean,
   has_more boolean,       -- another visit may get more jobs
-  busy boolean,
+  busy boolean,           -- it has skipped something that another transaction has locked
   lanes_read int,
   gate fn.gate, retry_at timestamptz,
   emptied bigint[],       -- lanes without a ready job after this visit
@@ -312,7 +308,7 @@ create type fn.claim_state as (
   finished int[],         -- groups that have nothing more for this claim
   has_more boolean,       -- another claim would get more jobs at once
   needs_slots boolean,    -- jobs are left that have no slot
-  busy boolean,
+  busy boolean,           -- it has skipped something that another transaction has locked
   retry_at timestamptz    -- when an ordering key, or a group that stays open, may have a job
 );
 
@@ -436,7 +432,7 @@ begin
   foreach v_type in array array[
     'fn.booking', 'fn.candidate', 'fn.contest', 'fn.done_job', 'fn.ended', 'fn.flow', 'fn.flow_result', 'fn.gate',
     'fn.locked_window', 'fn.lane_result', 'fn.leased', 'fn.mark', 'fn.pack', 'fn.picked_job', 'fn.position', 'fn.room',
-    'fn.slot_shares', 'fn.visit', 'fn.judged_lane', 'fn.waiting_job']::regtype[]
+    'fn.slot_shares', 'fn.visit', 'fn.judged_lane', 'fn.waiting_job', 'fn.offer', 'fn.wait', 'fn.claimed']::regtype[]
   loop
     execute (
       select format(

@@ -1,9 +1,8 @@
--- A *claim* picks the jobs that a worker may start, charges their rate limits, and leases them to that worker. Ready
--- jobs wait in *lanes*, one for each queue, upstream, tenant and partition key. A *group* is the lanes of one queue at
--- one upstream, and a *flow* is one tenant's lanes in a group. The numbered folders follow the steps:
+-- A *claim* picks the jobs that a worker may start, charges their rate limits, and leases them to that worker.
+-- The numbered folders follow the steps:
 --
 --   1-due      makes due jobs ready, which opens their lanes. fn.claim then reads the groups that are due.
---   2-slots    offers each of these groups a share of the worker's free slots. A slot runs one call.
+--   2-slots    offers each of these groups a share of the worker's free slots.
 --   3-contest  gives the offered slots to the flows that compete for the same rate limits, in fair order.
 --   4-visit    goes through the lanes of one flow, and runs steps 5 to 7 for each.
 --   5-gates    says whether a pause, a cooldown or a FIFO order forbids a call, and locks the limits' counters.
@@ -28,11 +27,12 @@ declare
   next_us bigint;
 begin
   if v_claim.size is null then
-    return next fn.about_claim(json_build_object('leaseLost', true, 'memory', v_claim.memory));
+    return next fn.new_claimed(about => json_build_object('leaseLost', true, 'memory', v_claim.memory));
     return;
   end if;
+  -- The database was restored from a backup, so its ready jobs may already have been sent.
   if fn.has_new_origin() and fn.notice_restore(false) then
-    return next fn.about_claim(json_build_object('memory', v_claim.memory));
+    return next fn.new_claimed(about => json_build_object('memory', v_claim.memory));
     return;
   end if;
   job_time := fn.next_job_time('-infinity');
@@ -42,6 +42,7 @@ begin
   due := array(
     select g.id from sluice.lane_groups g where g.opens_at <= v_now order by g.opens_at limit fn.max_groups());
   if due <> '{}' then v_claim := fn.offer_slots(v_claim, due); end if;
+  -- More groups may be due. Claim again at once only after progress: a group was closed, or a job leased.
   if cardinality(due) = fn.max_groups() then
     v_claim.has_more := fn.postpone_groups(due, v_now) < cardinality(due) or v_claim.has_more or v_claim.leases <> '{}';
     v_claim.retry_at := least(v_claim.retry_at, fn.recheck_at(v_now));
@@ -53,7 +54,7 @@ begin
   if v_claim.leases <> '{}' then return query select * from fn.leased_jobs(v_claim.leases, v_claim.used); end if;
   if job_time is not null then job_time := fn.next_job_time(v_now); end if;
   next_us := fn.next_claim_us(least(v_claim.retry_at, job_time), v_now);
-  return next fn.about_claim(json_build_object(
+  return next fn.new_claimed(about => json_build_object(
     'more', v_claim.has_more or v_claim.bytes <= 0, 'short', v_claim.needs_slots, 'busy', v_claim.busy,
     'nextInMs', case when next_us is not null then greatest(0, next_us - fn.clock_us()) / 1000::float8 end,
     'nextIsBeat', coalesce(next_us % (v_claim.beat).length_us = 0, false),
@@ -73,8 +74,8 @@ begin
   v_claim.worker_id := p_request ->> 'workerId';
   v_claim.claim_id := p_request ->> 'claimId';
   v_claim.permit_ms := p_request ->> 'permitMs';
-  v_claim.beat := row(
-    (p_request #>> '{beat,lengthMs}')::float8 * 1000, (p_request #>> '{beat,leadMs}')::float8 * 1000);
+  v_claim.beat.length_us := (p_request #>> '{beat,lengthMs}')::float8 * 1000;
+  v_claim.beat.lead_us := (p_request #>> '{beat,leadMs}')::float8 * 1000;
   v_claim.free := p_request ->> 'slots';
   v_claim.tickets := coalesce(translate(p_request ->> 'tickets', '[]', '{}'), '{}');
   v_claim.live_slots := case when v_claim.tickets = '{}' then 0 else k_max_tickets end;
@@ -105,21 +106,13 @@ begin
   return v_claim;
 end $$;
 
--- More groups may be due than a claim reads. So the next claim reads these last. Returns how many are still due.
+-- Makes the next claim read these groups last. Returns how many are still due.
 create function fn.postpone_groups(p_groups int[], p_now timestamptz) returns int language plpgsql as $$
 begin
   update sluice.lane_groups x set opens_at = p_now, closed_by = null, closed_name = null
    where x.id = any (array(select g.id from sluice.lane_groups g where g.id = any (p_groups) and g.opens_at <= p_now
                               for no key update skip locked));
   return (select count(*) from sluice.lane_groups g where g.id = any (p_groups) and g.opens_at <= p_now);
-end $$;
-
-create function fn.about_claim(p_about json) returns fn.claimed language plpgsql immutable as $$
-declare
-  row fn.claimed;
-begin
-  row.about := p_about;
-  return row;
 end $$;
 
 -- When another claim may find jobs. p_retry_at: the earliest time that this claim has found in jobs, in ordering keys,

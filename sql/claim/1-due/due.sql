@@ -70,10 +70,10 @@ end $$;
 -- `recentChecks.fromUs` on, for two seconds.
 create function fn.check_orders(p_claim fn.claim_state) returns fn.claim_state language plpgsql as $$
 declare
-  k_long_search constant int := 1000;
+  k_long_search constant int := 1000;  -- index entries
   -- Another transaction has locked an ordering key. A small intake takes about this long.
   k_pause constant interval := interval '10 milliseconds';
-  k_commit_time constant interval := interval '1 second';
+  k_commit_time constant interval := interval '1 second';  -- a check can become visible this long after its time
   v_now timestamptz := fn.at_us(fn.clock_us());
   recent_until timestamptz := fn.at_us((p_claim.memory #>> '{recentChecks,untilUs}')::bigint);
   recent_from timestamptz :=

@@ -1,6 +1,5 @@
--- The last part of fn.run_contest, which has divided a worker's slots among *flows* (one tenant's lanes in a group). It
--- stores what they took from the rate limits, and decides when each *group* (one queue at one upstream) is due again. A
--- flow's *gate* says why and until when the flow must wait. Claims skip a closed group until its `opens_at`.
+-- The last part of fn.run_contest. It stores what the flows took from the rate limits, and decides when each group is
+-- due again. Claims skip a closed group until its `opens_at`.
 
 -- Stores the counters of the rate limits. A limit with the scope `process` is counted in the worker's memory.
 create function fn.close_contest(p_claim fn.claim_state, p_contest fn.contest) returns fn.claim_state
@@ -21,8 +20,8 @@ begin
   return p_claim;
 end $$;
 
--- The group p_nth stays open if a flow can go on. It *rests* if no lane is left open: it waits until a lane opens.
--- Otherwise, it is closed until the earliest gate of its flows opens.
+-- The group p_nth stays open if a flow is active or has an open gate. If no lane is left open, the group *rests* until
+-- one opens. Otherwise, it is closed until the earliest gate of its flows opens.
 create function fn.close_member(p_claim fn.claim_state, p_contest fn.contest, p_nth int) returns fn.claim_state
 language plpgsql as $$
 declare
@@ -32,53 +31,56 @@ declare
   v_flow fn.flow;
   earliest_gate fn.gate;
   flow_count int := 0;
-  goes_on boolean := false;
-  stays_open boolean := false;
+  has_active_flow boolean := false;  -- this claim could take more jobs, if it had slots
+  has_open_gate boolean := false;    -- another claim or worker may find jobs at once
   previous_was_served boolean := false;
   any_was_served boolean := false;
-  last_tenant text;
+  may_have_unread_tenants boolean;
+  last_tenant text;                  -- the next contest begins after this tenant
   lane_opens timestamptz;
 begin
   foreach v_flow in array p_contest.flows loop
     continue when v_flow.member <> p_nth;
     flow_count := flow_count + 1;
-    -- The next contest begins with the first tenant that was not served.
+    -- Move on past tenants that were served in a row. If the first was not served, it stays first.
     if v_flow.was_served and (flow_count = 1 or last_tenant is not null and previous_was_served) then
       last_tenant := v_flow.lane_tenant;
     end if;
     previous_was_served := v_flow.was_served;
     any_was_served := any_was_served or v_flow.was_served;
-    goes_on := goes_on or v_flow.is_active;
-    stays_open := stays_open or (v_flow.gate).opens_at is null;
+    has_active_flow := has_active_flow or v_flow.is_active;
+    has_open_gate := has_open_gate or (v_flow.gate).opens_at is null;
     if earliest_gate.opens_at is null or (v_flow.gate).opens_at < earliest_gate.opens_at then
       earliest_gate := v_flow.gate;
     end if;
   end loop;
+  -- The worker remembers the virtual times that belong to no window. `times` is empty if no flows competed.
   p_claim.memory := jsonb_set(p_claim.memory, '{groups}', jsonb_strip_nulls(
     coalesce(p_claim.memory -> 'groups', '{}') || jsonb_build_object(times_name, p_contest.times -> times_name)));
   if p_contest.times <> '{}' and any_was_served then
     perform fn.note_served(
       v_group.id, case when flow_count > 1 then coalesce(last_tenant, v_group.last_tenant) else '' end, v_now);
   end if;
+  may_have_unread_tenants := flow_count = fn.max_groups();  -- this bound applies to a group's tenants too
   lane_opens := fn.next_lane_opens(v_group.id);
-  if not goes_on then
+  if not has_active_flow then
     p_claim.finished := p_claim.finished || v_group.id;
-    -- The group may have more tenants than the contest has seen.
-    if flow_count = fn.max_groups() and any_was_served then p_claim.has_more := true; end if;
+    if may_have_unread_tenants and any_was_served then p_claim.has_more := true; end if;
   end if;
-  if goes_on or stays_open then
+  if has_active_flow or has_open_gate then
     p_claim.retry_at := least(p_claim.retry_at, lane_opens, earliest_gate.opens_at);
     -- A closed group can have joined the contest. Reopen it, because another worker may be able to serve it.
     if v_group.opens_at > v_now then perform fn.wake_groups(array[v_group.id]); end if;
-    if goes_on then p_claim.needs_slots := true; end if;
+    if has_active_flow then p_claim.needs_slots := true; end if;
   elsif earliest_gate.closed_by is null or earliest_gate.closed_by = 'rest' then
     if not fn.rest_group(v_group.id) then p_claim.retry_at := least(p_claim.retry_at, fn.recheck_at(v_now)); end if;
     p_claim.retry_at := least(p_claim.retry_at, lane_opens);
-    p_claim.has_more := p_claim.has_more or flow_count = fn.max_groups();
+    p_claim.has_more := p_claim.has_more or may_have_unread_tenants;
   else
+    -- Without the group's lock, a wake-up at this moment could be lost, so the group closes only briefly.
     earliest_gate.opens_at := least(
       earliest_gate.opens_at, lane_opens,
-      case when not p_contest.members[p_nth].may_close then fn.recheck_after_waker(earliest_gate, v_now) end);
+      case when not p_contest.members[p_nth].blocks_wakers then fn.recheck_after_waker(earliest_gate, v_now) end);
     perform fn.close_group(v_group.id, earliest_gate);
     p_claim.retry_at := least(p_claim.retry_at, earliest_gate.opens_at);
   end if;

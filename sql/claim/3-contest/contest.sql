@@ -1,11 +1,9 @@
--- Step 3 of a claim: a *contest* decides whose jobs get the slots that fn.offer_slots has offered to a *group* (one
--- queue at one upstream). The competitors are *flows*: the lanes of one tenant in one group. If a rate limit lacks
--- room, or calls must be spaced (a *pace*), the other groups that wait for it compete too. Each group is a *member*.
+-- Step 3 of a claim: a *contest* decides which flows get the slots that fn.offer_slots has offered to a group. If a
+-- rate limit lacks room, or a pace applies, the other groups that wait for it compete too. Each group is a *member*.
 --
--- The loop *visits* the flow that has used the least quota (next-flow.sql): it takes some jobs, and leases them. If the
+-- The loop visits the flow that has used the least quota (next-flow.sql): it takes some jobs, and leases them. If the
 -- flow's next job does not fit, room is saved for it (saved-room.sql), and later flows get only the rest. Saved room is
--- not stored, so a cancelled job leaves nothing to undo. A *window* is the counter of a rate limit. A *live* flow has
--- no jobs, but *tickets*, which stand for the gateway's waiting calls.
+-- not stored, so a cancelled job leaves nothing to undo. A *live* flow has tickets instead of jobs.
 
 -- p_starts: the slots on offer. p_has_others: other groups are due too.
 create function fn.run_contest(p_claim fn.claim_state, p_group int, p_starts int, p_has_others boolean)
@@ -19,8 +17,9 @@ declare
   v_flow fn.flow;
   v_member fn.member;
   v_result fn.flow_result;
-  starts int;
-  jobs int;
+  slots int;   -- that the visit may fill
+  jobs int;    -- that it may take, including prefetched ones
+  filled int;
   only_live boolean := false;
 begin
   p_claim.busy := p_claim.busy or v_contest.busy;
@@ -31,14 +30,15 @@ begin
     exit when nth is null;
     v_flow := v_contest.flows[nth];
     v_member := v_contest.members[v_flow.member];
-    starts := fn.visit_starts(p_claim, v_member, v_flow, p_starts);
-    jobs := starts + fn.visit_prefetch(p_claim, v_member, v_flow, starts);
+    slots := fn.visit_slots(p_claim, v_member, v_flow, p_starts);
+    jobs := slots + fn.visit_prefetch(p_claim, v_member, v_flow, slots);
     -- The offered slots are used up, so this flow waits for the next offer. Only live flows can go on.
     if jobs = 0 and p_starts = 0 then
       exit when p_claim.live_slots = 0;
       only_live := true;
       continue;
     end if;
+    -- Slots are left, but this group may not use them (free-slots.sql).
     if jobs = 0 then
       p_claim.needs_slots := true;
       v_contest.flows[nth].is_active := false;
@@ -49,9 +49,9 @@ begin
     v_result := fn.serve_flow(
       v_member, v_flow, fn.windows_of(v_contest.windows, v_member.lane_group, active_flows, v_flow.is_live),
       case when active_flows = 1 then jobs else least(jobs, greatest(1, visit_size)) end,
-      starts, p_claim, v_contest.now_us);
-    starts := least(starts, cardinality(v_result.picks));
-    p_claim := fn.lease_visit(p_claim, v_member, v_flow, v_result, starts, v_now);
+      slots, p_claim, v_contest.now_us);
+    filled := least(slots, cardinality(v_result.picks));
+    p_claim := fn.lease_visit(p_claim, v_member, v_flow, v_result, filled, v_now);
     -- Lanes that an intake is filling stay open, and the next visit would find the same ones.
     if v_result.emptied <> '{}' and fn.close_empty_lanes(v_result.emptied, v_now) = 0 and v_result.picks = '{}' then
       v_result.has_more := false;
@@ -68,7 +68,7 @@ begin
       -- The next paced start is for the ticket of another worker.
       exit when v_result.left_tickets > 0 and v_member.is_paced;
     else
-      p_starts := p_starts - starts;
+      p_starts := p_starts - filled;
     end if;
   end loop;
   return fn.close_contest(p_claim, v_contest);
@@ -76,13 +76,13 @@ end $$;
 
 -- The slots that a visit may fill. A live flow is always visited, so that room is left for the tickets of other
 -- workers. PostgreSQL inlines this function and the next, so they copy no argument.
-create function fn.visit_starts(c fn.claim_state, m fn.member, f fn.flow, p_offered int) returns int
+create function fn.visit_slots(c fn.claim_state, m fn.member, f fn.flow, p_offered int) returns int
 language sql stable as $$
   select case when f.is_live then greatest(1, c.live_slots) else least(p_offered, fn.slots_open_to(c, m.lane_group)) end
 $$;
 
 -- The jobs that a visit may take beyond its slots. They wait for a slot of their group, so the group must have one.
--- Jobs that can share a call wait in their lane, where more can join them.
+-- Calls that are paced or counted in flight must not wait there. Jobs for packs stay in their lane, where more join.
 create function fn.visit_prefetch(c fn.claim_state, m fn.member, f fn.flow, p_starts int) returns int
 language sql stable as $$
   select case when f.is_live or m.tracks_in_flight or m.is_paced or p_starts + fn.count_of(c.used, f.group_id) = 0
@@ -124,7 +124,7 @@ begin
   return p_claim;
 end $$;
 
--- The windows that a group or flow obeys. If several flows compete, `budget` bounds what one visit takes.
+-- The windows that a group or flow obeys. If several flows compete, one visit takes a quarter of an equal share.
 create function fn.windows_of(
   p_windows fn.locked_window[], g sluice.lane_groups, p_flows int, p_is_live boolean default false
 ) returns fn.locked_window[] language plpgsql immutable as $$
@@ -157,7 +157,7 @@ begin
   p_contest.flows[p_nth] := v_flow;
   foreach name in array v_flow.contested loop
     exit when p_result.picks = '{}';
-    share := cardinality(p_result.picks)::float8 / fn.nominal_capacity();
+    share := cardinality(p_result.picks)::float8 / fn.nominal_capacity();  -- unless `name` is a window
     rivals := array(select x from unnest(p_contest.flows) x where name = any (x.contested));
     for nth in 1 .. cardinality(p_result.windows) loop
       continue when (p_result.windows[nth].rule).name <> name;
@@ -170,7 +170,7 @@ begin
       name, fn.advance_flow(p_contest.times -> name, v_flow, rivals, share));
   end loop;
   foreach v_window in array p_result.windows loop
-    v_window.kept := 0;
+    v_window.kept := 0;  -- it applied only to the last lane
     if p_result.picks <> '{}' and fn.parent_limit((v_window.rule).name) = any (v_flow.contested) then
       v_window.state.turns := p_contest.times -> fn.parent_limit((v_window.rule).name);
     end if;

@@ -1,5 +1,4 @@
--- Tells fn.run_contest which *flow* (one tenant's jobs in one queue at one upstream) to serve next, by fair queuing.
--- Each *window* (the counter of a rate limit) records how much each flow has used, as its *virtual time*
+-- Tells fn.run_contest which flow to serve next, by the virtual times that each window records
 -- (sql/windows/virtual-time.sql). The tenant with the lowest time goes first, and within it the flow with the lowest.
 
 -- The index of the next flow. A flow's *lead* in a window is its time less the lowest time there, and its largest lead
@@ -12,6 +11,7 @@ begin
     select x.nth from (
       select t.nth, t.of_tenant - min(t.of_tenant) over (partition by t.name) as tenant_lead,
              t.of_group - min(t.of_group) over (partition by t.name, t.tenant) as group_lead
+        -- In a window's times, the key '' has the tenants, and a tenant's key has its flows.
         from (select f.ordinality as nth, f.tenant as tenant, n.name,
                      fn.virtual_time(p_times -> n.name -> '', f.tenant) as of_tenant,
                      fn.virtual_time(p_times -> n.name -> f.tenant, fn.flow_name(f.group_id, f.is_live)) as of_group

@@ -1,7 +1,5 @@
--- The first part of fn.run_contest: finds and locks all that competes for the quota of one *group* (a queue at an
--- upstream). Its *rivals* are the groups that wait for the same full *window* (the counter of a rate limit), or share
--- its *pace* (the spacing of calls). Each group becomes a *member* of the contest, with a *flow* for each tenant that
--- has open lanes. A group is left out if it is locked, or if its *gate* forbids calls, as in a pause or a cooldown.
+-- The first part of fn.run_contest: finds and locks all that competes for the quota of one group. Its *rivals* are the
+-- groups that wait for the same full window, or share its pace. A group is left out if it is locked or closed.
 
 -- Reads the clock after it has the locks, so a new charge is later than every charge in the windows.
 create function fn.open_contest(p_claim fn.claim_state, p_group int, p_has_others boolean) returns fn.contest
@@ -19,9 +17,10 @@ begin
   v_contest := fn.new_contest(
     members => '{}', windows => '{}', flows => '{}', times => '{}', left_out => '{}', busy => false);
   for nth in 1 .. fn.max_groups() loop
-    exit when nth > cardinality(groups);
+    exit when nth > cardinality(groups);  -- the loop appends the rivals that it finds
     v_member := fn.try_lock_member(groups[nth]);
     limits := (v_member.lane_group).shared_limits || (v_member.lane_group).process_limits;
+    -- null: the group's gate is closed, or a lock was refused. A member without a weight could not be locked.
     new_windows := case
       when v_member.weight is not null and not (v_member.gate).busy and (v_member.gate).opens_at is null
       then fn.try_lock_windows(fn.rules_of(limits, locked_limits), '', p_claim.memory) end;
@@ -34,6 +33,7 @@ begin
       v_contest.left_out := v_contest.left_out || groups[nth];
       continue;
     end if;
+    -- Other groups are due too. They join only at a full window, so check whether this group would fill one.
     if p_has_others and nth = 1 and new_windows <> '{}' then
       new_windows := fn.expect_full(new_windows, v_member, p_claim.size);
     end if;
@@ -53,6 +53,7 @@ begin
   v_contest.now_us := fn.clock_us();
   v_contest.windows := fn.roll_windows(v_contest.windows, v_contest.now_us);
   v_contest.busy := busy_groups <> '{}';
+  -- A group that was locked out must not lose its share, so the windows keep room for it (spaced-lanes.sql).
   if v_contest.busy and v_contest.windows <> '{}' then
     for rival in select * from sluice.lane_groups x where x.id = any (busy_groups) loop
       v_contest.windows := fn.add_waiters(
@@ -102,7 +103,7 @@ begin
     end loop;
     -- Before the lanes are read, so that the group can be closed afterwards without missing a new job (wake.sql).
     if windows <> '{}' or (p_contest.members[nth].gate).tracks_in_flight then
-      p_contest.members[nth].may_close := fn.try_lock_group(v_group.id);
+      p_contest.members[nth].blocks_wakers := fn.try_lock_group(v_group.id);
     end if;
     perform fn.open_due_lanes(v_group.id, v_now);
     tenants := fn.open_tenants(v_group);
@@ -115,7 +116,7 @@ begin
       v_flow.is_active := true;
       p_contest.flows := p_contest.flows || v_flow;
     end loop;
-    if contested = '{}' then continue; end if;
+    continue when contested = '{}';  -- a lone flow with room needs no fair order
     if windows <> '{}' and fn.may_space_calls(p_contest.members[nth]) then
       p_contest.windows := fn.add_waiters(p_contest.windows, contested, v_group, fn.spaced_lanes(v_group.id), v_now);
     end if;

@@ -1,18 +1,18 @@
--- Keeps jobs that cannot start from using up a claim. A claim reads about 160 lanes at most (`lanes_left`).
--- fn.run_contest spends them on *visits*, each to one *flow* (one tenant's lanes in a *group*, which is a queue at an
--- upstream). Once fewer than 80 are left, a flow whose visit takes no job drops out, so that later flows are reached.
+-- Keeps jobs that cannot start from using up a claim, which reads about 160 lanes at most (`lanes_left`). Once half are
+-- spent, fn.run_contest drops each flow whose visit takes no job, so that it reaches the later flows.
 
 create function fn.must_spare_lanes(c fn.claim_state, r fn.flow_result) returns boolean language sql immutable as $$
   select r.picks = '{}' and c.lanes_left < 80
 $$;
 
--- Asks for another claim if the flow has unread lanes. If its whole group drops out, up to four lanes are refunded.
+-- Asks for another claim if the flow has unread lanes. If its whole group drops out, the blocked lanes that the visit
+-- has read are refunded, so that many waiting groups cannot use up the claim.
 create function fn.spare_lanes(p_claim fn.claim_state, p_result fn.flow_result, p_now timestamptz)
 returns fn.claim_state language plpgsql immutable as $$
 begin
   if p_result.has_more then p_claim.has_more := true; end if;
   if fn.decides_for_group(p_result, p_now) then
-    p_claim.lanes_left := p_claim.lanes_left + least(4, greatest(1, p_result.lanes_read));
+    p_claim.lanes_left := p_claim.lanes_left + least(fn.max_blocked_lanes(), greatest(1, p_result.lanes_read));
   end if;
   return p_claim;
 end $$;

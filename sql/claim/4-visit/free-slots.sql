@@ -1,6 +1,5 @@
--- How many of a worker's free slots a *group* (one queue at one upstream) may use. A *slot* runs one call at a time. A
--- queue can reserve slots. If there are several upstreams, each may use only seven eighths of all slots (28 of 32), so
--- that calls that hang at one API do not block the others. fn.run_contest asks before it takes jobs.
+-- Tells fn.run_contest how many of a worker's free slots a group may use. A queue can reserve slots. If there are
+-- several upstreams, each may use only 7/8 of all slots, so that calls that hang at one API do not block the others.
 
 -- The most calls that a group may start now, whatever its share is.
 create function fn.slots_open_to(c fn.claim_state, g sluice.lane_groups) returns int language plpgsql stable as $$
@@ -8,6 +7,7 @@ declare
   reserved int := 0;
   used_by_upstream int := 0;
 begin
+  -- No query is needed if neither rule can reduce the free slots.
   if not c.has_reserved and (c.upstream_slots = c.size or c.free = 0) then return c.free; end if;
   if c.has_reserved then
     reserved := coalesce((select r.slots from fn.reserved_slots(c) r where r.queue = g.queue), 0);

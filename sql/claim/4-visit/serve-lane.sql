@@ -1,7 +1,6 @@
--- Takes the jobs of one lane for fn.serve_flow, whose *visit* has already judged the rules that a tenant's lanes share.
--- This file adds the lane's own rules, such as its FIFO order, its OAuth token and the rate limits of its partition
--- key. A *gate* is the verdict of such rules: `opens_at` is set if the lane must wait, and `busy` if a row is locked.
--- A *window* is the counter of a rate limit. This file stores the lane's own windows, but not the shared ones.
+-- Takes the jobs of one lane for fn.serve_flow, which has already judged the rules that the flow's lanes share. This
+-- file adds the lane's own rules, such as its FIFO order, its OAuth token and the windows of its partition key. It
+-- stores these windows, but not the shared ones. A gate with `opens_at` is closed, and one with `starts_at` is paced.
 
 -- Closes the lane, whose row the caller has locked, if its own rules delay the next job. p_shared: the shared windows.
 create function fn.serve_lane(
@@ -64,7 +63,7 @@ declare
   v_now_us bigint := greatest(v.now_us, fn.clock_us());
   gate fn.gate;
 begin
-  if own is null then return fn.new_judged_lane(gate => fn.busy_gate()); end if;
+  if own is null then return fn.new_judged_lane(gate => fn.busy_gate()); end if;  -- a window is locked
   own := fn.count_in_flight(fn.roll_windows(own, v_now_us));
   gate := fn.both(v.gate, fn.judge_windows(own, v_now_us, v.wanted_permit_ms));
   gate := fn.both(gate, fn.judge_lane(v.member, l, (v.flow).is_live, fn.at_us(v_now_us), v.wanted_permit_ms));
@@ -101,8 +100,13 @@ declare
 begin
   for nth in 1 .. cardinality(own) loop
     exit when p_taken.picks = '{}';
-    own[nth] := fn.advance_among_siblings(own[nth], v.flow, p_taken.costs[p_shared + nth]);
+    if cardinality(own[nth].rivals) > 1 then  -- the lane has siblings, so its virtual time matters
+      own[nth].state.turns := fn.advance_flow(
+        (own[nth].state).turns, v.flow, own[nth].rivals,
+        p_taken.costs[p_shared + nth]::float8 / fn.fair_capacity(own[nth].rule));
+    end if;
   end loop;
+  -- A job is left. But the lane stays open for another worker's tickets, or if the next visit can book that job.
   if next_costs is not null and p_taken.left_tickets = 0 and p_taken.can_book is not true then
     p_judged.gate := (fn.wait_for_room(own, next_costs, p_judged.now_us, (v.member).beat)).gate;
     own := fn.note_full(own, next_costs, p_judged.now_us);

@@ -1,5 +1,4 @@
--- Keeps one account's slow calls or large responses from blocking a worker. A *slot* runs one call. A *target* is an
--- upstream, or one of its partitions that has its own limit or address. fn.serve_flow applies three rules to each lane:
+-- Keeps one account's slow calls or large responses from blocking a worker. fn.serve_flow applies three rules:
 -- - If an upstream has several targets, one lane gets at most seven eighths of the upstream's slots.
 -- - Slow lanes leave the slots that fast lanes need. The worker measures both (src/engine/worker/slot-shares.ts).
 -- - A target is *full* if it has filled its memory for responses in this worker (src/engine/worker/answer-memory.ts).
@@ -28,8 +27,8 @@ create function fn.seven_eighths(p_slots int) returns int language sql immutable
 $$;
 
 -- Hundreds of new lanes can turn out slow at once, so slow and unknown lanes together leave an eighth of the slots to
--- the fast ones. If very few slow lanes use the rest, new lanes may try one call at a time. Otherwise they could not
--- show that they are fast.
+-- the fast ones. If very few slow lanes (one per 16 slots) use the rest, new lanes may try one call at a time.
+-- Otherwise they could not show that they are fast.
 create function fn.limit_slow_lanes(p_shares fn.slot_shares, p_slots int) returns fn.slot_shares
 language plpgsql stable as $$
 declare
@@ -60,7 +59,7 @@ create function fn.slow_s() returns float8 language sql immutable as $$
   select 0.25::float8
 $$;
 
--- `slow`, `fast`, or `unknown` if no call of the lane has ended.
+-- `slow`, `fast`, or `unknown` if no call of the lane has ended. p_call_s: how long its calls take.
 create function fn.speed_of(s fn.slot_shares, p_lane bigint, p_call_s float8) returns text language sql stable as $$
   select case
     when s.slow_lanes is null or p_lane = (s.slow_lanes ->> 'fastest')::bigint then 'fast'

@@ -1,9 +1,5 @@
--- Step 4 of a claim: a *visit* takes jobs from one *flow*, the lanes of one tenant in one queue at one upstream.
--- fn.run_contest chooses the flow. The lane that has used the least (has the lowest *virtual time*) goes first, and
--- serve-lane.sql takes its jobs. They are charged to *windows*, the counters of rate limits, which the caller stores.
---
--- A *gate* says how many calls may start, or until when none may. A *pace* spaces calls evenly. A *probe* is a call
--- that tests an API after a cooldown or in an outage. A *ticket* stands for a gateway call, and belongs to one worker.
+-- Step 4 of a claim: a *visit* takes jobs from the flow that fn.run_contest has chosen. The lane with the lowest
+-- virtual time goes first, and serve-lane.sql takes its jobs. The caller stores the shared windows that they charge.
 
 -- The gate of the result says why the flow cannot go on. It is open if the flow can, or if only this worker must wait.
 -- p_slots: how many of the jobs get a slot at once.
@@ -22,8 +18,9 @@ declare
   taken fn.lane_result;
 begin
   if (visit.gate).busy or (visit.gate).opens_at is not null then return fn.skip_visit(result, visit); end if;
-  -- All lanes have the same target, so none needs to be read.
+  -- All lanes have the same target, and this worker has no memory left for its responses (slow-lanes.sql).
   if shares.full_targets is not null and not p_member.has_targets then return result; end if;
+  -- At least one, because a job that does not fit must be read to save room for it.
   p_jobs := greatest(1, fn.jobs_with_room(p_windows, least(p_jobs, (visit.gate).calls), (visit.gate).horizon_us));
   max_lanes := greatest(fn.max_blocked_lanes(), least(p_jobs, p_claim.lanes_left));
   lanes := fn.lock_first_lanes(p_member.lane_group, p_flow, shares, max_lanes);
@@ -35,8 +32,11 @@ begin
   end if;
   visit := fn.with_lanes(visit, lanes);
   result.has_more := cardinality(lanes) = max_lanes;
-  allowance.tickets := fn.tickets_to_take(p_claim, p_flow);
-  if not p_flow.is_live then allowance.packing := p_member.packing; end if;
+  if p_flow.is_live then
+    allowance.tickets := case when p_claim.live_slots > 0 then p_claim.tickets else '{}' end;
+  else
+    allowance.packing := p_member.packing;
+  end if;
   allowance.takes_riders := p_claim.takes_riders;
 
   for nth in 1 .. cardinality(lanes) loop
@@ -94,6 +94,7 @@ begin
       or gate.asks_each_lane is true;
   end if;
   gate := fn.both(gate, fn.judge_windows(p_windows, p_now_us, p_claim.permit_ms));
+  -- A rate limit or a pace may delay calls, so decide how far ahead their starts can be booked.
   if gate.permit_ms is not null or p_member.has_targets or p_member.is_paced then
     if fn.may_book(p_member, p_windows) then p_member.beat := p_claim.beat; end if;
     p_windows := fn.with_permit(p_windows, gate.permit_ms);
@@ -166,7 +167,7 @@ end $$;
 -- lane start, and how many probes are left for it.
 create function fn.belongs_to_next_visit(l sluice.lanes, r fn.flow_result, v fn.visit) returns boolean
 language sql immutable as $$
-  select l.virtual_time > r.next_time
+  select l.virtual_time > r.next_time  -- a lane that was served is still behind this one
       or fn.is_over_budget(r.windows, r.costs)
       or (v.gate).starts_at is not null and r.picks <> '{}'
       or r.shares_probes
@@ -226,7 +227,8 @@ begin
   elsif p_taken.left_tickets > 0 then
     -- No gate is stored, because it would close the lane for the workers of these tickets too.
     p_result.stays_open := true;
-    p_result.retry_at := least(p_result.retry_at, fn.recheck_tickets_at(fn.at_us(v.now_us)));
+    -- They need about this long to claim them.
+    p_result.retry_at := least(p_result.retry_at, fn.at_us(v.now_us) + interval '10 milliseconds');
   elsif p_taken.next_costs is not null then
     return fn.block_lane(p_result, v, p_taken.next_costs);
   elsif (v.gate).probe_needs_other_job or p_taken.retry_at is not null then
@@ -254,6 +256,7 @@ begin
   wait := fn.wait_for_room(p_result.windows, p_costs, v.now_us, (v.member).beat);
   p_result.windows := fn.save_room(p_result.windows, p_costs, wait, (v.member).lane_group.served_at, v.now_us);
   p_result.retry_at := least(p_result.retry_at, wait.retry_at);
+  -- The flow waits for the blocked lane that opens first.
   if p_result.blocked = 0 or coalesce((wait.gate).opens_at, '-infinity') < (p_result.gate).opens_at then
     p_result.gate := wait.gate;
   end if;

@@ -1,7 +1,6 @@
--- Step 5 of a claim: may a lane start a call, whatever the call costs? Each rule returns a *gate*, which says how many
--- calls may start, or until when none may. fn.both combines two gates. The rules are pauses, FIFO order, a *stop* (as
--- after a 401), a *pace* (the spacing of calls), and the cooldown or outage of a *target* (an API, or a partition).
--- fn.open_contest asks once for a whole *group* (one queue at one upstream), and fn.serve_lane then asks for each lane.
+-- Step 5 of a claim: may a lane start a call, whatever the call costs? Each rule returns a gate, and fn.both combines
+-- two gates. The rules are pauses, FIFO order, a *stop* (as after a 401), a pace, and a target's cooldown or outage.
+-- fn.open_contest asks once for a whole group, and fn.serve_lane then asks for each lane.
 
 -- Reads a group's settings and the gate of all its lanes, under locks that keep its definitions and cooldowns unchanged
 -- until the commit. All fields are null if it cannot get a lock, or the group's limits have just changed.
@@ -48,6 +47,7 @@ begin
   else
     v_member.gate := fn.open_gate();
   end if;
+  -- `even` always spaces the calls. `auto` does so only once a target has a pace.
   if v_found.pace_mode = 'even' then
     v_member.pace_mode := 'even';
   elsif v_found.has_target_rows and v_found.pace_mode <> 'off' then
@@ -65,12 +65,13 @@ begin
   v_member.tracks_in_flight := v_group.fifo or v_group.counted or (v_member.gate).tracks_in_flight;
   v_member.has_lane_gates := v_group.fifo or v_member.has_targets or v_found.has_tokens;
   v_member.has_tokens := v_found.has_tokens;
-  v_member.may_close := false;
+  v_member.blocks_wakers := false;
   v_member.is_paced := v_member.pace_mode is not null and (v_member.pace_mode = 'even' or not v_member.has_targets);
   return v_member;
 end $$;
 
--- The gate of the targets that all lanes of a group share.
+-- The gate of the targets that all lanes of a group share. As a scope or a host, '' is the upstream's own, and null
+-- leaves it to fn.judge_lane.
 create function fn.judge_group(m fn.member, p_now timestamptz, p_is_live boolean, p_lane bigint default null)
 returns fn.gate language sql as $$
   select fn.judge_targets(
@@ -100,6 +101,7 @@ begin
   end if;
   gate := fn.both(
     gate, fn.judge_targets(v_group, v_scope, v_host, fn.partition_scope(l.partition_key), p_now, l.id, p_is_live));
+  -- fn.judge_flow has already judged a pace that the whole group shares.
   if m.pace_mode is not null and not (m.is_paced and v_scope = '') then
     gate := fn.both(gate, fn.judge_pace(m, v_scope, p_now, p_wanted_ms));
   end if;
@@ -139,7 +141,7 @@ create function fn.may_book(m fn.member, p_windows fn.locked_window[]) returns b
 declare
   r sluice.rate_limits;
   v_loses_time boolean := m.is_paced;
-  v_differ boolean := m.has_targets;
+  v_gates_differ boolean := m.has_targets;
 begin
   foreach r in array m.partition_rules loop
     if r.max_in_flight is not null then return false; end if;
@@ -147,9 +149,9 @@ begin
   for i in 1 .. cardinality(p_windows) loop
     r := p_windows[i].rule;
     if r.max_in_flight is not null then return false; end if;
-    v_differ := v_differ or cardinality(r.upstreams) <> 1 or r.queues <> '{}';
+    v_gates_differ := v_gates_differ or cardinality(r.upstreams) <> 1 or r.queues <> '{}';
     v_loses_time := v_loses_time
       or r.algorithm = 'token_bucket' and fn.bucket_size(r) < fn.bucket_inflow(r, 0, 2 * fn.max_booking_us());
   end loop;
-  return not (v_loses_time and v_differ);
+  return not (v_loses_time and v_gates_differ);
 end $$;

@@ -92,7 +92,7 @@ begin
 end $$;
 
 -- Long permits let a worker make few, large claims. They leave quota unused only in a window that fills, so a busy
--- sliding window gives them while it is far from full. null: it does not.
+-- sliding window of a large limit gives them while it is at most half full. null: it does not.
 create function fn.bulk_permit_ms(w sluice.rate_windows, r sluice.rate_limits, p_now_us bigint) returns float8
 language sql stable as $$
   select case when r.algorithm = 'sliding_window' and r."limit" >= 10000 and w.used between 256 and r."limit" / 2
@@ -124,6 +124,7 @@ begin
       left join sluice.lanes l on p_partition is not null and l.id = any (array[j.lane_id])
      where ((p_partition is null and p_limit = any (g.shared_limits))
             or (p_partition is not null and p_limit = any (g.partition_limits) and l.partition_key = p_partition))
+       -- Live calls do not count in the part of a limit that `live_reserve` leaves to jobs.
        and not (fn.is_job_limit(p_limit) and j.rank = fn.ticket_rank()));
 end $$;
 

@@ -1,5 +1,5 @@
--- Step 6 of a claim: keeps cheap jobs, or jobs under fewer limits, from starving a job that does not fit. A *window* is
--- the counter of a rate limit, and *room* is its unused quota. If the next job in the fair order lacks room,
+-- Step 6 of a claim: keeps cheap jobs, or jobs under fewer limits, from starving a job that does not fit. *Room* is
+-- the unused quota of a window. If the next job in the fair order lacks room,
 -- fn.block_lane *saves* room for it in all its windows. Later jobs get only room that does not delay it (backfilling).
 -- For example, a job costs 10, a window has room for 6, and 7 more return at once. Then 3 are saved, and 3 stay free.
 -- A window's `full_until` tells later claims that jobs wait for it, so that they compare all queues under that limit.
@@ -12,14 +12,14 @@ declare
   -- The job that saves room may be cancelled or paused at any time, and nothing else reports that.
   k_saved_recheck constant interval := '250 milliseconds';
   v_now timestamptz := fn.at_us(p_now_us);
-  wait fn.wait := row(fn.open_gate(), v_now, null, false);
+  wait fn.wait := fn.new_wait(gate => fn.open_gate(), starts_at => v_now, needs_call_to_end => false);
   v_window fn.locked_window;
   opens timestamptz;
   gate fn.gate;
-  has_bucket boolean := false;
+  has_process_limit boolean := false;
 begin
   foreach v_window in array p_windows loop
-    has_bucket := has_bucket or (v_window.rule).scope = 'process';
+    has_process_limit := has_process_limit or (v_window.rule).scope = 'process';
   end loop;
   for nth in 1 .. cardinality(p_windows) loop
     v_window := p_windows[nth];
@@ -32,11 +32,13 @@ begin
         then fn.closed_gate(v_now + k_saved_recheck, 'saved', (v_window.rule).name)
       when v_window.calls_allowed < 1 then fn.closed_gate(fn.recheck_at(v_now), 'in_flight', (v_window.rule).name)
     end;
-    continue when gate.opens_at is null;
+    continue when gate.opens_at is null;  -- the job fits this window
+    -- Open early enough for a claim to book the start.
     if opens > v_now and fn.is_bookable(v_window.rule) then
       gate.opens_at := fn.claim_at(
         p_beat, opens, p_now_us, fn.pending_margin_us(v_window.state, v_window.rule, v_now, opens));
     end if;
+    -- Room is kept for spaced lanes. The job can start as soon as the window has enough for them and for it.
     if gate.closed_by = 'saved' and v_window.kept > 0 then
       gate.opens_at := least(gate.opens_at, fn.opens_at(
         v_window.state, v_window.rule, p_now_us, p_costs[nth] + v_window.saved + v_window.kept));
@@ -46,7 +48,7 @@ begin
       gate.opens_at := least(gate.opens_at, v_now + k_saved_recheck);
     end if;
     -- Each worker has its own fair order in its `process` buckets, so another worker might not save this room.
-    if (v_window.rule).scope = 'process' or gate.closed_by = 'saved' and has_bucket then
+    if (v_window.rule).scope = 'process' or gate.closed_by = 'saved' and has_process_limit then
       wait.retry_at := greatest(wait.retry_at, gate.opens_at);
     else
       wait.gate := fn.both(wait.gate, gate);
@@ -66,21 +68,21 @@ declare
   is_overdue boolean := p_served_at < v_now - k_patience;
   starts_us bigint;
   room_then bigint;
-  reserved text[] := '{}';
+  only_live_reserve_left text[] := '{}';
   v_window fn.locked_window;
 begin
   p_windows := fn.note_full(p_windows, p_costs, p_now_us);
   if p_wait.starts_at = 'infinity' or p_wait.needs_call_to_end and not is_overdue then return p_windows; end if;
   starts_us := fn.us_of(p_wait.starts_at);
   if p_wait.needs_call_to_end then
-    reserved := array(
+    only_live_reserve_left := array(
       select fn.parent_limit((w.rule).name) from unnest(p_windows) w
        where fn.is_job_limit((w.rule).name) and w.calls_allowed < 1);
   end if;
   for i in 1 .. cardinality(p_windows) loop
     v_window := p_windows[i];
     -- Save a call in flight too, except where the remaining calls are the limit's `live_reserve`.
-    if is_overdue and p_wait.starts_at = v_now and (v_window.rule).name <> all (reserved) then
+    if is_overdue and p_wait.starts_at = v_now and (v_window.rule).name <> all (only_live_reserve_left) then
       v_window.calls_allowed := v_window.calls_allowed - 1;
     end if;
     if fn.still_counts(v_window, p_now_us, starts_us) then
@@ -100,7 +102,7 @@ language plpgsql immutable as $$
 begin
   if (h.rule)."limit" is null then return false; end if;
   return p_then_us < coalesce(
-    fn.window_ends_us(h.state, h.rule, p_now_us), fn.full_window_ends_us(h.rule, p_now_us) + 1000);
+    fn.window_ends_us(h.state, h.rule, p_now_us), fn.full_window_ends_us(h.rule, p_now_us) + 1000);  -- 1 ms of slack
 end $$;
 
 -- Sets `full_until` of the windows that lack room for these costs. It outlasts the wait by a period, because the jobs
@@ -137,7 +139,7 @@ language plpgsql as $$
 declare
   now_us bigint := fn.clock_us();
   costs bigint[] := fn.next_costs(fn.first_open_lane((m.lane_group).id), p_windows);
-  jobs float8[] := '{}';
+  jobs float8[] := '{}';  -- how many fit into each window
   h fn.locked_window;
   is_tightest boolean;
 begin

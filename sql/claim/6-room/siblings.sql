@@ -1,8 +1,10 @@
--- Shares a rate limit by partition key fairly. *Siblings* are lanes of different tenants, queues or upstreams with the
--- same key, so they charge the same counter (*window*). A claim serves them separately, and the first would take all
--- the room. So fn.serve_lane first sets room aside for each sibling that has used less. The window's column `turns` has
--- the usage of each *flow* (one tenant in one queue at one upstream). A *lead* is the difference, in capacities: under
--- a limit of 100, a lane that leads by 0.2 leaves 20 to its sibling. spaced-lanes.sql explains *waiters*.
+-- Shares a rate limit by partition key fairly. *Siblings* are lanes of different flows with the same key, so they
+-- charge the same window. A claim serves them separately, and the first would take all the room. So fn.serve_lane first
+-- sets room aside for each sibling that has used less. A *lead* is the difference of their virtual times (`turns`):
+-- under a limit of 100, a lane that leads by 0.2 leaves 20 to its sibling.
+--
+-- A sibling that can take its room at once gets it as `saved`. A spaced sibling can take only a call at a time. It
+-- joins the `waiters`, for which fn.keep_room keeps only as much as they can use (spaced-lanes.sql).
 
 -- Saves room for the siblings that p_lane leads, and wakes them. p_own: all windows of the lane's partition key.
 -- p_is_paced: the calls of the partition are spaced, so siblings at the same upstream also take turns at the starts.
@@ -16,11 +18,11 @@ declare
   own_pace text := case when p_is_paced then (
     select g.upstream || '/' || fn.partition_scope(p_lane.partition_key)
       from sluice.lane_groups g where g.id = p_flow.group_id) end;
+  has_room_for_all boolean := coalesce((p_window.state).full_until <= v_now, true);
   v_sibling fn.sibling;
-  v_waiter fn.waiter;
+  v_waiter fn.waiter;  -- the sibling's next call; `spacing_s` is null unless the sibling is spaced
   lead float8;
-  lane_opens timestamptz;
-  group_opens timestamptz;
+  sibling_opens timestamptz;
   waits_here boolean;
   could_start boolean;
 begin
@@ -28,34 +30,40 @@ begin
   for v_sibling in select * from fn.siblings_of(v_groups, p_window, p_flow, p_lane) loop
     v_waiter := fn.waiter_of(v_sibling.lane_group, v_sibling.lane, v_sibling.weight, v_now);
     v_waiter.cost := (fn.next_costs(v_sibling.id, array[p_window]))[1];
+    -- The sibling has no ready job, or one that never fits.
     continue when v_waiter.cost is null or v_waiter.cost > fn.window_largest_cost(p_window.rule);
+    -- Its FIFO order blocks it, with no next start in sight.
     continue when v_sibling.closed_by = 'fifo' and (v_waiter.next_at > v_now) is not true;
     p_window.rivals := p_window.rivals || v_waiter.flow;
+    -- The lane has a rival, so it takes only a small part of the window before they are compared again.
     p_window.budget := fn.fair_capacity(p_window.rule) / 8;
     lead := fn.lead_over_sibling(p_own, p_flow, v_waiter.flow, v_sibling.partition_limits);
     if v_waiter.pace = own_pace then
-      -- The sibling gets the next start, unless it has used no less, or has left its start unused.
+      -- Both wait for the same pace. The sibling gets the next start if it is behind, unless it has left one unused.
       continue when lead <= 0 or fn.recheck_at(v_waiter.next_at) <= v_now;
-      p_window.calls_allowed := least(p_window.calls_allowed, 1);
+      p_window.calls_allowed := least(p_window.calls_allowed, 1);  -- becomes 0 below, so p_lane waits
     else
-      continue when ((p_window.state).full_until > v_now) is not true;
+      continue when has_room_for_all;
+      -- A sibling whose next start lies ahead is only a waiter. One that is not behind has no claim to saved room.
       if v_waiter.next_at > v_now then p_window.waiters := p_window.waiters || v_waiter; end if;
       continue when lead <= 0 or v_waiter.next_at > v_now;
       -- Save nothing if another limit delays the sibling until a call of this moment no longer counts here.
-      lane_opens := case when v_sibling.closed_by = 'window' then v_sibling.opens_at end;
-      group_opens := case when v_sibling.group_closed_by = 'window' then v_sibling.group_opens_at end;
-      continue when not fn.could_need(p_window, p_now_us, lane_opens, group_opens, v_waiter.cost);
+      sibling_opens := greatest(case when v_sibling.closed_by = 'window' then v_sibling.opens_at end,
+                                case when v_sibling.group_closed_by = 'window' then v_sibling.group_opens_at end);
+      continue when not fn.could_need(p_window, p_now_us, sibling_opens, v_waiter.cost);
       -- A sibling that another limit keeps waiting cannot catch up, so half of the room stays in use.
       waits_here := coalesce(v_sibling.waits_for, (p_window.rule).name) = (p_window.rule).name;
       lead := least(lead, case when waits_here then 1 else 0.5 end);
       p_window.saved := greatest(
         p_window.saved, v_waiter.cost,
         case when v_waiter.spacing_s is null then floor(lead * fn.fair_capacity(p_window.rule))::bigint end);
+      -- For a spaced sibling, only one job was saved. It is a waiter for its later calls.
       if v_waiter.spacing_s is not null then
         v_waiter.next_at := v_now + v_waiter.spacing_s * interval '1 second';
         p_window.waiters := p_window.waiters || v_waiter;
       end if;
     end if;
+    -- Leave the sibling one of the calls that may be in flight (null: any number). Wake it if that call is free.
     p_window.calls_allowed := p_window.calls_allowed - 1;
     could_start := v_sibling.closed_by in ('saved', 'in_flight') and coalesce(p_window.calls_allowed >= 0, true);
     if could_start and fn.try_lock_to_open(v_sibling.id) then
@@ -79,6 +87,7 @@ returns setof fn.sibling language sql stable as $$
    cross join lateral (select y as lane_group, y.* from sluice.lane_groups y where y.id = u.id offset 0) g
    cross join lateral (select y as lane, y.* from sluice.lanes y
                         where y.group_id = g.id and y.partition_key = p_lane.partition_key offset 0) x
+   -- The lane and its group are open (null), or wait only for room, a FIFO order or a pace.
    where x.id <> p_lane.id and coalesce(x.closed_by = any (fn.waits_for_room()) or fn.is_spacing(x.closed_by), true)
      and coalesce(g.closed_by = any (fn.waits_for_room() || array['rest', 'pace']), true)
      -- Under `live_reserve`, the jobs' part of a limit neither serves nor delays live calls.
@@ -94,26 +103,16 @@ returns float8 language plpgsql as $$
 begin
   return (
     select sum(fn.lead_over((o.state).turns, p_flow, p_sibling))
-      from unnest(p_own) o, cardinality(fn.groups_under(array[(o.rule).name::text])) width
+      from unnest(p_own) o, cardinality(fn.groups_under(array[(o.rule).name::text])) group_count
      where (o.rule).name = any (p_limits)
-     group by width order by width desc limit 1);
+     group by group_count order by group_count desc limit 1);
 end $$;
 
--- Whether a sibling that is closed until these times could miss room that is taken from this window now.
-create function fn.could_need(
-  h fn.locked_window, p_now_us bigint, p_lane_opens timestamptz, p_group_opens timestamptz, p_cost bigint
-) returns boolean language plpgsql immutable as $$
+-- Whether a sibling that is closed until p_opens could miss room that is taken from this window now.
+create function fn.could_need(h fn.locked_window, p_now_us bigint, p_opens timestamptz, p_cost bigint)
+returns boolean language plpgsql immutable as $$
 declare
-  starts timestamptz := greatest(p_lane_opens, p_group_opens, fn.opens_at(h.state, h.rule, p_now_us, p_cost));
+  starts timestamptz := greatest(p_opens, fn.opens_at(h.state, h.rule, p_now_us, p_cost));
 begin
   return starts <= fn.at_us(p_now_us) or starts < 'infinity' and fn.still_counts(h, p_now_us, fn.us_of(starts));
-end $$;
-
-create function fn.advance_among_siblings(h fn.locked_window, f fn.flow, p_cost bigint) returns fn.locked_window
-language plpgsql immutable as $$
-begin
-  if cardinality(h.rivals) > 1 then
-    h.state.turns := fn.advance_flow((h.state).turns, f, h.rivals, p_cost::float8 / fn.fair_capacity(h.rule));
-  end if;
-  return h;
 end $$;

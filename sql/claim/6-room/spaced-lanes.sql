@@ -1,8 +1,7 @@
--- Keeps a fair share of a rate limit for lanes that cannot take it at once. A lane is *spaced* if only its FIFO order
--- or its *pace* (a minimum time between calls) delays its next job. Other lanes would use up the limit meanwhile. So a
--- claim lists it as a *waiter* of the limit's counter (*window*), and fn.serve_lane keeps room for it. For example, a
--- lane with one call a second keeps 5 calls if the window resets in 5 s. It never keeps more than its *lag*: how much
--- less it has used than the lane being served. A *group* is a queue at an upstream; a *flow* is one tenant in a group.
+-- Keeps a fair share of a rate limit for *spaced* lanes, which only their FIFO order or their pace delays. Other lanes
+-- would use up the limit meanwhile. So a claim lists such a lane as a *waiter* of the window, and fn.serve_lane keeps
+-- room for it. For example, a lane with one call a second keeps 5 calls if the window resets in 5 s. It never keeps
+-- more than its *lag*: how much less it has used than the lane being served.
 
 -- Sets `kept`, the room that p_lane leaves to the waiters. It is their largest shortfall at a few future moments: what
 -- they can use until then, up to their lag, less the room that returns until then. p_unit: fn.lane_time_unit.
@@ -23,6 +22,7 @@ begin
   p_window.budget := least(p_window.budget, capacity / 8);
   select least(p_flow.weight, min((w.flow).weight)), greatest(1, min(w.cost))
     into least_weight, cost from unnest(p_window.waiters) w;
+  -- The moments are when room for 1, 2, 4, … more jobs returns, and when the whole window has reset.
   step := cost;
   while step <= least((p_window.state).used, capacity) loop
     moments := moments || fn.opens_at(
@@ -37,14 +37,14 @@ begin
     -- Waiters of another tenant share the lag of that tenant, and waiters of another group the lag of that group.
     select case when (w.flow).lane_tenant <> p_flow.lane_tenant then (w.flow).lane_tenant
                 when (w.flow).group_id <> p_flow.group_id then ' ' || (w.flow).group_id
-                else '  ' || w.lane_id end as rival,
+                else '  ' || w.lane_id end as rival,  -- the spaces keep the three kinds of key apart
            capacity * case
              when (w.flow).lane_tenant = p_flow.lane_tenant and (w.flow).group_id = p_flow.group_id
              then (p_lane.virtual_time - w.virtual_time) / p_unit
              else fn.lead_over((p_window.state).turns, p_flow, w.flow) * (w.flow).weight / least_weight
            end as lag,
            w.next_at, w.spacing_s,
-           w.cost::float8 / count(*) over (partition by coalesce(w.pace, w.lane_id::text)) as cost
+           w.cost::float8 / count(*) over (partition by coalesce(w.pace, w.lane_id::text)) as cost  -- a pace is shared
       from unnest(p_window.waiters) w),
   need as (
     select t.nth, t.returned,
@@ -69,12 +69,13 @@ declare
 begin
   foreach l in array p_lanes loop
     w := fn.waiter_of(g, l, weight, p_now);
+    -- Skip a lane that has neither an order nor a pace, and a closed lane with no next start in sight.
     continue when w.spacing_s is null or l.closed_by is not null and (w.next_at > p_now) is not true;
     w.next_at := greatest(w.next_at, p_now);
     for i in 1 .. cardinality(p_windows) loop
       continue when fn.parent_limit((p_windows[i].rule).name) <> all (p_contested)
                  or not fn.obeys((w.flow).is_live, (p_windows[i].rule).name)
-                 or cardinality(p_windows[i].waiters) >= 2 * fn.max_groups();
+                 or cardinality(p_windows[i].waiters) >= 2 * fn.max_groups();  -- bounds the work of fn.keep_room
       w.cost := (fn.next_costs(l.id, p_windows[i:i]))[1];
       if w.cost is not null then p_windows[i].waiters := p_windows[i].waiters || w; end if;
     end loop;
@@ -100,11 +101,12 @@ begin
     into waiter.next_at, waiter.spacing_s, waiter.pace
     from fn.paces_in_force(p_now) p
    where p.upstream = g.upstream and p.partition_key collate "C" = any (array['', fn.partition_scope(l.partition_key)])
+     -- A pace that a response has caused (`status`) applies only to its own target.
      and (p.status is null
           or p.partition_key = (select r.scope from fn.route_of(g.upstream, g.partition_limits, l.partition_key) r))
    order by p.per_second, p.partition_key desc limit 1;
   if not g.fifo then return waiter; end if;
-  waiter.spacing_s := greatest(waiter.spacing_s, l.call_s, 0.001);
+  waiter.spacing_s := greatest(waiter.spacing_s, l.call_s, 0.001);  -- never 0, because it is a divisor
   select date_part('epoch', p_now - r.admitted_at) into running_s from sluice.running_jobs r
    where r.counted and r.group_id = g.id and r.lane_id = l.id limit 1;
   if not found then
@@ -112,9 +114,9 @@ begin
     if l.closed_by = 'fifo' then waiter.next_at := null; end if;
     return waiter;
   end if;
+  waiter.pace := null;  -- it waits for its running call instead
   -- A call that has outlasted the one before it is expected to take as long again.
-  waiter.pace := null;
-  waiter.spacing_s := greatest(waiter.spacing_s, 2 * running_s * (running_s >= waiter.spacing_s)::int);
+  if running_s >= waiter.spacing_s then waiter.spacing_s := 2 * running_s; end if;
   waiter.next_at := greatest(waiter.next_at, p_now + (waiter.spacing_s - running_s) * interval '1 second');
   return waiter;
 end $$;

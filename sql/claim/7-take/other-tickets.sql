@@ -1,12 +1,6 @@
--- Keeps the gateway's calls in order across workers. A *ticket* is a row in ready_jobs for a call whose client waits at
--- one worker (sql/basics/tickets.sql). All workers' tickets share a lane, but fn.take may take only its own. So it sets
--- quota (*room*) aside in each rate window for the tickets that it passes. For example, if there is room for one call
+-- Keeps the gateway's calls in order across workers. All workers' tickets share a lane, but fn.take may take only its
+-- own. So it sets room aside in each window for the tickets that it passes. For example, if there is room for one call
 -- and another worker's ticket is first, this worker takes nothing.
-
--- The tickets that this claim may take from the lanes of f. null: these lanes contain jobs.
-create function fn.tickets_to_take(c fn.claim_state, f fn.flow) returns uuid[] language sql immutable as $$
-  select case when not f.is_live then null when c.live_slots > 0 then c.tickets else '{}' end
-$$;
 
 -- Whether the ticket of another worker fits after these jobs. That worker counts `process` limits itself.
 create function fn.has_room_for_ticket(p_room fn.room, p_jobs int, p_taken bigint[], p_costs bigint[]) returns boolean
@@ -44,8 +38,3 @@ begin
   end loop;
   return p_windows;
 end $$;
-
--- Another worker needs about this long to claim its ticket.
-create function fn.recheck_tickets_at(p_now timestamptz) returns timestamptz language sql stable as $$
-  select p_now + interval '10 milliseconds'
-$$;

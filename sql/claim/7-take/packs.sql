@@ -23,9 +23,9 @@ begin
   v_entry := fn.pack_entry_of(leader, (p_allowance.packing).entries);
   if v_entry is null or p_gate.probes_path then return pack; end if;
   if leader.operation ->> 'pack' is not null then return fn.join_poll(pack, leader, v_entry); end if;
-  if leader.asks_first then return pack; end if;
+  if leader.asks_first then return pack; end if;  -- its next request is a question about this job alone
   v_element := fn.pack_element_of(leader.body, fn.path_of_pointer(v_entry ->> 'items'), fn.key_path_of(v_entry));
-  if v_element.bytes is null
+  if v_element.bytes is null  -- the body has no element that can join a pack
      or (select fn.must_go_alone(r, p_allowance.packing) from sluice.ready_jobs r where r.ctid = p_job.at) then
     return pack;
   end if;
@@ -50,13 +50,12 @@ begin
   pack.ends_visit := pack.riders <> '{}';
   if pack.has_searched and clock_timestamp() - statement_timestamp() > k_long_claim then
     pack.ends_visit := true;
-    pack.bytes := greatest(pack.bytes, p_allowance.bytes);
+    pack.bytes := greatest(pack.bytes, p_allowance.bytes);  -- a claim ends when its memory is used up
   end if;
   return pack;
 end $$;
 
--- Whether a job must go alone: it needs a *lookup* (a GET that asks whether its lost call took effect), or the API may
--- know the job's own idempotency key. `jobs.asks_first` also means that a lookup or a poll comes before any call.
+-- A job must go alone if it needs a lookup, or if the API may know the job's own idempotency key.
 create function fn.must_go_alone(r sluice.ready_jobs, p fn.packing) returns boolean language sql stable as $$
   select r.outcome_unknown and p.reconciles
       or r.first_sent_at is not null and fn.has_own_effect(r.job_id, r.first_sent_at)
@@ -73,7 +72,7 @@ declare
   -- After so many jobs that are too long or too expensive, the pack counts as full.
   k_max_misfits constant int := 10;
   -- The bodies that it reads may exceed `max_bytes` by this much.
-  k_spare_bytes constant int := 8388608;
+  k_spare_bytes constant int := 8 * 1024 * 1024;
   max_jobs int := least((p_pack.entry ->> 'max_items')::int, leader.pack_cap);
   max_bytes int := p_pack.entry ->> 'max_bytes';
   v_items text[] := fn.path_of_pointer(p_pack.entry ->> 'items');
@@ -109,6 +108,7 @@ begin
     exit when read_bytes > max_bytes + k_spare_bytes or read_bytes > 0 and clock_timestamp() > v_ends;
     read_bytes := read_bytes + coalesce(octet_length(rider.body), 0);
     element := fn.pack_element_of(rider.body, v_items, v_key);
+    -- The bodies must be equal outside their arrays, and a key may occur only once in a pack.
     continue when element.outside is distinct from p_element.outside or element.key = any (keys);
     joined := fn.joined_costs(costs, fn.costs_of(rider.job, p_windows), sums, p_room);
     if joined is null or sent_bytes + element.bytes > max_bytes then
@@ -170,7 +170,7 @@ declare
   stored sluice.packs := (select p from sluice.packs p where p.id = (leader.operation ->> 'pack')::uuid);
   locked uuid[] := array(
     select m.id from unnest(stored.job_ids) m (id) where m.id <> leader.id and fn.try_lock_waiting(m.id));
-  -- A separate statement, so that it sees the state of each locked job.
+  -- A separate statement, so that it sees the state of each locked job. It must be scheduled or ready (not parked).
   waiting uuid[] := array(
     select j.id from sluice.jobs j
      where j.id = any (locked) and j.operation ->> 'pack' = stored.id::text

@@ -1,8 +1,7 @@
--- Chooses the job for a *probe*: the single call that tests an API after a cooldown or in an outage. A job that always
--- fails would make a healthy API look down, so fn.search_jobs tries another job after a failed probe. The *gate* is the
--- verdict of sql/targets/target-gate.sql: whether a probe may leave, and which jobs to avoid. For a lane whose
--- credentials were refused (a *stop*), sql/targets/stop.sql chooses the job by excluding the others.
--- A *position* is a job's (rank, seq) in its lane. The tests are in test/integration/engine/outage.test.ts.
+-- Chooses the job for a probe. A job that always fails would make a healthy API look down, so fn.search_jobs tries
+-- another job after a failed probe. The gate (sql/targets/target-gate.sql) says which jobs to avoid. For a lane whose
+-- credentials were refused (a *stop*), sql/targets/stop.sql chooses the job by excluding the others. A *position* is a
+-- job's (rank, seq) in its lane. The tests are in test/integration/engine/outage.test.ts.
 
 -- Chooses the probe, and returns the position just before it. null: the first job that the gate does not exclude.
 -- It is not called for a FIFO lane, which keeps its order.

@@ -1,6 +1,6 @@
 -- Repeats a *pack* (one bulk call for many jobs) byte for byte. If the API may have applied a pack under its
 -- idempotency key, only the same jobs in the same order are safe to send. Such a pack is *sealed*: its jobs wait as
--- usual, but have its id in `jobs.sealed_pack`. Its first job is the *leader*, and the others are *riders*.
+-- usual, but have its id in `jobs.sealed_pack`.
 --
 -- Cancels, receipts, expiry and new definitions ignore seals. So when fn.search_jobs meets a sealed job, this file
 -- checks that the pack is still complete and its definition unchanged. If not, it *breaks* the seal.
@@ -41,19 +41,21 @@ declare
     select j.id from sluice.jobs j
      where j.id = any (stored.job_ids || p_job.job_id) and j.sealed_pack = p_job.sealed_pack);
   locked uuid[] := array(select m.id from unnest(members) m (id) where fn.try_lock_waiting(m.id));
-  -- A separate statement, so that it sees the state of each locked job.
+  -- A separate statement, so that it sees the state of each locked job. It must be scheduled or ready (not parked).
   waiting uuid[] := array(
     select j.id from sluice.jobs j
      where j.id = any (locked) and (j.expires_at <= p_now) is not true
        and coalesce((select p.state = 'scheduled' from sluice.parked_jobs p where p.job_id = j.id), true));
   pack fn.pack;
 begin
+  -- The pack's definition is unchanged, and all its jobs still have the seal.
   if fn.hash_of_entry(v_entry) = stored.entry_hash and cardinality(members) = cardinality(stored.job_ids) then
     if cardinality(waiting) = cardinality(members) then
       perform fn.make_ready(fn.take_parked(waiting));
       pack := fn.priced_pack(stored, v_entry, p_windows);
       if not (pack.price).is_too_large then return pack; end if;
     elsif fn.are_returning(array(select unnest(members) except select unnest(waiting)), locked, p_now) then
+      -- The missing jobs may be back soon, so keep the seal and try again.
       perform fn.park(fn.take_ready(waiting), 'scheduled', null, p_now + interval '500 milliseconds');
       return null;
     end if;
@@ -70,7 +72,7 @@ declare
     id => p_stored.id, entry => p_entry, is_sealed => true, job_ids => p_stored.job_ids, riders => '{}', bytes => 0,
     ends_visit => true);
   sums boolean[] := fn.summing_windows(p_windows);
-  no_bounds bigint[] := array_fill(4611686018427387904, array[cardinality(p_windows)]);
+  no_bounds bigint[] := array_fill(1::bigint << 62, array[cardinality(p_windows)]);
   costs bigint[] := array_fill(0, array[cardinality(p_windows)]);
   job fn.candidate;
 begin
@@ -113,7 +115,7 @@ declare
   held fn.waiting_job[];
 begin
   with job as materialized (
-    select j.id, (p_is_repeatable or j.supersede) is true as is_repeatable, j.key_age_from > last.at as is_released,
+    select j.id, (p_is_repeatable or j.supersede) is true as is_repeatable, j.key_age_from > last.at as was_retried,
            fn.has_lookup(j, last.at) as has_lookup
       from sluice.jobs j
      cross join lateral (select max(a.started_at) as at from sluice.attempts a
@@ -122,7 +124,7 @@ begin
   unsealed as (
     update sluice.jobs j
        set sealed_pack = null, asks_first = j.asks_first or x.has_lookup is true and not x.is_repeatable
-      from job x where j.id = any (array[x.id]) and (x.is_repeatable or x.is_released or x.has_lookup)
+      from job x where j.id = any (array[x.id]) and (x.is_repeatable or x.was_retried or x.has_lookup)
     returning j.id)
   select coalesce(array_agg(u.id), '{}') into freed from unsealed u;
   held := fn.take_waiting(array(select unnest(p_jobs) except select unnest(freed)));

@@ -1,6 +1,6 @@
 -- Finds and locks the next ready jobs of a lane for fn.take, by `rank` (priority) and `seq` (age), with two exceptions:
--- - A *probe*, the call that tests a failing API, may come from the middle of the lane. p_gate says so (probes.sql).
--- - A *question*, which is a poll or a lookup of a lost call, goes first in its rank, before the API forgets that call.
+-- - A probe may come from the middle of the lane. p_gate says so (probes.sql).
+-- - A question goes first in its rank, before the API forgets the call that it asks about.
 -- To skip dead index entries, the lane's *mark* lists the ranges (*spans*) that can contain jobs (sql/lanes/spans.sql).
 
 -- Finds one job more than the lane may give, to show whether it has more, and what the next job costs.
@@ -12,20 +12,20 @@ declare
   search fn.search;
   v_entries_before bigint := fn.entries_read();
   v_after fn.position;
-  v_max int := p_room.jobs;
   v_first fn.position;
+  reads_from_front boolean;
   prefers_questions boolean;
-  v_wanted int := v_max + 1 + coalesce(cardinality(p_gate.probe_excludes || p_gate.defers), 0)
+  v_wanted int := p_room.jobs + 1 + coalesce(cardinality(p_gate.probe_excludes || p_gate.defers), 0)
     + (a.tickets is not null)::int * k_other_tickets;
 begin
-  if p_gate.passing_seq is not null then
+  if p_gate.passing_seq is not null then  -- an outage lets the new job at this position pass
     v_after := fn.new_position(rank => p_gate.passing_rank, seq => p_gate.passing_seq - 1);
   elsif p_gate.is_probe then
     v_after := fn.position_before_probe(l.id, p_gate);
   end if;
-  search.has_all := v_after.seq is null and p_gate.after_seq is null;
+  reads_from_front := v_after.seq is null and p_gate.after_seq is null;
   -- Only a real call can end an outage, or show that refused credentials work again.
-  prefers_questions := search.has_all and p_gate.risks_one_job is not true;
+  prefers_questions := reads_from_front and p_gate.risks_one_job is not true;
   v_first := fn.new_position(rank => coalesce(v_after.rank, -2147483648), seq => coalesce(v_after.seq + 1, 0));
   select coalesce(array_agg(c.job), '{}'), bool_or((c.job).sealed_pack is not null) into search.jobs, search.has_seal
     from (
@@ -56,10 +56,11 @@ begin
        cross join lateral (select x.body, x.costs, x.sealed_pack, x.asks_first
                              from sluice.jobs x where x.id = r.job_id offset 0) j
        limit v_wanted) c;
+  -- The search has passed many dead index entries. A new mark lets the next one skip them.
   if fn.entries_read() - v_entries_before > fn.max_entries(cardinality(search.jobs)) then
     perform fn.renew_mark(l, v_wanted);
   end if;
-  search.has_all := search.has_all and cardinality(search.jobs) <= v_max;
+  search.has_all := reads_from_front and cardinality(search.jobs) <= p_room.jobs;
   if p_gate.probe_excludes is not null then search := fn.without_excluded(search, p_gate); end if;
   if p_gate.defers is not null then search := fn.without_deferred(search, p_gate, p_now); end if;
   if search.has_seal and p_gate.probes_path is not true then

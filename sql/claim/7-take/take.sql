@@ -1,9 +1,8 @@
 -- Step 7 of a claim: picks the ready jobs of one lane for fn.serve_lane, in order, until one does not fit. The bounds
--- are the *gate* (how many calls may start), the room in the *windows* (the counters of rate limits), and the
--- *allowance* (the lane's part of the worker's slots and memory in this *visit*, one pass over a tenant's lanes).
+-- are the gate, the room in the windows, and the *allowance*: the lane's part of the worker's slots and memory.
 --
--- A job without room is *booked* if room returns before the gate's *horizon*: it is picked now, with a later start. A
--- picked job may take others along in one bulk call (packs.sql). other-tickets.sql covers the gateway's calls.
+-- A job without room is *booked* if room returns before the gate's *horizon*: it is picked now, with a later start.
+-- It needs a slot (`bookings`), unless it is paced. A picked job may take others along in a pack (packs.sql).
 
 -- p_windows: all windows of the lane, which the result has with their charges. The loop runs for every job, so it
 -- calls a function only for what most jobs do not need.
@@ -20,7 +19,7 @@ declare
   job fn.candidate;
   last_priced fn.candidate;  -- most jobs cost the same as the one before
   price fn.price;
-  charges text;
+  charges text;         -- null: no rate limit applies, so the gate has no permit
   pack fn.pack;
   booking fn.booking;   -- of the last job; no job is booked before `is_booking`
   is_booking boolean := false;
@@ -35,12 +34,13 @@ begin
     if price.is_too_large then
       perform fn.end_jobs(fn.take_ready(array[job.job_id]), 'failed', 'cost_exceeds_limit', fn.at_us(p_now_us));
       continue;
-    elsif job.job_id <> all (p_allowance.tickets) then
+    elsif job.job_id <> all (p_allowance.tickets) then  -- another worker's ticket (other-tickets.sql)
       fits := fn.has_room_for_ticket(room, cardinality(picks), costs, price.costs);
       exit when not fits;
       room := fn.leave_room_for_ticket(room, price.costs);
       continue;
     end if;
+    -- Can it start now? A paced job is always booked, and so is each job behind a booked one.
     fits := not is_booking and p_gate.starts_at is null;
     for nth in 1 .. cardinality(costs) loop
       fits := fits and costs[nth] + price.costs[nth] <= room.free[nth];
@@ -87,7 +87,6 @@ begin
     tracks_in_flight => p_gate.tracks_in_flight, is_closed => false, busy => false, is_spaced => false);
 end $$;
 
--- PostgreSQL inlines this function.
 create function fn.costs_the_same(a fn.candidate, b fn.candidate) returns boolean language sql immutable as $$
   select (a.cost, a.costs, a.asks_first) is not distinct from (b.cost, b.costs, b.asks_first)
 $$;

@@ -42,7 +42,7 @@ end $$;
 
 -- The jobs with their requests. p_slots: how many calls each group may have at once.
 create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns setof fn.claimed language sql stable as $$
-  -- `*=` compares the bytes, so it needs no equality for json.
+  -- `shared` is sent only if it differs from the row before. `*=` compares bytes, so it needs no equality for json.
   select job.id, job.idempotency_key::text collate "default", nullif(job.partition_key, '')::text collate "default",
          job.lane_id::float8, job.path, job.body,
          case when job.shared *= lag(job.shared) over () then null else to_json(job.shared) end, null::json
@@ -121,7 +121,7 @@ begin
       from (select j.partition_key from unnest(p_leases) x
              cross join lateral (select * from sluice.jobs y where y.id = x.job_id offset 0) j
              where fn.called_upstream(j.upstream, j.tenant) = p_upstream
-             union select '') k
+             union select '') k  -- '' has the upstream's own credentials
      cross join lateral fn.account(p_upstream, k.partition_key) a
       left join lateral (select * from sluice.tokens y
                           where y.upstream = p_upstream and y.partition_key = k.partition_key
@@ -133,6 +133,7 @@ create function fn.upstreams_of(p_names text[], p_leases fn.leased[]) returns js
 begin
   if p_names = '{}' then return '[]'; end if;
   return (
+    -- The subquery calls fn.accounts_of only if the upstream has an account.
     select json_agg(fn.stored_upstream(u, (
              select fn.accounts_of(u.name::text collate "default", p_leases)
                from sluice.accounts a where a.upstream = u.name limit 1)))

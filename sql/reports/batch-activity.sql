@@ -13,7 +13,7 @@ declare
   v_items bigint := 0;
   v_batch record;
 begin
-  -- Reads the unfinished jobs of the service only if they are fewer than the items of these batches.
+  -- Starts from the unfinished jobs of the service if they are few, and no more than the items of these batches.
   if v_listed <= p_max_items then p_max_unfinished := least(p_max_unfinished, v_listed); end if;
   select count(*) into v_unfinished from (
     select 1 from (select 1 from sluice.ready_jobs union all select 1 from sluice.running_jobs
@@ -34,8 +34,9 @@ begin
         from unnest(p_ids) with ordinality a (id, nth) left join of_batch o on o.batch_id = a.id order by a.nth;
     return;
   end if;
+  -- Otherwise reads batch by batch.
   for v_batch in
-    select a.id, x.accepted + x.duplicate as items, x.cancelled_at
+    select a.id, x.accepted + x.duplicate as items
       from unnest(p_ids) with ordinality a (id, nth) join sluice.batches x on x.id = a.id order by a.nth
   loop
     id := v_batch.id;
@@ -49,7 +50,7 @@ begin
     end if;
     exit when v_items > 0 and v_items + v_batch.items > p_max_items;
     v_items := v_items + v_batch.items;
-    -- Retention removes a job only after its end.
+    -- A job without a row has ended, because retention removes only such jobs. Index -1 of the view is no item.
     unfinished := exists (
       select 1 from sluice.batch_items i
        where i.batch_id = v_batch.id and i.index >= 0 and i.verdict in ('accepted', 'duplicate')
@@ -74,7 +75,7 @@ begin
 end $$;
 
 -- The jobs of a batch in these states, including those behind its duplicates. The states are held, failed, cancelled or expired,
--- which have partial indexes. null: more than p_max jobs would have to be checked.
+-- which have partial indexes (hence `<> 'succeeded'`). null: more than p_max jobs would have to be checked.
 create function fn.unsuccessful_jobs(p_batch uuid, p_states text[], p_max int) returns uuid[] language plpgsql stable
 set sluice.plan = 'indexes no_bitmaps' as $$
 declare
@@ -82,6 +83,7 @@ declare
   v_last uuid := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
   v_jobs uuid[];
 begin
+  -- Without duplicates, all its jobs are in one range of ids.
   if (select b.duplicate from sluice.batches b where b.id = p_batch) = 0 then
     select e.first_id, e.last_id into v_first, v_last from fn.ends_of_batch(p_batch) e;
   end if;

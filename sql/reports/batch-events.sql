@@ -2,13 +2,15 @@
 -- row has the transactions that wrote the item and the job's state, and the reader compares them with its last
 -- PostgreSQL snapshot. The columns match `JobEvent` (src/features/batches/read-batch-events.ts).
 
--- Reads the indexes after p_after up to p_until. Leaves out a row if both its transactions are below p_xmin.
+-- Reads the items after index p_after up to p_until. The reader has seen all transactions below p_xmin.
+-- `isFirst`: no earlier item of the batch has the same job.
 create function fn.batch_events(p_batch uuid, p_after int, p_until int, p_xmin bigint)
 returns table (index int, key text, "jobId" uuid, state text, reason text, status smallint, message text, transactions bigint[],
                "isFirst" boolean)
 language plpgsql stable set sluice.plan = 'lookups' as $$
 #variable_conflict use_column
 declare
+  -- A row stores 32 bits of its transaction id. fn.full_transaction takes the other bits from this one.
   v_next bigint := pg_snapshot_xmax(pg_current_snapshot())::text::bigint;
 begin
   return query
@@ -27,6 +29,7 @@ begin
               left join sluice.parked_jobs p on p.job_id = i.job_id and p.state = 'held'
              where i.batch_id = p_batch and i.index >= 0 and i.index > p_after and i.index <= p_until
                and i.verdict in ('accepted', 'duplicate')) e
-     where e.job_transaction is not null and greatest(e.item_transaction, e.job_transaction) >= p_xmin
+     where e.job_transaction is not null -- the job has ended or is held
+       and greatest(e.item_transaction, e.job_transaction) >= p_xmin
      order by e.index;
 end $$;

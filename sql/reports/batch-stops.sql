@@ -1,5 +1,5 @@
--- Finds the stops that keep jobs of a batch waiting, for its status, its callbacks and its resume. A *lane* is one
--- account's jobs in a queue. It gets a *stop* when the API refuses all its calls, for example with a 401.
+-- Finds the stops that keep jobs of a batch waiting, for its status, its callbacks and its resume. A lane gets a *stop*
+-- when the API refuses all its calls, for example with a 401.
 
 -- Jobs of duplicate items count too, so a stop can occur twice. A stop does not count if the batch came later with
 -- other headers (fn.passes_stop). For a large batch, this searches each stopped lane instead of reading all its jobs.
@@ -17,6 +17,7 @@ begin
     select * from sluice.stops s
      where case when b.accepted >= k_large or s.lane_id in (select j.lane_id from sluice.jobs j where j.batch_id = p_batch)
                 then fn.waits_in_lane(p_batch, s.lane_id, ends.first_seq, ends.last_seq) and not fn.passes_stop(s, ends.first_id) end;
+  -- The stops of lanes in which the job of a duplicate item waits.
   if b.duplicate = 0 then return; end if;
   return query
     select * from sluice.stops s
@@ -34,6 +35,7 @@ language plpgsql stable as $$
 declare
   v_rank int := -2147483648;
 begin
+  -- The index has the rank (priority) before the seq, so each rank needs its own range, from the lowest on.
   loop
     select min(r.rank) into v_rank from sluice.ready_jobs r where r.lane_id = p_lane and r.rank > v_rank;
     exit when v_rank is null;

@@ -2,41 +2,37 @@
 -- idempotency key already had a job, often of another batch. That job is "behind" the item, and counts too.
 
 -- The jobs by state; null: deleted. own: the batch created them. Its ready jobs are not read, but are the remainder.
--- kept: stored responses. cut: the incomplete ones among them. suspects: successes that look like errors.
+-- kept: stored responses (`answer_missing` is 'none' if no part was stored). cut: the incomplete ones among them.
+-- suspects: successes that look like errors.
 create function fn.count_batch_jobs(p_batch uuid)
 returns table (state text, job_count bigint, own boolean, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint) language plpgsql stable
 set sluice.plan = 'lookups' as $$
 #variable_conflict use_column
 declare
   k_large constant int := 20000;
-  v_batch_row sluice.batches;
-  ends record;
-  v_left bigint;
-  v_counts record;
+  v_batch sluice.batches := (select b from sluice.batches b where b.id = p_batch);
+  ends record := fn.ends_of_batch(p_batch);
+  v_left bigint := v_batch.accepted;
 begin
-  select * into v_batch_row from sluice.batches x where x.id = p_batch;
-  select * into ends from fn.ends_of_batch(p_batch);
-  v_left := v_batch_row.accepted;
   own := true;
-  for v_counts in
-    select * from fn.count_by_merge(p_batch, ends.first_id, ends.last_id) x where v_batch_row.accepted >= k_large
+  for state, job_count, last_ended_at, kept, cut, suspects in
+    select * from fn.count_by_merge(p_batch, ends.first_id, ends.last_id) x where v_batch.accepted >= k_large
     union all
-    select * from fn.count_by_key(p_batch) x where v_batch_row.accepted < k_large
+    select * from fn.count_by_key(p_batch) x where v_batch.accepted < k_large
     union all
     select 'running', count(*), null, 0, 0, 0
       from (select r.job_id from sluice.running_jobs r where r.job_id between ends.first_id and ends.last_id offset 0) r
      where (select j.batch_id from sluice.jobs j where j.id = r.job_id) = p_batch
   loop
-    continue when v_counts.n = 0 or v_counts.state = 'ready';
-    state := v_counts.state; job_count := v_counts.n; last_ended_at := v_counts.last_ended_at; kept := v_counts.kept;
-    cut := v_counts.cut; suspects := v_counts.suspects;
+    -- A parked job is `ready` if it waits behind its ordering key. It belongs to the remainder.
+    continue when job_count = 0 or state = 'ready';
     v_left := v_left - job_count;
     return next;
   end loop;
   state := 'ready'; job_count := v_left; last_ended_at := null; kept := 0; cut := 0; suspects := 0;
   if job_count > 0 then return next; end if;
 
-  if v_batch_row.duplicate = 0 then return; end if;
+  if v_batch.duplicate = 0 then return; end if;
   return query
     select s.state, count(*), false, max(s.ended_at),
            count(*) filter (where s.status is not null and s.answer_missing is distinct from 'none'),
@@ -77,6 +73,7 @@ begin
 end $$;
 
 -- For large batches. Reads all jobs between the first and the last one of the batch in one pass.
+-- Only streams are that large. Their jobs have `item_index` -1, so the index jobs_batch gives them by id.
 create function fn.count_by_merge(p_batch uuid, p_first uuid, p_last uuid)
 returns table (state text, n bigint, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint) language plpgsql stable
 set sluice.plan = 'merges' as $$
@@ -111,23 +108,23 @@ begin
 end $$;
 
 -- Counts up to p_max jobs in p_states: `failed`, `expired` or both. Reads no job that has succeeded, unless the service
--- has more failed jobs than the batch has duplicates.
+-- has more failed jobs than the batch has duplicates. `<> 'succeeded'` names a partial index.
 create function fn.count_failed_jobs(p_batch uuid, p_max int, p_states text[] default '{failed,expired}',
   p_with_replaced boolean default true) returns int language plpgsql stable
 set sluice.plan = 'lookups no_bitmaps' as $$
 declare
-  ends record;
+  ends record := fn.ends_of_batch(p_batch);
   v_duplicates int := (select b.duplicate from sluice.batches b where b.id = p_batch);
   v_failed uuid[];
   v_own int;
 begin
-  select * into ends from fn.ends_of_batch(p_batch);
   select count(*) into v_own from (
     select from sluice.done_jobs d
      where d.state = any (p_states) and d.state <> 'succeeded' and d.job_id between ends.first_id and ends.last_id
        and (p_with_replaced or d.replaced_by is null)
        and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = p_batch limit p_max) x;
   if coalesce(v_duplicates, 0) = 0 then return v_own; end if;
+  -- Starts from the shorter list: the failed jobs of the service, or the duplicates of the batch.
   v_failed := array(select d.job_id from sluice.done_jobs d
                      where d.state = any (p_states) and d.state <> 'succeeded' limit v_duplicates);
   return v_own + (select count(*) from (

@@ -1,6 +1,6 @@
 -- The figures from which src/features/batches/read-eta.ts estimates when a batch ends: the work that is left, the work
--- ahead, and the speed. Large amounts are sampled or extrapolated, so the cost is bounded. A *lane* is the jobs of one
--- tenant, queue, upstream and account. They run in the order of `rank` (priority) and `seq` (arrival).
+-- ahead, and the speed. Large amounts are sampled or extrapolated, so the cost is bounded. A lane's jobs run in the
+-- order of `rank` (priority) and `seq` (arrival).
 
 -- The jobs of a batch. If it has more than p_max items, a sample with its last item, and the same items each time.
 create function fn.sample_jobs(p_batch uuid, p_max int) returns uuid[] language plpgsql stable
@@ -15,6 +15,7 @@ begin
                   where i.batch_id = p_batch and i.index >= 0 and i.verdict in ('accepted', 'duplicate'));
   end if;
   v_step := ceil(v_total::float8 / p_max)::int;
+  -- One item of each step, chosen by a hash, so that a pattern in the items does not skew the sample.
   return array(select distinct i.job_id from generate_series(v_total - 1, 0, - v_step) n
                 cross join lateral (
                   select x.job_id, x.verdict from sluice.batch_items x
@@ -38,7 +39,7 @@ declare
 begin
   return query
     select j.lane_id, count(r.job_id),
-           -- The filter is necessary, because a null in an array is greater than every number.
+           -- The position of the last ready job. Without the filter, a null would be greater than every number.
            (max(array[r.rank, r.seq]) filter (where r.job_id is not null))[1]::int,
            (max(array[r.rank, r.seq]) filter (where r.job_id is not null))[2],
            count(p.job_id) filter (where p.state <> 'held'),
@@ -74,7 +75,7 @@ begin
     select case when count(*) < own.max_read then count(*)
                 else (count(*) - 1) * (own.position - min(e.position)) / greatest(1, max(e.position) - min(e.position)) end,
            fn.us_of(max(greatest(p.due_at, e.not_before))),
-           -- The obstacles of the batch do not cover the lane of an earlier job in another queue.
+           -- An earlier job waits for a person. If it is in another queue, the batch's obstacles do not show that.
            bool_or(p.state = 'held' or (select fn.is_paused(q.definition) from sluice.queues q where q.name = j.queue)
                    or (select s.state = 'stopped' and not fn.passes_stop(s, j.id) from sluice.stops s where s.lane_id = j.lane_id)) is true
       from own
@@ -127,14 +128,13 @@ set sluice.plan = 'lookups' as $$
 declare
   v_first bigint;
   v_seen bigint;
-  v_last bigint;
+  v_last bigint := p_seq;
 begin
   select count(*), coalesce(sum(x.cost), 0), min(x.seq), max(x.seq) into n, cost, v_first, v_seen
     from (select r.seq, r.cost from sluice.ready_jobs r
            where r.lane_id = p_lane and (p_seq is null or (r.rank, r.seq) <= (p_rank, p_seq))
            order by r.rank, r.seq limit p_max) x;
   if n < p_max then return; end if;
-  v_last := p_seq;
   if v_last is null then
     select r.seq into v_last from fn.last_job(p_lane) r;
   end if;
@@ -154,6 +154,7 @@ begin
              'paces', array(select to_jsonb(p) || jsonb_build_object('next_us', fn.us_of(p.next_at)) from fn.paces_in_force(p_now) p
                              where p.upstream = p_upstream collate "C"
                                and p.partition_key collate "C" in (route.scope, case when fn.pace_mode(u) = 'even' then '' end)),
+             -- The quota that the API's headers report. The controller's `memory` takes precedence over the columns.
              'quota', (select json_build_object('upstream', t.name, 'partition_key', t.partition_key,
                                                 'left', coalesce((t.memory #>> '{quota,window,calls}')::bigint, t.quota_left),
                                                 'size', greatest(1, coalesce(t.memory #>> '{quota,refill}', t.memory #>> '{quota,size}',

@@ -1,8 +1,8 @@
 -- Finds the accounts whose calls keep failing, and since when, for troubled-accounts.sql. No row has an account's last
 -- success, because that would cost a write for each call. Two sources stand in: the newest entries of the feed of
 -- results, and the failures that the account's *target* (its row of `targets`) remembers. If they do not reach back far
--- enough, `since` errs on the late side, because applications disable accounts by it.
--- The cost grows with the failing jobs, not with the accounts. A *lane* is one account's jobs in a queue.
+-- enough, `since` errs on the late side, because applications disable accounts by it. The cost grows with the failing
+-- jobs, not with the accounts.
 
 -- Each account that has a failing job. `since`: from when its calls have failed with no success in between.
 -- `is_failing`: a job has spent its attempts in that time. The response is the last one of that job.
@@ -13,7 +13,7 @@ declare
   k_results_of_tenant constant int := 10000;
   k_results_of_all constant int := 50000;
   u sluice.upstreams := (select x from sluice.upstreams x where x.name = p_upstream collate "C");
-  v_attempts int := coalesce((u.definition #>> '{retry,max_attempts}')::int, 5);
+  v_attempts int := coalesce((u.definition #>> '{retry,max_attempts}')::int, 5); -- the field's default
 begin
   return query
     with lane as materialized (select * from fn.failing_lanes(u, p_tenant, v_attempts)),
@@ -23,7 +23,9 @@ begin
        cross join lateral fn.last_ends(
          p_upstream, t.tenant, least(k_results_of_tenant, 1 + k_results_of_all / t.tenants)::int) e)
     select l.partition_key,
+           -- is_failing: the attempts were spent after the last success and the last change of address.
            s.spent_at > greatest(e.succeeded_at, l.moved_at, '-infinity')
+             -- If the target remembers this kind of failure but lacks this one, a success has followed it.
              and (s.spent_at >= k.known_from or not k.is_remembered),
            s.status, s.message,
            greatest(least(l.since, e.failed_at, l.refused_since), e.succeeded_at, l.moved_at, k.known_from)
@@ -33,15 +35,16 @@ begin
            e (succeeded_at timestamptz, failed_at timestamptz)
       left join lateral (select x.* from unnest(l.jobs, l.jobs_since) j (id, since)
                           cross join lateral fn.spent_attempts(j.id, j.since, v_attempts) x limit 1) s on true
-     -- If a target remembers this kind of failure and lacks this one, a success has followed it.
      cross join lateral (
        select least(f.known_from, l.refused_since) as known_from,
+              -- A target remembers a 5xx or a lack of response, unless a rule decided or `outage` is off.
               l.is_target and coalesce(s.status, 500) >= 500 and s.rule is null
                 and u.definition -> 'outage' is distinct from 'null' as is_remembered) k;
 end $$;
 
--- The lanes of accounts that have failing jobs. `jobs`: the newest ones with at least p_calls calls.
+-- The lanes of accounts that have failing jobs. `jobs`: the newest ten with at least p_calls calls.
 -- `is_target`: the account has its own cooldowns and outages, apart from its upstream.
+-- `moved_at`: when its address last changed. Earlier failures say nothing about the new one.
 create function fn.failing_lanes(u sluice.upstreams, p_tenant text, p_calls int)
 returns table (partition_key text, tenant text, since timestamptz, jobs uuid[], jobs_since timestamptz[],
                moved_at timestamptz, is_target boolean, refused_since timestamptz)
@@ -94,6 +97,7 @@ begin
     select r.job_id, r.at from sluice.results r
      where r.tenant || '/' || r.upstream = (p_tenant || '/' || p_upstream) collate "C"
      order by r.position desc limit p_max),
+  -- Results that have no position in the feed yet.
   pending as materialized (
     select unnest(n.job_ids) as job_id, n.at from sluice.new_results n order by n.id desc limit p_max),
   ended as materialized (
@@ -111,6 +115,7 @@ begin
                                      and e.ended_at > coalesce(e.succeeded_at, '-infinity')) as failed_at
                     from ended e where e.partition_key is not null group by 1, 2) k),
          greatest('-infinity',
+                  -- A read that reached p_max has missed older results.
                   (select min(r.at) from filed r having count(*) = p_max),
                   (select min(r.at) from pending r having count(*) = p_max),
                   -- The retention has deleted jobs, or the start of the feed.

@@ -1,9 +1,9 @@
 -- Reports jobs whose calls keep failing, and that Sluice still tries: what fails, since when, and when Sluice gives up.
 -- The status of a batch or job and the overview show them as an *obstacle*, a reason for waiting. fn.obstacles lacks
--- this one, because it judges only whole *lanes* (one account's jobs in a queue).
--- Indexes used: parked_jobs_failing_since, ready_jobs_failing_since.
+-- this one, because it judges only whole lanes. Indexes used: parked_jobs_failing_since, ready_jobs_failing_since.
 
 -- An array with one obstacle, if some of these jobs keep failing or wait behind such a job. Otherwise it is empty.
+-- It shows the oldest failure, and counts the jobs of its upstream. `is_ahead`: one of them blocks a job of p_jobs.
 create function fn.failing_among(p_jobs uuid[], p_now timestamptz) returns jsonb
 language plpgsql stable set sluice.plan = 'lookups generic' as $$
 declare
@@ -100,6 +100,7 @@ begin
              cross join lateral (select y.tenant, y.group_id from sluice.lanes y where y.id = x.lane_id offset 0) l
              cross join lateral (select y.upstream from sluice.lane_groups y where y.id = l.group_id offset 0) g
              cross join lateral (
+               -- The first test is cheap, and spares most lanes the second.
                select g.upstream in (select t.name from sluice.targets t where fn.is_down(t, p_now))
                       and exists (select from fn.targets_over(array[x.lane_id]) t
                                    where t.kind <> 'limit' and fn.is_down(t, p_now)) as is_down offset 0) d
@@ -135,6 +136,7 @@ begin
              'status', a.status, 'message', fn.start_of(coalesce(a.message, a.error), 200))
       from sluice.jobs j
       left join lateral (select * from sluice.attempts x
+                          -- The last failure. A throttle is one only if its status is 503.
                           where x.job_id = j.id and (x.outcome <> 'throttled' or x.status = 503)
                           order by x.number desc limit 1) a on true
      where j.id = p_job);
@@ -146,6 +148,7 @@ language plpgsql stable strict set sluice.plan = 'indexes' as $$
 begin
   return (select p_since + make_interval(secs => nullif((u.definition #>> '{retry,for_s}')::float8, 0))
             from sluice.jobs j join sluice.upstreams u on u.name = j.upstream collate "C"
+           -- `for_s` applies neither to a job with its own `max_attempts` nor to a callback.
            where j.id = p_job and j.max_attempts is null and not fn.is_callback(j.key_source, j.idempotency_key));
 end $$;
 

@@ -2,11 +2,8 @@
 -- A *duplicate* is an item whose idempotency key already had a job. That job counts for the item's batch too.
 -- A job is *overtaken* if a later job of its ordering key is claimed or may have taken effect.
 
--- The largest groups of failures with one state and cause, of a batch or of all dead letters of the tenant (p_batch null). The
--- newest job of each group is the example. Status and message come from its last call. `amidSuccesses`: no rule has decided
--- that call, and jobs of the upstream that were accepted about the same time as the group's first one have succeeded.
--- `isOneRecord`: its first and its newest job have the same ordering key. `code`: that of the last call.
--- `forSeconds`: the upstream's `retry.for_s`; null: more time would not keep the example.
+-- The largest groups of failures with one state and cause, of a batch or of the tenant's dead letters (p_batch null).
+-- The newest job of each group is the example. Status, message and code come from its last call.
 -- Overtaken jobs have groups of their own, because they cannot be retried.
 create function fn.failure_groups(p_tenant text, p_batch uuid, p_max int)
 returns table (upstream text, state text, reason text, status int, jobs int, "firstAt" timestamptz, "lastAt" timestamptz, "jobId" uuid,
@@ -26,17 +23,22 @@ begin
              f.job_id in (select o.job_id from fn.overtaken(fn.ordered_failures(p_tenant, p_batch)) o) as is_overtaken
         from failure f group by 1, f.state, is_overtaken)
     select j.upstream, f.state, f.reason, coalesce(f.status, a.status)::int, g.jobs, g.first_at, g.last_at, g.job_id,
+           -- message. A `pack_cap` of 1 after a 4xx to a pack: the job would go alone next.
            case when f.state = 'held' and j.pack_cap = 1 and a.pack_size > 1 and a.status / 100 = 4
                 then 'its whole pack was refused (explain the job to see whether split_on helps): ' else '' end
              || coalesce(fn.operation_message(j.id, j.operation, f.reason),
                          a.question_message, a.seal_message, a.message, a.error),
+           -- amidSuccesses: the status alone decided, with no rule, poll or lookup, and jobs of the upstream that were
+           -- accepted about the same time as the group's first one have succeeded.
            a.status is not null and a.rule is null and a.accepted_status is null and a.question_message is null
              and fn.has_success_near(g.first_id, j.upstream),
+           -- isOneRecord: the first and the newest job have the same ordering key.
            (j.ordering_key = (select x.ordering_key from sluice.jobs x where x.id = g.first_id)) is true, a.code,
+           -- forSeconds: the upstream's `retry.for_s`; null: more time would not have kept the example going.
            (select coalesce((u.definition #>> '{retry,for_s}')::int, 0) from sluice.upstreams u
              where u.name = j.upstream collate "C" and j.max_attempts is null
                and (u.definition #>> '{retry,max_attempts}' is distinct from '1' or a.effect = 'none')),
-           -- A group with the reason `upstream_changed` mixes jobs with and without an operation.
+           -- retryPolls leaves out the reason `upstream_changed`, whose group mixes jobs with and without operations.
            g.is_overtaken, f.reason = 'operation_unknown' and j.operation is not null, a.accepted_status is not null
       from grouped g
      cross join lateral (select * from sluice.jobs x where x.id = g.job_id and x.tenant = p_tenant offset 0) j
@@ -63,9 +65,8 @@ create function fn.batch_failures(p_batch uuid)
 returns setof fn.failure language plpgsql stable
 set sluice.plan = 'indexes no_loops' as $$
 declare
-  ends record;
+  ends record := fn.ends_of_batch(p_batch);
 begin
-  select * into ends from fn.ends_of_batch(p_batch);
   return query
     select f.* from sluice.jobs j join fn.failures() f on f.job_id = j.id
      where j.batch_id = p_batch and j.id between ends.first_id and ends.last_id and f.job_id between ends.first_id and ends.last_id
@@ -92,6 +93,7 @@ create function fn.duplicated_jobs(p_batch uuid) returns table (job_id uuid) lan
    where i.batch_id = p_batch and i.verdict = 'duplicate' and (select b.is_long from batch b)
 $$;
 
+-- Ids ascend with time, so the neighbours of a job were accepted at about the same time.
 create function fn.has_success_near(p_job uuid, p_upstream text) returns boolean language plpgsql stable
 set sluice.plan = 'indexes no_sorts' as $$
 declare
@@ -136,9 +138,8 @@ end $$;
 create function fn.cancelled_in_doubt(p_batch uuid) returns table (upstream text, method text, supersede boolean)
 language plpgsql stable set sluice.plan = 'indexes' as $$
 declare
-  v_ends record;
+  v_ends record := fn.ends_of_batch(p_batch);
 begin
-  select * into v_ends from fn.ends_of_batch(p_batch);
   return query
     with ended as (
       select d.*, false as is_duplicate from sluice.done_jobs d where d.job_id between v_ends.first_id and v_ends.last_id
@@ -150,6 +151,7 @@ begin
      cross join lateral (select * from sluice.jobs x where x.id = d.job_id offset 0) j
      where d.state = 'cancelled' and d.dismissed_at is null and j.operation is null
        and (d.is_duplicate or j.batch_id = p_batch)
+       -- The first test spares jobs without a call the read of their attempts.
        and (d.outcome_unknown or d.calls > 0) and fn.own_doubt(d.job_id, d.outcome_unknown) = 'unknown';
 end $$;
 
@@ -174,3 +176,14 @@ begin
                           where x.batch_id = p_batch and x.index = g.index offset 0) example
      order by g.items desc, g.index;
 end $$;
+
+-- The label under which a batch's failures show a job. A duplicate has its own: "row 7" of a table can be "row 9" in
+-- the next run. p_batch null: the label of the job. Index used: batch_items_duplicates.
+create function fn.label_in(p_batch uuid, p_job uuid) returns text language sql stable as $$
+  select case when p_batch is null or j.batch_id = p_batch then j.label
+              else (select i.label
+                      from (select x.batch_id, x.index, x.label from sluice.stored_items x
+                             where x.job_id = p_job and x.verdict = 'duplicate' offset 0) i
+                     where i.batch_id = p_batch order by i.index limit 1) end
+    from sluice.jobs j where j.id = p_job
+$$;

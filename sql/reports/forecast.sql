@@ -1,8 +1,9 @@
--- How many jobs that wait for a rate window will be admitted in the next moments, so that a worker can open their connections
--- (src/engine/io/windows/forecast-calls.ts). It is an estimate: it locks nothing, writes nothing, and gives each job of a lane the cost
--- of the first. Packs count as full. Jobs that wait for anything else are not counted.
+-- Estimates how many calls full rate windows will admit in the next moments, so that a worker can open their
+-- connections early (src/engine/io/windows/forecast-calls.ts). It locks and writes nothing. It gives each job of a lane
+-- the cost of the first, and counts packs as full. Jobs that wait for anything but a window are not counted.
 
--- One row for each source, in their order.
+-- A row for each source (a group, or one of its lanes), in order. All rows together have at most p_max_calls calls.
+-- ask_in_ms: when the next opening will be within the source's `ahead_ms`; null: no opening is known.
 create function fn.forecast_calls(p_sources jsonb, p_max_calls int) returns table (calls int, ask_in_ms float8) language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
@@ -20,6 +21,8 @@ begin
     calls := 0;
     ask_in_ms := null;
     then_us := now_us + (source.ahead_ms * 1000)::bigint;
+    -- No row, and so no calls, if the upstream has changed or the group waits for something else. `rest` only says that
+    -- all its lanes are closed.
     select * into lane_group from sluice.lane_groups g
      where g.id = source.group_id and coalesce(g.closed_by in ('window', 'rest'), true)
        and (select date_part('epoch', u.updated_at) from sluice.upstreams u where u.name = g.upstream) = source.upstream_version;
@@ -34,7 +37,7 @@ begin
   end loop;
 end $$;
 
--- The lanes that only a window holds back, their own or their group's, with the later `opens_at` of the two. The earliest first.
+-- The lanes that wait only for a window, earliest first. Each gets the later of its own and its group's `opens_at`.
 -- p_lane: only this lane. null: the lanes that call the host of the upstream.
 create function fn.lanes_waiting_for_window(g sluice.lane_groups, p_lane bigint, p_max int) returns setof sluice.lanes
 language plpgsql stable as $$
@@ -50,6 +53,7 @@ begin
       union all
       (select * from sluice.lanes l where p_lane is null and l.group_id = g.id and l.closed_by <> 'empty'
         order by l.opens_at limit p_max)) x
+     -- A window has closed the lane, or the lane is open and a window has closed its group.
      where (x.closed_by = 'window' or x.closed_by is null and g.closed_by = 'window') and x.group_id = g.id
        and (p_lane is not null
             or (select a.base_url from sluice.accounts a where a.upstream = g.upstream and a.partition_key = x.partition_key) is null)
@@ -60,40 +64,41 @@ begin
   end loop;
 end $$;
 
--- The jobs of a lane for which its windows have room at p_then_us. `promised`: the cost that other lanes take, by window.
+-- The calls of a lane that fit its windows at p_then_us. `promised`: the cost of all lanes so far, by window.
 create function fn.forecast_lane(p_group sluice.lane_groups, p_lane sluice.lanes, p_then_us bigint, p_max_calls int, out calls int,
   inout promised jsonb) language plpgsql as $$
 declare
   windows fn.locked_window[] := '{}';
-  held fn.locked_window;
   keys text[] := '{}';
   costs bigint[];
+  room bigint;
   rule sluice.rate_limits;
   state sluice.rate_windows;
   -- A worker asks often, so the read must stay short.
   k_max_packed_jobs constant int := 10000;
   pack_size int := fn.next_pack_size(p_group, p_lane.id);
 begin
+  -- Begins with the calls that the ready jobs would make. Each limit can only lower that number.
   calls := (select ceil(count(*)::float8 / pack_size) from fn.first_jobs(p_lane.id, least(
     p_max_calls::bigint * pack_size, case when p_group.fifo then 1 when pack_size > 1 then k_max_packed_jobs end)));
   foreach rule in array fn.rules_of(fn.obeyed_limits(fn.is_live(p_lane.tenant), p_group.shared_limits || p_group.partition_limits)) loop
     calls := least(calls, rule.max_in_flight);
     select (n.state).* into state
       from fn.find_window(rule.name, case when rule.by_partition then p_lane.partition_key else '' end) n;
-    continue when not found;
-    held.rule := fn.sized(rule, p_lane.partition_key);
-    held.state := fn.window_roll(state, held.rule, p_then_us);
-    windows := windows || held;
+    continue when not found; -- an unused window has no row
+    rule := fn.sized(rule, p_lane.partition_key);
+    windows := windows || fn.new_locked_window(rule => rule, state => fn.window_roll(state, rule, p_then_us));
     keys := keys || (state.limit_name || '/' || state.partition_key);
   end loop;
   costs := coalesce(fn.next_costs(p_lane.id, windows), '{}');
   for nth in 1 .. cardinality(costs) loop
-    continue when costs[nth] = 0;
+    continue when costs[nth] = 0; -- the job needs no room here
+    -- This limit charges each job of a pack, but no pack is larger than the window.
     if pack_size > 1 and fn.sums_items(windows[nth].rule) then
       costs[nth] := least(costs[nth] * pack_size, fn.window_largest_cost(windows[nth].rule));
     end if;
-    calls := least(calls, greatest(0, fn.window_room(windows[nth].state,
-        windows[nth].rule) - coalesce((promised ->> keys[nth])::bigint, 0)) / costs[nth]);
+    room := fn.window_room(windows[nth].state, windows[nth].rule) - coalesce((promised ->> keys[nth])::bigint, 0);
+    calls := least(calls, greatest(0, room) / costs[nth]);
   end loop;
   for nth in 1 .. cardinality(costs) loop
     promised := promised || jsonb_build_object(keys[nth], coalesce((promised ->> keys[nth])::bigint, 0) + calls * costs[nth]);

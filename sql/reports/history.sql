@@ -36,6 +36,7 @@ create function fn.keep_history(p_version text) returns void language plpgsql as
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
 begin
+  -- The number is that of the present 10 seconds, so only their first caller passes.
   if not fn.begin_history_write('backlog', fn.us_of(v_now) / 10000000) then return; end if;
   insert into sluice.history as h (seconds, at, upstream, backlog)
   select r.seconds, fn.period_start(s.taken_at, r.seconds), b.upstream, b.jobs
@@ -65,6 +66,7 @@ returns table ("from" timestamptz, "to" timestamptz, successes float8, failures 
                durations jsonb, live jsonb, packs bigint, packed_jobs bigint)
 language sql stable as $$
   select p.at, p.at + r.seconds * interval '1 second',
+         -- An upstream without a row was idle (0), unless the whole service has none either (null).
          case when whole.at is not null then coalesce(own.successes, 0) end::float8,
          case when whole.at is not null then coalesce(own.failures, 0) end::float8,
          case when whole.at is not null then coalesce(own.throttles, 0) end::float8,

@@ -7,14 +7,17 @@ create function fn.live_refusals(p_now timestamptz)
 returns table (upstream text, calls bigint, result text, first_at timestamptz, reason text) language sql stable as $$
   select distinct on (r.upstream) r.* from (values (p_now - interval '5 minutes')) s (since)
    cross join lateral (select * from fn.refused_results(s.since) union all select *, null from fn.refused_tickets(s.since)) r
+   -- One row for each upstream. Known results come first, then calls that did not start, then `unauthorized`.
    order by r.upstream, r.result is not distinct from 'unauthorized', r.result is null, r.calls desc
 $$;
 
+-- At least half of the calls, and at least ten, so that a few errors raise no alert.
 create function fn.is_mostly_refused(p_refused numeric, p_calls numeric) returns boolean language sql immutable as $$
   select p_refused >= greatest(10, p_calls / 2)
 $$;
 
--- From the history, with the most frequent refusal. Other statuses, such as 404 and 422, are about a single request.
+-- From the history's minutes, with the most frequent refusal. A refusal is an error code of Sluice (it begins with a
+-- letter), a 401, 402, 429 or 5xx. Other statuses, such as 404 and 422, are about a single request.
 -- Any stranger can cause `unauthorized`. These calls get a row of their own, so that they neither raise nor hide an alert.
 create function fn.refused_results(p_since timestamptz)
 returns table (upstream text, calls bigint, result text, first_at timestamptz, reason text) language sql stable as $$
@@ -31,14 +34,16 @@ returns table (upstream text, calls bigint, result text, first_at timestamptz, r
                               case when r.result = 'unauthorized' then max(r.all_calls) else sum(r.calls) end)
 $$;
 
--- Among the newest 1,000 tickets. result: the status of the last response that means `stop`.
+-- Among the newest 1,000 tickets, if they have ended. result: the status of the last response that means `stop`.
 create function fn.refused_tickets(p_since timestamptz) returns table (upstream text, calls bigint, result text, first_at timestamptz)
 language sql stable set sluice.plan = 'lookups' as $$
   select fn.called_upstream(j.upstream, j.tenant), count(*) filter (where v.is_refused),
          (array_agg(a.status::text order by j.id desc) filter (where v.is_refused and a.outcome = 'rejected'))[1],
          min(j.created_at) filter (where v.is_refused)
+    -- All tickets have `item_index` -1. With it, the index jobs_batch gives them by id.
     from (select * from sluice.jobs x where x.batch_id = fn.ticket_batch() and x.item_index = -1 order by x.id desc limit 1000) j
     left join lateral (select * from sluice.attempts x where x.job_id = j.id order by x.number desc limit 1) a on true
+   -- Refused: a throttle, a stop (a rejection that spends no attempt), or no call at all.
    cross join lateral (select coalesce(a.outcome = 'throttled' or a.outcome = 'rejected' and a.charged = 'none', true)) v (is_refused)
    where j.created_at > p_since and not exists (select from sluice.running_jobs r where r.job_id = j.id)
      and not exists (select from sluice.ready_jobs r where r.lane_id = j.lane_id and r.rank = j.rank and r.seq = j.seq)

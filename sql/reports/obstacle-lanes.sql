@@ -1,7 +1,7 @@
 -- Finds why a batch, an upstream or the whole service waits (src/engine/io/reports/read-obstacles.ts). fn.obstacles
--- gives the reasons for a list of *lanes*: the jobs of one tenant, queue, upstream and account. There can be too many
--- to judge them all, so this file chooses some, and describes each as a fn.lane_ref (sql/basics/types.sql). A lane has
--- a *stop* if the API refuses all its calls, for example with a 401.
+-- gives the reasons for a list of lanes. There can be too many to judge them all, so this file chooses some, and
+-- describes each as a fn.lane_ref (sql/basics/types.sql). A lane has a *stop* if the API refuses all its calls, for
+-- example with a 401.
 
 -- The obstacles of a batch, from a sample of its items. sampled: `state` of fn.lanes_of_jobs. Two searches add to it:
 -- * If no sampled job waits, the batch is searched for waiting jobs, because its last few are often stuck.
@@ -13,7 +13,8 @@ set sluice.plan = 'lookups generic' as $$
 declare
   batch sluice.batches := (select b from sluice.batches b where b.id = p_batch);
   sample_size int := case when p_is_brief then 20 else 200 end;
-  is_searched boolean := not exists (select from sluice.stops offset 200);
+  has_few_stops boolean := not exists (select from sluice.stops offset 200);
+  reads_all_stops boolean := false;
   jobs uuid[] := fn.sample_jobs(p_batch, sample_size);
   lanes fn.lane_ref[];
   missed fn.lane_ref[];
@@ -27,9 +28,9 @@ begin
   of_jobs := fn.order_obstacles(p_batch, jobs, p_now) || fn.failing_among(jobs, p_now);
   obstacles := fn.obstacles(lanes, batch.tenant, p_now) || of_jobs;
   if batch.total <= sample_size then return; end if;
-  if is_searched or not obstacles @> '[{"is": "stop"}]' then
-    is_searched := is_searched or not p_is_brief;
-    if is_searched then
+  if has_few_stops or not obstacles @> '[{"is": "stop"}]' then
+    reads_all_stops := has_few_stops or not p_is_brief;
+    if reads_all_stops then
       missed := fn.lane_refs(array(select s.lane_id from fn.batch_stops(p_batch) s group by s.lane_id order by max(s.at) desc limit 1000));
     else
       missed := (fn.lanes_of_jobs(array(
@@ -39,7 +40,8 @@ begin
     missed := array(select m from unnest(missed) m where not exists (select from unnest(lanes) l where l.id = m.id));
     if missed <> '{}' then obstacles := fn.obstacles(lanes || missed, batch.tenant, p_now) || of_jobs; end if;
   end if;
-  obstacles := (select coalesce(jsonb_agg(case when is_searched and o ->> 'is' = 'stop' then o else o || '{"has_more": true}' end), '[]')
+  -- An obstacle from a sample may concern more accounts than it lists.
+  obstacles := (select coalesce(jsonb_agg(case when reads_all_stops and o ->> 'is' = 'stop' then o else o || '{"has_more": true}' end), '[]')
                   from jsonb_array_elements(obstacles) o);
 end $$;
 
@@ -56,7 +58,8 @@ create function fn.troubled_lanes(p_upstreams text[], p_limits text[], p_key tex
 language plpgsql stable set sluice.plan = 'lookups no_bitmaps' as $$
 declare
   k_max constant int := 1000;
-  -- A claim closes a stopped lane. Until it has, only the table of stops knows the lane.
+  -- A claim closes a stopped lane. Until it has, only the table of stops knows the lane. If that table has more than
+  -- k_max rows, the closed lanes of each group add to them.
   stopped bigint[] := case when p_key is not null then array(select unnest(fn.lanes_of_account(u, p_key)) from unnest(p_upstreams) u) else array(
     (select s.lane_id from sluice.stops s order by s.lane_id desc limit k_max)
     union
@@ -68,17 +71,21 @@ begin
   return array(
     select jsonb_populate_record(null::fn.lane_ref, to_jsonb(x)) from (
       select u.name as upstream, k.partition_key, k.scope, k.host from unnest(p_upstreams) u (name) cross join lateral (
+        -- The upstream as a whole, or the partition p_key.
         select p_key, x.scope, r.host from fn.route_of(u.name, '{}', p_key) r
          cross join unnest(array[r.scope, fn.partition_scope(p_key)]) x (scope)
         union
+        -- Partitions that are closed, recovering, paced or failing. A space stands for jobs without a key.
         (select btrim(t.partition_key), t.partition_key, null from sluice.targets t
           where p_key is null and t.name = u.name collate "C" and t.kind = 'upstream' and t.partition_key <> ''
             and (t.until > p_now or t.ramp is not null or t.pace_until > p_now or t.failed_job is not null) limit k_max)
         union
+        -- Accounts whose OAuth token cannot be fetched.
         select t.partition_key, null, null from (
           select * from sluice.tokens y where p_key is null and y.upstream = u.name collate "C" and y.fetch_at is not null
            order by y.fetch_at desc limit k_max) t where t.failures > 0) k (partition_key, scope, host)) x
     union all
+    -- Each limit, and its partitions that have a window, a pause or a cooldown.
     select jsonb_populate_record(null::fn.lane_ref, jsonb_build_object('limits', array[r.name], 'partition_key', k.key))
       from sluice.rate_limits r cross join lateral (
         select p_key
@@ -95,6 +102,7 @@ begin
 end $$;
 
 -- The lanes in which these jobs wait. state: `due` if one job is, else `following` or `scheduled`; null: none waits.
+-- That order is alphabetical, so `min` finds it. A parked job is `ready` if it is due, but behind its ordering key.
 create function fn.lanes_of_jobs(p_jobs uuid[], out lanes fn.lane_ref[], out state text) language sql stable as $$
   select fn.lane_refs(array_agg(x.lane_id), array_agg(x.job_id)), min(x.state) from (
     select j.lane_id, (array_agg(j.id order by j.seq))[1] as job_id, min(s.state) as state
@@ -147,6 +155,7 @@ begin
       select j.id from sluice.jobs j where batch.accepted < k_large and j.batch_id = p_batch
       union all select fn.unended_by_merge(p_batch) where batch.accepted >= k_large
       union all select i.job_id from sluice.stored_items i where batch.duplicate > 0 and i.batch_id = p_batch and i.verdict = 'duplicate') x (id)
+     -- A job waits if it still exists and is not ended, held or running.
      where case when (select true from sluice.done_jobs d where d.job_id = x.id) then false
                 else coalesce((select p.state <> 'held' from sluice.parked_jobs p where p.job_id = x.id),
                               (select false from sluice.running_jobs r where r.job_id = x.id),
@@ -158,9 +167,8 @@ end $$;
 create function fn.unended_by_merge(p_batch uuid) returns setof uuid language plpgsql stable
 set sluice.plan = 'merges' as $$
 declare
-  ends record;
+  ends record := fn.ends_of_batch(p_batch);
 begin
-  select * into ends from fn.ends_of_batch(p_batch);
   return query
     select j.id from sluice.jobs j
      where j.batch_id = p_batch and j.item_index = -1

@@ -1,7 +1,6 @@
--- Finds the *obstacles* of lanes: the reasons why their calls cannot start now. A *lane* is the jobs of one tenant,
--- queue, upstream and account (partition), and obstacle-lanes.sql chooses them. Explanations, conditions, problems and
--- the ETA derive from the result (src/engine/decisions/reports). This file uses the claim's own checks (*gates*), but
--- takes no lock and changes nothing.
+-- Finds the *obstacles* of lanes: the reasons why their calls cannot start now. obstacle-lanes.sql chooses the lanes.
+-- Explanations, conditions, problems and the ETA derive from the result (src/engine/decisions/reports). This file uses
+-- the claim's own gates, but takes no lock and changes nothing.
 --
 -- Each `find_*` returns *findings*, for one account or for all. fn.obstacles merges those that are alike: 500 accounts
 -- in a cooldown become one obstacle, with their number and 20 of their keys.
@@ -19,6 +18,7 @@ begin
       union all select * from fn.find_in_targets(p_lanes, p_tenant, p_now)
       union all select * from fn.find_unsent(p_lanes, p_now)
       union all select * from fn.find_in_windows(p_lanes, p_now)),
+    -- One finding for each account. The lowest `rank` gives the details, and different `variant`s stay apart.
     once as (
       select distinct on (f."is", f.kind, f.name, f.variant, f.partition_key) f::fn.finding as finding,
              array_agg(f.lane_id) over (partition by f."is", f.kind, f.name, f.variant, f.partition_key) as lanes
@@ -33,6 +33,7 @@ begin
                                 'since', f.since, 'until', f.until, 'job_id', f.job_id)
              || coalesce(f.details, '{}')
              || case when f."is" in ('pace', 'concurrency', 'probing') then jsonb_build_object('busy', fn.has_calls(f.kind, f.name))
+                     -- The jobs of the listed accounts, and their tenant if the list is complete and has only one.
                      when f."is" = 'stop' then jsonb_build_object('jobs', (
                        select coalesce(sum(w.n), 0) from jsonb_array_elements_text(g.lanes) x (id)
                         cross join lateral fn.lane_work(x.id::bigint, null, null, 1000) w), 'tenant', (
@@ -68,6 +69,7 @@ create function fn.find_pauses(p_lanes fn.lane_ref[]) returns setof fn.finding l
    cross join lateral fn.pause_finding(x.kind, x.name, null, x.at, false) f
 $$;
 
+-- p_is_zero: a limit of 0 causes the pause. p_at: its start, if `pauses` has no row for it.
 create function fn.pause_finding(p_kind text, p_name text, p_partition_key text, p_at timestamptz, p_is_zero boolean)
 returns setof fn.finding language sql stable as $$
   select f.* from (select) one
@@ -97,13 +99,16 @@ begin
     ref := v_found.ref;
     ref.upstream := fn.called_upstream(ref.upstream, ref.tenant);
     stop := v_found.stop;
+    -- None of the three reasons can apply.
     continue when stop.lane_id is null and not v_found.has_tokens and (v_found.lane_group).fifo is not true;
     token := case when v_found.has_tokens then fn.token_of(ref.upstream, coalesce(ref.partition_key, ''), ref.tenant) end;
     gate := case when stop.lane_id is null then fn.open_gate() else fn.judge_stop(v_found.lane_group, stop, p_now) end;
+    -- A stop applies to the job, or the token was refused. A reference without a tenant is no actual lane.
     if stop.lane_id is not null and (ref.job_id is null or not fn.passes_stop(stop, ref.job_id))
        or token.refused_at is not null and ref.tenant is not null then
       return query select * from fn.stop_finding(ref, stop, token, gate);
     end if;
+    -- A new token is needed, and either a lane waits for it or its fetch is planned.
     if token.upstream is not null and token.refused_at is null and (not fn.is_usable(token, p_now) or fn.awaits_refresh(token, ref.id))
        and (ref.tenant is not null or token.fetch_at is not null) then
       return query select * from fn.new_finding(
@@ -139,15 +144,15 @@ $$;
 -- The cooldowns, outages and paces of these lanes, as fn.judge_targets reads them. account null: it applies to all.
 create function fn.targets_of(p_lanes fn.lane_ref[]) returns table (target sluice.targets, account text) language sql stable as $$
   select shown, k.account from (
-    select distinct k.*, case when k.partition_key = '' then null when k.kind = 'host' then
-        l.partition_key else btrim(k.partition_key) end as account
+    select distinct k.*, case when k.partition_key = '' then null when k.kind = 'host' then l.partition_key
+                              else btrim(k.partition_key) end as account
       from unnest(p_lanes) l
      cross join lateral fn.target_keys(l.upstream, l.scope, l.host, l.limits, array['', fn.partition_scope(l.partition_key)]) k) k
    cross join lateral fn.target(k.kind, k.name, k.partition_key) t cross join lateral fn.with_quota_wait(t) shown
    where t.kind <> 'limit' or (select r.scope from sluice.rate_limits r where r.name = t.name) = 'fleet'
 $$;
 
--- An outage has closed the target, and no call has had a response since.
+-- An outage has closed the target, and no call has had a response since: `ramp` still allows only one probe.
 create function fn.is_down(t sluice.targets, p_now timestamptz) returns boolean language sql immutable as $$
   select t.reason = 'outage' and (t.until > p_now or t.ramp = 1)
 $$;
@@ -165,9 +170,9 @@ $$;
 create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now timestamptz) returns setof fn.finding language sql stable as $$
   select f.* from fn.targets_of(p_lanes) x cross join lateral (select (x.target).*) t
    cross join lateral (
-     select case when fn.is_down(x.target, p_now) then 'outage' when t.until > p_now then
-         'cooldown' else 'probing' end as "is",
-            case when t.until > p_now then 0 else coalesce(fn.calls_left(x.target), 2147483647) end as room
+     select case when fn.is_down(x.target, p_now) then 'outage' when t.until > p_now then 'cooldown'
+                 else 'probing' end as "is",
+            case when t.until > p_now then 0 else coalesce(fn.calls_left(x.target), 2147483647) end as room -- in calls
       where t.until > p_now or fn.limits_calls(x.target) offset 0) c
     left join lateral fn.evidence_of(t.job_id, t.status, p_tenant) a on true
    cross join lateral fn.new_finding(
@@ -181,6 +186,7 @@ create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now t
      -- An account and its host give one finding, so the row with less room must come first.
      rank => case when c.room < 1 then - fn.ms_of(t.until) else c.room end) f
   union all
+  -- Paces and learned caps on calls in flight. An `even` pace of the upstream (scope '') binds each account.
   select f.* from (select l.upstream, l.scope from unnest(p_lanes) l
                    union
                    select u.name::text collate "default", '' from sluice.upstreams u
@@ -209,8 +215,8 @@ create function fn.find_unsent(p_lanes fn.lane_ref[], p_now timestamptz) returns
    cross join lateral (select y.upstream, y.partition_key from sluice.jobs y
                         where y.id = x.job_id and a.outcome = 'not_sent' and a.error is not null offset 0) j
     left join lateral fn.account(j.upstream, nullif(j.partition_key, '')) account on true
-   cross join lateral fn.new_finding('unsent', 'upstream', j.upstream, account.partition_key, jsonb_build_object('error',
-       fn.start_of(a.error, 400)),
+   cross join lateral fn.new_finding('unsent', 'upstream', j.upstream, account.partition_key,
+                                 jsonb_build_object('error', fn.start_of(a.error, 400)),
                                  since => a.ended_at, job_id => a.job_id) f
    where exists (select from unnest(p_lanes) l
                   where l.upstream = j.upstream collate "C" and coalesce(l.partition_key = account.partition_key collate "C", true))
@@ -238,10 +244,11 @@ create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) ret
    cross join lateral (
      select * from fn.pause_finding('limit', a.name, case when r."limit" is distinct from 0 then a.account end, r.updated_at,
                                     coalesce((own.rule)."limit" = 0, false))
-      -- The parent of a job limit reports a size of 0.
+      -- A size of 0 is reported only for the declared limit, not again for the `~jobs` limit that derives from it.
       where x.is_paused and (w.paused or not fn.is_job_limit(a.name))
      union all
      select * from fn.new_finding('full', 'limit', a.name, a.account, until => x.opens_at, rank => fn.ms_of(x.opens_at),
+                              -- Short waits are reported apart, so that they do not hide long ones.
                               variant => (x.opens_at > p_now + interval '2 seconds')::text)
       where not x.is_paused and x.opens_at > p_now and x.opens_at < 'infinity'
      union all
@@ -250,11 +257,12 @@ create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) ret
      select * from fn.new_finding('saved', 'limit', a.name, null)
       -- is_saved null: no lane waits for this limit. A window without a row is empty, so a note that it was full is outdated.
       where (a.is_saved or a.is_saved is not null and w.limit_name is not null)
+        -- None of the three findings above applies.
         and (x.is_paused or x.opens_at > p_now or x.calls >= r.max_in_flight) is not true) f
 $$;
 
 -- The limits for whose room a claim has left this lane waiting. Saved room is not stored, so only this shows it. A
--- group (a queue at an upstream) stores the reason of one lane, often the saving one. Its open lanes wait with it.
+-- group stores the reason of one lane, often the saving one. Its open lanes wait with it.
 create function fn.awaited_limits(p_lane bigint, p_now timestamptz) returns table (name text, is_saved boolean) language sql stable as $$
   select x.closed_name, x.closed_by = 'saved'
     from fn.lanes_by_id(array[p_lane]) l join sluice.lane_groups g on g.id = any (array[l.group_id])

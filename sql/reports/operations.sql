@@ -26,6 +26,7 @@ begin
   return (
     select json_build_object('jobId', j.id, 'status', q.status)
       from (select x.id from sluice.jobs x
+             -- The `case` makes PostgreSQL run the cheap test first.
              where x.batch_id = p_batch and case when x.operation is not null then fn.is_following(x.id) end
              limit k_max_read) j
      cross join lateral (select * from sluice.reconciliations x where x.job_id = j.id order by x.epoch desc limit 1) q
@@ -58,6 +59,7 @@ begin
   end if;
   if p_reason is distinct from 'operation_unknown' then return null; end if;
   select * into last from sluice.attempts a where a.job_id = p_job order by a.number desc limit 1;
+  -- The API accepted the call, but Sluice got no address to poll.
   if p_operation is null then
     return last.error || '. A retry sends the call again, which can apply it twice, '
         || 'unless the job has retry_polls after you have corrected follow.get';

@@ -1,6 +1,6 @@
 -- Explains why jobs of a batch wait behind their ordering keys, for fn.batch_obstacles. Only the first unfinished job
 -- of a key, its *head*, can run. So the head's *obstacles* (its reasons for waiting) delay the others too. A head can
--- be in another batch or queue, and so in another *lane* (one account's jobs in a queue), which may be paused.
+-- be in another batch or queue, and so in another lane, which may be paused.
 
 -- A JSON array of the obstacle `order` with a `head` (reports/obstacle.ts), for these jobs of a batch:
 -- * the oldest held head of another batch, because the batch counts its own held jobs;
@@ -26,11 +26,13 @@ begin
        cross join lateral (select fn.next_head(x) as id from sluice.ordering_keys x where x.id = k.id offset 0) h
        cross join lateral (select * from sluice.jobs x where x.id = h.id offset 0) j
         left join lateral (select * from sluice.parked_jobs x where x.job_id = j.id offset 0) p on true),
+    -- The unfinished ones of p_jobs.
     own as materialized (
       select j.id, j.lane_id, j.rank, j.seq, o.order_id from unnest(p_jobs) u (id)
        cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
         left join lateral fn.ordered_job(j.id) o on true
        where (select true from sluice.done_jobs d where d.job_id = j.id) is null),
+    -- The heads behind which one of those waits.
     blocker as materialized (
       select h.*, (select true from sluice.stops s where s.lane_id = h.lane_id) is not null as has_stop
         from head h where exists (select from own o where o.order_id = h.order_id and o.id <> h.id)),
@@ -39,12 +41,14 @@ begin
       select distinct on (b.lane_id) b.* from blocker b
        where b.state in ('ready', 'scheduled') and (b.has_stop or b.lane_id not in (select o.lane_id from own o))
        order by b.lane_id, b.id),
+    -- The three cases above, in order.
     found (id, head, obstacles) as (
       (select b.id, 'held', null::jsonb from blocker b
         where b.state = 'held' and b.batch_id <> p_batch order by b.id limit 1)
       union all
       select b.id, 'obstructed', fn.obstacles(fn.lane_refs(array[b.lane_id], array[b.id]), b.tenant, p_now)
         from (select * from of_lane x
+               -- Queues take turns, so that one with many lanes hides no other.
                order by row_number() over (partition by x.queue order by x.has_stop desc, x.id), x.id
                limit k_max_lanes) b
       union all
@@ -61,5 +65,6 @@ begin
              'is', 'order', 'kind', 'queue', 'name', h.queue, 'partitions', 1, 'partition_keys', array[h.partition_key],
              'since', h.parked_at, 'until', case when f.head <> 'following' then h.due_at end, 'job_id', h.id,
              'head', f.head, 'obstacles', coalesce(f.obstacles, '[]')) order by h.id), '[]')
+      -- Drops the heads of the second case whose lane has no obstacle.
       from found f join head h on h.id = f.id where f.obstacles is distinct from '[]');
 end $$;

@@ -23,6 +23,7 @@ begin
     'hasEarlierDoubt', exists (
       select from sluice.attempts a where a.job_id = p_job and a.number < last_call.number and fn.may_have_acted(a)),
     'keyAgeMs', fn.age_ms(v_first_call, fn.at_us(fn.clock_us())), 'keyTtlSeconds', v_upstream -> 'key_ttl_s',
+    -- Neither the pack's definition nor the API's address has changed, and each job is still sealed and held.
     'isHeldWhole', (fn.hash_of_entry(v_entry) = pack.entry_hash) is true
                    and fn.has_moved(job.upstream, job.lane_id, v_first_call) is not true and not exists (
       select from unnest(pack.job_ids) m (id)
@@ -34,6 +35,7 @@ end $$;
 -- Why a job is held after its last attempt, if the reason is the seal of its pack. Otherwise null.
 create function fn.seal_message(a sluice.attempts) returns text language plpgsql stable as $$
 begin
+  -- If the lists of the response were read, the reason is the job's element, or its lack (`unlisted`).
   if a.pack_id is null or a.pack_list is not null or a.code = 'unlisted' then return null; end if;
   return (
     select concat_ws('; its last call: ', 'its pack may have been applied, and is not repeated',
@@ -55,6 +57,7 @@ begin
   v_nth := (select min(e.nth) from jsonb_array_elements(p_upstream -> 'packs') with ordinality e (entry, nth)
              where e.entry = v_entry);
   return (
+    -- For example {packs,0,results,1,rules}. JSON counts from 0, and `ordinality` from 1.
     select array['packs', (v_nth - 1)::text, 'results', (min(l.nth) - 1)::text, 'rules']
       from jsonb_array_elements(v_entry -> 'results') with ordinality l (list, nth)
      where l.list ->> 'list' = p_list having count(*) = 1);

@@ -7,7 +7,7 @@
 create function fn.partial_troubles(p_obstacles jsonb, p_blocking jsonb, p_live_refusals jsonb, p_now timestamptz)
 returns table (upstream text, shared text[]) language plpgsql stable set sluice.plan = 'indexes' as $$
 declare
-  v_keys text[];
+  v_troubled_keys text[];
   v_starts timestamptz[];
 begin
   for upstream in
@@ -16,7 +16,9 @@ begin
     union
     select x ->> 'upstream' from jsonb_array_elements(p_blocking || p_live_refusals) x
   loop
+    -- No account could work, so the trouble is not partial.
     continue when not fn.has_working_account(upstream, '{}', p_now);
+    -- is_wider: the sign belongs to no account, or has a shared cause.
     with sign as materialized (
       select s.*, a.upstream is null or s.is_shared as is_wider
         from fn.signs_of_trouble(upstream, p_obstacles, p_blocking, p_live_refusals, p_now) s
@@ -24,8 +26,8 @@ begin
     select array(select distinct s.kind from sign s where s.is_wider and s.kind is not null),
            array(select s.key from sign s where s.key is not null),
            array(select min(s.since) from sign s where not s.is_wider group by s.key)
-      into shared, v_keys, v_starts;
-    if fn.has_working_account(upstream, v_keys, p_now) and not fn.fail_together(upstream, v_starts, p_now) then
+      into shared, v_troubled_keys, v_starts;
+    if fn.has_working_account(upstream, v_troubled_keys, p_now) and not fn.fail_together(upstream, v_starts, p_now) then
       return next;
     end if;
   end loop;
@@ -36,6 +38,7 @@ end $$;
 create function fn.signs_of_trouble(
   p_upstream text, p_obstacles jsonb, p_blocking jsonb, p_live_refusals jsonb, p_now timestamptz
 ) returns table (kind text, key text, since timestamptz, is_shared boolean) language sql stable as $$
+  -- Targets that are down, or have failed with no success since. The host '' is the upstream's own.
   select case when fn.is_down(t, p_now) then 'cooling' end, t.partition_key::text collate "C",
          least(t.outage_since, fn.refused_since(t)), false
     from sluice.targets t
@@ -43,6 +46,7 @@ create function fn.signs_of_trouble(
      and (fn.is_down(t, p_now) or t.failed_job is not null and fn.refused_since(t) is not null)
   union all
   select 'stopped', l.partition_key, s.at,
+         -- A 401 is shared if an operator's account has no credentials, headers or address of its own.
          exists (select from fn.account(p_upstream, l.partition_key) a
                   where s.status = 401 and (a.credentials, a.headers, a.base_url, a.written_by) is null)
     from sluice.stops s
@@ -64,7 +68,8 @@ create function fn.signs_of_trouble(
   select 'order_blocked', unnest(b.partition_keys), null, false
     from jsonb_to_recordset(p_blocking) b (upstream text, partition_keys text[]) where b.upstream = p_upstream
   union all
-  -- Only the *ticket* of a gateway call, its row in `jobs`, names an account. A call that is refused at once has none.
+  -- Only the ticket of a gateway call names an account, and a call that is refused at once has none. So the cause
+  -- counts as shared if tickets explain less than half of the refusals, or of the 1,000 tickets that are read.
   select 'live_refused', k.key, k.since, sum(k.calls) over () < least(r.calls, 1000) / 2
     from jsonb_to_recordset(p_live_refusals) r (upstream text, calls bigint, first_at timestamptz)
     left join lateral fn.keys_of_failed_tickets(r.upstream, r.first_at) k on true
@@ -79,6 +84,7 @@ returns table (key text, calls bigint, since timestamptz) language sql stable se
            where x.batch_id = fn.ticket_batch() and x.item_index = -1 order by x.id desc limit 1000) j
     left join lateral (select * from sluice.attempts x where x.job_id = j.id order by x.number desc limit 1) a on true
    where j.created_at >= p_since and fn.called_upstream(j.upstream, j.tenant) = p_upstream collate "C"
+     -- A ticket without a call has failed too. A rejection counts only if it is a stop, which spends no attempt.
      and coalesce(a.outcome <> 'success' and (a.outcome <> 'rejected' or a.charged = 'none'), true)
      and not exists (select from sluice.running_jobs r where r.job_id = j.id)
    group by 1
@@ -117,7 +123,7 @@ begin
    cross join lateral (select x.at from sluice.history x
                         where x.seconds = r.seconds and x.upstream = p_upstream collate "C" and x.successes > 0
                         order by x.at desc limit 1) h;
-  if v_worked_at > p_now - interval '2 minutes' then return false; end if;
+  if v_worked_at > p_now - interval '2 minutes' then return false; end if; -- the upstream still works
   return (select count(*) from unnest(p_starts) s where s >= v_worked_at)
          >= least(k_many, greatest(k_few, v_accounts / 2 + 1));
 end $$;

@@ -1,7 +1,6 @@
 -- The *snapshot* is a cache of the whole service's counts and *obstacles* (reasons why calls wait), for the overview
 -- and the metrics (src/features/overview). One process at a time takes it and stores it in one row, which all processes
 -- read. Of a large table, it reads only a sample of the pages.
--- A *group* is a queue at an upstream, and a *lane* is one account's jobs in a group. Each is *closed* while it waits.
 
 -- Takes a new snapshot if the stored one is older than this and no other process is taking one. Returns whether it did.
 -- p_version: each version of the service has its own row, because the fields may differ. p_max_age_ms null: any is too old.
@@ -74,6 +73,7 @@ create function fn.jobs_at_rest(p_now timestamptz, p_sample jsonb, p_same jsonb)
 language plpgsql stable as $$
 declare
   k_many constant int := 1000;
+  -- A few jobs are read again in any case, because fn.job_writes can lag.
   v_same jsonb := case when (select sum(j.value::bigint) from jsonb_each_text(p_same->'jobs') j
                               where j.key <> 'succeeded') >= k_many then p_same end;
   v_failures jsonb := v_same->'failures';
@@ -102,6 +102,7 @@ create function fn.slot_waits(p_snapshot jsonb, p_before jsonb, p_now timestampt
     select b.* from jsonb_to_recordset(p_before) b (queue text, upstream text, since timestamptz, seen_at timestamptz)
       left join seen s using (queue, upstream)
      where b.seen_at > p_now - interval '45 seconds'
+       -- The wait has gone on without a break, or only a cooldown interrupts it.
        and (s.since <= b.seen_at or b.upstream in (select o.name from obstacle o where o.kind = 'upstream' and o."is" in ('cooldown', 'probing'))))
   select coalesce(jsonb_agg(w), '[]') from (
     select x.queue, x.upstream, min(x.since) as since, max(x.seen_at) as seen_at
@@ -181,12 +182,13 @@ declare
   k_overdue constant interval := '1 second';
   v_workers fn.claim_state[] := (
     select fn.worker_states(p_now) from sluice.lane_groups g where g.process_limits <> '{}' limit 1);
+  -- The groups that wait for a limit with the scope `process`.
   v_drained int[] := array(
     select g.id from sluice.lane_groups g cross join lateral (select x.id from fn.waiting_lanes(g.id, p_now) x limit 1) l
      where g.process_limits <> '{}' and exists (select from fn.worker_findings(v_workers, g, l.id, p_now) f where f."is" = 'process_limit'));
 begin
   return query
-    with head as materialized (
+    with next_job as materialized (
       select l.id as lane_id, r.job_id, r.eligible_at as since
         from (select x.id from sluice.lane_groups x order by x.opens_at limit 1000) g
        cross join lateral (
@@ -204,17 +206,19 @@ begin
       (select p.lane_id, p.job_id, p.due_at from sluice.parked_jobs p where p.due_at <= p_now order by p.due_at limit 100)),
     located as (
       select g.queue, g.upstream, h.job_id, h.since, coalesce(l.closed_by, g.closed_by) as closed_by, g.id = any (v_drained) as is_drained,
-             case when l.closed_by is null then least(l.opens_at, p_now) when l.closed_by = 'pace' then l.opens_at + k_overdue
-                  else l.opens_at end as lane_opens,
-             case when g.closed_by is null then least(g.opens_at, p_now) when g.closed_by = 'pace' then g.opens_at + k_overdue
-                  when g.closed_by <> 'rest' then g.opens_at end as group_opens
-        from head h cross join lateral (select * from sluice.lanes x where x.id = h.lane_id offset 0) l
+             greatest(case when l.closed_by is null then least(l.opens_at, p_now)
+                           when l.closed_by = 'pace' then l.opens_at + k_overdue else l.opens_at end,
+                      case when g.closed_by is null then least(g.opens_at, p_now)
+                           when g.closed_by = 'pace' then g.opens_at + k_overdue
+                           -- `rest` only says that all its lanes are closed.
+                           when g.closed_by <> 'rest' then g.opens_at end) as opens_at
+        from next_job h cross join lateral (select * from sluice.lanes x where x.id = h.lane_id offset 0) l
         join sluice.lane_groups g on g.id = l.group_id)
     select p.queue::text, p.upstream::text, count(distinct p.job_id),
-           min(greatest(p.since, p.lane_opens, p.group_opens)) filter (where greatest(p.lane_opens, p.group_opens) <= p_now and not p.is_drained),
-           min(p.since) filter (where greatest(p.lane_opens, p.group_opens) > p_now and greatest(p.lane_opens, p.group_opens) < 'infinity'
+           min(greatest(p.since, p.opens_at)) filter (where p.opens_at <= p_now and not p.is_drained),
+           min(p.since) filter (where p.opens_at > p_now and p.opens_at < 'infinity'
                                   and p.closed_by in ('window', 'saved', 'pace', 'cooldown', 'probing', 'in_flight')
-                                   or greatest(p.lane_opens, p.group_opens) <= p_now and p.is_drained)
+                                   or p.opens_at <= p_now and p.is_drained)
       from located p group by p.queue, p.upstream;
 end $$;
 
@@ -237,6 +241,7 @@ language sql stable as $$
     select d.*, j.tenant, j.upstream, j.table_batch
       from (select * from sluice.done_jobs x where x.state = 'failed' and x.state <> 'succeeded' and x.dismissed_at is null
              order by x.job_id desc limit 1000) d
+     -- The pattern matches the keys that src/tables gives to the rows of a table without a key column.
      cross join lateral (select y.tenant, y.upstream, case when y.idempotency_key ~ '^row-[0-9a-f]{32}(~|$)' then y.batch_id end as table_batch
                            from sluice.jobs y where y.id = d.job_id offset 0) j
      where d.ended_at > p_now - interval '1 hour'),
@@ -269,7 +274,7 @@ begin
      order by later.id desc limit 1);
 end $$;
 
--- Each rate limit with its fullest window, of the first 1,000 limits and windows.
+-- Each rate limit with its fullest window, of the first 1,000 limits and windows. 2147483647 stands for no size.
 create function fn.window_levels(p_now timestamptz)
 returns table (name text, by_partition boolean, upstreams text[], per int, capacity bigint, remaining bigint, windows bigint, opens_at timestamptz)
 language sql stable as $$

@@ -16,6 +16,7 @@ language sql stable set sluice.plan = 'indexes' as $$
          bool_and(h.all_accepted)
     from (select p.lane_id, p.job_id in (select o.job_id from overtaken o) as is_overtaken, count(*) as jobs,
                  count(*) filter (where p.job_id in (select o.job_id from overtaken o where o.is_outdated)) as outdated,
+                 -- The job's operation has an unknown result, or its last call began one (`accepted_status`).
                  bool_and(p.reason is not distinct from 'operation_unknown' or (select fn.has_follow_rules()) and (
                    select a.accepted_status from sluice.attempts a
                     where a.job_id = p.job_id and a.number = p.calls) is not null) as all_accepted
@@ -37,6 +38,7 @@ language sql stable set sluice.plan = 'indexes' as $$
      cross join lateral (select x.tenant, x.group_id, x.partition_key from sluice.lanes x
                           where x.id = p.lane_id offset 0) l
      cross join lateral (select x.upstream, x.fifo from sluice.lane_groups x where x.id = l.group_id offset 0) g
+     -- It is older than the next job of its FIFO lane, or its ordering key has a later unfinished job.
      where g.fifo and p.seq < (select r.seq from sluice.ready_jobs r where r.lane_id = p.lane_id
                                 order by r.rank, r.seq limit 1)
         or (select (select true from sluice.ordered_jobs x

@@ -15,6 +15,7 @@ declare
 begin
   return query
     with grouped as (
+      -- An HTML page has its exact rule in `pageRule`, because release 1.0.0 cannot read it in `rule`.
       select j.upstream, coalesce(d.suspect -> 'pageRule', d.suspect -> 'rule') as rule, j.tenant, a.pack_list,
              d.evidence = 'reconciled' as is_record,
              (select p.entry_hash from sluice.packs p where p.id = a.pack_id),
@@ -30,6 +31,7 @@ begin
        where d.ended_at >= p_since and (p_tenant is null or j.tenant = p_tenant)
        group by 1, 2, 3, 4, 5, 6 order by jobs desc, last_at desc limit p_max)
     select g.upstream::text collate "default", d.status::int, d.suspect ->> 'pointer', d.suspect ->> 'message', g.rule, g.jobs, g.first_at, g.last_at, g.job_id,
+           -- decided: the first rule with the same test of the body, whose other conditions are absent or match.
            (select r ->> 'then' from jsonb_array_elements(u.definition #> rules.path) r
              where r -> 'body' is not distinct from g.rule -> 'body'
                and (not r ? 'header' or r -> 'header' = g.rule -> 'header')
@@ -50,9 +52,8 @@ $$;
 create function fn.batch_suspects(p_batch uuid) returns setof sluice.done_jobs language plpgsql stable
 set sluice.plan = 'lookups' as $$
 declare
-  ends record;
+  ends record := fn.ends_of_batch(p_batch);
 begin
-  select * into ends from fn.ends_of_batch(p_batch);
   return query
     select d.* from sluice.done_jobs d
      where d.suspect is not null and d.job_id between ends.first_id and ends.last_id

@@ -30,6 +30,7 @@ end $$;
 
 -- Each partition key with its gravest trouble, even if it has no account. `since`: the start of its oldest trouble.
 -- Responses to other tenants are private, so an outage has no message, and only p_tenant's stops count (null: all).
+-- p_only_refused: only accounts whose OAuth token was refused.
 create function fn.account_troubles(p_upstream text, p_only_refused boolean, p_tenant text)
 returns table (partition_key text, cause text, status smallint, message text, since timestamptz)
 language plpgsql stable set sluice.plan = 'indexes' as $$
@@ -64,6 +65,7 @@ begin
       select f.partition_key, case when f.is_failing then 'failing' end, f.status, f.message, f.since
         from fn.failing_accounts(p_upstream, p_tenant) f where not p_only_refused
       union all
+      -- All accounts of a host that is down. The host '' is the upstream's own.
       select a.partition_key, 'outage', d.status, null, d.since
         from (select y.partition_key,
                      case when y.base_url is null then ''

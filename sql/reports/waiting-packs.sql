@@ -1,6 +1,5 @@
 -- Predicts how waiting jobs will combine into *packs*, bulk calls for several jobs, so that estimates of time and slots
 -- count calls and not jobs. Packs do not exist until a claim forms them (sql/claim/7-take/packs.sql).
--- A *group* is a queue at an upstream, and a *lane* is the jobs of one tenant and account in a group.
 
 -- About p_max waiting jobs of a lane, as `SampledJob[]` (src/features/batches/eta-packs.ts). null: it has no packs.
 -- For the other parameters, see fn.sample_lane.
@@ -16,6 +15,7 @@ begin
   return (
     select json_agg(json_build_object(
              'weight', s.weight, 'cost', j.cost, 'costs', j.costs, 'key', (x.element).key,
+             -- Jobs of the same kind can share a call; null: the job goes alone. `outside`: the body without its array.
              'kind', case when (x.element).bytes is not null then hashtextextended(row(
                j.method, j.path, j.headers::jsonb, j.timeout_ms, j.supersede, j.payload_version, j.pack_cap,
                j.sealed_pack, (x.element).outside)::text, 0)::text end,
@@ -26,6 +26,7 @@ begin
      cross join lateral (select fn.pack_entry_of(j, v_entries) as entry offset 0) e
      cross join lateral (
        select case when e.entry is null then null
+                   -- The fields are key, outside and bytes.
                    when octet_length(j.body) > k_max_parsed then row(null, '', octet_length(j.body))::fn.pack_element
                    else fn.pack_element_of(j.body, fn.path_of_pointer(e.entry ->> 'items'), fn.key_path_of(e.entry))
               end as element offset 0) x);
@@ -38,6 +39,7 @@ create function fn.sample_lane(p_lane bigint, p_last fn.position, p_jobs bigint,
 returns table (job_id uuid, weight float8) language plpgsql stable as $$
 declare
   v_last fn.position := p_last;
+  -- The samples among the jobs that are read: in proportion to their number, but at least a quarter.
   of_first int := greatest(p_max / 4, least(p_max, p_max * p_max_read / greatest(1, p_jobs)));
 begin
   if v_last.seq is null then

@@ -1,6 +1,6 @@
 -- Decides whether a batch is *stuck*: none of its waiting jobs goes on until a person acts. Clients end their wait on
--- this result (src/features/batches/count-batch-jobs.ts), so a sample can refute it, but only all jobs can prove it.
--- A *lane* is one account's jobs in a queue. It is *stopped* if the API refuses all its calls, for example with a 401.
+-- this result (src/features/batches/count-batch-jobs.ts), so a sample can refute it, but only all jobs can prove it. A
+-- lane is *stopped* if the API refuses all its calls, for example with a 401.
 
 -- p_waiting: the scheduled and ready jobs of the batch, including those behind its duplicates, as the caller has
 -- counted them. Another number means that a job has moved since.
@@ -13,17 +13,20 @@ declare
   batch sluice.batches := (select b from sluice.batches b where b.id = p_batch);
   v_jobs uuid[];
 begin
+  -- Every upstream of the batch is paused.
   if (select bool_and((select fn.is_paused(u.definition) from sluice.upstreams u
                         where u.name = x.name collate "C") is true)
         from unnest(batch.upstreams) x (name)) then
     return true;
   end if;
+  -- One sampled job that can move saves the read of the whole batch.
   if batch.total > k_sample_size then
     v_jobs := array(select s.id from unnest(fn.sample_jobs(p_batch, k_sample_size)) s (id)
                      where (select true from sluice.done_jobs d where d.job_id = s.id) is null
                        and (select p.state from sluice.parked_jobs p where p.job_id = s.id) is distinct from 'held');
     if not fn.are_stuck(v_jobs, p_now) then return false; end if;
   end if;
+  -- Reads all waiting jobs. The first way is faster, but does not see the jobs of duplicate items.
   if batch.accepted >= k_large and batch.duplicate = 0 then
     v_jobs := array(select fn.unended_by_merge(p_batch));
   else
@@ -40,27 +43,32 @@ declare
   alike record;
   v_paused_group int;
 begin
+  -- A database that was restored from a backup starts no call until an operator resumes it.
   if fn.is_restored() then return true; end if;
   for alike in
     with of_lane as materialized (
       select j.lane_id, j.headers, array_agg(j.id order by j.seq) as ids,
-             bool_and(j.ordering_key is not null) as has_keys
+             bool_and(j.ordering_key is not null) as all_have_keys
         from (select x.id, x.lane_id, x.seq, x.ordering_key,
+                     -- Headers matter only under a stop, which a job with other credentials may pass.
                      case when x.headers is not null and (select true from sluice.stops s where s.lane_id = x.lane_id)
                           then x.headers end as headers
                 from sluice.jobs x where x.id = any (p_jobs)) j
        group by j.lane_id, j.headers)
     select o.*, l.group_id from of_lane o cross join lateral fn.lanes_by_id(array[o.lane_id]) l order by l.group_id
   loop
+    -- Each `continue` means that these jobs are stuck. The rows come by group, so a pause is found only once.
     continue when alike.group_id = v_paused_group;
     if fn.is_group_paused(alike.group_id, p_now) then
       v_paused_group := alike.group_id;
       continue;
     end if;
-    -- A held job blocks the jobs after it, and a stop those before it. So the two ends stand for the jobs between them.
+    -- The oldest and the newest job stand for those between. A held job blocks all jobs after it, and only jobs that
+    -- were submitted after a stop may pass it (fn.passes_stop).
     continue when fn.is_stuck_in_lane(alike.ids[1], p_now)
               and (cardinality(alike.ids) = 1 or fn.is_stuck_in_lane(alike.ids[cardinality(alike.ids)], p_now));
-    if not alike.has_keys and not (select g.fifo from sluice.lane_groups g where g.id = alike.group_id) then
+    -- The lane lets a job move, so only an order can still block them all.
+    if not alike.all_have_keys and not (select g.fifo from sluice.lane_groups g where g.id = alike.group_id) then
       return false;
     end if;
     if not fn.are_stuck_behind_heads(alike.ids, p_now) then return false; end if;
@@ -72,6 +80,7 @@ end $$;
 create function fn.are_stuck_behind_heads(p_jobs uuid[], p_now timestamptz) returns boolean
 language plpgsql stable as $$
 begin
+  -- Searches for a head that can move (true). An ended head counts, because the next job will take over.
   return not exists (
     select from (select distinct o.order_id, case when o.order_id is null then u.id end as job_id
                    from unnest(p_jobs) u (id) left join lateral fn.ordered_job(u.id) o on true) x
@@ -83,7 +92,7 @@ begin
                 else not fn.is_stuck_in_lane(head.id, p_now) end);
 end $$;
 
--- Whether a pause applies to all accounts of a group, which is a queue at an upstream.
+-- Whether a pause applies to all accounts of a group.
 create function fn.is_group_paused(p_group int, p_now timestamptz) returns boolean language plpgsql stable as $$
 declare
   whole fn.lane_ref;

@@ -2,7 +2,6 @@
 -- own bucket for a limit with the scope `process` is empty. Claims store neither reason, because another worker may
 -- have room. So this file rebuilds each live worker's state, and reports a reason only if none could start the job. It
 -- misses the cap on slow lanes (fn.limit_slow_lanes), which only the worker knows.
--- A *group* is a queue at an upstream, and a *lane* is the jobs of one tenant and account in a group.
 
 create function fn.find_in_workers(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language plpgsql stable as $$
 declare
@@ -11,7 +10,7 @@ declare
   v_lane bigint;
 begin
   for v_asked in
-    -- A reference without a queue stands for a whole upstream or limit.
+    -- One lane stands for each group. A reference without a queue stands for a whole upstream or limit.
     select g as lane_group, min(x.lane_id) as lane_id from (
       select y.id, l.lane_id
         from (select r.upstream, r.queue, min(r.id) filter (where r.queue is not null) as lane_id from unnest(p_lanes) r group by 1, 2) l
@@ -19,7 +18,7 @@ begin
       join sluice.lane_groups g on g.id = any (array[x.id]) group by g.id
   loop
     v_lane := coalesce(v_asked.lane_id, (select l.id from fn.waiting_lanes((v_asked.lane_group).id, p_now) l limit 1));
-    continue when v_lane is null;
+    continue when v_lane is null; -- no job of the group is due
     v_workers := coalesce(v_workers, fn.worker_states(p_now));
     return query select * from fn.worker_findings(v_workers, v_asked.lane_group, v_lane, p_now);
   end loop;
@@ -42,6 +41,7 @@ begin
   return array(
     with by_lane as materialized (
       select r.worker_id, r.group_id, r.lane_id, count(*) as jobs from sluice.running_jobs r
+       -- Tickets and the riders of a pack use no slot.
        where r.rank <> fn.ticket_rank() and r.rides is null group by 1, 2, 3)
     select fn.new_claim(jsonb_build_object(
              'workerId', w.id, 'slots', greatest(0, w.concurrency - coalesce(u.jobs, 0)), 'used', coalesce(u.used, '{}'),
@@ -63,15 +63,15 @@ declare
   drained text[];
   limits text[] := '{}';
   slots int := 0;
-  kept int := 0;
+  kept int := 0; -- free slots that only other upstreams, queues or accounts may use
   full_workers int := 0;
 begin
   foreach worker in array p_workers loop
     drained := case when g.process_limits = '{}' then '{}' else fn.drained_buckets(worker, g, v_lane) end;
     limits := limits || drained;
-    continue when drained <> '{}';
+    continue when drained <> '{}'; -- this worker lacks quota, so its slots do not matter
     open_slots := fn.slots_of_account(worker, g, v_lane, fn.slots_open_to(worker, g));
-    -- Among many slots, a few are always between two calls.
+    -- This worker could start the job. One slot in 64 does not count, because a few are always between two calls.
     if open_slots > worker.size / 64 then return; end if;
     full_workers := full_workers + 1;
     slots := slots + worker.size;
@@ -99,7 +99,8 @@ begin
               then greatest(0, fn.jobs_within_share(shares, l, p_slots)) else p_slots end;
 end $$;
 
--- The limits whose bucket in this worker had no room for the next job of the lane. Earlier versions report only `tokens`.
+-- The limits whose bucket in this worker had no room for the next job of the lane.
+-- `unused`: its tokens without those that no claim could take yet. Earlier versions report only `tokens`.
 create function fn.drained_buckets(c fn.claim_state, g sluice.lane_groups, l sluice.lanes) returns text[] language plpgsql stable as $$
 begin
   return array(
@@ -116,7 +117,7 @@ declare
   k_step constant int := 16;
   calls float8 := ceil(fn.calls_at_quota(g, l, cardinality(p_workers), p_now) / cardinality(p_workers));
   reserved int := (select coalesce(sum((q.definition->>'reserved_slots')::int), 0) from sluice.queues q where q.name <> g.queue);
-  -- A size at which an eighth of an eighth is a whole slot.
+  -- An idle worker of this size shows the share that one lane may use. An eighth of an eighth is a whole slot here.
   k_size constant int := 64;
   idle fn.claim_state;
   needed float8;
@@ -142,6 +143,7 @@ begin
     accounts := (select greatest(1, count(distinct x.partition_key)) from fn.waiting_lanes(g.id, p_now) x);
   end if;
   return (
+    -- The calls for one window, times the number of windows. A FIFO queue has at most one call for each account.
     select least(min(least(v_call_s * own."limit" / own.per_seconds / greatest(1, fn.next_cost(l.id, r, l.partition_key))
                              / case when fn.sums_items(r) then pack_size else 1 end, own.max_in_flight)
                      * case when r.scope = 'process' then p_workers when r.by_partition then accounts else 1 end),

@@ -10,18 +10,18 @@ begin
   return fn.end_jobs(waiting, 'cancelled', 'cancelled', p_now);
 end $$;
 
--- As fn.cancel_jobs, for a batch. p_plain: the jobs for which fn.ends_by_itself was false when the caller read them. If
--- it has become true since, the job is scheduled for now instead of being cancelled.
-create function fn.cancel_in_batch(p_jobs uuid[], p_plain uuid[]) returns uuid[] language plpgsql
+-- As fn.cancel_jobs, for a batch. p_to_recheck: the jobs for which fn.ends_by_itself was false when the caller read
+-- them. If it has become true since, the job is scheduled for now instead of being cancelled.
+create function fn.cancel_in_batch(p_jobs uuid[], p_to_recheck uuid[]) returns uuid[] language plpgsql
 set sluice.plan = 'lookups' as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   waiting fn.waiting_job[] := fn.take_waiting(p_jobs);
-  asking uuid[] := array(select j.id from sluice.jobs j where j.id = any (p_plain) and fn.ends_by_itself(j));
+  outliving uuid[] := array(select j.id from sluice.jobs j where j.id = any (p_to_recheck) and fn.ends_by_itself(j));
 begin
-  perform fn.park(array(select w from unnest(waiting) w where w.job_id = any (asking)), 'scheduled', null, v_now);
+  perform fn.park(array(select w from unnest(waiting) w where w.job_id = any (outliving)), 'scheduled', null, v_now);
   perform fn.wake_lanes_of(waiting);
-  return fn.end_jobs(array(select w from unnest(waiting) w where w.job_id <> all (asking)),
+  return fn.end_jobs(array(select w from unnest(waiting) w where w.job_id <> all (outliving)),
                      'cancelled', 'cancelled', v_now);
 end $$;
 
@@ -31,7 +31,7 @@ create function fn.ends_by_itself(j sluice.jobs) returns boolean language sql im
   select j.operation is not null or fn.has_last_lookup(j)
 $$;
 
--- Flags the running ones of these jobs. Skips locked rows, and returns the jobs that are neither flagged nor ended.
+-- Flags the running ones of these jobs. Skips locked rows. Returns the jobs that are not flagged, ended or dismissed.
 create function fn.cancel_after_calls(p_jobs uuid[]) returns uuid[] language plpgsql set sluice.plan = 'lookups' as $$
 declare
   flagged uuid[] := array(select r.job_id from sluice.running_jobs r where r.job_id = any (p_jobs)

@@ -1,7 +1,6 @@
 -- Applies a change of an account to its jobs (src/engine/io/accounts/account-jobs.ts). An account is one customer at an
--- upstream, named by a partition key. Its jobs wait in *lanes*, one for each tenant and queue, which an index finds.
--- A call that was claimed before the change may still start until its *permit* expires. So the first two functions
--- return how long that can take, and their callers can wait for that time.
+-- upstream, named by a partition key. A call that was claimed before the change may start until its permit expires. So
+-- the first two functions return how long that can take, and their callers can wait for that time.
 
 -- Runs after the change has committed. Waits for the claims that may have read the old account, resumes the lanes that
 -- the API had refused, and wakes the others. Returns how long the permits of those claims can last, in milliseconds.
@@ -24,7 +23,7 @@ begin
   else
     perform fn.wake_lanes(array(select l.id from sluice.lanes l where l.id = any (v_lanes) and l.closed_by is distinct from 'empty'));
   end if;
-  -- A new address may have ended a cooldown.
+  -- A new address may have ended a cooldown, and fn.wake_lanes leaves such lanes closed.
   perform fn.reopen_lanes(array(select l.id from sluice.lanes l where l.id = any (v_lanes) and l.closed_by = 'cooldown'));
   perform fn.wake_groups_whole(array(select l.group_id from sluice.lanes l where l.id = any (v_lanes) and l.closed_by is null));
   return (select greatest(fn.bookings_last_ms(v_upstreams), max(fn.permits_last_ms(w))) from sluice.lane_groups g
@@ -55,6 +54,7 @@ create function fn.hold_sent_jobs(p_lanes bigint[], p_moved bigint[]) returns vo
     select x.job_id
       from (select p.job_id, p.lane_id from sluice.parked_jobs p
              where p.lane_id = any (p_lanes) and p.first_sent_at is not null
+               -- A job that its batch's fuse holds would be sent when the batch is resumed.
                and (p.state <> 'held' or p.reason = 'fuse')
             union all
             select r.job_id, r.lane_id from sluice.ready_jobs r
@@ -74,14 +74,16 @@ create function fn.is_key_of_others(p_upstream text, p_partition text, p_tenant 
 language plpgsql stable as $$
 declare
   v_lanes bigint[] := fn.lanes_of_account(p_upstream, p_partition);
+  v_lanes_of_others bigint[] := array(
+    select l.id from sluice.lanes l where l.id = any (v_lanes) and fn.tenant_of(l.tenant) <> p_tenant);
 begin
-  v_lanes := array(select l.id from sluice.lanes l where l.id = any (v_lanes) and fn.tenant_of(l.tenant) <> p_tenant);
-  return fn.have_jobs(v_lanes) or exists (
+  return fn.have_jobs(v_lanes_of_others) or exists (
     select from sluice.upstreams u cross join lateral fn.account(u.name, p_partition) a
      where u.name <> p_upstream and a.tenant <> p_tenant
        and (u.name::text = any (fn.route_sources(p_upstream)) or p_upstream = any (fn.route_sources(u.name))
             or exists (select from sluice.rate_limits r
                         where r.by_partition
+                          -- A limit on a queue can cover calls to any upstream.
                           and (r.queues <> '{}'
                                or p_upstream = any (r.upstreams) and u.name::text = any (r.upstreams)))));
 end $$;

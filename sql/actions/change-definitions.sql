@@ -1,18 +1,16 @@
 -- Makes claims obey a changed upstream, queue or rate limit. src/engine/io/definitions/changes.ts calls
 -- fn.publish_change before its commit, and fn.outlast_claims and fn.wake_changed after it.
---
--- Claims read a copy of the order, limits and pauses from `lane_groups`, which has a *group* for each queue at an
--- upstream. The copy must agree with the definitions. So a transaction that creates a group calls fn.share_definitions,
--- and one that changes a definition calls fn.lock_definitions before it reads the groups.
+-- Claims read a copy of the order, limits and pauses from `lane_groups`. To keep it right, a transaction that creates a
+-- group calls fn.share_definitions, and one that changes a definition calls fn.lock_definitions before it reads groups.
 
 -- Returns the upstreams of the groups that it has updated.
 create function fn.publish_change(p_upstreams text[], p_queues text[]) returns text[] language plpgsql as $$
 declare
-  v_reached text[] := fn.refresh_lane_groups(p_upstreams, p_queues);
+  v_updated text[] := fn.refresh_lane_groups(p_upstreams, p_queues);
 begin
   -- Counts the changes; no release after 95eb092 reads the number. Every change writes this row, so it comes last.
   update sluice.definition_version set version = version + 1;
-  return v_reached;
+  return v_updated;
 end $$;
 
 -- Copies the definitions into the groups. It wakes their jobs first, in case the process dies before fn.wake_changed.
@@ -26,6 +24,7 @@ begin
   if v_groups = '{}' then return '{}'; end if;
   perform fn.wake_all(v_groups);
   perform from sluice.lane_groups g where g.id = any (v_groups) order by g.id for no key update;
+  -- A group that gains its first limit by partition, or loses its last, gets other targets. Its throttles move there.
   perform fn.carry_throttles(g.upstream, g.partition_limits = '{}')
      from sluice.lane_groups g cross join lateral fn.coverage_of(g.queue, g.upstream) c
     where g.id = any (v_groups) and (g.partition_limits = '{}') <> (c.partition_limits = '{}');
@@ -34,7 +33,7 @@ begin
          (select c.*, case when c.paused_by is null then least(g.opens_at, fn.at_us(fn.clock_us())) else 'infinity' end
             from fn.coverage_of(g.queue, g.upstream) c)
    where g.id = any (v_groups);
-  -- Running jobs count under a new order or a new max_in_flight. Skips locked rows, because a settle deletes them.
+  -- Running jobs, except riders, count under a new order or max_in_flight. A locked row is being deleted by a settle.
   update sluice.running_jobs r set counted = true
    where r.job_id = any (array(
      select o.job_id from sluice.lane_groups g join sluice.running_jobs o on o.group_id = g.id

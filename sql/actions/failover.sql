@@ -1,6 +1,5 @@
 -- Rate limits after a failover. A promoted standby may lack the last commits of the old primary, and so the last calls that
 -- the rate windows had counted. So each limit closes for the time after which a full window is empty.
---
 -- If commits wait for a standby, nothing is lost. `sluice.origin` records whether they do, because the new primary may have
 -- other settings.
 
@@ -8,18 +7,20 @@
 -- of the server shows a failover. A lower one comes from pg_upgrade, which loses no commit.
 create function fn.notice_failover(p_timeline int) returns void language plpgsql as $$
 declare
-  safe boolean;
+  lost_nothing boolean;
 begin
-  select coalesce(o.synchronous, false) into safe from sluice.origin o where o.timeline < p_timeline for update;
+  select coalesce(o.synchronous, false) into lost_nothing
+    from sluice.origin o where o.timeline < p_timeline for update;
   if not found then return; end if;
   update sluice.origin o
      set timeline = p_timeline, synchronous = fn.is_synchronous(), written_by = pg_current_xact_id()::xid,
-         failover_at = case when safe then o.failover_at else fn.at_us(fn.clock_us()) end;
-  if safe then return; end if;
+         failover_at = case when lost_nothing then o.failover_at else fn.at_us(fn.clock_us()) end;
+  if lost_nothing then return; end if;
   perform fn.close_all_limits(fn.clock_us());
   raise warning 'a standby was promoted, and may lack the last commits: each rate limit is closed for one period';
 end $$;
 
+-- Each write of `origin` must set `written_by`. So this waits until a claim has looked for a restore (restored.sql).
 create function fn.note_synchronous() returns void language plpgsql as $$
 begin
   update sluice.origin o set synchronous = fn.is_synchronous(), written_by = pg_current_xact_id()::xid
@@ -36,5 +37,6 @@ begin
   perform fn.close_limit(y.name, '', y.until, 'failover', null)
      from (select x.name, fn.at_us(max(fn.full_window_ends_us(r, p_now_us))) as until
              from sluice.rate_limits x cross join fn.all_sizes(x) r
+            -- 'fleet': all replicas share the window. A job limit is only the jobs' part of another limit.
             where r."limit" > 0 and x.scope = 'fleet' and not fn.is_job_limit(x.name) group by x.name order by x.name) y;
 end $$;

@@ -1,6 +1,5 @@
 -- The steps in SQL of an *intake*, the transaction that stores a submitted batch (src/features/submit/store). It reads
 -- the rules for its items, creates missing groups, and finally shows the new jobs to the workers.
--- A *group* is a queue at an upstream. A *lane* is the jobs of one tenant and account in a group.
 
 -- A JSON array with the rules of each pair of queue and upstream (src/engine/io/definitions/lane-groups.ts). With
 -- p_locks, no queue or upstream that it finds can be deleted before the transaction ends.
@@ -40,6 +39,7 @@ begin
            order by a.partition_key limit 1) is not null as has_accounts
     into v_group from sluice.lane_groups x where x.queue = p_queue and x.upstream = p_upstream;
   depends_on_accounts := requires_account or v_group.has_accounts is true;
+  -- A limit by partition also counts the calls that other upstreams route here, and its size can differ by account.
   if v_group.partition_limits <> '{}' then
     counts_routed := fn.route_sources(p_upstream) <> '{}';
     depends_on_accounts := depends_on_accounts or counts_routed
@@ -86,6 +86,7 @@ set sluice.plan = 'lookups generic' as $$
    cross join lateral fn.coverage_of(k.queue, k.upstream) c
    order by k.queue, k.upstream
       on conflict (queue, upstream) do nothing;
+  -- Under `rate_headers`, the first call to a new upstream goes alone, to learn the quota.
   select fn.expect_quota(p_upstreams);
 $$;
 

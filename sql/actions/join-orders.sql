@@ -3,13 +3,14 @@
 -- ascend in the order of commits. It has stored the jobs as blocked, and this file releases the first job of each key.
 
 -- p_orders: the id of each job's key. p_replaces: for each job, the idempotency key of the job whose position it takes,
--- or null. p_lanes: the rows of `lanes` in which the batch has jobs. They are woken last, so that claims find the jobs.
+-- or null. p_lanes: the lanes in which the batch has jobs. They are woken last, so that claims find the jobs.
 create function fn.join_orders(p_tenant text, p_jobs uuid[], p_orders uuid[], p_replaces text[], p_lanes bigint[])
 returns void language plpgsql as $$
 declare
   replaced uuid;
   moved uuid[];
 begin
+  -- `is_open`: the job waits, so it blocks the later jobs of its key.
   insert into sluice.ordered_jobs (job_id, order_id, position, is_open)
   select u.job_id, u.order_id, (select j.seq from sluice.jobs j where j.id = u.job_id),
          (select true from sluice.parked_jobs p where p.job_id = u.job_id) is not null
@@ -22,10 +23,11 @@ begin
      where o.job_id = p_jobs[i] and (o.order_id = r.order_id) is true;
     if found then moved := moved || p_jobs[i]; end if;
   end loop;
+  -- A job that has taken an earlier position may now come before the head, which must then wait again.
   if moved is not null then perform fn.return_to_order(moved); end if;
   perform fn.supersede_jobs(fn.outdated_by(p_jobs));
-  p_lanes := p_lanes || fn.advance_orders(p_orders);
-  perform fn.open_lanes(p_lanes);
+  -- Releases the head of each key, which may be in another lane.
+  perform fn.open_lanes(p_lanes || fn.advance_orders(p_orders));
 end $$;
 
 create function fn.jobs_with_keys(p_tenant text, p_keys text[]) returns uuid[] language plpgsql stable as $$

@@ -48,7 +48,9 @@ begin
      cross join lateral (select * from sluice.jobs x where x.id = asked.id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from sluice.attempts x where x.job_id = asked.id and x.number = s.calls offset 0) a
       left join lateral (select * from sluice.answers x where x.job_id = asked.id and x.number = s.calls offset 0) b on true
+     -- With `accepted_status`, the stored response is that of a poll.
      where a.status is not null and a.is_erased is null and a.accepted_status is null
+       -- The rules alone decide neither about accepted work, nor about a job that went alone and was refused in a list.
        and (a.code in ('accepted', 'listed') or a.code = 'not_applied' and a.pack_id is null) is not true;
 end $$;
 
@@ -80,9 +82,9 @@ create function fn.store_judged(p_verdicts jsonb) returns void language plpgsql
 set sluice.plan = 'lookups' as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
-  ended_again fn.done_job[];
-  held fn.waiting_job[];
-  ended fn.done_job[];
+  ended_again fn.done_job[];  -- had ended, and end anew
+  held fn.waiting_job[];      -- had ended, and are now held
+  ended fn.done_job[];        -- were held, and now succeed
   lanes_to_wake bigint[];
   succeeded uuid[];
   failed uuid[];
@@ -123,6 +125,7 @@ begin
          array(select v."jobId" from v where v."to" = 'failed')
     into ended_again, held, ended, lanes_to_wake, succeeded, failed;
   perform fn.end_jobs_again(ended_again), fn.park(held), fn.end_jobs(ended, v_now);
+  -- A held job blocks its ordering key again. A key also records its last job with an effect, which may have changed.
   perform fn.return_to_order(array(select h.job_id from unnest(held) h));
   perform fn.lower_effect_positions(fn.orders_of(failed || array(select h.job_id from unnest(held) h)));
   if lanes_to_wake <> '{}' then perform fn.wake_lanes(lanes_to_wake); end if;

@@ -1,5 +1,5 @@
 -- Ends jobs that are *called off*: they have expired, or their batch is cancelled. Such a job makes no further call.
--- But if the response to an earlier call was lost, a *lookup* (a GET) can ask the API whether that call took effect.
+-- But if the response to an earlier call was lost, a lookup can ask the API whether that call took effect.
 -- The job then waits for this *last lookup*, which can take several tries. `jobs.asks_first` says that a lookup comes
 -- before any further call, and `reconciliations` has the results. fn.expire_jobs and the settle call this file.
 --
@@ -11,8 +11,7 @@
 create function fn.call_off(p_jobs uuid[], p_now timestamptz) returns void language plpgsql strict as $$
 declare
   waiting uuid[] := fn.wait_for_last_lookups(p_jobs, p_now);
-  leaving uuid[] := array(select unnest(p_jobs) except select unnest(waiting));
-  taken fn.waiting_job[] := fn.take_waiting(leaving);
+  taken fn.waiting_job[] := fn.take_waiting(array(select unnest(p_jobs) except select unnest(waiting)));
   cancelled fn.waiting_job[];
   held fn.waiting_job[];
   expired fn.waiting_job[];
@@ -30,7 +29,7 @@ begin
   perform fn.end_jobs(cancelled, 'cancelled', 'cancelled', p_now);
   perform fn.end_jobs(expired, 'expired', 'expired', p_now);
   perform fn.park(held, 'held', 'outcome_unknown', null);
-  -- Claims may be skipping a lane (one account's jobs in a queue) because its first job would expire before its start.
+  -- Claims may be skipping a lane because its first job would expire before its start.
   perform fn.wake_lanes(array(select distinct j.lane_id from sluice.jobs j where j.id = any (p_jobs)));
 end $$;
 
@@ -38,7 +37,7 @@ end $$;
 create function fn.wait_for_last_lookups(p_jobs uuid[], p_now timestamptz) returns uuid[] language plpgsql as $$
 declare
   -- The settle of release 1.2.0 overlooks a cancel that is a day old.
-  k_longest constant interval := '20 hours';
+  k_max_wait constant interval := '20 hours';
   -- If a lookup finds no record, a worker of that release ends a cancelled job, but would send an expired one again.
   k_after_1_2 constant int := 73;
   waiting uuid[];
@@ -53,9 +52,10 @@ begin
        select r.first_sent_at, r.outcome_unknown from sluice.ready_jobs r
         where r.lane_id = (y.j).lane_id and r.rank = (y.j).rank and r.seq = (y.j).seq offset 0) s
      where case
-       when s.first_sent_at is null then false
+       when s.first_sent_at is null then false  -- no call can have taken effect
        when exists (select from fn.older_workers(k_after_1_2)) and not fn.is_cancelled_with_batch(y.j) then false
-       when fn.has_last_lookup(y.j) then (y.j).asks_first and (y.j).last_lookup_since > p_now - k_longest
+       -- Its last lookup has begun, and goes on until it decides. Otherwise, one begins if the job is in doubt.
+       when fn.has_last_lookup(y.j) then (y.j).asks_first and (y.j).last_lookup_since > p_now - k_max_wait
        else ((y.j).asks_first or fn.own_doubt(u.id, s.outcome_unknown) = 'unknown')
             and fn.has_lookup(y.j, s.first_sent_at)
      end)
@@ -69,6 +69,7 @@ begin
    where j.id = any (waiting) and not fn.has_last_lookup(j);
   with job as materialized (
     select j.id, j.lane_id, j.rank, j.seq,
+           -- The longer a job has waited, the less often it is checked.
            p_now + least('1 minute', greatest('5 seconds', (p_now - j.last_lookup_since) / 4)) as check_at
       from sluice.jobs j where j.id = any (waiting)),
   parked as (
@@ -94,13 +95,15 @@ begin
   select array_agg(x.job_id) filter (where case
            when x.is_cancelled and x.next <> 'held' then true
            when x.is_cancelled and x.is_last
+           -- These two verdicts mean that the lookup has found a record, so the job stays held.
            then (select q.verdict in ('held', 'unfinished') from sluice.reconciliations q
                   where q.job_id = x.job_id and q.epoch = x.epoch) is not true
-           when x.is_last then not fn.is_held(x.job_id) end)
+           when x.is_last then not fn.is_held(x.job_id) end)  -- the job has expired
     into v_jobs from job x;
   perform fn.call_off(v_jobs, p_now);
 end $$;
 
+-- A person's retry after the cancel exempts the job.
 create function fn.is_cancelled_with_batch(j sluice.jobs) returns boolean language plpgsql stable as $$
 begin
   return (select b.cancelled_at > coalesce(j.retried_at, '-infinity') from sluice.batches b where b.id = j.batch_id)

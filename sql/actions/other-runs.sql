@@ -13,6 +13,7 @@ declare
   scheduled int;
   ready fn.waiting_job[];
 begin
+  -- A job that is due in over fifty years counts as postponed. Without `budget_id`, no repeat budget releases it early.
   update sluice.parked_jobs x set due_at = x.due_at + fn.postponement(), budget_id = null
    where x.job_id = any (array(select p.job_id from sluice.parked_jobs p
                                 where p.due_at < v_now + fn.postponement() / 2

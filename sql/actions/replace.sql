@@ -15,6 +15,7 @@ begin
   perform fn.lock_orders(fn.orders_of(v_jobs));
   overtaken := fn.lock_overtaken(v_jobs);
   return query
+    -- A job that waits between two polls counts as running, because the API is at work on it.
     select k.key, k.job_id, case when fn.is_following(k.job_id) then 'running' else l.state end,
            l.replaced_by, k.job_id in (select unnest(overtaken))
       from (select x.key, x.job_id from sluice.idempotency_keys x
@@ -24,29 +25,29 @@ end $$;
 
 -- Replaces each job of p_old by the job of p_new at the same index, and cancels old jobs that wait. Returns the new
 -- jobs that are held for a person, because the old call may have taken effect.
--- p_lanes: the lanes of the new jobs; a lane is one account's jobs in a queue. Waking a lane can block claims until the
--- commit, and the loop can take seconds. So lanes are woken last.
+-- p_lanes: the new jobs' lanes. They are woken after the slow loop, because that can block claims until the commit.
 create function fn.replace_jobs(p_old uuid[], p_new uuid[], p_lanes bigint[]) returns uuid[] language plpgsql as $$
 declare
   k_reason constant text := 'replaced_outcome_unknown';
   held uuid[] := '{}';
-  waiting fn.waiting_job[];
+  old_waiting fn.waiting_job[];
+  new_waiting fn.waiting_job[];
   cancelled fn.waiting_job[] := '{}';
   is_undecided boolean;
   ended record;
 begin
   for nth in 1 .. cardinality(p_old) loop
-    -- A duplicate may stand for a job that was replaced itself.
+    -- If the item is a duplicate, its job is not new, and may have been replaced since. Such a job replaces nothing.
     continue when exists (select 1 from sluice.done_jobs d where d.job_id = p_new[nth] and d.replaced_by is not null);
     -- The old job is a replacement about which no person has decided. A cancel is no such decision.
     is_undecided := exists (select 1 from sluice.parked_jobs p where p.job_id = p_old[nth] and p.reason = k_reason)
       or exists (select 1 from sluice.done_jobs d join sluice.jobs j on j.id = d.job_id
                   where d.job_id = p_old[nth] and d.calls = 0 and d.state = 'cancelled' and j.retried_at is null
                     and fn.inherited_doubt_at(p_old[nth]) is not null);
-    waiting := fn.take_waiting(array[p_old[nth]]);
-    if waiting <> '{}' then
-      perform fn.end_jobs(waiting, 'cancelled', 'cancelled', fn.at_us(fn.clock_us()));
-      cancelled := cancelled || waiting[1];
+    old_waiting := fn.take_waiting(array[p_old[nth]]);
+    if old_waiting <> '{}' then
+      perform fn.end_jobs(old_waiting, 'cancelled', 'cancelled', fn.at_us(fn.clock_us()));
+      cancelled := cancelled || old_waiting[1];
     end if;
     update sluice.done_jobs d set dismissed_at = coalesce(d.dismissed_at, fn.at_us(fn.clock_us())), replaced_by = p_new[nth]
      where d.job_id = p_old[nth] and d.state <> 'succeeded' returning d.outcome_unknown, d.reason into ended;
@@ -56,9 +57,9 @@ begin
     -- If the API has rejected the old job, its correction is not held, even if an earlier call has an unknown outcome.
     if is_undecided or fn.own_doubt(p_old[nth], ended.outcome_unknown) = 'unknown'
                   and ended.reason is distinct from 'rejected_by_upstream' then
-      waiting := fn.take_waiting(array[p_new[nth]]);
-      perform fn.park(waiting, 'held', k_reason, null);
-      if waiting <> '{}' then held := held || p_new[nth]; end if;
+      new_waiting := fn.take_waiting(array[p_new[nth]]);
+      perform fn.park(new_waiting, 'held', k_reason, null);
+      if new_waiting <> '{}' then held := held || p_new[nth]; end if;
     end if;
   end loop;
   perform fn.store_inherited_doubts(p_new);

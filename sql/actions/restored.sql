@@ -16,8 +16,8 @@ begin
   insert into sluice.origin (written_by, written_to, timeline)
   select pg_current_xact_id()::xid, 'sluice.origin'::regclass, v_timeline where not exists (select 1 from sluice.origin)
       on conflict (only_row) do nothing;
-  -- A restore is recorded, so that a later pg_repack cannot end the pause. The insert has locked the table, so this statement
-  -- sees the catalog of the files that it reads.
+  -- `written_by` null records a restore, so that a later pg_repack cannot end the pause. The insert has locked the
+  -- table, so this statement sees the catalog of the files that it reads.
   update sluice.origin o set written_by = null
    where o.written_by is not null and (p_by_hand or fn.is_restored() or o.timeline < v_timeline and exists (
      select 1 from pg_settings s where s.setting <> ''
@@ -48,11 +48,7 @@ create function fn.is_copy(p_written_by xid, p_writer xid, p_written_to oid, p_t
 $$;
 
 -- cspell:ignore reltype
--- Whether a tool such as pg_repack wrote the row. It copies the rows, then swaps the files of the table and its index, and keeps
--- the primary key. A restore adds the primary key after the rows, and a restore of only the data swaps no files after them.
--- A change of the owner also changes both, but it changes the table's type too. VACUUM FULL and CLUSTER swap files and
--- keep the row's writer. Their transaction first creates and fills a table, which takes two commands; pg_repack has
--- done that earlier.
+-- Whether a tool such as pg_repack wrote the row. It copies the rows, then swaps the files of the table and its index.
 -- Whether the row is frozen proves nothing, because any older transaction prevents that.
 -- The oid alone proves nothing, because two restores into new servers can give a table the same oid.
 create function fn.is_repacked(p_table oid, p_writer xid, p_command cid) returns boolean language plpgsql stable as $$
@@ -63,8 +59,15 @@ begin
   return exists (
     select 1 from pg_constraint k join pg_class t on t.oid = k.conrelid join pg_class i on i.oid = k.conindid
       join pg_type y on y.oid = t.reltype
-     where k.conrelid = p_table and k.contype = 'p' and fn.full_transaction(k.xmin, v_next) < v_writer and t.xmin = i.xmin
-       and (t.xmin = p_writer or t.cmin::text::bigint < 2) and not y.xmin = t.xmin
+     where k.conrelid = p_table and k.contype = 'p'
+       -- The primary key is older than the row. A restore adds it after the rows.
+       and fn.full_transaction(k.xmin, v_next) < v_writer and t.xmin = i.xmin
+       -- VACUUM FULL and CLUSTER swap files too, and keep the row's writer. But their transaction first creates and
+       -- fills a table, which takes two commands; pg_repack has done that earlier.
+       and (t.xmin = p_writer or t.cmin::text::bigint < 2)
+       -- A change of the owner also changes the table and its index together, but it changes the table's type too.
+       and not y.xmin = t.xmin
+       -- The files were swapped after the row was written. A restore of only the data swaps none after the rows.
        and (fn.full_transaction(i.xmin, v_next), i.cmin::text::bigint) > (v_writer, p_command::text::bigint));
 end $$;
 

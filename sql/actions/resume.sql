@@ -1,6 +1,6 @@
 -- Lets calls start again after a person has resumed an upstream or a batch, or has corrected credentials or an address
 -- (src/engine/io/jobs/stopped-lanes.ts is the main caller). Three tables can keep calls waiting:
--- * `stops`: the API refuses all calls of a *lane* (one account's jobs in a queue), for example with a 401;
+-- * `stops`: the API refuses all calls of a lane, for example with a 401;
 -- * `targets`: the cooldown, outage or learned pace of an upstream, host, account or rate limit;
 -- * `tokens`: an OAuth token could not be fetched.
 
@@ -21,7 +21,9 @@ begin
   -- A limit that an operator has closed has no job_id, and stays closed.
   update sluice.targets t
      set version = txid_current(), in_row = 0, until = v_now, quota_until = null,
+         -- Only a target that is closed, still ramping up or under a reported quota begins again with one call.
          ramp = case when t.until > v_now or t.ramp is not null or t.quota_until is not null and t.kind <> 'host' then 1 end,
+         -- An empty reason means that the target has never closed.
          reason = coalesce(nullif(t.reason, ''), 'quota'), at = case t.reason when '' then v_now else t.at end,
          per_second = null, pace_in_flight = null, pace_since = null, pace_status = null, pace_until = null, last_start_at = null, memory = t.memory - 'pace'
    where t.name = any (v_limits || p_upstream) and (p_partition is null or t.partition_key = p_partition)
@@ -48,6 +50,7 @@ begin
              from sluice.stops s join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id
             where s.lane_id = any (p_lanes) and s.state <> 'resumed' group by 1 order by 1) y;
   update sluice.stops s
+     -- The refused jobs become `suspects`, which the probe avoids, because they may be to blame themselves.
      set state = 'resumed', at = fn.at_us(fn.clock_us()), last_seq = null, later_jobs_pass = false, tries = 0, refused = '{}',
          suspects = s.suspects || s.refused, probe_at = null
    where s.lane_id = any (p_lanes) and s.state <> 'resumed';
@@ -78,6 +81,7 @@ begin
     update sluice.tokens x
        set refused_at = null, retry_at = null, failures = 0, status = null, error = null, replaces_unproven = false,
            access_token = case when not p_drops then x.access_token end,
+           -- The next token is on trial: its refusal counts towards a stop. Only a fetch in progress keeps `fetch_at`.
            trial_until = case when p_drops and x.access_token is not null then 'infinity' else x.trial_until end,
            fetch_at = case when x.lease_id is not null then x.fetch_at end
      where x.upstream = p_upstream and x.partition_key = v_key and (x.error is not null or p_drops);
@@ -94,6 +98,7 @@ create function fn.forget_address(p_upstream text, p_account text) returns void 
          per_second = null, pace_in_flight = null, pace_since = null, pace_status = null, pace_until = null, last_start_at = null,
          memory = t.memory - 'pace' - 'failures' - 'invited' - 'doubtSinceMs' - 'isSmall'
    where t.name = p_upstream and t.kind <> 'limit'
+     -- An account with its own `base_url` is not affected by the upstream's new address.
      and case when p_account is not null then t.kind = 'upstream' and t.partition_key = p_account
               when t.kind = 'host' then t.partition_key = ''
               else not exists (select from fn.account(p_upstream, t.partition_key) a where a.base_url is not null) end;

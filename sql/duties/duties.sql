@@ -8,6 +8,7 @@ create function fn.check_duties(p_version text, p_commits boolean) returns json 
 set sluice.plan = 'lookups generic no_bitmaps' as $$
 declare
   v_now timestamptz := clock_timestamp();
+  -- When to check again whether a batch with a callback has ended, and (v_watch_at) whether one needs a person.
   v_recheck_at timestamptz := interval '1 minute' + (
     select e.checked_at from sluice.batch_ends e where e.state = 'waiting' order by e.checked_at limit 1);
   v_watch_at timestamptz := (select c.check_at from sluice.action_callbacks c order by c.check_at limit 1);
@@ -21,6 +22,7 @@ begin
     'ends', fn.due_in_ms(fn.ends_due_at(v_recheck_at), v_now),
     'watched', fn.due_in_ms(least(v_recheck_at, v_watch_at), v_now),
     'snapshot', case when fn.is_snapshot_due(p_version, v_now) then 0 end,
+    -- Not a time: this number changes when any process stores or ends a job.
     'mark', fn.last_number('sluice.job_seq') + fn.last_number('sluice.new_results_id_seq')));
 end $$;
 
@@ -33,6 +35,7 @@ $$;
 -- When a job, an ordering key or a queue next needs a claim. After a restore: never, until an operator resumes.
 create function fn.claim_due_at() returns timestamptz language plpgsql as $$
 begin
+  -- A claim must look at a possible restore or failover at once. `written_by` null: it has found a restore.
   if fn.has_new_origin() then
     return (select '-infinity'::timestamptz from sluice.origin o where o.written_by is not null);
   end if;

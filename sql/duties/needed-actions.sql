@@ -1,7 +1,6 @@
 -- Finds the batches whose submitter gets a `needs_action` callback, and its causes (src/features/submit/callbacks.ts).
--- A batch needs a person if a job is held, or waits in a *lane* (one account's jobs in a queue) that cannot send: the
--- API refuses all its calls (a *stop*), or its OAuth token was refused. The search begins at such jobs, so its cost
--- does not grow with healthy batches.
+-- A batch needs a person if a job is held, or waits in a lane whose OAuth token or whose calls (a *stop*) the API
+-- refuses. The search begins at such jobs, so its cost does not grow with healthy batches.
 
 -- Takes the batches that are next to be checked, and sets their next check, so that workers share them. The work of a check grows
 -- with the items, so a large batch is checked less often, and a round stops after about p_max_items.
@@ -35,10 +34,12 @@ begin
        where d.items_before < p_max_items and c.check_at <= v_now),
     postponed as (
       update sluice.action_callbacks c
+         -- One second, plus one for each 2,000 items.
          set check_at = v_now + least(30, 1 + (select b.total from sluice.batches b where b.id = c.batch_id) / 2000) * interval '1 second'
        where c.batch_id = any (array(select t.batch_id from taken t)) returning c.*)
     select c.batch_id, b.tenant::text, b.correlation_id, c.upstream::text, c.path, c.sent, c.reported
       from postponed c cross join lateral (select * from sluice.batches x where x.id = c.batch_id offset 0) b
+     -- `last_key`: the idempotency key of the batch's previous callback.
      where b.cancelled_at is null and (c.last_key is null or fn.is_next_callback_due(b.tenant, c.last_key, v_now));
 end $$;
 
@@ -47,6 +48,7 @@ create function fn.lanes_needing_action(p_max int) returns setof bigint language
   (select s.lane_id from sluice.stops s where s.state <> 'resumed' order by s.at desc limit p_max)
   union all
   (select l.id from sluice.tokens t join sluice.lane_groups g on g.upstream = t.upstream
+    -- A token with an empty partition key is the upstream's own, which any of its lanes may use.
     cross join lateral (select x.id from sluice.lanes x where x.group_id = g.id and t.partition_key <> '' and x.partition_key = t.partition_key
                         union all
                         select x.id from sluice.lanes x where x.group_id = g.id and t.partition_key = '' offset 0) l

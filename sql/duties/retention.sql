@@ -3,6 +3,7 @@
 -- later round. Lock order: done_jobs, idempotency_keys, batches.
 
 -- The oldest fully submitted batches from before p_before, after the batch p_after_id, with about p_max items in all.
+-- p_after: the `created_at` of that batch. p_with_keys: only batches that may still have idempotency keys.
 create function fn.old_batches(p_after timestamptz, p_after_id uuid, p_before timestamptz, p_max int, p_with_keys boolean)
 returns table (id uuid, total int, "createdAt" text) language plpgsql
 set sluice.plan = 'lookups no_sorts' as $$
@@ -19,10 +20,8 @@ begin
 end $$;
 
 -- Writes the receipts of ended jobs whose rows are about to be deleted, if their keys are still kept.
-create function fn.archive_receipts(p_jobs uuid[]) returns int language plpgsql
+create function fn.archive_receipts(p_jobs uuid[], out written int) language plpgsql
 set sluice.plan = 'lookups' as $$
-declare
-  v_written int;
 begin
   insert into sluice.receipts (job_id, tenant, idempotency_key, state, reason, evidence, attempts, status, excerpt, truncated,
                                sha256, first_sent_at, ended_at, erased_at)
@@ -34,11 +33,10 @@ begin
     join sluice.idempotency_keys k on k.tenant = j.tenant and k.key = j.idempotency_key and k.job_id = j.id
     left join lateral fn.deciding_response(d.job_id, d.status, d.calls, d.evidence) a on not a.lacks_answer
       on conflict (job_id) do nothing;
-  get diagnostics v_written = row_count;
-  return v_written;
+  get diagnostics written = row_count;
 end $$;
 
--- Returns the batches whose jobs in this piece all ended before p_before.
+-- Returns the batches whose jobs in this piece all ended before p_before, or are deleted: no other job is found.
 create function fn.ended_batches(p_batches uuid[], p_from int, p_to int, p_before timestamptz) returns uuid[]
 language plpgsql stable
 set sluice.plan = 'lookups' as $$
@@ -95,6 +93,7 @@ begin
        and (j.batch_id = i.batch_id or (select true from sluice.batches b where b.id = j.batch_id) is null)
        and coalesce(d.ended_again_at, d.ended_at) < p_before
      order by d.job_id for update of d skip locked) x;
+  -- A replacement is in doubt if the job that it replaced is. Record that before the old job is gone.
   perform fn.store_inherited_doubts(v_replacements);
   perform fn.archive_receipts(v_with_keys);
   delete from sluice.receipts r where r.job_id = any (v_jobs) and r.ended_at < p_keys_before;
@@ -102,7 +101,7 @@ begin
   with gone as (delete from sluice.attempts a where a.job_id = any (v_jobs) returning a.pack_id)
   select array_agg(distinct g.pack_id) into v_packs from gone g where g.pack_id is not null;
   perform fn.forget_packs(v_packs);
-  -- A receipt shows the start of the response.
+  -- The body stays while the job has a receipt, which shows its start.
   delete from sluice.answers a
    where a.job_id = any (v_jobs) and (select true from sluice.receipts r where r.job_id = a.job_id) is null;
   delete from sluice.reconciliations r where r.job_id = any (v_jobs);
@@ -163,11 +162,9 @@ set sluice.plan = 'lookups' as $$
    where b.id in (select o.id from sluice.batches o where o.id = any (p_batches) order by o.id for update skip locked)
 $$;
 
--- Deletes at most p_max receipts, with their keys, of deleted jobs that ended before p_before. Returns how many.
-create function fn.expire_receipts(p_before timestamptz, p_max int) returns int language plpgsql
+-- Deletes at most p_max receipts, with their keys, of deleted jobs that ended before p_before.
+create function fn.expire_receipts(p_before timestamptz, p_max int, out deleted int) language plpgsql
 set sluice.plan = 'lookups' as $$
-declare
-  v_gone int;
 begin
   perform set_config('synchronous_commit', 'off', true);
   with old as materialized (
@@ -180,6 +177,5 @@ begin
     delete from sluice.answers a using gone g where a.job_id = g.job_id),
   keys as (
     delete from sluice.idempotency_keys k using gone g where k.tenant = g.tenant and k.key = g.key and k.job_id = g.job_id)
-  select count(*) into v_gone from gone;
-  return v_gone;
+  select count(*) into deleted from gone;
 end $$;

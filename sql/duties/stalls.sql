@@ -1,9 +1,8 @@
--- Finds and repairs lost wake-ups (src/engine/io/claim/sweep.ts). Jobs wait in *lanes*, one for each tenant and account
--- in a *group* (a queue at an upstream). A claim closes a lane or group that cannot send, and later claims skip it
--- until its time comes or it is woken (sql/lanes/wake.sql). A *stall* is one that stays closed for over a second more
--- although a job could start. The sweep wakes and counts it. A correct scheduler has none.
+-- Finds and repairs lost wake-ups (src/engine/io/claim/sweep.ts). A claim closes a lane or group that cannot send, and
+-- later claims skip it until its time comes or it is woken (sql/lanes/wake.sql). A *stall* is one that stays closed for
+-- over a second more although a job could start. The sweep wakes and counts it. A correct scheduler has none.
 
--- Checks the next p_max lanes and groups after these ids. Returns the count, and the ids at which to go on.
+-- Checks the next p_max lanes and groups after these ids. Returns the count, and where to go on (0: the start).
 create function fn.sweep_stalls(p_lane bigint, p_group int, p_max int) returns json language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
@@ -21,6 +20,7 @@ begin
   end loop;
   for candidate in
     select g.id from sluice.lane_groups g where g.id = any (groups) and g.opens_at > v_soon
+       -- The group is closed, although a lane is open or was due to open a second ago.
        and (fn.first_open_lane(g.id) is not null or fn.next_lane_opens(g.id) < v_soon - interval '2 seconds')
   loop
     stalls := stalls + fn.wake_stalled_group(candidate.id, v_soon)::int;
@@ -64,19 +64,20 @@ begin
   return true;
 end $$;
 
--- Whether a claim could start the next job of this lane. It takes a claim's locks and combines its *gates*, each the
--- verdict of one rule, such as a rate limit or a cooldown (sql/claim/5-gates). false also if a lock is taken.
+-- Whether a claim could start the next job of this lane. It takes a claim's locks and combines its gates
+-- (sql/claim/5-gates). false also if another transaction has one of these locks.
 create function fn.could_start(l sluice.lanes) returns boolean language plpgsql as $$
 declare
   locked fn.member := fn.try_lock_member(l.group_id);
   is_live boolean := fn.is_live(l.tenant);
   shared fn.locked_window[];
   own fn.locked_window[];
+  windows fn.locked_window[];
   now_us bigint;
   gate fn.gate;
   costs bigint[];
 begin
-  -- A change of definitions wakes its groups only after its commit.
+  -- No weight: the locks were not free. A change of definitions wakes its groups only after its commit.
   if locked.weight is null or fn.was_just_changed(locked.lane_group, l.partition_key) then return false; end if;
   if fn.waits_for_token(locked.lane_group, l, fn.at_us(fn.clock_us())) then return false; end if;
   shared := fn.try_lock_windows(
@@ -85,20 +86,21 @@ begin
   own := fn.try_lock_windows(fn.partition_rules(locked, l, is_live), l.partition_key, null);
   if shared is null or own is null then return false; end if;
   now_us := fn.clock_us();
-  own := fn.count_in_flight(fn.roll_windows(shared || own, now_us));
+  windows := fn.count_in_flight(fn.roll_windows(shared || own, now_us));
   locked.gate := fn.both(locked.gate, fn.judge_group(locked, fn.at_us(now_us), is_live));
-  gate := fn.both(fn.both(locked.gate, fn.judge_windows(own, now_us, 0)),
+  gate := fn.both(fn.both(locked.gate, fn.judge_windows(windows, now_us, 0)),
                   fn.judge_lane(locked, l, is_live, fn.at_us(now_us), 0));
   if locked.is_paced then gate := fn.both(gate, fn.judge_pace(locked, '', fn.at_us(now_us), 0)); end if;
-  -- A test call or a call during an outage can be for a later job, which may need more quota than the first one.
+  -- A probe, or a job that may pass an outage, need not be the first job, and may wait for more quota than that one.
   if (gate.probe_excludes is not null or gate.passing_seq is not null)
      and 'window' in (l.closed_by, (locked.lane_group).closed_by)
   then
     return false;
   end if;
-  costs := fn.next_costs(l.id, own);
+  costs := fn.next_costs(l.id, windows);
+  -- No other claim is deciding, all gates are open, the lane has a job, and the windows have room for its cost.
   return not gate.busy and gate.opens_at is null and costs is not null
-     and ((fn.wait_for_room(own, costs, now_us)).gate).opens_at is null;
+     and ((fn.wait_for_room(windows, costs, now_us)).gate).opens_at is null;
 end $$;
 
 create function fn.was_just_changed(g sluice.lane_groups, p_partition text) returns boolean language sql as $$

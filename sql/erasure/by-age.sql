@@ -10,6 +10,7 @@ declare
   -- An id has the time of its process, and is drawn before its commit. So the next round reads such new ids again.
   k_unsettled constant interval := '10 minutes';
   v_settled_ms bigint := greatest(0, fn.ms_of(least(p_before, fn.at_us(fn.clock_us()) - k_unsettled)));
+  -- The lowest id of that millisecond: an id begins with its time, in 12 hex digits.
   v_settled uuid := rpad(lpad(to_hex(v_settled_ms), 12, '0'), 32, '0')::uuid;
   v_after uuid := coalesce(p_after, (select w.last_job from sluice.erasure_walk w), repeat('0', 32)::uuid);
   v_last uuid;
@@ -38,7 +39,9 @@ declare
 begin
   checked := cardinality(v_jobs);
   erased := cardinality(v_due);
+  -- fn.erase_jobs returns the jobs that it has left.
   if erased > 0 then erased := erased - cardinality(fn.erase_jobs(v_due, p_before)); end if;
+  -- Erased and deleted jobs need no further check. The others wait until their end, or the present, is old enough.
   delete from sluice.erasure_checks c
    where c.job_id = any (v_jobs) and (select j.erased_at is null from sluice.jobs j where j.id = c.job_id) is not true;
   update sluice.erasure_checks c set since = greatest(p_before, coalesce(fn.finished_at(c.job_id), v_now))

@@ -16,20 +16,24 @@ begin
                                 'accounts', array_remove(array[j.partition_key], '')) as cause
         from (select a.job_id, a.status, a.started_at from sluice.attempts a
                where a.job_id = any (p_jobs)
+                 -- A refusal that stops a lane spends no attempt. In a pack, it may be stored as an unknown outcome.
                  and (a.outcome = 'rejected' and a.charged = 'none'
                       or a.outcome = 'unknown' and a.pack_id is not null and a.status between 400 and 499)
               union all
               select q.job_id, q.status, q.started_at from sluice.reconciliations q
+               -- A refused lookup or poll has one of these verdicts.
                where q.job_id = any (p_jobs) and q.verdict in ('throttled', 'unclear') and q.status is not null) x
         join sluice.jobs j on j.id = any (array[x.job_id])
        group by j.tenant, j.upstream, j.partition_key, x.status)
-    select r.tenant, min(r.since) as since, array_agg(r.cause) as causes, array_agg(r.since) as times
+    -- times[i] is the first refusal with causes[i], and `earliest` the tenant's first of all.
+    select r.tenant, min(r.since) as earliest, array_agg(r.cause) as causes, array_agg(r.since) as times
       from refusal r group by r.tenant
   loop
     with callback as materialized (
       select j.id, j.body::jsonb as body, j.created_at from sluice.jobs j
        where j.id = any (array(select fn.action_callback_jobs(refusals.tenant)))
-         and j.key_source = 'derived' and j.created_at >= refusals.since),
+         -- A job whose submitter gave it such a key is no callback.
+         and j.key_source = 'derived' and j.created_at >= refusals.earliest),
     updated as (
       update sluice.jobs j set body = erased::text
         from callback c, fn.without_message(c.body, array(

@@ -23,6 +23,7 @@ begin
   with ended as (
     update sluice.done_jobs d
        set message = null, suspect = null, cause = null,
+           -- An erased job cannot be retried, so its failure no longer needs a person.
            dismissed_at = coalesce(d.dismissed_at, case when d.state <> 'succeeded' then v_now end)
      where d.job_id = any (v_due) returning d.job_id),
   erased as (
@@ -41,11 +42,12 @@ begin
 end $$;
 
 -- Takes the first locks of an erasure, in their order. Workers rewrite `stops` and `targets` when they store outcomes,
--- so they must wait in the rare case that such a row quotes a job. The cache `snapshots` quotes errors, and is deleted.
+-- so they must wait in the rare case that such a row quotes a job.
 create function fn.lock_for_erasure(p_jobs uuid[]) returns void language plpgsql as $$
 declare
-  v_all uuid[] := fn.with_pack_mates(p_jobs);
+  v_all uuid[] := fn.with_pack_mates(p_jobs);  -- the jobs of a pack share one response
 begin
+  -- The overview's cache may quote an error, a suspect success or a stop of these jobs. If so, it is deleted.
   if exists (select from sluice.attempts a where a.job_id = any (v_all) and a.outcome <> 'success')
      or exists (select from sluice.done_jobs d where d.job_id = any (v_all) and d.suspect is not null)
      or fn.is_quoted(v_all) then

@@ -1,4 +1,4 @@
--- Keeps out data that arrives for a job after its erasure: a late response, which a *settle* stores (sql/settle), or a
+-- Keeps out data that arrives for a job after its erasure: a late response, which a settle stores (sql/settle), or a
 -- label, file or callback (src/engine/io/jobs/after-erasure.ts). Each writer takes a lock that the erasure takes too,
 -- and looks for erased jobs only then. So either the writer sees the erasure, or the erasure sees what was written. A
 -- usual settle, and a submission of new jobs, call nothing here.

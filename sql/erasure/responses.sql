@@ -1,7 +1,7 @@
 -- Erases the responses to jobs, for the other files of this folder. Responses are in `attempts`, `answers` and, for
--- lookups and polls, `reconciliations`. `stops` and `targets` quote the response that made Sluice suspend its calls. A
--- *pack* is one bulk call for several jobs. Its other jobs lose their copies of the whole response, but each keeps its
--- own *element*: its entry in the response's list of results.
+-- lookups and polls, `reconciliations`. `stops` and `targets` quote the response that made Sluice suspend its calls.
+-- The other jobs of a pack lose their copies of the whole response, but each keeps its own *element*: its entry in the
+-- response's list of results. An attempt with a `pack_list` has only its element.
 
 create function fn.erase_responses(p_jobs uuid[]) returns void language plpgsql strict as $$
 declare
@@ -59,12 +59,13 @@ declare
     select unnest(p.job_ids) from sluice.packs p where p.id = any (p_packs) except select unnest(p_erased));
   v_deleted uuid[] := array(select unnest(v_others) except select j.id from sluice.jobs j where j.id = any (v_others));
 begin
-  -- Retention has left only a receipt and the long bodies of such a job. The digest shows what the receipt has.
+  -- Of a deleted job, only a receipt and long bodies are left. An equal digest shows a copy of the whole response.
   if v_deleted <> '{}' then
     update sluice.receipts r set excerpt = null, truncated = true, sha256 = null
      where r.job_id = any (v_deleted) and r.sha256 = any (array(
        select a.sha256 from sluice.attempts a
         where a.job_id = any (p_erased) and a.pack_id = any (p_packs) and a.pack_list is null));
+    -- Keeps only the body of a lookup or poll, and the body that the receipt still shows.
     delete from sluice.answers b
      where b.job_id = any (v_deleted) and b.number <> fn.number_of_question()
        and (select r.attempts = b.number and r.sha256 is not null and coalesce(r.evidence, 'response') = 'response'

@@ -1,7 +1,6 @@
 -- Lets live calls, whose callers wait at the gateway, share the rate limits with jobs. Each such call has a *ticket*: a
--- job without a request, which only the caller's process may claim (sql/basics/tickets.sql). It waits in a *lane*, with
--- the tickets of the same tenant, queue, upstream and account, and expires unless that process renews it.
--- src/engine/io/live/ticket-store.ts posts and reads tickets, and has the types `NewTicket` and `LaneProspects`.
+-- job without a request, which only the caller's process may claim (sql/basics/tickets.sql). It expires unless that
+-- process renews it. The caller, src/engine/io/live/ticket-store.ts, has the types `NewTicket` and `LaneProspects`.
 
 -- Adds (`NewTicket[]`), renews and withdraws tickets. Returns the tickets in p_renewed that are no longer ready.
 create function fn.post_tickets(p_added jsonb, p_renewed uuid[], p_withdrawn uuid[], p_valid_ms int) returns uuid[]
@@ -9,7 +8,7 @@ language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
   v_expires timestamptz := fn.at_us(fn.clock_us()) + p_valid_ms * interval '1 millisecond';
-  changed bigint[] := '{}';
+  v_lanes bigint[] := '{}';
   lost uuid[] := '{}';
   ticket record;
 begin
@@ -19,7 +18,7 @@ begin
     from jsonb_to_recordset(p_added) x (queue text, upstream text)
    where not exists (select from sluice.lane_groups g where g.queue = x.queue and g.upstream = x.upstream)
   having count(*) > 0;
-  if p_withdrawn <> '{}' then changed := array(select x.lane_id from unnest(fn.take_ready(p_withdrawn)) x); end if;
+  if p_withdrawn <> '{}' then v_lanes := array(select x.lane_id from unnest(fn.take_ready(p_withdrawn)) x); end if;
   if p_renewed <> '{}' then
     with renewed as (
       update sluice.ready_jobs r set expires_at = v_expires from sluice.jobs j
@@ -33,13 +32,13 @@ begin
       join sluice.lane_groups g on g.queue = x.fields ->> 'queue' and g.upstream = x.fields ->> 'upstream'
      order by g.id, x.fields ->> 'tenant', x.fields ->> 'routedFrom', x.fields ->> 'partitionKey', x.fields ->> 'id'
   loop
-    changed := changed || fn.add_ticket(ticket.group_id, ticket.fields, v_expires);
+    v_lanes := v_lanes || fn.add_ticket(ticket.group_id, ticket.fields, v_expires);
   end loop;
-  perform fn.wake_lanes(changed);
+  perform fn.wake_lanes(v_lanes);
   return lost;
 end $$;
 
--- Returns the lane of the ticket.
+-- Returns the lane of the ticket. A call can post its ticket again, which then keeps its position and its attempts.
 create function fn.add_ticket(p_group int, p_fields jsonb, p_expires timestamptz) returns bigint language plpgsql as $$
 declare
   v_tenant text := fn.live_tenant(p_fields ->> 'tenant', p_fields ->> 'routedFrom');
@@ -57,7 +56,7 @@ begin
       on conflict (id) do update set lane_id = excluded.lane_id returning * into job;
   -- A refused live call must not stop its lane, but a release of data format 4 may have left such a row.
   delete from sluice.stops s where s.lane_id = v_lane;
-  -- The lock waits for a transaction that is taking the ticket out.
+  -- The ticket may be ready already. The lock waits for a transaction that is taking the ticket out.
   perform from sluice.ready_jobs r where r.lane_id = v_lane and r.rank = job.rank and r.seq = job.seq for key share;
   if found then return v_lane; end if;
   -- The ticket is already running if a claim has committed, but its result has not reached the process.
@@ -100,6 +99,7 @@ returns table (name text, until timestamptz, "isSure" boolean) language sql stab
     left join fn.find_window(r.name, case when r.by_partition then j.partition_key else '' end) n (at, w) on true
    cross join lateral (
      select case when own.cost > fn.window_largest_cost(own.rule) then 'infinity'
+                 -- `at` null: the window has no row, so it is empty.
                  when n.at is not null and (own.rule)."limit" > 0
                  then fn.opens_at(fn.window_roll(w, own.rule, fn.us_of(p_now)), own.rule, fn.us_of(p_now), own.cost)
             end as until offset 0) x
@@ -116,7 +116,7 @@ declare
   v_tickets uuid[] := array(
     select j.id
       from (select * from sluice.jobs x
-             where x.batch_id = fn.ticket_batch() and x.item_index = -1
+             where x.batch_id = fn.ticket_batch() and x.item_index = -1  -- as for all tickets; the index needs it
              order by x.id limit p_max) j
      where j.created_at < v_before
        and not exists (select from sluice.running_jobs r where r.job_id = j.id)

@@ -24,7 +24,8 @@ begin
       from unnest(own) o
       join sluice.running_jobs r on r.job_id = any (array[o.job_id])
       join sluice.jobs j on j.id = any (array[o.job_id])),
-  -- Suspends the expiry and the time of failing. Both apply again if the job must repeat its call.
+  -- Suspends the expiry and the time of failing. Both apply again if the job must repeat its call. A job that was
+  -- not failing before begins to fail only if this outcome costs an attempt.
   clocks as (
     update sluice.running_jobs r
        set expires_at = case when x.repeats then x.expires_at end,

@@ -4,7 +4,7 @@
 
 -- The largest groups of a batch, or of the last suspects (p_batch null). The first job of each is the example. p_tenant null: all.
 -- `rules_at`: where the rule belongs in the upstream's definition. Each list in a bulk response has its own groups.
--- So have the records that a lookup found after a lost call (`reconciled`), which no rule judges again.
+-- Records that a lookup has found (`reconciled`) are grouped apart too, because no rule judges them again.
 -- `decided`: what the rule with these conditions says there by now; null: there is none.
 create function fn.suspect_groups(p_tenant text, p_batch uuid, p_since timestamptz, p_max int)
 returns table (upstream text, status int, pointer text, message text, rule jsonb, jobs int, first_at timestamptz, last_at timestamptz,
@@ -18,7 +18,7 @@ begin
       -- An HTML page has its exact rule in `pageRule`, because release 1.0.0 cannot read it in `rule`.
       select j.upstream, coalesce(d.suspect -> 'pageRule', d.suspect -> 'rule') as rule, j.tenant, a.pack_list,
              d.evidence = 'reconciled' as is_record,
-             (select p.entry_hash from sluice.packs p where p.id = a.pack_id),
+             (select p.entry_hash from sluice.packs p where p.id = a.pack_id),  -- one group for each entry of `packs`
              count(*)::int as jobs, min(d.ended_at) as first_at, max(d.ended_at) as last_at,
              (min(array[d.job_id]))[1] as job_id
         from (select * from fn.last_suspects(k_max_read) where p_batch is null
@@ -48,7 +48,7 @@ create function fn.last_suspects(p_max int) returns setof sluice.done_jobs langu
   select * from sluice.done_jobs d where d.suspect is not null order by d.job_id desc limit p_max
 $$;
 
--- The suspects of a batch, including those behind its duplicates.
+-- The suspects of a batch, including the earlier jobs of which its items are duplicates.
 create function fn.batch_suspects(p_batch uuid) returns setof sluice.done_jobs language plpgsql stable
 set sluice.plan = 'lookups' as $$
 declare

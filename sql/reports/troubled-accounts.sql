@@ -43,6 +43,8 @@ begin
              coalesce(t.outage_since, t.at) as since
         from sluice.targets t
        where not p_only_refused and t.name = p_upstream collate "C" and t.kind <> 'limit' and fn.is_down(t, v_now)),
+    -- One row for each trouble, and then the gravest of each account. `blocked`: a held job blocks its FIFO lane.
+    -- The row of a host has its origin in `partition_key`.
     gravest as (select distinct on (x.partition_key) x.partition_key::text, x.cause, x.status, x.message,
            min(x.since) over (partition by x.partition_key) from (
       select t.partition_key, case when t.refused_at is null then 'no_token' else 'refused' end as cause,

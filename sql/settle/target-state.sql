@@ -3,7 +3,8 @@
 -- stores its decisions. Healthy targets have no row, and mostly skip all this.
 
 -- Whether the outcomes of these lanes can change anything, even if no call was refused.
--- p_quota: more worker slots than this can overrun a reported quota. p_has_tokens: a call had an OAuth token.
+-- p_quota: the most slots that all workers may have without a risk to the quota that a response reports; null: no
+-- report. p_has_tokens: a call had an OAuth token.
 create function fn.has_state(p_lanes bigint[], p_quota int, p_has_tokens boolean) returns boolean language plpgsql stable as $$
 begin
   if exists (select from sluice.stops s where s.lane_id = any (p_lanes)) then return true; end if;
@@ -40,7 +41,7 @@ begin
                  'createdMs', case when r.counted or r.is_refused then (select fn.ms_of(j.created_at) from sluice.jobs j where j.id = r.job_id) end,
                  'passesStop', case when r.counted then (select fn.passes_stop(s, r.job_id) from sluice.stops s where s.lane_id = r.lane_id) end,
                  'maxAttempts', case when r.counted or r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
-                 'isOfFile', case when r.is_refused then (
+                 'isOfFile', case when r.is_refused then (  -- the commands name a batch after its file
                    select b.name is not null
                      from sluice.jobs j join sluice.batches b on b.id = any (array[j.batch_id])
                     where j.id = r.job_id) end,
@@ -67,6 +68,7 @@ begin
              'id', l.id, 'upstream', g.upstream, 'scope', r.scope, 'host', r.host, 'isFifo', g.fifo, 'paceMode', fn.pace_mode(u),
              'maxAttempts', coalesce((u.definition #>> '{retry,max_attempts}')::int, 5),
              'isPatient', fn.is_patient(u),
+             -- Each limit as a whole (k is empty) and for the partition. A cooldown closes the form in which it counts.
              'limits', array(select json_build_object('kind', 'limit', 'name', x.name, 'partition_key', k,
                                                       'sharesCooldown', x.shares_cooldown and x.by_partition = (k <> ''))
                                from sluice.rate_limits x, unnest(array['', fn.partition_scope(l.partition_key)]) k
@@ -76,6 +78,7 @@ begin
              'movedMs', fn.ms_of(greatest(a.target_changed_at, case when a.base_url is null then u.target_changed_at end)),
              'credentialsMs', fn.ms_of(greatest(a.updated_at, own.updated_at, u.updated_at, case when t.fetched_at <= p_now then t.fetched_at end)),
              'stop', s.stop, 'stopVersion', s.version,
+             -- Another job could test a renewed OAuth token.
              'hasUntried', l.id = any (p_refused) and (fn.is_oauth(a) or fn.is_oauth(own))
                            and (fn.has_other_job(l.id, coalesce((s.stop).refused, '{}'))
                                 or exists (select from sluice.running_jobs j where j.lane_id = l.id and j.job_id <> all (p_jobs))),

@@ -127,6 +127,7 @@ create function fn.recall_target(p_kind text, p_name text, p_scope text) returns
 declare
   v_groups int[] := case when p_kind = 'limit' then fn.groups_under(array[p_name collate "default"]) end;
 begin
+  -- A scope is empty for the whole upstream, and a space for the jobs without a partition key (fn.partition_scope).
   perform fn.recall(case when p_kind = 'limit' then array(select distinct g.upstream::text from sluice.lane_groups g where g.id = any (v_groups))
                          else array[p_name] end,
                     case when p_kind = 'host' or p_scope = '' then null when p_scope = ' ' then '' else p_scope end, null);
@@ -134,7 +135,7 @@ end $$;
 
 -- A sliding window counts a call for longer than its period, because the call may arrive late. This says whether that
 -- extra time, the "margin", is given back when the call ends (sql/settle/window-charges.sql). That helps only a full
--- window. It goes on for another minute, because a rate just below the limit fills the window only through margins.
+-- window. A window counts as full for another minute, or the margins would soon fill it again.
 create function fn.returns_margins(w sluice.rate_windows, p_now timestamptz) returns boolean language sql stable as $$
   select coalesce(w.algorithm = 'sliding_window' and w.full_until > p_now - interval '1 minute', false)
 $$;

@@ -39,8 +39,8 @@ begin
   return case when found then fn.costs_of(j, p_windows) end;
 end $$;
 
--- Adds to the costs whether the job can never fit, and its cost in fair queuing among lanes. That is its largest share
--- of any window that all lanes use, times the smallest capacity of these windows, and at least 1.
+-- Says whether a job can never fit, and what it adds to its lane's virtual time: its largest share of a shared window,
+-- in units of the smallest one, and at least 1. Under 10 calls and 1,000 tokens, a call of 300 tokens counts as 3.
 create function fn.price_of(p_costs bigint[], p_windows fn.locked_window[]) returns fn.price language plpgsql as $$
 declare
   price fn.price := row(p_costs, 1, false);  -- costs, virtual_cost, is_too_large

@@ -14,7 +14,7 @@ begin
   if c.full_targets is not null then shares.full_targets := fn.full_targets_of(c.full_targets, m); end if;
   if not m.has_targets then return shares; end if;
   shares.upstream := (m.lane_group).upstream;
-  shares.slow_lanes := c.slow -> shares.upstream;
+  shares.slow_lanes := c.slow -> shares.upstream;  -- {share, fastest, fromS}: what is slow, and its part of the slots
   -- Prefetched jobs show that the calls are fast.
   if fn.count_of(c.prefetching, f.group_id) = 0 then shares.for_one_lane := fn.seven_eighths(c.upstream_slots); end if;
   shares.are_in_force := shares.slow_lanes is not null or shares.for_one_lane is not null;
@@ -118,7 +118,7 @@ begin
   p_shares.lane_loads := p_shares.lane_loads || jsonb_build_object(l.id, lane_load);
   if speed = 'fast' then return p_shares; end if;
   if speed = 'slow' then p_shares.for_slow := p_shares.for_slow - p_jobs; end if;
-  p_shares.for_unknown := p_shares.for_unknown - p_jobs;
+  p_shares.for_unknown := p_shares.for_unknown - p_jobs;  -- slow and unknown lanes share this budget
   p_shares.for_slow := least(p_shares.for_slow, p_shares.for_unknown);
   return p_shares;
 end $$;

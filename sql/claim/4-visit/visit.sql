@@ -1,5 +1,9 @@
 -- Step 4 of a claim: a *visit* takes jobs from the flow that fn.run_contest has chosen. The lane with the lowest
 -- virtual time goes first, and serve-lane.sql takes its jobs. The caller stores the shared windows that they charge.
+--
+-- Each lane leaves flags in the result. `is_over` ends this visit, and `has_more` asks for another. The others say why
+-- jobs were left: `blocked` (no room), `needs_slots`, `busy` (a lock) and `retry_at` (a short wait, as for a probe).
+-- fn.end_visit turns them into the gate of the flow.
 
 -- The gate of the result says why the flow cannot go on. It is open if the flow can, or if only this worker must wait.
 -- p_slots: how many of the jobs get a slot at once.
@@ -87,7 +91,7 @@ begin
     p_member.has_lane_gates := true;
   end if;
   -- Judge again: an earlier visit may have used the calls that a cooldown allows, and p_member.gate ignores outages.
-  if gate.tracks_in_flight then
+  if gate.tracks_in_flight then  -- fn.judge_targets sets this flag in both cases
     gate := fn.judge_group(p_member, v_now, p_flow.is_live);
     p_member.gate := gate;
     p_member.has_lane_gates := p_member.has_lane_gates or gate.probe_excludes is not null
@@ -167,12 +171,13 @@ end $$;
 -- lane start, and how many probes are left for it.
 create function fn.belongs_to_next_visit(l sluice.lanes, r fn.flow_result, v fn.visit) returns boolean
 language sql immutable as $$
-  select l.virtual_time > r.next_time  -- a lane that was served is still behind this one
+  select l.virtual_time > r.next_time  -- a lane that was served has still had less, so it goes first again
       or fn.is_over_budget(r.windows, r.costs)
       or (v.gate).starts_at is not null and r.picks <> '{}'
       or r.shares_probes
 $$;
 
+-- A window's `budget` is the most that one visit takes from it while other flows wait.
 create function fn.is_over_budget(p_windows fn.locked_window[], p_costs bigint[]) returns boolean
 language plpgsql immutable as $$
 begin
@@ -207,7 +212,7 @@ begin
   return p_result;
 end $$;
 
--- Notes why a lane has given no more jobs, and adds the cost of its taken jobs to its virtual time.
+-- Notes why a lane has given no more jobs. A lane that stays open with jobs left gets its new virtual time here.
 create function fn.leave_lane(p_result fn.flow_result, v fn.visit, l sluice.lanes, p_taken fn.lane_result)
 returns fn.flow_result language plpgsql as $$
 begin

@@ -146,6 +146,7 @@ export class Stage {
       readyWithinMs,
       onLine: (line) => {
         if (onLine !== undefined) onLine(line);
+        else if (line.includes('this service has no API key')) return;
         else if ((warns ? /"level":(50|60)/ : /"level":(40|50|60)/).test(line)) console.error(line);
       },
     });

@@ -1,4 +1,5 @@
 /** Every command of docs/guides/batches.md and docs/guides/spreadsheet.md works, and every answer is as shown. */
+import { randomBytes } from 'node:crypto';
 import t from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { fences, readDocument, section } from '../../support/documents.ts';
@@ -8,7 +9,9 @@ import { WalkThrough } from '../../support/walk-through.ts';
 
 t.test('the guides', async (t) => {
   const { connectionString } = await createTestDatabase(t);
-  const service = await startService(t, { databaseUrl: connectionString, env: { SLUICE_STRICT: 'true' } });
+  // With the embedded database, as in the guides, Sluice creates this key itself.
+  const env = { SLUICE_STRICT: 'true', SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') };
+  const service = await startService(t, { databaseUrl: connectionString, env });
 
   await t.test('batches', async (t) => {
     const reader = await WalkThrough.start(t, service);

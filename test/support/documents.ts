@@ -51,3 +51,21 @@ export function tableRows(text: string): string[][] {
       .map((cell) => cell.trim().replaceAll('`', '').replaceAll('\\|', '|')),
   );
 }
+
+/** Code can contain lines that look like headings or links. */
+export function withoutCode(text: string): string {
+  return text.replaceAll(/^```.*?^```$/gms, '');
+}
+
+/** The anchors that GitHub gives to headings. */
+export function anchors(text: string): Set<string> {
+  const headings = [...withoutCode(text).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => heading);
+  return new Set(
+    headings.map((heading) =>
+      heading
+        .toLowerCase()
+        .replaceAll(/[^\w\- ]/g, '')
+        .replaceAll(' ', '-'),
+    ),
+  );
+}

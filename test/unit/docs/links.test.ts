@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { readDocument } from '../../support/documents.ts';
+import { anchors, readDocument, withoutCode } from '../../support/documents.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const documents = [
@@ -13,24 +13,6 @@ const documents = [
   'SECURITY.md',
   ...readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).map((path) => `docs/${path}`),
 ].filter((path) => path.endsWith('.md'));
-
-/** Code can contain lines that look like headings or links. */
-function withoutCode(text: string): string {
-  return text.replaceAll(/^```.*?^```$/gms, '');
-}
-
-/** The anchors that GitHub gives to headings. */
-function anchors(text: string): Set<string> {
-  const headings = [...withoutCode(text).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => heading);
-  return new Set(
-    headings.map((heading) =>
-      heading
-        .toLowerCase()
-        .replaceAll(/[^\w\- ]/g, '')
-        .replaceAll(' ', '-'),
-    ),
-  );
-}
 
 for (const path of documents) {
   t.test(`every relative link in ${path} works`, (t) => {

@@ -1,10 +1,10 @@
-/** The example of `reconcile` in docs/reference/jobs.md, against an API that loses the first response to each POST. */
+/** The manual's example of `reconcile`, against an API that loses the first response to each POST. */
 import t from 'tap';
 import { useComposedService } from '../../support/composed-service.ts';
 import { fences, readDocument, section } from '../../support/documents.ts';
 import { json, startRecordingApi } from '../../support/recording-api.ts';
 
-const example = section(readDocument('docs/reference/jobs.md'), '#### Example: search for the key');
+const example = section(readDocument('docs/reference/unknown-outcomes.md'), '### Example: search for the key');
 const [definition, absentWhen] = fences(example).map(({ text }) => JSON.parse(text));
 
 t.test('a search hit ends the job, and an empty list repeats the call only with `absent_when`', async (t) => {

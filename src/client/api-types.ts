@@ -5227,7 +5227,7 @@ export interface Upstream {
       then: "success" | "fail" | "hold";
     }[];
     /**
-     * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 60. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
+     * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 300. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
      * @min 0
      * @max 2592000
      */
@@ -5925,7 +5925,7 @@ export interface UpstreamDefinitionInput {
       then: "success" | "fail" | "hold";
     }[];
     /**
-     * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 60. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
+     * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 300. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
      * @min 0
      * @max 2592000
      */
@@ -6499,7 +6499,7 @@ export interface UpstreamPatchInput {
           then: "success" | "fail" | "hold";
         }[];
         /**
-         * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 60. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
+         * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 300. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
          * @min 0
          * @max 2592000
          */

@@ -48,7 +48,7 @@ const lookupSchema = z
       .max(2_592_000)
       .optional()
       .describe(
-        'If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 60. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it',
+        'If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 300. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it',
       ),
   })
   .superRefine(({ path, get }, context) => {

@@ -45,16 +45,17 @@ try {
   await run(programIn(folder), ['presets', 'stripe'], { cwd: folder });
   await compileUser(folder);
   const nodes = await Promise.all(versions.map(findNode));
-  const [node20, node22, node24] = nodes;
+  const [node20, node22] = nodes;
   await Promise.all([
-    ...nodes.map(async (node) => process.stdout.write((await run(node, ['user.js'], { cwd: folder })).stdout)),
+    runUser(folder, nodes),
     checkInstall(folder, [node20, node22]),
     installOnServer(),
     packWithoutCompiler(),
   ]);
   if (values.git) {
     const fromGit = await install('from-git', '--allow-git=root', `git+${pathToFileURL(resolve(root))}`);
-    await checkInstall(fromGit, [node20, node22, node24]);
+    copyFileSync(join(folder, 'user.js'), join(fromGit, 'user.js'));
+    await Promise.all([runUser(fromGit, nodes), checkInstall(fromGit, nodes)]);
     process.stdout.write('The install from a git URL works\n');
   }
   process.stdout.write(`The package has ${Math.ceil(size / 1000)} kB\n`);
@@ -96,6 +97,11 @@ async function compileUser(folder) {
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
   const options = '--strict --target es2023 --module nodenext --types node user.ts'.split(' ');
   await run(process.execPath, [compiler, ...options], { cwd: folder });
+}
+
+async function runUser(cwd, nodes) {
+  const runs = await Promise.all(nodes.map((node) => run(node, ['user.js'], { cwd })));
+  for (const { stdout } of runs) process.stdout.write(stdout);
 }
 
 async function findNode(version) {

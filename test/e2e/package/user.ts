@@ -1,8 +1,12 @@
-/** What a user of the package writes: starts the service as a program and for a test, and makes a call. `check.js` runs it. */
+/** What a user of the package writes: starts the service as a program and for a test, and sends a batch. `check.js` runs it. */
+import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { type BatchProgress, SluiceClient } from 'sluice/client';
 import { startSluice } from 'sluice/testing';
+
+/** A bound for hanging. Each poll waits for up to a second. */
+const maxPolls = 120;
 
 const service = spawn(process.execPath, ['node_modules/.bin/sluice', 'serve'], {
   // The embedded PostgreSQL must ignore PGSSLMODE.
@@ -11,23 +15,39 @@ const service = spawn(process.execPath, ['node_modules/.bin/sluice', 'serve'], {
 });
 try {
   const baseUrl = await addressOf(service);
-  await makeCall(new SluiceClient({ baseUrl }), baseUrl);
+  await sendBatch(new SluiceClient({ baseUrl }), baseUrl);
 } finally {
   service.kill();
 }
 
 const { client, url, stop } = await startSluice();
-await makeCall(client, url);
+await sendBatch(client, url);
 await stop();
 process.stdout.write(`Node ${process.version}: the package works\n`);
 
-async function makeCall(sluice: SluiceClient, baseUrl: string): Promise<void> {
+/** Declares an API and its limit, submits more jobs than the limit admits, polls, inspects the window, and raises the limit. */
+async function sendBatch(sluice: SluiceClient, baseUrl: string): Promise<void> {
   // Sluice calls itself, so that no other server is needed.
   await sluice.admin.upstreams.put('sluice', { base_url: baseUrl, allow_private_addresses: true });
-  const item = { idempotency_key: 'first', upstream: 'sluice', method: 'GET' as const, path: '/livez' };
-  const { batch_id } = await sluice.submitBatch({ items: [item] });
-  const batch: BatchProgress = await sluice.getBatch(batch_id, { wait: 30 });
-  if (batch.jobs.succeeded !== 1) throw new Error(`the call failed: ${JSON.stringify(batch)}`);
+  const allow = (limit: number) => sluice.admin.rateLimits.put('hourly', { limit, per: 3600, upstreams: ['sluice'] });
+  await allow(2);
+  const { batch_id } = await sluice.submitBatch({
+    defaults: { upstream: 'sluice', method: 'GET', path: '/livez' },
+    items: ['first', 'second', 'third'].map((key) => ({ idempotency_key: key })),
+  });
+  async function expectSuccesses(count: number): Promise<void> {
+    let batch: BatchProgress = await sluice.getBatch(batch_id);
+    for (let polls = 0; polls < maxPolls && batch.jobs.succeeded < count; polls += 1) {
+      batch = await sluice.getBatch(batch_id, { wait: 1 });
+    }
+    assert.equal(batch.jobs.succeeded, count, JSON.stringify(batch));
+  }
+
+  await expectSuccesses(2);
+  const { state, used, remaining } = await sluice.admin.rateWindow('hourly');
+  assert.deepEqual({ state, used, remaining }, { state: 'exhausted', used: 2, remaining: 0 });
+  await allow(100);
+  await expectSuccesses(3);
 }
 
 async function addressOf({ stdout }: ChildProcess): Promise<string> {

@@ -24,7 +24,8 @@ import { parseArgs, promisify } from 'node:util';
 import { runSluice, runTable } from './run-table.js';
 
 const versions = [20, 22, 24];
-const maxBytes = 2_500_000;
+/** About a tenth above the size of the package, so that files which are packed by mistake fail the check. */
+const maxBytes = 2_700_000;
 
 const { values, positionals } = parseArgs({ options: { git: { type: 'boolean' } }, allowPositionals: true });
 const root = fileURLToPath(new URL('../../../', import.meta.url));

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** The version that replicas may still run while this one is rolled out. */
-export const previousVersion = 'b7740265';
+export const previousVersion = 'b2e80467';
 /** The first releases import these packages, but their command lines do not use them. */
 const absentPackages = ['@fastify/under-pressure', '@fastify/swagger-ui'];
 const root = fileURLToPath(new URL('../../..', import.meta.url));

@@ -14,11 +14,13 @@ import { systemClock as clock } from '../../../src/system/clock.ts';
 import { type BatchAnswer, type BatchStatus, numberedItems, TestClient, waitFor } from '../client.ts';
 import { surfaceOf } from './api-surface.ts';
 import { accountKeys, declareFormat3, format3Env, format3Reads, format3Rules, storeFile } from './format-3.ts';
+import { declareOpenWork, openItems, openQueue, rulesThatKeepOpen } from './open-work.ts';
 import { releaseFile } from './previous-version.ts';
 import {
   adminKey,
   hasFormat3,
   hasFormat5,
+  hasQuestions,
   type Recording,
   recordedUpstream,
   type Submission,
@@ -28,6 +30,7 @@ import {
 const release = process.argv[2];
 if (release === undefined) throw new Error('name the commit of a release');
 const [isFormat3, isFormat5] = [hasFormat3(release), hasFormat5(release)];
+const hasOpenWork = hasQuestions(release);
 
 /** Items whose fingerprints a later version could compute in another way. They are text, so that the numbers stay exact. */
 const variedItems = [
@@ -52,6 +55,7 @@ await onStage(5, async (stage) => {
       { path: '/suspect', answer: { body: '{"ok":false}' } },
       { path: '/hangs', answer: { gate: 'never' } },
       ...format3Rules,
+      ...rulesThatKeepOpen,
     ],
   });
   stage.onClose(() => upstream.close());
@@ -64,6 +68,7 @@ await onStage(5, async (stage) => {
   const admin = new TestClient(service.url, adminKey);
   await declare(admin, upstream.url);
   if (isFormat3) await declareFormat3(admin, upstream.url);
+  if (hasOpenWork) await declareOpenWork(admin, upstream.url);
   const { id, key } = await admin.admin.apiKeys.create({ name: 'shop', tenant: 'acme', scopes: ['submit', 'read'] });
   const submissions = await fill(admin, key);
   // The running job stays behind, as after a crash.
@@ -166,6 +171,12 @@ async function fill(admin: TestClient, tenantKey: string): Promise<Submission[]>
     await submit({ ...records, path: '/suspect' }, versions('suspect'), has('succeeded', 2));
     await submit({ ...records, queue: 'later' }, versions('in-order'), has('ready', 2));
     await submit({ ...records, queue: 'later' }, versions('newest', { supersede: true }), has('cancelled', 1));
+  }
+  if (hasOpenWork) {
+    const open = await submit({ queue: openQueue }, openItems, () => true);
+    for (const { job_id } of open.items) await admin.waitForJob(job_id!, 20_000, ({ attempts }) => attempts.length > 0);
+    await admin.call('POST', `/admin/queues/${openQueue}/pause`);
+    await admin.waitForBatch(open.batch_id, 20_000, has('ready', openItems.length));
   }
   await submit(api, [{ idempotency_key: 'plain' }], has('succeeded', 1), tenantKey);
   await submit({ upstream: 'keyless' }, [{ idempotency_key: 'unknown', path: '/cut' }], has('held', 1));

@@ -1,4 +1,5 @@
 /** Rebuilds the database of a recording, as if its release had stopped a moment ago. */
+import { createHash } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { readMigrationFiles } from 'drizzle-orm/migrator';
 import pg from 'pg';
@@ -18,9 +19,7 @@ export async function restore(release: string, connectionString: string, upstrea
   const { at, submissions } = readRecording(release);
   const atMs = Date.parse(at[0]!);
   const byMs = Math.floor((systemClock.wallMs() - atMs) / 1000) * 1000;
-  const recording = readRecording(release, (text) =>
-    moveTimes(text, atMs, byMs).replaceAll(recordedUpstream, upstreamUrl),
-  );
+  const recording = readRecording(release, (text) => moveUpstream(moveTimes(text, atMs, byMs), upstreamUrl));
   const client = new pg.Client({ connectionString });
   await client.connect();
   try {
@@ -42,6 +41,12 @@ export async function restore(release: string, connectionString: string, upstrea
   }
   // Only the same text is replayed.
   return { ...recording, submissions };
+}
+
+/** An operation stores a digest of its upstream's address as `base`, and is held if the two differ. */
+function moveUpstream(text: string, url: string): string {
+  const digest = createHash('sha256').update(url).digest('base64url').slice(0, 16);
+  return text.replaceAll(recordedUpstream, url).replace(/(?<="base\\"\\": \\"\\")[\w-]{16}/g, digest);
 }
 
 /** Moves dates, microsecond counts and the seconds in the state of a pace by whole seconds. Otherwise retention would one day delete the recorded work. */

@@ -1,15 +1,18 @@
 /**
  * Three replicas of an earlier release are replaced one by one, while jobs wait, run, are due later, lose their responses or wait
  * in a stopped lane or a cooldown. If this version takes the database over, the old replicas must step back. Otherwise both versions work side
- * by side, and a replica also returns to the old version. Ordered jobs, live calls and a reader of the feed then go on meanwhile,
- * and the old client and command line are used. The logs of the upstreams show what became of each job.
+ * by side. Ordered jobs, live calls and a reader of the feed then go on beside an open snapshot, and the old client and command line
+ * are used. From the previous release, all replicas also go back, before a second upgrade.
+ * The logs of the upstreams show what became of each job.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import pg from 'pg';
 import t, { type Test } from 'tap';
 import type { Result, ResultPage } from '../../../src/client/index.ts';
 import { selectOldestVersion } from '../../../src/db/program-version.ts';
 import { systemClock } from '../../../src/system/clock.ts';
+import { version } from '../../../src/system/version.ts';
 import { numberedItems, type TestClient } from '../../support/client.ts';
 import { eventually, hangMs } from '../../support/eventually.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';
@@ -18,81 +21,138 @@ import { assertInvariants } from '../../support/invariants.ts';
 import { expectError } from '../../support/log.ts';
 import { all, openScene, useClient, useCommandLine } from '../../support/releases/old-programs.ts';
 import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
+import { hasQuestions } from '../../support/releases/recordings.ts';
 import { type Member, Stage } from '../../support/stage.ts';
 import { type RequestLog, type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
-import { startTroubledWork } from './troubled-work.ts';
+import { type Rollout, readVersion, startTroubledWork } from './troubled-work.ts';
 
 /** The latest release whose workers this version refuses. */
 const refusedVersion = 'ac26aa64';
+/** An upgrade from this release skips a version. */
+const earlierVersion = 'b7740265';
 const takenOver = /a newer version of Sluice has taken over the database/;
 
-for (const release of new Set([previousVersion, refusedVersion])) {
-  t.test(`a rolling upgrade from ${release} loses no job and repeats no effect`, needsCommit(release), async (t) => {
-    const old = releaseFile(release, 'dist');
-    const { connectionString, data } = await useInstalledPostgres(t);
-    const stage = new Stage(t, { connectionString });
-    const runsBeside = release !== refusedVersion;
-    const asOld = (lines: string[] = []) => ({ dist: old, onLine: (line: string) => lines.push(line) });
-    const logs: string[][] = [[], []];
+for (const release of [previousVersion, earlierVersion]) {
+  const goesBack = release === previousVersion;
+  const name = `a rolling upgrade from ${release}${goesBack ? ' and back' : ''} loses no job and repeats no effect`;
+  t.test(name, needsCommit(release), async (t) => {
     // With one connection, the statements that it has prepared before the migrations are used again after them.
-    const env = runsBeside ? { SLUICE_POOL_MAX: '1' } : {};
-    const others = await Promise.all([stage.add({ ...asOld(logs[0]), env }), stage.add(asOld(logs[1]))]);
-    let first = await stage.add(asOld());
-    const oldScene = runsBeside ? await openScene(t, old, others[0].url, 'early') : undefined;
-    if (oldScene) await t.test('an old replica before the migrations', (t) => useClient(t, oldScene));
+    const { old, postgres, stage, first, others, isTakenOver, stop } = await setup(t, release, {
+      SLUICE_POOL_MAX: '1',
+    });
+    const oldVersion = JSON.parse(readFileSync(releaseFile(release, 'package.json'), 'utf8')).version;
+    const snapshot = await openSnapshot(t, postgres.connectionString);
+    const oldScene = await openScene(t, old, others[0].url, 'early');
+    await t.test('an old replica before the migrations', (t) => useClient(t, oldScene));
     const work = await startWork(t, stage);
-    const application = runsBeside ? await startApplication(t, stage) : undefined;
-    const troubled = runsBeside ? await startTroubledWork(t, stage) : undefined;
+    const application = await startApplication(t, stage);
+    const troubled = await startTroubledWork(t, stage, { hasQuestions: hasQuestions(release) });
     const restart = async (replica: Member, build = {}) => {
-      const replace = async () => {
-        await stage.stop(replica);
-        return stage.add({ env: replica.env, ...build });
-      };
-      const next = await (troubled?.across(replace) ?? replace());
+      await troubled.addQuestions();
+      await stage.stop(replica);
+      const next = await stage.add({ env: replica.env, ...build });
       await work.raiseQuota();
-      await application?.reaches(next);
-      return next;
+      await application.reaches(next);
+    };
+    const rollOut = async (rollout: Rollout, replaceAll: () => Promise<void>) => {
+      await application.isServedBy(rollout.from);
+      await troubled.across(rollout, replaceAll);
+      await application.isServedBy(rollout.to);
+      t.equal(await snapshot.countJobs(), 0, 'the snapshot from before the first job is still open');
     };
 
-    first = await restart(first);
-    const { entries } = JSON.parse(readFileSync(join(old, '../drizzle/meta/_journal.json'), 'utf8'));
-    const isTakenOver = (await stage.query(selectOldestVersion))[0].oldest > entries.length;
-    t.equal(isTakenOver, !runsBeside, 'whether this version takes the database over');
-    if (isTakenOver) {
-      const workers = new Set(await findWorkers(others));
-      t.strictSame([...workers], [first.workerId], 'the new worker makes the calls that old replicas accept');
-      const counts = () => logs.map((lines) => lines.filter((line) => takenOver.test(line)).length);
-      await eventually('the old workers notice the takeover', () => !counts().includes(0));
-      await t.rejects(stage.add(asOld()), takenOver, 'an old replica refuses to start');
-      t.strictSame(counts(), [1, 1], 'each old worker logs the takeover once');
-    } else {
-      for (const replica of [first, ...others]) {
+    await rollOut({ from: oldVersion, to: version }, async () => {
+      await restart(first);
+      for (const replica of stage.replicas) {
         const makesCalls = async () => (await findWorkers([replica])).includes(replica.workerId);
         await eventually('old and new workers make calls side by side', makesCalls);
       }
-      await t.test('the same replica after the migrations', (t) => useClient(t, oldScene!));
-      await oldScene!.close();
-      first = await restart(first, asOld());
-      first = await restart(first);
+      await t.test('the same replica after the migrations', (t) => useClient(t, oldScene));
+      await oldScene.close();
+      for (const replica of others) await restart(replica);
+    });
+    if (goesBack) {
+      await rollOut({ from: version, to: oldVersion }, async () => {
+        for (const replica of stage.replicas) await restart(replica, { dist: old, onLine: () => undefined });
+      });
+      const [upgraded, ...remaining] = stage.replicas;
+      await restart(upgraded!);
+      await Promise.all(remaining.map((replica) => stage.stop(replica)));
     }
-    for (const replica of others) await restart(replica);
-    troubled?.heal();
-    await application?.stopCalls();
-    await work.finish(isTakenOver);
-    await application?.finish();
-    if (runsBeside) {
-      await t.test('the old client and command line at this version', (t) => useOldPrograms(t, old, first));
-      // A replica repeats some failed statements without a word. Only a wait for the locks of a migration may fail.
-      const errors = readFileSync(join(data, '../log'), 'utf8').match(/ERROR: .*/g) ?? [];
-      t.strictSame(
-        errors.filter((error) => !/lock timeout|deadlock detected/.test(error)),
-        [],
-        'PostgreSQL refused no statement',
-      );
-    }
-    await Promise.all(stage.replicas.map((replica) => stage.stop(replica)));
-    await assertInvariants(connectionString, []);
+    t.notOk(await isTakenOver(), 'this version does not take the database over');
+    await snapshot.close();
+    troubled.heal();
+    await application.stopCalls();
+    await work.finish({ isTakenOver: false });
+    await application.finish();
+    troubled.finish();
+    await t.test('the old client and command line at this version', (t) => useOldPrograms(t, old, stage.replicas[0]!));
+    // A replica repeats some failed statements without a word. Only a wait for the locks of a migration may fail.
+    const errors = readFileSync(join(postgres.data, '../log'), 'utf8').match(/ERROR: .*/g) ?? [];
+    t.strictSame(
+      errors.filter((error) => !/lock timeout|deadlock detected/.test(error)),
+      [],
+      'PostgreSQL refused no statement',
+    );
+    await stop();
   });
+}
+
+t.test(
+  `a takeover from ${refusedVersion} loses no job and repeats no effect`,
+  needsCommit(refusedVersion),
+  async (t) => {
+    const { old, stage, first, others, logs, isTakenOver, stop } = await setup(t, refusedVersion);
+    const work = await startWork(t, stage);
+    const upgrade = async (replica: Member) => {
+      await stage.stop(replica);
+      const next = await stage.add();
+      await work.raiseQuota();
+      return next;
+    };
+
+    const { workerId } = await upgrade(first);
+    t.ok(await isTakenOver(), 'this version takes the database over');
+    const workers = new Set(await findWorkers(others));
+    t.strictSame([...workers], [workerId], 'the new worker makes the calls that old replicas accept');
+    const counts = () => logs.map((lines) => lines.filter((line) => takenOver.test(line)).length);
+    await eventually('the old workers notice the takeover', () => !counts().includes(0));
+    await t.rejects(stage.add({ dist: old, onLine: () => undefined }), takenOver, 'an old replica refuses to start');
+    t.strictSame(counts(), [1, 1], 'each old worker logs the takeover once');
+    for (const replica of others) await upgrade(replica);
+    await work.finish({ isTakenOver: true });
+    await stop();
+  },
+);
+
+/** Starts three replicas of the release on Debian's PostgreSQL. @param env of `others[0]` */
+async function setup(t: Test, release: string, env = {}) {
+  const old = releaseFile(release, 'dist');
+  const postgres = await useInstalledPostgres(t);
+  const stage = new Stage(t, postgres);
+  const asOld = (lines: string[] = []) => ({ dist: old, onLine: (line: string) => lines.push(line) });
+  const logs: string[][] = [[], []];
+  const others = await Promise.all([stage.add({ ...asOld(logs[0]), env }), stage.add(asOld(logs[1]))]);
+  const first = await stage.add(asOld());
+  const { entries } = JSON.parse(readFileSync(join(old, '../drizzle/meta/_journal.json'), 'utf8'));
+  const isTakenOver = async () => (await stage.query(selectOldestVersion))[0].oldest > entries.length;
+  const stop = async () => {
+    await Promise.all(stage.replicas.map((replica) => stage.stop(replica)));
+    await assertInvariants(postgres.connectionString, []);
+  };
+  return { old, postgres, stage, first, others, logs, isTakenOver, stop };
+}
+
+/** The snapshot locks no table before its first count, because the migrations would wait for that lock. */
+async function openSnapshot(t: Test, connectionString: string) {
+  const session = new pg.Client({ connectionString });
+  await session.connect();
+  t.teardown(() => session.end());
+  await session.query('begin isolation level repeatable read; select 1');
+  return {
+    countJobs: async () => (await session.query('select from sluice.jobs')).rowCount,
+    close: () => session.query('commit'),
+  };
 }
 
 async function useOldPrograms(t: Test, dist: string, replica: Member): Promise<void> {
@@ -161,7 +221,7 @@ async function startWork(t: Test, stage: Stage) {
       await limit('hourly', quota, 3_600);
       await useQuota();
     },
-    async finish(isTakenOver: boolean) {
+    async finish({ isTakenOver }: { isTakenOver: boolean }) {
       const [busyKeys, keylessKeys] = await Promise.all([stopLoads[0](), stopLoads[1]()]);
       t.equal(cooling.log.requests.length, 1, 'the cooldown holds');
       t.equal((await client().getBatch(stopped.batch_id)).held_by?.reason, 'stopped', 'the stop holds');
@@ -258,6 +318,10 @@ async function startApplication(t: Test, stage: Stage) {
       await eventually('a live call and a page of the feed at the restarted replica', isReached);
       const overQuota = await replica.client.fetch('hourly')('/charges', { method: 'POST' });
       t.equal(overQuota.headers.get('sluice-error'), 'wait_exceeded', 'a full window refuses a live call');
+    },
+    async isServedBy(version: string) {
+      const isServed = () => readVersion(ordered.log.requests.at(-1)!) === version;
+      await eventually(`an ordered job from ${version}`, isServed);
     },
     async stopCalls() {
       [keys] = await Promise.all([stopJobs(), stopLiveCalls()]);

@@ -13,8 +13,9 @@ import { expectError } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startNode } from '../../support/program.ts';
 import { accountKeys, fileBytes, format3Env, tokenRule } from '../../support/releases/format-3.ts';
+import { openQueue, rulesThatFinish } from '../../support/releases/open-work.ts';
 import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
-import { adminKey, hasFormat3, releases } from '../../support/releases/recordings.ts';
+import { adminKey, hasFormat3, hasQuestions, releases } from '../../support/releases/recordings.ts';
 import { restore } from '../../support/releases/restore.ts';
 import { startService } from '../../support/service.ts';
 import { thisFile } from '../../support/this-file.ts';
@@ -58,6 +59,7 @@ async function checkUpgrade(t: Test, release: string, main: string, databaseUrl:
       { path: '/403', answer: { status: 403 } },
       { path: '/expired', times: 1, answer: { status: 401 } },
       tokenRule(2),
+      ...rulesThatFinish,
     ],
   });
   const { reads, submissions } = await restore(release, databaseUrl, upstream.url);
@@ -119,13 +121,29 @@ async function checkUpgrade(t: Test, release: string, main: string, databaseUrl:
       await client.call('POST', `/admin/${name}/resume`);
     }
     await client.putRateLimit('hourly', { limit: 3, per: 3600, upstreams: ['limited'] });
-    const waiting = jobs.filter(
-      ({ state, reason }) => ['scheduled', 'ready', 'running'].includes(state) || reason === 'fuse',
-    );
+    const waiting = jobs
+      .filter(({ queue }) => queue !== openQueue)
+      .filter(({ state, reason }) => ['scheduled', 'ready', 'running'].includes(state) || reason === 'fuse');
     for (const { job_id } of waiting) await succeeded(job_id);
     t.strictSame(sent(), waiting.map((job) => job.idempotency_key).sort());
     t.match(await client.job(idOf('unknown')), strictly({ state: 'held' }), 'an unknown outcome still needs a person');
   });
+
+  if (hasQuestions(release)) {
+    await t.test('its lookup, its operation and its sealed pack go on where they were', async (t) => {
+      const before = upstream.log.requests.length;
+      await client.call('POST', `/admin/queues/${openQueue}/resume`);
+      const open = jobs.filter(({ queue }) => queue === openQueue);
+      for (const { job_id } of open) await client.waitForJob(job_id, 30_000, ({ state }) => state === 'succeeded');
+      const requests = upstream.log.requests.slice(before);
+      t.strictSame(requests.map(({ path }) => path).sort(), ['/bulk', '/orders?ref=r1', '/tasks/t1']);
+      const sealed = open.find(({ upstream }) => upstream === 'packed')!;
+      t.has(
+        requests.find(({ path }) => path === '/bulk'),
+        { key: `sluice-pack-${sealed.attempts[0]!.pack_id}`, body: '[1,2]' },
+      );
+    });
+  }
 
   if (isFormat3) {
     await t.test('its credentials and tokens open, and the rotated refresh token is used', async (t) => {

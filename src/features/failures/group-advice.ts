@@ -23,8 +23,9 @@ function whatToDo({ state, reason, status, isOvertaken, retryPolls, operationEnd
       return `Sluice lacks a secret or an account for these calls. Add it, then ${retryOne}. If a job has earlier attempts, first look for its record at the API.`;
     if (reason === 'upstream_changed')
       return `If base_url was changed by mistake, change it back first. A retry then polls the calls that the API has accepted. Any other call may have taken effect, so decide each job by itself. ${decideHeldJob}`;
-    const call = reason === 'replaced_outcome_unknown' ? 'The call that such a job replaces' : 'The call of such a job';
-    return `${call} may have taken effect, so decide each job by itself. ${decideHeldJob}`;
+    if (reason === 'replaced_outcome_unknown')
+      return `The call that such a job replaces may have taken effect, so decide each job by itself. ${decideHeldJob} A receipt does not send the correction, so update a record that exists with another call.`;
+    return `The call of such a job may have taken effect, so decide each job by itself. ${decideHeldJob}`;
   }
   const isRefusal = reason === 'rejected_by_upstream' && !operationEnded && status !== null && !mayFollowEffect(status);
   const repair = `If the request was wrong, ${correctItem}. To send the same request again, ${retryOne}.`;

@@ -24,8 +24,7 @@ import { parseArgs, promisify } from 'node:util';
 import { runSluice, runTable } from './run-table.js';
 
 const versions = [20, 22, 24];
-/** About a tenth above the size of the package, so that files which are packed by mistake fail the check. */
-const maxBytes = 2_700_000;
+const maxBytes = 2_500_000;
 
 const { values, positionals } = parseArgs({ options: { git: { type: 'boolean' } }, allowPositionals: true });
 const root = fileURLToPath(new URL('../../../', import.meta.url));

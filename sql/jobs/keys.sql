@@ -71,7 +71,7 @@ end $$;
 -- Whether the latest call of a job got a stored error other than a 409. No repeat under its key can succeed then.
 create function fn.has_stored_error(p_job uuid) returns boolean language plpgsql stable as $$
 begin
-  return (select a.code = 'replayed' and a.status <> 409
+  return (select (a.code = 'replayed' or a.error = 'the API has replayed a stored error') and a.status <> 409
             from sluice.attempts a
            where a.job_id = p_job
            order by a.number desc

@@ -16,6 +16,7 @@ import { type Reading, readAnswer } from '../../engine/decisions/outcome/meaning
 import { isAboutRedirect } from '../../engine/decisions/outcome/redirect.ts';
 import { findFollowRule } from '../../engine/decisions/outcome/rules.ts';
 import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
+import { replayNote } from '../../engine/decisions/outcome/stored-error.ts';
 import { findSuspect, type Suspect } from '../../engine/decisions/outcome/suspect.ts';
 import { messageOfAnswer } from '../../engine/decisions/outcome/upstream-message.ts';
 import { withEvents } from '../../engine/io/attempt/with-events.ts';
@@ -112,7 +113,7 @@ function acceptOf({ accept, suspect }: StoredResponse, { headers }: Upstream): s
 }
 
 function brokeOff({ truncated, error }: Pick<StoredResponse, 'truncated' | 'error'>): boolean {
-  return truncated && error !== null && !isAboutRedirect(error);
+  return truncated && error !== null && error !== replayNote && !isAboutRedirect(error);
 }
 
 /** Without a stored body, the type of the response is unknown too. */

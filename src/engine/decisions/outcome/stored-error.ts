@@ -17,6 +17,9 @@ const replayMarkers: readonly { readonly name: RegExp; readonly value: RegExp }[
   { name: /^idempotency-relayed$/, value: /^(?!false$)./i },
 ];
 
+/** Marks the attempt if its code is taken. `fn.has_stored_error` has the same text. */
+export const replayNote = 'the API has replayed a stored error';
+
 export function isStoredError({ status, headers }: ResponseHead): boolean {
   if (status < 400) return false;
   return Object.entries(headers).some(([name, values = []]) => {
@@ -45,7 +48,8 @@ export function decideStoredError(
   }
   const usual = decide(job);
   // An attempt has one code. A job with an unknown outcome needs this one, which allows a fresh key.
-  return usual.code === undefined || job.outcomeUnknown ? { ...usual, code: 'replayed' } : usual;
+  if (usual.code === undefined || job.outcomeUnknown) return { ...usual, code: 'replayed' };
+  return usual.code === 'unavailable' ? { ...usual, error: usual.error ?? replayNote } : usual;
 }
 
 /** The job as if it had spent its attempts, its throttles and its time. `for_s` does not apply to a job with its own attempts. */

@@ -155,3 +155,27 @@ t.test('after a lost call, a stored error allows a fresh key unless it is a 409'
   await store.retryFresh('500');
   t.strictSame(await store.names(response(201)), ['500']);
 });
+
+t.test('a stored error that a rule calls unavailable needs a fresh key, and leaves no doubt', async (t) => {
+  const store = await setup(t, { ...oneAttempt, rules: [{ status: 500, then: 'unavailable' }] });
+  await store.add(create('a'));
+  await store.work(storedError(500));
+  t.match(await store.advice('a'), /replays a stored error.*"fresh_key":true/);
+  t.has(await store.job('a'), { state: 'failed', in_doubt: false });
+});
+
+t.test('a lost call under an old key forbids another fresh key, and both ways out work', async (t) => {
+  const store = await setup(t, { retry: { max_attempts: 2 }, rules: [{ status: 502, then: 'unavailable' }] });
+  await store.add(create('a'), create('b'));
+  await store.work(lost);
+  await store.later();
+  await store.work(storedError(500));
+  for (const name of 'ab') await store.retryFresh(name);
+  await store.respond(422);
+  t.match((await store.retryFresh('a')).detail, /its own key.*"replaces"/);
+  await store.act('a', 'retry');
+  await store.drain(storedError(502));
+  await store.retryFresh('a');
+  await store.add(create('c', { replaces: 'b' }));
+  t.strictSame((await store.drain(response(201))).sort(), ['a', 'c']);
+});

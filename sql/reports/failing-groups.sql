@@ -1,17 +1,19 @@
 -- Groups the unfinished jobs of a batch whose calls fail, from their first failure on (src/features/failures).
--- Jobs of duplicates count too. Held jobs are left to failures.sql, and a throttle is a failure only at a 503.
+-- Jobs of duplicates count too. Held jobs are left to failures.sql, and a throttle is a failure only at a 503
+-- or as in throttled-alone.sql.
 -- Indexes used: parked_jobs_failing_since, ready_jobs_failing_since, running_jobs_failing, batch_items_duplicates.
 
 -- The largest groups by the cause of the last failed call. The job that has failed for longest is the example.
 create function fn.failing_groups(p_jobs uuid[], p_max int)
 returns table (upstream text, status int, message text, jobs int, in_doubt int, first_at timestamptz,
                gives_up_at timestamptz, job_id uuid, key text, was_sent boolean, waits_at_conflict boolean,
-               repeats_after_504 boolean)
+               repeats_after_504 boolean, is_throttled boolean, holds_replacement boolean)
 language plpgsql stable set sluice.plan = 'lookups' as $$
 begin
   return query
     with failing as materialized (
-      select j.id, j.upstream, j.idempotency_key, s.since, a.status, a.outcome, a.words,
+      select j.id, j.upstream, j.idempotency_key, coalesce(s.since, alone.since) as since, s.since as failing_since,
+             alone.since is not null as is_alone, s.outcome_unknown, a.status, a.outcome, a.words,
              fn.cause(j.id, null, a.status, a.words) as cause,
              fn.own_doubt(j.id, s.outcome_unknown) is not null or j.inherited_doubt_at is not null as in_doubt,
              a.status is not distinct from 409 and fn.waits_at_conflict(j.id) as waits,
@@ -19,10 +21,11 @@ begin
                and (select count(*) from sluice.attempts x where x.job_id = j.id and x.status = 504) > 1 as repeats
         from unnest(p_jobs) u (id)
        cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
-       cross join lateral fn.failing_state(j.id, j.lane_id, j.rank, j.seq) s
+        left join lateral fn.failing_state(j.id, j.lane_id, j.rank, j.seq) s on true
+       cross join lateral fn.throttled_alone_since(j.id) alone (since)
        cross join lateral (select x.status, x.outcome, coalesce(x.message, x.error) as words
-                             from fn.last_failed_call(j.id) x) a
-       where j.operation is null),
+                             from fn.last_failed_call(j.id, alone.since is not null) x) a
+       where j.operation is null and coalesce(s.since, alone.since) is not null),
     grouped as (
       select distinct on (f.cause, f.waits)
              f.*, count(*) over same as size, count(*) filter (where f.in_doubt) over same as doubts
@@ -30,7 +33,8 @@ begin
       window same as (partition by f.cause, f.waits)
        order by f.cause, f.waits, f.repeats desc, f.since, f.id)
     select g.upstream::text, g.status::int, g.words, g.size::int, g.doubts::int, g.since,
-           fn.gives_up_at(g.id, g.since), g.id, g.idempotency_key::text, g.outcome <> 'not_sent', g.waits, g.repeats
+           fn.gives_up_at(g.id, g.failing_since), g.id, g.idempotency_key::text, g.outcome <> 'not_sent', g.waits,
+           g.repeats, g.is_alone, fn.holds_replacement(g.id, g.outcome_unknown, null)
       from grouped g
      order by g.size desc, g.since, g.id
      limit p_max;
@@ -55,12 +59,18 @@ begin
      cross join lateral (select * from sluice.jobs x where x.id = i.job_id offset 0) j
      cross join lateral fn.failing_state(j.id, j.lane_id, j.rank, j.seq) s
      union
-    select u.id
-      from unnest(of_service) u (id)
-     where (select j.batch_id from sluice.jobs j where j.id = u.id) = p_batch
-        or p_batch = any (array(select i.batch_id from sluice.stored_items i
-                                 where i.job_id = u.id and i.verdict = 'duplicate'))
+    select u.id from unnest(of_service) u (id) where fn.is_in_batch(u.id, p_batch)
+     union
+    select unnest(fn.throttled_alone(p_batch, p_max))
      order by 1);
   is_sample := cardinality(job_ids) > p_max or cardinality(of_service) = k_max_of_service;
   job_ids := job_ids[:p_max];
+end $$;
+
+-- Whether this job is behind an item of the batch, which may be a duplicate.
+create function fn.is_in_batch(p_job uuid, p_batch uuid) returns boolean language plpgsql stable as $$
+begin
+  return (select j.batch_id from sluice.jobs j where j.id = p_job) = p_batch
+      or p_batch = any (array(select i.batch_id from sluice.stored_items i
+                               where i.job_id = p_job and i.verdict = 'duplicate'));
 end $$;

@@ -49,10 +49,11 @@ returns table (since timestamptz, calls int, outcome_unknown boolean) language s
    where s.failing_since is not null
 $$;
 
--- The last failure of a failing job. A throttle is one only if its status is 503.
-create function fn.last_failed_call(p_job uuid) returns setof sluice.attempts language sql stable as $$
+-- The last failure of a failing job. A throttle is one only if its status is 503, or with p_any_throttle.
+create function fn.last_failed_call(p_job uuid, p_any_throttle boolean default false)
+returns setof sluice.attempts language sql stable as $$
   select a.* from sluice.attempts a
-   where a.job_id = p_job and (a.outcome <> 'throttled' or a.status = 503)
+   where a.job_id = p_job and (a.outcome <> 'throttled' or a.status = 503 or p_any_throttle)
    order by a.number desc limit 1
 $$;
 

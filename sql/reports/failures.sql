@@ -5,12 +5,12 @@
 -- The largest groups of failures with one state and cause, of a batch or of the tenant's dead letters (p_batch null).
 -- The newest job of each group is the example. Status, message and code come from its last call.
 -- Overtaken jobs and those with fn.failure_marks have groups of their own, because their next step is no retry.
--- p_jobs: these jobs instead of the dead letters. For the last four columns, see src/features/advice/read-facts.ts.
+-- p_jobs: these jobs instead of the dead letters. For the last five columns, see src/features/advice/read-facts.ts.
 create function fn.failure_groups(p_tenant text, p_batch uuid, p_max int, p_jobs uuid[] default null)
 returns table (upstream text, state text, reason text, status int, jobs int, "firstAt" timestamptz, "lastAt" timestamptz, "jobId" uuid,
                message text, "amidSuccesses" boolean, "isOneRecord" boolean, code text, "forSeconds" int,
                "isOvertaken" boolean, "retryPolls" boolean, "operationEnded" boolean, "inDoubt" int, doubts uuid[],
-               earlier uuid[], "firstId" uuid, head uuid)
+               earlier uuid[], "firstId" uuid, head uuid, "followsOutsider" boolean)
 language plpgsql stable set sluice.plan = 'indexes no_sorts' as $$
 declare
   v_ordered uuid[] := coalesce(p_jobs, fn.ordered_failures(p_tenant, p_batch));
@@ -46,16 +46,11 @@ begin
              not (k.is_overtaken or k.is_cancelled_alone or k.is_repeated) as is_wanted
         from by_doubt k
        group by k.cause, k.state, k.is_cancelled_alone, k.is_repeated, k.is_overtaken),
-    in_order as (
-      select g.first_id, first_value(o.job_id) over w as head,
-             lag(g.first_id) over w <> g.first_id as follows_other_group
-        from grouped g
-       cross join lateral unnest(string_to_array(g.ordered, ',')::uuid[]) u (id)
-       cross join lateral fn.ordered_job(u.id) o
-       where g.is_wanted
-      window w as (partition by o.order_id order by o.position)),
+    wanted as (
+      select g.first_id, unnest(string_to_array(g.ordered, ',')::uuid[]) as id from grouped g where g.is_wanted),
     heads as materialized (
-      select o.first_id, (min(array[o.head]))[1] as head from in_order o where o.follows_other_group group by 1)
+      select h.* from (select array_agg(w.id) as jobs, array_agg(w.first_id) as groups from wanted w) a
+       cross join lateral fn.heads_of_groups(a.jobs, a.groups) h)
     select j.upstream, f.state, f.reason, coalesce(f.status, a.status)::int, g.jobs, g.first_at, g.last_at, g.job_id,
            -- message. A `pack_cap` of 1 after a 4xx to a pack: the job would go alone next.
            case when f.state = 'held' and j.pack_cap = 1 and a.pack_size > 1 and a.status / 100 = 4
@@ -75,7 +70,8 @@ begin
            -- retryPolls leaves out the reason `upstream_changed`, whose group mixes jobs with and without operations.
            g.is_overtaken, f.reason = 'operation_unknown' and j.operation is not null, a.accepted_status is not null,
            g.in_doubt, g.doubts, coalesce(fn.earlier_doubts(string_to_array(g.ordered, ',')::uuid[]), '{}'), g.first_id,
-           (select h.head from heads h where h.first_id = g.first_id)
+           (select h.head from heads h where h.first_id = g.first_id),
+           g.first_id in (select h.first_id from heads h where h.follows_outsider)
       from grouped g
      cross join lateral (select * from sluice.jobs x where x.id = g.job_id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from fn.failures() x where x.job_id = g.job_id offset 0) f
@@ -138,6 +134,52 @@ begin
      cross join lateral unnest(fn.last_doubts_of(array[k.order_id])) d (id)
      cross join lateral fn.ordered_job(d.id) e
      where e.position < k.position and (select true from fn.failures() f where f.job_id = e.job_id));
+end $$;
+
+-- The groups whose retry would overtake another failure, each with the first failure of that ordering key. p_groups has
+-- the first job of each job's group. An *outsider* is a failure that is not among p_jobs.
+create function fn.heads_of_groups(p_jobs uuid[], p_groups uuid[])
+returns table (first_id uuid, head uuid, follows_outsider boolean) language sql stable as $$
+  with in_order as (
+    select u.first_id, first_value(o.job_id) over w as head, bool_or(u.is_outsider) over w as follows_outsider,
+           lag(u.first_id) over w <> u.first_id as follows_other_group
+      from (select x.id, x.first_id, false as is_outsider from unnest(p_jobs, p_groups) x (id, first_id)
+            union all
+            select a.id, a.id, true from fn.failures_ahead(p_jobs, 1) a (id)) u
+     cross join lateral fn.ordered_job(u.id) o
+    window w as (partition by o.order_id order by o.position))
+  select o.first_id, (min(array[o.head]))[1], bool_or(o.follows_outsider)
+    from in_order o where o.follows_other_group group by 1
+$$;
+
+-- Other failures that a retry of these jobs would overtake: the first p_max of each ordering key, or all (null).
+-- Cancelled and expired jobs are rarely wanted again, so they count only ahead of a job in the same state and batch.
+create function fn.failures_ahead(p_jobs uuid[], p_max int) returns setof uuid language plpgsql stable
+set sluice.plan = 'lookups generic no_bitmaps' as $$
+begin
+  return query
+    select ahead.job_id
+      from (select distinct on (o.order_id) o.order_id, o.position, o.job_id
+              from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
+             order by o.order_id, o.position desc) last
+     cross join lateral (select true from sluice.ordered_jobs x
+                          where x.order_id = last.order_id and x.position < last.position limit 1) has_earlier
+     cross join lateral (
+       select o.job_id
+         from (select x.job_id from sluice.ordered_jobs x
+                where x.order_id = last.order_id and x.position < last.position
+                  and x.position >= (select (fn.last_effect(k)).at from sluice.ordering_keys k
+                                      where k.id = last.order_id)
+                  and x.job_id not in (select unnest(p_jobs))
+                order by x.position offset 0) o
+        cross join lateral (select * from fn.failures() x where x.job_id = o.job_id offset 0) f
+        cross join lateral (select * from sluice.jobs x where x.id = o.job_id offset 0) j
+        cross join lateral fn.failure_marks(j.id, j.batch_id, j.retried_at, f.state, f.at) m
+        where not m.is_cancelled_alone and m.repeated_by is null
+          and (f.state in ('failed', 'held')
+               or f.state = (select d.state from sluice.done_jobs d where d.job_id = last.job_id)
+                  and j.batch_id = (select x.batch_id from sluice.jobs x where x.id = last.job_id))
+        limit p_max) ahead;
 end $$;
 
 -- The causes of these failures, as fn.failure_groups sees them.

@@ -52,15 +52,6 @@ export function areHeldForPolls(groups: readonly FailureGroup[]): boolean {
   return held.length > 0 && held.every(({ retry_polls }) => retry_polls);
 }
 
-const endedStates = ['failed', 'expired', 'cancelled'] as const;
-
-/** One command for each state that occurs. Held jobs get none, because their calls may have taken effect. */
-export function retryLines(batch: string, occurs: (state: (typeof endedStates)[number]) => boolean): string[] {
-  return endedStates
-    .filter(occurs)
-    .map((state) => `To retry the ${state} jobs: sluice retry ${batch} --state ${state}`);
-}
-
 const afterACall = ['outcome_unknown', 'operation_unknown', 'replaced_outcome_unknown', 'upstream_changed'];
 
 /** Whether the call of a held job may have taken effect. @param groups the failures of the batch */

@@ -1479,6 +1479,8 @@ export interface DismissDeadLettersInput {
      * @format uuid
      */
     like_job?: string;
+    /** Only jobs whose retry under the same key applies no call twice, and overtakes no other dead letter */
+    safe_to_retry?: true;
   };
   /**
    * These jobs, if they are dead letters
@@ -2006,6 +2008,11 @@ export interface Explanation {
     | "see_replacement"
     | "correction_unsent"
     | "none";
+  /**
+   * `step` is only for this job, which comes first in an ordering key. Another retry could overtake it
+   * @format uuid
+   */
+  step_job_id?: string;
   /** The next step for a held or unsuccessful job, for people */
   advice?: string;
   /** The job was cancelled after a call that may have taken effect, and a retry can apply it twice. Absent: false */
@@ -2117,6 +2124,11 @@ export interface FailureGroup {
     | "see_replacement"
     | "correction_unsent"
     | "none";
+  /**
+   * `step` is only for this job, which comes first in an ordering key. Another retry could overtake it
+   * @format uuid
+   */
+  step_job_id?: string;
   /** The next step, for people */
   advice: string;
   /** The jobs are overtaken, so a retry skips them. Submit the current value of each record, or dismiss them. false: no job of the group is overtaken */
@@ -2251,7 +2263,7 @@ export interface FailureGroups {
   items: FailureGroup[];
   /** Suspect successes. The largest groups first, at most 100 */
   suspects: SuspectGroup[];
-  /** Unfinished jobs whose calls fail, and that Sluice still tries. A 429 is no failure. The largest groups first, at most 100. Only a batch has this member */
+  /** Unfinished jobs whose calls fail, and that Sluice still tries. A 429 counts only at an API with keys, after ten in a row while other calls succeeded. The largest groups first, at most 100. Only a batch has this member */
   failing?: FailingGroup[];
   /** `failing` covers only a sample of at most 1,000 jobs, so more may be failing. Absent: false */
   failing_sampled?: boolean;
@@ -4231,6 +4243,8 @@ export interface RedriveInput {
      * @format uuid
      */
     like_job?: string;
+    /** Only jobs whose retry under the same key applies no call twice, and overtakes no other dead letter */
+    safe_to_retry?: true;
   };
   /**
    * These jobs, if they are dead letters

@@ -1,6 +1,7 @@
 /** The step that the service has chosen, in words for a page with buttons. Its advice has the request, and is folded away. */
 import type { FailureGroup } from '../client/api-types.ts';
 import { retryPollsNote } from '../client/held-jobs.ts';
+import { link } from './route.ts';
 
 /** null: the advice needs no other words. */
 const stepWords: Record<FailureGroup['step'], string | null> = {
@@ -18,7 +19,17 @@ const stepWords: Record<FailureGroup['step'], string | null> = {
   none: null,
 };
 
-export function NextStep({ step, advice }: Pick<FailureGroup, 'step' | 'advice'>) {
+export function NextStep({
+  step,
+  advice,
+  forJob,
+}: Pick<FailureGroup, 'step' | 'advice'> & { readonly forJob?: string | undefined }) {
+  if (forJob !== undefined)
+    return (
+      <p>
+        To keep the order, begin with <a href={link('jobs', forJob)}>the first unsuccessful job of the record</a>.
+      </p>
+    );
   if (!stepWords[step]) return <p>{advice}</p>;
   return (
     <details>

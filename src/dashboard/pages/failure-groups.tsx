@@ -74,9 +74,12 @@ const staysHeld = 'They stay held, so their batches do not end, and the applicat
 function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly group: FailureGroup }) {
   const { retryPath, dismissPath } = pathsOf(batchId);
   const { upstream, reason, status, message, jobs, job_id, first_at, last_at, rule, retry, overtaken } = group;
-  const { state, step, advice, in_doubt } = group;
+  const { state, step, step_job_id, advice, in_doubt } = group;
   // The retry of a group keeps the keys.
-  const isRetry = ['retry', 'correct', 'poll_again'].includes(step) && !advice.includes('"fresh_key":true');
+  const isRetry =
+    step_job_id === undefined &&
+    ['retry', 'correct', 'poll_again'].includes(step) &&
+    !advice.includes('"fresh_key":true');
   const thenRetry = isRetry ? ' Retry the group to send these again.' : '';
   const filter = { like_job: job_id };
   const isInDoubt = state === 'held' && (step === 'search' || in_doubt > 0);
@@ -125,7 +128,7 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
         {in_doubt > 0 && `${counted(in_doubt, 'job')} in doubt. `}
         <Example of={group} />
       </p>
-      <NextStep step={step} advice={advice} />
+      <NextStep step={step} advice={advice} forJob={step_job_id} />
       {isInDoubt && reason === 'outcome_unknown' && !group.operation_ended && (
         <p class="under">
           If they create records, <code>lookups</code> of the upstream lets Sluice decide later ones by itself.

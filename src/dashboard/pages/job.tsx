@@ -163,7 +163,9 @@ function Why({ path, job }: { readonly path: string; readonly job: JobData }) {
           </span>
         </p>
       ))}
-      {canRetry(job) && data?.step && data.advice && <NextStep step={data.step} advice={data.advice} />}
+      {canRetry(job) && data?.step && data.advice && (
+        <NextStep step={data.step} advice={data.advice} forJob={data.step_job_id} />
+      )}
     </div>
   );
 }

@@ -10,6 +10,8 @@ export type { Group };
 export interface Advice {
   readonly step: Step;
   readonly text: string;
+  /** The step is for this job, which comes first in an ordering key. */
+  readonly stepJobId?: string;
   /** One retry of all causes suits this group too. */
   readonly suitsRetryOfAll: boolean;
 }
@@ -38,14 +40,17 @@ export async function adviseOnGroups(
   }));
   const jobIds = deciding.flatMap(({ own, earlier, head }) => [own, earlier, head].filter((id) => id !== undefined));
   const facts = await readFacts(database, jobIds, unsafe);
-  return groups.map(({ jobs, inDoubt }, at) => {
+  return groups.map(({ jobs, inDoubt, followsOutsider }, at) => {
     const { own, earlier, head } = deciding[at]!;
     const job = facts.get(own)!;
     const step = ['scheduled', 'ready', 'running'].includes(job.state) ? null : nextStep(job, jobs);
     if (step === null) return null;
     const isFirstRefusal = step.is === 'correct' && !step.freshKey && !job.hasFailedAgain;
     const suitsRetryOfAll =
-      inDoubt === 0 && earlier === undefined && (step.is === 'retry' || (sharesOrder && isFirstRefusal));
+      inDoubt === 0 &&
+      !followsOutsider &&
+      earlier === undefined &&
+      (step.is === 'retry' || (sharesOrder && isFirstRefusal));
     // A job in doubt has already overtaken the failures before it.
     const ahead = earlier ?? (step.is === 'search' && inDoubt > 0 ? undefined : head);
     if (ahead !== undefined && earlier !== own && step.is !== 'none' && step.is !== 'dismiss') {
@@ -53,7 +58,8 @@ export async function adviseOnGroups(
       const first = { ...facts.get(ahead)!, closed: null };
       const firstStep = nextStep(first);
       const scope = { batchId, jobs: 1, inDoubt: 1, isBehind: true };
-      if (firstStep !== null) return { step: firstStep, text: describeStep(firstStep, first, scope), suitsRetryOfAll };
+      if (firstStep !== null)
+        return { step: firstStep, text: describeStep(firstStep, first, scope), stepJobId: ahead, suitsRetryOfAll };
     }
     return { step, text: describeStep(step, job, { batchId, jobs, inDoubt }), suitsRetryOfAll };
   });

@@ -34,6 +34,8 @@ export interface JobFacts {
   readonly hasStoredError: boolean;
   /** A person has retried it, and its last call has the same status as before. */
   readonly hasFailedAgain: boolean;
+  /** It got only 429s while other calls succeeded (`fn.throttled_alone_since`). */
+  readonly isThrottledAlone?: boolean;
   readonly hadFreshKey: boolean;
   readonly retryPolls: boolean;
   /** Its upstream and its queue still exist. */
@@ -87,7 +89,7 @@ export function nextStep(job: JobFacts, jobs = 1): Step | null {
 
 function chooseSend(job: JobFacts, jobs: number): Send {
   const isRefused = job.reason === 'rejected_by_upstream' && (job.status ?? 0) < 500;
-  const keepsError = hasLastingError(job, jobs);
+  const keepsError = hasLastingError(job, jobs) || (job.isThrottledAlone && jobs <= maxSearches);
   if (job.hasStoredError || (keepsError && job.apiHasKeys)) {
     if (job.hasUnknownOutcome && !job.hasStoredError) return { is: job.keyOwner === null ? 'resubmit' : 'replace' };
     return isRefused || job.hadFreshKey ? { is: 'correct', freshKey: true } : { is: 'fresh_key' };

@@ -24,6 +24,8 @@ export interface Group {
   readonly earlier: readonly string[];
   /** The first failure of an ordering key in which a retry of this group would overtake a job of another group. */
   readonly head: string | null;
+  /** Even a retry of all the groups would overtake a failure, such as one of another batch. */
+  readonly followsOutsider?: boolean;
 }
 
 const factsText = `
@@ -45,6 +47,8 @@ const factsText = `
            and call.status = (select a.status from sluice.attempts a
                                where a.job_id = job.id and a.ended_at <= job.retried_at
                                order by a.number desc limit 1)) is true as "hasFailedAgain",
+         case when done.reason = 'throttled_too_long' then ${fn}.throttled_alone_since(job.id) end
+           is not null as "isThrottledAlone",
          ${fn}.unreached_detail(job.id) ? 'is_unreached' as "isUnreached",
          job.fresh_keys > 0 as "hadFreshKey", ${retryPollsOfRows} as "retryPolls",
          api.name is not null and exists (select from sluice.queues q where q.name = job.queue) as "isDefined",
@@ -77,7 +81,7 @@ export async function readFacts(
 /** The groups of these jobs of one tenant, in the order of their acceptance. */
 export function readGroupsOf(database: Database, jobIds: readonly string[]): Promise<Group[]> {
   return database.query<Group>(
-    `select g."firstId", g.jobs, g."inDoubt", g.doubts, g.earlier, g.head
+    `select g."firstId", g.jobs, g."inDoubt", g.doubts, g.earlier, g.head, g."followsOutsider"
        from ${fn}.failure_groups((select j.tenant from sluice.jobs j where j.id = ($1::uuid[])[1]) collate "default",
                                  null, cardinality($1), $1) g
       order by g."firstId"`,

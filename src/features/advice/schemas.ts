@@ -18,3 +18,8 @@ export const stepSchema = z
   .describe(
     'The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `search`: look for the record at the API before any retry. `none`: send nothing. Later releases may add steps',
   );
+
+export const stepJobSchema = z
+  .uuid()
+  .optional()
+  .describe('`step` is only for this job, which comes first in an ordering key. Another retry could overtake it');

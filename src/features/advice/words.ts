@@ -57,6 +57,9 @@ export function describeStep(step: Step, job: JobFacts, scope: Scope): string {
     default:
       return join(
         scope.isBehind && 'The first job of an ordering key comes first, unless you dismiss it.',
+        scope.isBehind &&
+          scope.batchId !== job.batchId &&
+          `The advice of its batch ${job.batchId} may cover more jobs.`,
         whatHappened(job, scope),
         preparationFor(job),
         describeSend(step, job, scope),
@@ -90,7 +93,7 @@ function describeSearch({ ifFound, ifAbsent }: Extract<Step, { is: 'search' }>, 
     isDuplicate(job, scope) && notResent,
     `Job ${job.jobId} (key ${JSON.stringify(job.key)}) ${isCorrection ? 'replaces a call that ' : ''}may have taken effect.`,
     preparationFor(job),
-    'Look for its record at the API, once the API has had time to finish.',
+    'Look for its record at the API, which may need ten minutes to finish.',
     isCorrection && 'A receipt does not send the correction.',
     `If it is there: ${ifFound === 'receipt' ? receipt(job) : request('dismiss', job, one)}`,
     `If not: ${sendRequest(ifAbsent, job, one)}`,

@@ -38,6 +38,10 @@ export function adviceFor(batch: BatchProgress): string | undefined {
       `The poll of an operation has got a ${status}. If operation_path in GET /v1/jobs/${jobId} is wrong, correct follow.get, and the next polls use it.`,
     );
   }
+  if (batch.throttledAlone)
+    sentences.push(
+      `Job ${batch.throttledAlone} gets only 429s, although other calls have succeeded. See "failing" in GET ${path}/failures`,
+    );
   if (suspects > 0) {
     sentences.push(
       `The API gave a 2xx that reads like an error to ${numberOfJobs(suspects)}. See "suspects" in GET ${path}/failures`,

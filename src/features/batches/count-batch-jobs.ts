@@ -53,6 +53,12 @@ export async function countJobsOfBatches(
   return counts;
 }
 
+/** A job that gets only 429s while other calls succeed. A poll examines only a few. */
+export async function findThrottledAlone(database: Database, batchId: string): Promise<string | null> {
+  const text = `select (${fn}.throttled_alone($1, 3))[1] as id`;
+  return (await database.query<{ id: string | null }>(text, [batchId], 'find-throttled-alone'))[0]!.id;
+}
+
 /** The POSTs and PATCHes that were sent again after an unknown outcome. */
 export async function countRepeatedJobs(database: Database, batchId: string): Promise<number> {
   const [row] = await database.query<{ jobs: number }>(

@@ -28,6 +28,7 @@ import {
   findBatchOfJob,
   findRefusedPoll,
   findSendingBatch,
+  findThrottledAlone,
   type JobCount,
   noFailures,
   type RefusedPoll,
@@ -58,6 +59,8 @@ export interface BatchProgress extends CountedBatch {
   readonly following: number;
   /** The last poll of such a job, if the API has refused it. */
   readonly refusedPoll?: RefusedPoll | null;
+  /** A job that gets only 429s while other calls succeed. */
+  readonly throttledAlone?: string | null;
   /** The next step for its held and unsuccessful jobs. */
   readonly jobAdvice?: string | null;
   /** Of a cancelled batch: the batch in which the jobs of its duplicates go on. */
@@ -94,6 +97,8 @@ export async function getBatch(
   const superseded = jobs.cancelled === 0 ? 0 : Math.min(jobs.cancelled, await countSupersededJobs(database, batchId));
   const blocker =
     waitsForPerson && obstacles.find((each) => each.is === 'order' && traitsOf(each).ends === 'person')?.job_id;
+  const mayBeThrottled =
+    jobs.scheduled > following || obstacles.some(({ is }) => is === 'cooldown' || is === 'probing');
   let condition: Condition;
   if (status === 'completed' || status === 'cancelled') condition = endedCondition(status, failures, batch.counts);
   else if (waitsForPerson) condition = stuckCondition(jobs, obstacles, now);
@@ -107,6 +112,7 @@ export async function getBatch(
     heldBy,
     following,
     refusedPoll: following === 0 ? null : await findRefusedPoll(database, batchId),
+    throttledAlone: withAdvice && mayBeThrottled ? await findThrottledAlone(database, batchId) : null,
     callbacks: await readCallbacks(database, tenant, batch.batchId),
     repeated: await countRepeatedJobs(database, batchId),
     superseded,

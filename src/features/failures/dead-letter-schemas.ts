@@ -27,6 +27,10 @@ const filterSchema = z.strictObject({
   status: z.number().int().min(100).max(999).optional().describe(byStatus),
   in_doubt: inDoubtFilter,
   like_job: likeJob,
+  safe_to_retry: z
+    .literal(true)
+    .optional()
+    .describe('Only jobs whose retry under the same key applies no call twice, and overtakes no other dead letter'),
 });
 
 export type DeadLetterFilters = z.output<typeof filterSchema>;
@@ -44,6 +48,7 @@ export function toFailureFilter({ state, reason, upstream, queue, status, ...giv
     packId,
     likeJob,
     inDoubt,
+    safeToRetry: given.safe_to_retry,
     ...toEndFilter(given),
     notDismissed: true,
   };
@@ -85,6 +90,9 @@ export const redriveRequestSchema = z
       .describe('Send a new idempotency key with each; jobs with a call whose outcome is unknown are skipped'),
   })
   .refine(notBoth, notBothError)
+  .refine(({ filter, fresh_key }) => !(fresh_key && filter?.safe_to_retry), {
+    error: 'safe_to_retry is about the same key, so it cannot be combined with fresh_key',
+  })
   .meta({
     id: 'Redrive',
     description: 'Which dead letters to retry: either `filter` or `job_ids`',

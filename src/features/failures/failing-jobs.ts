@@ -52,7 +52,7 @@ export const failingSchema = z.object({
     .array(failingGroupSchema)
     .optional()
     .describe(
-      'Unfinished jobs whose calls fail, and that Sluice still tries. A 429 is no failure. The largest groups first, at most 100. Only a batch has this member',
+      'Unfinished jobs whose calls fail, and that Sluice still tries. A 429 counts only at an API with keys, after ten in a row while other calls succeeded. The largest groups first, at most 100. Only a batch has this member',
     ),
   failing_sampled: z
     .boolean()
@@ -71,6 +71,9 @@ interface Row extends Omit<z.output<typeof failingGroupSchema>, 'advice' | 'firs
   readonly waits_at_conflict: boolean;
   /** It is a POST or PATCH, and has got a 504 more than once. */
   readonly repeats_after_504: boolean;
+  /** It gets only 429s while other calls succeed. */
+  readonly is_throttled: boolean;
+  readonly holds_replacement: boolean;
 }
 
 export async function readFailing(database: Database, batchId: string): Promise<Failing> {
@@ -93,16 +96,20 @@ export async function readFailing(database: Database, batchId: string): Promise<
   return { failing, ...(found!.is_sample && { failing_sampled: true }) };
 }
 
-function adviceOf({ upstream, message, in_doubt, key, was_sent, waits_at_conflict, repeats_after_504 }: Row): string {
+function adviceOf(row: Row): string {
+  const { upstream, message, in_doubt, key, was_sent, waits_at_conflict, repeats_after_504 } = row;
   if (waits_at_conflict)
     return 'The API is probably still working on an earlier call with the same key. Sluice waits for its result, so send nothing.';
   if (repeats_after_504)
     return `Each repeat after a 504 can store another record, so look for the record of ${JSON.stringify(key)} at the API now. To stop the repeats, put {"status":504,"then":"hold"} first in the rules of ${upstream}.`;
-  const goesOn = 'Sluice tries again by itself.';
+  const goesOn = row.is_throttled
+    ? 'Other calls have succeeded between these 429s, so the API may replay a stored one. Sluice tries again until retry.max_throttles is spent.'
+    : 'Sluice tries again by itself.';
   if (!was_sent)
     return `${goesOn} ${lastingFailure(message ?? '')?.advice ?? `The calls do not reach the API, so check its status and the base_url of ${upstream}.`}`;
   // A new key also escapes an error that the API has stored, and replays without saying so.
   const replace = `submit the item under a new key with "replaces":${JSON.stringify(key)}`;
-  if (in_doubt === 0) return `${goesOn} If the error stays while other calls succeed, ${replace}.`;
-  return `${goesOn} If the error stays, look for the record at the API. If it is missing, ${replace}. If it exists, end the job: ${receipt({ key })}`;
+  if (in_doubt === 0) return `${goesOn} If the error stays for five minutes while other calls succeed, ${replace}.`;
+  const held = row.holds_replacement ? ' The new job is held until you retry it, as the advice of its batch says.' : '';
+  return `${goesOn} If the error stays for five minutes, look for the record at the API. If it is missing, ${replace}.${held} If it exists, end the job: ${receipt({ key })}`;
 }

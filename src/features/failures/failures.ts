@@ -1,12 +1,12 @@
 /** Groups failures by cause, and selects them by batch or by group for a retry or a dismissal. */
 
+import type { Database } from '../../db/database.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type ActionResult, actOnJobs, idsOf, type JobAction, withIds } from '../actions/act-on-jobs.ts';
 import { type Advice, adviseOnGroups } from '../advice/advise.ts';
 import { requireBatch } from '../batches/get-batch.ts';
 import type { JobFilter } from '../jobs/job-filter.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
-import type { SelectedJob } from '../jobs/lists.ts';
 import { markCancelledDoubts } from './cancelled-doubts.ts';
 import { dismissJobs } from './dismiss-jobs.ts';
 import { type Failing, readFailing } from './failing-jobs.ts';
@@ -20,6 +20,7 @@ import {
 } from './queries.ts';
 import { type RefusedGroup, readRefusedGroups } from './refused-items.ts';
 import { notAllowed, retryable } from './retry.ts';
+import { keepSafeRetries, type Narrow } from './retry-action.ts';
 
 export interface FailuresDone {
   readonly done: number;
@@ -30,6 +31,7 @@ export interface FailuresDone {
 export type FailureFilter = JobFilter & {
   /** Only failures in the same group as this job. */
   readonly likeJob?: string | undefined;
+  readonly safeToRetry?: boolean | undefined;
 };
 
 export interface Groups {
@@ -61,7 +63,7 @@ export async function groupFailures(
 export async function actOnFailures(
   deps: JobDependencies,
   tenant: string,
-  { likeJob, ...filter }: FailureFilter,
+  { likeJob, safeToRetry, ...filter }: FailureFilter,
   action: JobAction,
   dryRun: boolean,
   options: { onStep?: (soFar: ActionResult) => void } = {},
@@ -69,19 +71,25 @@ export async function actOnFailures(
   const { database } = deps;
   if (filter.withDuplicates) await requireBatch(database, tenant, filter.batchId!);
   const request = { tenant, filter: { ...filter, notDismissed: true }, dryRun };
-  if (likeJob === undefined) return actOnJobs(deps, action, request, options);
+  const alike = await narrowToGroup(database, tenant, likeJob);
+  const narrow: Narrow = async (jobs) =>
+    safeToRetry ? keepSafeRetries({ ...request, database }, await alike(jobs), alike) : alike(jobs);
+  return actOnJobs(deps, action, { ...request, narrow }, options);
+}
+
+async function narrowToGroup(database: Database, tenant: string, likeJob: string | undefined): Promise<Narrow> {
+  if (likeJob === undefined) return async (jobs) => jobs;
   // Read the cause only once, because the action changes the example itself.
   const [example] = await readCauses(database, tenant, [likeJob]);
   if (example === undefined) {
     const detail = `job ${likeJob} is not among the failures; list them again, and use the job of a group`;
     throw new ProblemError('not_found', detail);
   }
-  const narrow = async (jobs: readonly SelectedJob[]) => {
+  return async (jobs) => {
     const causes = await readCauses(database, tenant, idsOf(jobs));
     const alike = causes.flatMap(({ jobId, cause }) => (cause === example.cause ? jobId : []));
     return withIds(jobs, alike);
   };
-  return actOnJobs(deps, action, { ...request, narrow }, options);
 }
 
 /** Dismisses one job. Repeating it is safe. Throws ProblemError `not_found`, and `conflict` with the job's state. */

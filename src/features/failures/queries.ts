@@ -100,6 +100,12 @@ export async function findFailures(
   return rows.map(({ id }) => id);
 }
 
+/** The other failures that a retry of these jobs would overtake. */
+export async function findFailuresAhead(database: Database, jobIds: readonly string[]): Promise<string[]> {
+  const rows = await database.query<{ id: string }>(`select ${fn}.failures_ahead($1, null) as id`, [jobIds]);
+  return rows.map(({ id }) => id);
+}
+
 /** The held jobs that are sealed in these packs. It leaves out packs of one job, and those that are safe to repeat. */
 export function readHeldInPacks(
   database: Database,

@@ -9,7 +9,7 @@ import type { JobFilter } from '../jobs/job-filter.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
 import { type SelectedJob, selectJobs } from '../jobs/lists.ts';
 import { blockLaterHeads, blockLaterJobs, releaseLaterJobs } from './keep-order.ts';
-import { readHeldInPacks } from './queries.ts';
+import { findFailures, findFailuresAhead, readHeldInPacks } from './queries.ts';
 import { retryable, retryableIn } from './retry.ts';
 import { type RetryOutcome, retryJobs } from './retry-jobs.ts';
 import { warnOfDoubts, warnOfSkips } from './retry-warnings.ts';
@@ -34,6 +34,8 @@ interface Choice {
 }
 
 type Retry = Run & RetryOptions;
+type Selection = Pick<Run, 'database' | 'tenant' | 'filter'>;
+export type Narrow = NonNullable<Run['narrow']>;
 
 export function retryAction(options: RetryOptions): JobAction {
   return {
@@ -98,8 +100,26 @@ async function findJobsBehindDoubts(
   return findJobsAfter(retry.database, jobIds, [...doubts, ...others]);
 }
 
+/** The filter `safe_to_retry`. @param alike the part of the filter that `selection` lacks */
+export async function keepSafeRetries(
+  selection: Selection,
+  jobs: readonly SelectedJob[],
+  alike: Narrow,
+): Promise<SelectedJob[]> {
+  const { database } = selection;
+  const ids = idsOf(jobs);
+  const doubts = await findFailures(database, selection.tenant, await findLastDoubts(database, ids), retryable);
+  const unsafe = await findUnsafeRepeats(database, [...ids, ...doubts], false);
+  const ahead = await findFailuresAhead(database, ids);
+  // In a dry run, the jobs of earlier pages are still failures.
+  const going = new Set(idsOf(await alike(await selectAmong(selection, ahead))));
+  const staying = [...unsafe, ...ahead.filter((id) => !going.has(id))];
+  const skipped = new Set([...unsafe, ...(await findJobsAfter(database, ids, staying))]);
+  return jobs.filter(({ id }) => !skipped.has(id));
+}
+
 async function selectAmong(
-  { database, tenant, filter }: Run,
+  { database, tenant, filter }: Selection,
   jobIds: readonly string[],
   more: JobFilter = {},
 ): Promise<SelectedJob[]> {

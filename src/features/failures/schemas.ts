@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { ruleSchema } from '../../engine/model/definitions/rule.ts';
 import { instant, sample, suspectSchema } from '../../http/schemas.ts';
 import { retryNotes } from '../actions/schemas.ts';
-import { stepSchema } from '../advice/schemas.ts';
+import { stepJobSchema, stepSchema } from '../advice/schemas.ts';
 import { endFilters, inDoubtFilter, packIdFilter } from '../jobs/filter-schemas.ts';
 import { jobExample, jobSchema } from '../jobs/schemas.ts';
 import { throttleRuleFor } from './disguised-refusal.ts';
@@ -73,6 +73,7 @@ const failureGroupSchema = z
     label: exampleLabel,
     in_doubt: z.number().int().describe('How many of the jobs have a call that may have taken effect'),
     step: stepSchema,
+    step_job_id: stepJobSchema,
     advice: z.string().describe('The next step, for people'),
     overtaken: z
       .boolean()
@@ -166,6 +167,7 @@ export function showGroups({ failures, suspects, refused, failing }: Groups): z.
       label: group.label,
       in_doubt: group.inDoubt,
       step: group.advice.step.is,
+      step_job_id: group.advice.stepJobId,
       advice: group.advice.text,
       overtaken: group.isOvertaken,
       ...(group.isCancelledInDoubt && { cancelled_in_doubt: true }),

@@ -45,7 +45,7 @@ function showExplanation({
     position,
     failing,
     pack,
-    ...(advice && { step: advice.step.is, advice: advice.text }),
+    ...(advice && { step: advice.step.is, step_job_id: advice.stepJobId, advice: advice.text }),
     ...(isCancelledInDoubt && { cancelled_in_doubt: true }),
     waiting_on: waitingOn.map(({ kind, name, partitionKey, untilUs, detail }) => ({
       kind,

@@ -1,7 +1,8 @@
 /**
  * Gives the problems `failed` and `held` the step that src/features/advice has chosen for their dead letters. It reads them once
- * for each snapshot and tenant. If that is too expensive or fails, a problem only points to the groups, and has no `fix`.
+ * for each snapshot and tenant. If that is too expensive or fails, the `fix` itself selects the jobs that are safe to retry.
  */
+import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
 import { type Groups, groupFailures } from '../failures/failures.ts';
 import { problem } from './problem-of.ts';
 import { seeGroups } from './problems.ts';
@@ -10,6 +11,7 @@ import type { Snapshot } from './read-snapshot.ts';
 import type { Problem } from './schemas.ts';
 
 type Causes = Groups['failures'];
+type Failure = Snapshot['failures'][number];
 
 /** These bound the work for one snapshot. The groups of each tenant cost a read of all dead letters. */
 const maxRead = 20_000;
@@ -61,28 +63,40 @@ export class NextSteps {
 }
 
 /** A problem can cover several causes, whose messages differ. A search comes before the other steps. */
-function addStep(found: Problem, ofUpstream: Causes, failure: Snapshot['failures'][number] | undefined): Problem {
+function addStep(found: Problem, ofUpstream: Causes, failure: Failure | undefined): Problem {
   // The same jobs as the filter of the fix selects.
   const causes = ofUpstream.filter(
     ({ reason, status }) => reason === (failure?.reason ?? reason) && status === (failure?.status ?? status),
   );
   const first = causes.find(({ advice }) => advice.step.is === 'search') ?? causes[0];
-  if (first === undefined) return found;
+  if (first === undefined) {
+    if (failure === undefined || mayFollowEffect(failure.status ?? 0)) return found;
+    const advice = `Correct the cause, then retry them. The retry leaves out the jobs for which it is unsafe. ${found.advice}`;
+    return withRetry({ ...found, advice }, failure, { safe_to_retry: true });
+  }
   const which = causes.length > 1 ? `This is one of ${causes.length} causes in /admin/dead-letter/groups. ` : '';
   const advice = found.advice.slice(0, -seeGroups.length) + which + first.advice.text;
-  const { cure, ...fields } = { ...found, advice, step: first.advice.step.is };
+  const advised = { ...found, advice, step: first.advice.step.is };
   // The retry of one cause would overtake a failure of another cause in the same ordering key.
   const hasAllCauses = causes.length === ofUpstream.length;
   const canRetryAll = causes.every(
     ({ head, advice: { step } }) =>
       (head === null || hasAllCauses) && (step.is === 'retry' || (step.is === 'correct' && !step.freshKey)),
   );
-  if (failure === undefined || !canRetryAll) return { ...fields, cure: cure && { ...cure, advice } };
-  const { tenant, upstream, reason, status } = failure;
-  const filter = {
-    ...{ state: 'failed', upstream, reason: reason ?? undefined, status: status ?? undefined },
+  if (failure === undefined || !canRetryAll) return { ...advised, cure: found.cure && { ...found.cure, advice } };
+  return withRetry(advised, failure, {
     ...(causes.every(({ inDoubt }) => inDoubt === 0) && { in_doubt: false }),
-  };
+    // The job ahead may be held, or have another upstream.
+    ...(causes.some(({ advice }) => advice.stepJobId !== undefined) && { safe_to_retry: true }),
+  });
+}
+
+function withRetry(
+  { cure: _, ...fields }: Problem,
+  { tenant, upstream, reason, status }: Failure,
+  only: object,
+): Problem {
+  const filter = { state: 'failed', upstream, reason: reason ?? undefined, status: status ?? undefined, ...only };
   const request = { method: 'POST', path: '/admin/dead-letter/redrive', headers: { 'Sluice-Tenant': tenant } } as const;
   return problem({ ...fields, fix: { label: 'Retry failed jobs', ...request, body: { filter } } });
 }

@@ -6,7 +6,6 @@
 import { Command } from 'commander';
 import { batchArguments } from '../../cli/batch-arguments.ts';
 import { notesOf } from '../../cli/batch-notes.ts';
-import { retryLines } from '../../cli/failure-lines.ts';
 import { endOf, exitCodeOf, followBatch } from '../../cli/follow-batch.ts';
 import { openProgressView, type ProgressView } from '../../cli/progress-view.ts';
 import {
@@ -265,8 +264,13 @@ class Run {
   }
 
   #retryAdvice(batch: string): string[] {
-    if (this.#inDoubt === 0) return retryLines(batch, (state) => this.#statesToRetry.has(state));
-    return [`${this.#inDoubt} of them may have taken effect. Before you retry, see: sluice failures ${batch}`];
+    if (this.#inDoubt > 0)
+      return [`${this.#inDoubt} of them may have taken effect. Before you retry, see: sluice failures ${batch}`];
+    const [state, other] = this.#statesToRetry;
+    if (state == null) return [];
+    // The retry of one state could overtake a job in another state.
+    if (other !== undefined || state === 'held') return [`For the next step, see: sluice failures ${batch}`];
+    return [`To retry the ${state} jobs: sluice retry ${batch} --state ${state}`];
   }
 
   fail(failure: Failure): void {

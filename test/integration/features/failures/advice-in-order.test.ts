@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap';
 import { adviseOnBatch } from '../../../../src/features/advice/advise.ts';
 import { response, usePackedJobs } from '../../../support/packed-jobs.ts';
-import { containing } from '../../../support/patterns.ts';
+import { containing, strictly } from '../../../support/patterns.ts';
 
 async function failInOrder(t: Test, statuses: number[]) {
   const { add, work, get, database } = await usePackedJobs(t, { packs: [], outage: null });
@@ -31,4 +31,20 @@ t.test('the poll advises one retry for all causes, and each group begins with th
 t.test('if a later job needs a search, the poll begins with the first job', async (t) => {
   const { first, ofPoll } = await failInOrder(t, [400, 303]);
   t.match(ofPoll, containing(`POST /v1/jobs/${first.id}/retry`));
+});
+
+t.test('a failure of another batch comes first in each view, until it is dismissed', async (t) => {
+  const { add, work, job, get, send, ids, database } = await usePackedJobs(t, { packs: [], outage: null });
+  const item = (name: string) => ({ idempotency_key: name, ordering_key: 'customer', body: {} });
+  await add(item('a'));
+  await add(item('b'), item('c'));
+  for (const status of [400, 404, 422]) await work(response(status));
+  const { batch_id } = await job('c');
+  const retry = (name: string) => `POST /v1/jobs/${ids.get(name)}/retry`;
+  const groups = (await get(`/v1/batches/${batch_id}/failures`)).body.items;
+  for (const view of [await job('c', '/explain'), ...groups])
+    t.match(view, strictly({ advice: containing(retry('a')), step_job_id: ids.get('a') }));
+  t.match(await adviseOnBatch(database, batch_id), containing(retry('a')));
+  await send(`/v1/jobs/${ids.get('a')}/dismiss`);
+  for (const name of 'bc') t.match((await job(name, '/explain')).advice, containing(retry('b')));
 });

@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import { failingLines } from '../../../../src/cli/failure-lines.ts';
 import { fn } from '../../../../src/db/functions.ts';
+import { passTime } from '../../../support/counted-clock.ts';
 import { response, usePackedJobs } from '../../../support/packed-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 
@@ -47,6 +48,7 @@ t.test('each advised way out ends the failing', async (t) => {
   const advised = async (part: RegExp) => part.exec((await report(batchId)).failing[0].advice)![1]!;
   const receipt = await app.app.inject({ method: 'PUT', url: await advised(/PUT (\S+)$/) });
   t.ok(receipt.statusCode < 300, receipt.body);
+  t.match((await report(batchId)).failing[0].advice, /for five minutes.*new job is held/);
   const next = await submit(create('new', { replaces: await advised(/"replaces":"(.+?)"/) }));
   t.strictSame((await report(batchId)).failing, []);
   t.match(await report(next), strictly({ items: [{ state: 'held' }], failing: [] }));
@@ -82,4 +84,37 @@ t.test('a limit on the jobs finds those of late items, and says if it leaves som
     ]);
   t.strictSame(await read(2), [{ jobs: 2, is_sample: false }]);
   t.strictSame(await read(1), [{ jobs: 1, is_sample: true }]);
+});
+
+t.test('a job that gets only 429s is failing only if other calls succeed in between', async (t) => {
+  const store = await setup(t);
+  const { submit, report, database } = store;
+  await store.define({ retry: { max_throttles: 10 } });
+  const batchId = await submit(create('stored'));
+  const work = async (rounds: number) => {
+    for (let round = 0; round < rounds; round++) {
+      await passTime(store, 100_000);
+      await store.work(({ names }) => response(names === 'stored' ? 429 : 200));
+    }
+  };
+  await work(1);
+  await submit(create('other'));
+  await work(2);
+  t.strictSame((await report(batchId)).failing, [], 'a few throttles are ordinary');
+  const throttles = async () => (await database.query('select from sluice.attempts where status = 429')).length;
+  await work(10 - (await throttles()));
+  for (const id of [batchId, await submit(create('stored'))]) {
+    t.match((await report(id)).failing, strictly([{ status: 429, advice: /max_throttles.*"replaces":"stored"/ }]));
+    t.match((await store.get(`/v1/batches/${id}`)).body.advice, /429.*"failing"/);
+  }
+  const moveSuccess = (by: string) =>
+    database.query('update sluice.attempts set started_at = started_at + $1 where status = 200', [by]);
+  await moveSuccess('-1 hour');
+  t.strictSame((await report(batchId)).failing, [], 'the API has accepted no call since');
+  await moveSuccess('1 hour');
+  await work(1);
+  t.match(
+    await report(batchId),
+    strictly({ items: [{ reason: 'throttled_too_long', step: 'fresh_key' }], failing: [] }),
+  );
 });

@@ -1,6 +1,9 @@
 /** The overview words the step of its dead letters, and offers a fix only if that step is a retry. */
 import t from 'tap';
-import { refreshSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
+import { NextSteps } from '../../../../src/features/overview/next-steps.ts';
+import { seeGroups } from '../../../../src/features/overview/problems.ts';
+import { refreshSnapshot, takeSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
+import { passTime } from '../../../support/counted-clock.ts';
 import { response, usePackedJobs } from '../../../support/packed-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 
@@ -20,4 +23,29 @@ t.test('a refusal gets a correction, and one job in doubt makes the search come 
   await later();
   await work(response(422));
   t.match(await problems(), strictly([{ jobs: 2, step: 'search', advice: /receipts\?key=doubt/, fix: null }]));
+});
+
+t.test('with too many dead letters to read, the fix retries exactly the safe ones', async (t) => {
+  const store = await usePackedJobs(t, { packs: [], outage: null, retry: { max_attempts: 1 } });
+  const fail = async (name: string, status: number, ordering_key?: string) => {
+    await store.add({ idempotency_key: name, ordering_key, body: {} });
+    await store.work(response(status));
+  };
+  await fail('a', 504, 'behind a forgotten key');
+  await store.act('a', 'retry');
+  await store.work(response(422));
+  await passTime(store, 25 * 3_600_000);
+  await fail('b', 422, 'behind a forgotten key');
+  await fail('c', 404, 'behind another cause');
+  await fail('d', 422, 'behind another cause');
+  for (const name of 'ef') await fail(name, 422, 'one cause');
+  await fail('g', 504);
+  const snapshot = await takeSnapshot(store.database);
+  const large = { ...snapshot, jobs: { ...snapshot.jobs, failed: 1_000_000 } };
+  const found = snapshot.failures
+    .filter(({ status }) => status !== 404)
+    .map(({ job_id, tenant }) => ({ kind: 'failed', advice: seeGroups, job_id, tenant, fix: null }));
+  for (const { fix } of await new NextSteps(store as never).addTo(found as never, large, 'default'))
+    if (fix !== null) await store.send(fix.path, fix.body!);
+  t.strictSame(await store.states(), { failed: 'abcd', ready: 'efg' });
 });

@@ -1,0 +1,66 @@
+-- Some APIs store a 429 under a job's idempotency key, and replay it without saying so. That job is *throttled alone*:
+-- it gets only 429s while other calls succeed, until it fails at `retry.max_throttles`. Only reports ask this.
+-- Indexes used: ready_jobs_called, parked_jobs_called.
+
+-- Since when a job is throttled alone; null: it is not. A call of its lane must have succeeded between its 429s, and
+-- not just before the last few, when a cooldown may have ended. Ids ascend with time, so it asks nearby jobs.
+create function fn.throttled_alone_since(p_job uuid) returns timestamptz language plpgsql stable
+set sluice.plan = 'lookups no_bitmaps' as $$
+declare
+  k_neighbours constant int := 500;
+  k_last_few constant int := 5;
+  v_lane bigint := (select j.lane_id from sluice.jobs j where j.id = p_job);
+  v_ends timestamptz[] := array(
+    select a.ended_at from sluice.attempts a
+     where a.job_id = p_job
+       and a.ended_at >= (select coalesce(j.retried_at, '-infinity') from sluice.jobs j where j.id = p_job)
+       and a.number > (select coalesce(max(x.number), 0) from sluice.attempts x
+                        where x.job_id = p_job and (x.status is distinct from 429 or x.pack_id is not null))
+     order by a.number);
+begin
+  if cardinality(v_ends) < fn.many_throttles() or not fn.may_have_sent_key(p_job, v_ends[1]) then return null; end if;
+  return (
+    select v_ends[1]
+      from ((select * from sluice.done_jobs x where x.job_id > p_job order by x.job_id limit k_neighbours)
+            union all
+            (select * from sluice.done_jobs x where x.job_id < p_job order by x.job_id desc limit k_neighbours)) d
+     where d.state = 'succeeded' and d.ended_at > v_ends[1]
+       and (select j.lane_id from sluice.jobs j where j.id = d.job_id) = v_lane
+       and (select a.started_at from sluice.attempts a where a.job_id = d.job_id and a.number = d.calls)
+           between v_ends[1] and v_ends[cardinality(v_ends) - k_last_few]
+     limit 1);
+end $$;
+
+-- The unfinished jobs of a batch that are throttled alone, among the p_max with the most throttles.
+create function fn.throttled_alone(p_batch uuid, p_max int) returns uuid[] language plpgsql stable
+set sluice.plan = 'lookups no_bitmaps' as $$
+declare
+  k_max_called constant int := 5000;
+  ends record := fn.ends_of_batch(p_batch);
+begin
+  if (select b.duplicate > 0 from sluice.batches b where b.id = p_batch) then
+    ends.first_id := '00000000-0000-0000-0000-000000000000';
+    ends.last_id := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
+  end if;
+  return array(
+    select most.job_id
+      from (select c.job_id
+              from (select s.job_id, s.throttles
+                      from (select job_id, throttles, calls, outcome_unknown from sluice.running_jobs
+                            union all
+                            select job_id, throttles, calls, outcome_unknown from sluice.parked_jobs
+                             where state = 'scheduled'
+                            union all
+                            select job_id, throttles, calls, outcome_unknown from sluice.ready_jobs) s
+                     where (s.calls > 0 or s.outcome_unknown)::int = 1
+                       and s.job_id between ends.first_id and ends.last_id
+                     limit k_max_called) c
+             where c.throttles >= fn.many_throttles() and fn.is_in_batch(c.job_id, p_batch)
+             order by c.throttles desc limit p_max) most
+     where fn.throttled_alone_since(most.job_id) is not null);
+end $$;
+
+-- A throttled job keeps its position, so an ordinary limit rarely refuses it so often while others pass.
+create function fn.many_throttles() returns int language sql immutable as $$
+  select 10
+$$;

@@ -17,6 +17,10 @@ create function fn.ms_of(t timestamptz) returns float8 language sql immutable as
   select fn.us_of(t) / 1000::float8
 $$;
 
+create function fn.unless_after(t timestamptz, p_latest timestamptz) returns timestamptz language sql immutable as $$
+  select case when t <= p_latest then t end
+$$;
+
 -- The time from p_since to p_until. Limited to the range of an int, because a job may wait for months.
 create function fn.wait_ms(p_since timestamptz, p_until timestamptz) returns int language sql immutable as $$
   select least(2147483647, greatest(0, date_part('epoch', p_until - p_since) * 1000))::int

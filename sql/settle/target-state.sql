@@ -67,6 +67,10 @@ end $$;
 -- The `lanes` of that state. One query, because its start costs far more than a lane. p_refused: lanes with a refusal.
 create function fn.lane_states(p_lanes bigint[], p_refused bigint[], p_jobs uuid[], p_now timestamptz) returns json[]
 language plpgsql stable as $$
+declare
+  -- A later change is from before the clock was set back. It would make every call seem older than the change.
+  -- Changes carry the real time, also where a test has set p_now.
+  v_soon timestamptz := greatest(p_now, now()) + interval '2 seconds';
 begin
   return array(
     select json_build_object(
@@ -80,8 +84,12 @@ begin
                               where x.name = any (g.shared_limits || g.partition_limits)),
              'statedRate', case when l.id = any (p_refused) or exists (select from fn.target('upstream', g.upstream, r.scope))
                                 then fn.stated_rate(g, r.scope) end,
-             'movedMs', fn.ms_of(greatest(a.target_changed_at, case when a.base_url is null then u.target_changed_at end)),
-             'credentialsMs', fn.ms_of(greatest(a.updated_at, own.updated_at, u.updated_at, case when t.fetched_at <= p_now then t.fetched_at end)),
+             'movedMs', fn.ms_of(greatest(
+               fn.unless_after(a.target_changed_at, v_soon),
+               case when a.base_url is null then fn.unless_after(u.target_changed_at, v_soon) end)),
+             'credentialsMs', fn.ms_of(greatest(
+               fn.unless_after(a.updated_at, v_soon), fn.unless_after(own.updated_at, v_soon),
+               fn.unless_after(u.updated_at, v_soon), fn.unless_after(t.fetched_at, p_now))),
              'stop', s.stop, 'stopVersion', s.version,
              -- Another job could test a renewed OAuth token.
              'hasUntried', l.id = any (p_refused) and (fn.is_oauth(a) or fn.is_oauth(own))

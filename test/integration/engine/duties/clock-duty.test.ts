@@ -4,7 +4,7 @@ import t, { type Test } from 'tap';
 import { clockDuty } from '../../../../src/engine/io/duties/clock-duty.ts';
 import { readAgenda } from '../../../../src/engine/io/duties/duty-loop.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
-import { coverAllBy, throttledFor, unavailable, useClaims } from '../../../support/claims.ts';
+import { coverAllBy, stoppedLane, throttledFor, unavailable, useClaims } from '../../../support/claims.ts';
 import { testLogger } from '../../../support/log.ts';
 
 async function setup(t: Test, upstream: object = {}) {
@@ -95,4 +95,28 @@ t.test('a learned pace goes on, also if a call from before the step is refused a
   await settle([slow!], refused);
   t.equal((await database.query('select from sluice.targets where per_second > 0')).length, 1);
   t.ok(await after(10));
+});
+
+/** The upstream has moved just before a step of an hour. Its times come from the real clock, so the test shifts them. */
+async function afterMove(t: Test) {
+  const store = await useClaims(t, { max: 1 });
+  await store.putUpstream('api');
+  await store.addJobs({ count: 10 });
+  await store.database.query(
+    `update sluice.upstreams set target_changed_at = now() + interval '1 hour', updated_at = now() + interval '1 hour'`,
+  );
+  return store;
+}
+
+t.test('a move from before the step hides no outage', async (t) => {
+  const { claimAll, settle, database } = await afterMove(t);
+  await settle(await claimAll(10), unavailable);
+  t.strictSame(await database.query('select reason from sluice.targets'), [{ reason: 'outage' }]);
+});
+
+t.test('a change from before the step excuses no 401', async (t) => {
+  const { claim, settle, database } = await afterMove(t);
+  await settle((await claim(1)).jobs, stoppedLane);
+  await settle((await claim(1)).jobs, stoppedLane);
+  t.strictSame(await database.query('select state from sluice.stops'), [{ state: 'stopped' }]);
 });

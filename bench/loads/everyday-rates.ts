@@ -1,4 +1,5 @@
 /** Three replicas under a saturated limit: the quota used and the bound by the API's log, and the cost to PostgreSQL. */
+import type { ArrivedRequest } from '../../src/simulator/request-log.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { numberedItems } from '../../test/support/client.ts';
 import { cpuSeconds, parentOf } from '../cpu-time.ts';
@@ -21,7 +22,7 @@ export function everydayRates(scene: Scene, options: Options): Promise<void> {
     const seconds = Math.max(options.seconds ?? 12, limit.definition.per + 1);
     return { name, runs: 1, measure: (side, id) => measure(side, id, limit, seconds) };
   });
-  return sideBySide(scene, options, rows);
+  return sideBySide(scene, { ...options, api: { watchesBacklog: true } }, rows);
 }
 
 async function measure(side: Side, id: string, everyday: EverydayLimit, seconds: number): Promise<Sample> {
@@ -48,15 +49,14 @@ async function measure(side: Side, id: string, everyday: EverydayLimit, seconds:
   const calls = await readCalls(side, id);
   await setPaused(client.baseUrl, id, true);
 
-  const arrivals = accounts.map((account) =>
-    calls.filter(({ key }) => key?.includes(`${account}-`)).map(({ arrivedMs }) => arrivedMs + upstream.clockAheadMs),
-  );
+  const byAccount = accounts.map((account) => calls.filter(({ key }) => key?.includes(`${account}-`)));
+  const arrivals = byAccount.map((own) => own.map(({ arrivedMs }) => arrivedMs + upstream.clockAheadMs));
   const measuredCalls = arrivals.flat().filter((ms) => ms >= fromMs && ms < fromMs + elapsedMs).length;
   const perSecond = (name: string) =>
     (statements.reduce((sum, { text, calls }) => sum + (text.includes(`.${name}(`) ? calls : 0), 0) * 1000) / elapsedMs;
   return {
     'quota used, %': 100 * mean(arrivals.map((times) => quotaUsedSince(fromMs, times, everyday))),
-    'calls over the bound': Math.max(...arrivals.map((times) => maxExcess(times, everyday))),
+    'calls over the bound': Math.max(...byAccount.map((own) => maxExcess(own, everyday))),
     'PostgreSQL, ms per call': (cpuShare * elapsedMs) / measuredCalls,
     'claims per second': perSecond('claim'),
     'settles per second': perSecond('settle'),
@@ -92,12 +92,15 @@ function quotaUsedSince(fromMs: number, timesMs: readonly number[], { definition
   return gapsMs.length === 0 ? 0 : (definition.per * 1000) / mean(gapsMs);
 }
 
-/** The most calls above the bound in an interval of any length. 0: the bound held. */
-function maxExcess(timesMs: readonly number[], { bound }: EverydayLimit): number {
+/**
+ * The most calls above the bound in an interval of any length. 0: the bound held. An API that stalls reads its calls late and
+ * all at once, so an interval begins at the earliest time at which its first call can have arrived.
+ */
+function maxExcess(calls: readonly ArrivedRequest[], { bound }: EverydayLimit): number {
   let most = 0;
-  for (const [last, lastMs] of timesMs.entries()) {
+  for (const [last, { arrivedMs }] of calls.entries()) {
     for (let first = 0; first < last; first += 1) {
-      most = Math.max(most, last - first + 1 - bound((lastMs - timesMs[first]!) / 1000));
+      most = Math.max(most, last - first + 1 - bound((arrivedMs - calls[first]!.earliestMs!) / 1000));
     }
   }
   return most;

@@ -5,6 +5,7 @@
 
 import { setPriority } from 'node:os';
 import type { Replica } from '../../src/cli/demo/replica.ts';
+import type { UpstreamOptions } from '../../src/simulator/upstream.ts';
 import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { TestClient } from '../../test/support/client.ts';
@@ -91,8 +92,13 @@ export class Scene implements Scope {
   }
 
   /** A simulated upstream of its own, declared under this name. Its clock judges, so it goes first on a busy machine. */
-  async startUpstream(client: TestClient, name: string, definition: object = {}): Promise<UpstreamProcess> {
-    const upstream = await this.stage.startUpstream();
+  async startUpstream(
+    client: TestClient,
+    name: string,
+    definition: object = {},
+    options: UpstreamOptions = {},
+  ): Promise<UpstreamProcess> {
+    const upstream = await this.stage.startUpstream(options);
     favour(upstream.pid);
     await client.putUpstream(name, upstream.url, definition);
     return upstream;

@@ -4,6 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Replica } from '../../src/cli/demo/replica.ts';
+import type { UpstreamOptions } from '../../src/simulator/upstream.ts';
 import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
 import { TestClient } from '../../test/support/client.ts';
 import { startPgBouncer } from '../../test/system/real/pgbouncer.ts';
@@ -38,7 +39,7 @@ export interface Row {
   measure(side: Side, id: string, round: number): Promise<Sample>;
 }
 
-type Setup = Options & { readonly env?: Readonly<Record<string, string>> };
+type Setup = Options & { readonly env?: Readonly<Record<string, string>>; readonly api?: UpstreamOptions };
 
 export async function sideBySide(scene: Scene, setup: Setup, all: readonly Row[]): Promise<void> {
   const rows = setup.rows?.split(',').map((name) => findRow(all, name)) ?? all.filter((row) => !row.isOptional);
@@ -80,7 +81,7 @@ async function startSide(scene: Scene, setup: Setup, dist: string, isPooled = fa
   return {
     ...started,
     target,
-    upstream: await scene.startUpstream(started.client, 'api'),
+    upstream: await scene.startUpstream(started.client, 'api', {}, setup.api),
     async crash(this: Side) {
       for (const replica of this.replicas) replica.kill('SIGKILL');
       Object.assign(this, await start());

@@ -12,11 +12,11 @@ t.test('the examples', async (t) => {
     await startService(t, { databaseUrl: connectionString, env: { SLUICE_STRICT: 'true' } }),
   );
   // This comes first, because it shows the start of the feed.
-  const declareCrm = `node dist/simulator/main.js '{ "port": 4000 }'
-curl -X PUT http://127.0.0.1:3000/admin/upstreams/crm -H 'Content-Type: application/json' \\
+  const declare = `node dist/simulator/main.js '{ "port": 4000 }'
+curl -X PUT http://127.0.0.1:3000/admin/upstreams/practice -H 'Content-Type: application/json' \\
   -d '{ "base_url": "http://127.0.0.1:4000", "idempotency_header": "Idempotency-Key", "allow_private_addresses": true }'`;
   const plainHttp = fences(section(readDocument('docs/guides/other-languages.md'), '## Use plain HTTP'));
-  t.equal(await reader.run([{ language: 'sh', text: declareCrm }, ...plainHttp]), 2, 'plain HTTP');
+  t.equal(await reader.run([{ language: 'sh', text: declare }, ...plainHttp]), 2, 'plain HTTP');
   for (const [path, heading] of [
     ['README.md', '## Example: from a file of calls to their responses'],
     ['docs/reference/cli.md', '## Submit a file'],

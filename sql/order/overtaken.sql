@@ -23,17 +23,21 @@ begin
                and (select d.state from sluice.done_jobs d where d.job_id = last.job_id) = 'succeeded') is true
       from by_key r
      cross join lateral (select x from sluice.ordering_keys x where x.id = r.order_id offset 0) k (key)
-     cross join lateral (
-       -- The later of the last effect and an open head that runs or may have had an effect.
-       select e.job_id, e.at from fn.last_effect(k.key) e
-        union all
-       select h.job_id, h.position from fn.ordered_job((k.key).head) h
-        where h.is_open
-          and (exists (select from sluice.running_jobs x where x.job_id = h.job_id) or fn.may_have_effect(h.job_id))
-        order by at desc limit 1) last
+     cross join lateral fn.overtaking_job(k.key) last
      cross join lateral unnest(r.jobs) job
      where job.position < last.at;
 end $$;
+
+-- The later of the last effect and an open head that runs or may have had an effect. It overtakes all earlier jobs.
+create function fn.overtaking_job(k sluice.ordering_keys)
+returns table (job_id uuid, at bigint) language sql stable as $$
+  select e.job_id, e.at from fn.last_effect(k) e
+   union all
+  select h.job_id, h.position from fn.ordered_job(k.head) h
+   where h.is_open
+     and (exists (select from sluice.running_jobs x where x.job_id = h.job_id) or fn.may_have_effect(h.job_id))
+   order by at desc limit 1
+$$;
 
 -- The overtaken ones of these jobs. The caller has locked their keys, and this locks later heads against claims. So the
 -- other jobs are not overtaken until the commit.

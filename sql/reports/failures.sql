@@ -168,7 +168,7 @@ begin
        select o.job_id
          from (select x.job_id from sluice.ordered_jobs x
                 where x.order_id = last.order_id and x.position < last.position
-                  and x.position >= (select (fn.last_effect(k)).at from sluice.ordering_keys k
+                  and x.position >= (select e.at from sluice.ordering_keys k cross join lateral fn.overtaking_job(k) e
                                       where k.id = last.order_id)
                   and x.job_id not in (select unnest(p_jobs))
                 order by x.position offset 0) o

@@ -2,6 +2,7 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
+import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
 import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
 import type { Group } from '../advice/advise.ts';
@@ -104,6 +105,17 @@ export async function findFailures(
 export async function findFailuresAhead(database: Database, jobIds: readonly string[]): Promise<string[]> {
   const rows = await database.query<{ id: string }>(`select ${fn}.failures_ahead($1, null) as id`, [jobIds]);
   return rows.map(({ id }) => id);
+}
+
+/** The jobs that have ended at a redirect which may follow an effect. They do not count as in doubt. */
+export async function findRedirected(database: Database, jobIds: readonly string[]): Promise<string[]> {
+  const rows = await database.query<{ id: string; status: number }>(
+    `select u.id, d.status from unnest($1::uuid[]) u (id)
+      cross join lateral (select x.status from sluice.done_jobs x where x.job_id = u.id offset 0) d
+      where d.status / 100 = 3`,
+    [jobIds],
+  );
+  return rows.flatMap(({ id, status }) => (mayFollowEffect(status) ? id : []));
 }
 
 /** The held jobs that are sealed in these packs. It leaves out packs of one job, and those that are safe to repeat. */

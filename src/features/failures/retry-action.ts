@@ -9,7 +9,7 @@ import type { JobFilter } from '../jobs/job-filter.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
 import { type SelectedJob, selectJobs } from '../jobs/lists.ts';
 import { blockLaterHeads, blockLaterJobs, releaseLaterJobs } from './keep-order.ts';
-import { findFailures, findFailuresAhead, readHeldInPacks } from './queries.ts';
+import { findFailures, findFailuresAhead, findRedirected, readHeldInPacks } from './queries.ts';
 import { retryable, retryableIn } from './retry.ts';
 import { type RetryOutcome, retryJobs } from './retry-jobs.ts';
 import { warnOfDoubts, warnOfSkips } from './retry-warnings.ts';
@@ -109,8 +109,11 @@ export async function keepSafeRetries(
   const { database } = selection;
   const ids = idsOf(jobs);
   const doubts = await findFailures(database, selection.tenant, await findLastDoubts(database, ids), retryable);
-  const unsafe = await findUnsafeRepeats(database, [...ids, ...doubts], false);
   const ahead = await findFailuresAhead(database, ids);
+  const unsafe = [
+    ...(await findUnsafeRepeats(database, [...ids, ...doubts], false)),
+    ...(await findRedirected(database, [...ids, ...ahead])),
+  ];
   // In a dry run, the jobs of earlier pages are still failures.
   const going = new Set(idsOf(await alike(await selectAmong(selection, ahead))));
   const staying = [...unsafe, ...ahead.filter((id) => !going.has(id))];

@@ -48,3 +48,14 @@ t.test('a failure of another batch comes first in each view, until it is dismiss
   await send(`/v1/jobs/${ids.get('a')}/dismiss`);
   for (const name of 'bc') t.match((await job(name, '/explain')).advice, containing(retry('b')));
 });
+
+t.test('a failure that is erased, or overtaken by an unfinished job, does not come first', async (t) => {
+  const { add, work, job, send, act } = await usePackedJobs(t, { packs: [], outage: null });
+  await add(...[...'abcd'].map((name) => ({ idempotency_key: name, ordering_key: 'customer', body: {} })));
+  for (const _ of 'abcd') await work(response(422));
+  await send('/v1/jobs/erase', { filter: { idempotency_key: 'a' } });
+  t.match((await job('b', '/explain')).advice, /"replaces":"b"/);
+  await act('c', 'retry');
+  await work(response(504));
+  t.match((await job('d', '/explain')).advice, /"replaces":"d"/);
+});

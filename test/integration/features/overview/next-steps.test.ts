@@ -48,4 +48,8 @@ t.test('with too many dead letters to read, the fix retries exactly the safe one
   for (const { fix } of await new NextSteps(store as never).addTo(found as never, large, 'default'))
     if (fix !== null) await store.send(fix.path, fix.body!);
   t.strictSame(await store.states(), { failed: 'abcd', ready: 'efg' });
+
+  await store.drain(response(303));
+  const filter = { status: 303, safe_to_retry: true };
+  t.has(await store.send('/admin/dead-letter/redrive', { filter }), { redriven: 0 }, 'a 303 may follow an effect');
 });

@@ -11,11 +11,6 @@ import { OwnScope } from './scope.ts';
 
 export const templateName = `sluice_template_${process.pid}`;
 
-/** Tests of takeovers need a database that admits old releases, as one does that was upgraded from them. */
-const admitOldReleases = `
-alter table sluice.workers drop constraint workers_version, add constraint workers_version check (version >= 48);
-comment on constraint workers_version on sluice.workers is '1.0.0'`;
-
 /** Ends after the last test of this process. */
 export const serverScope = new OwnScope();
 let started: Promise<string> | undefined;
@@ -41,12 +36,7 @@ async function startTestServer(): Promise<string> {
   if (givenServer) serverScope.teardown(() => execute(server, drop));
   await migrate(template, initialQueue, testLogger());
   const grants = serviceRole === undefined ? [] : grantsFor(serviceRole);
-  await execute(
-    template,
-    admitOldReleases,
-    ...grants,
-    readFileSync(new URL('reset-database.sql', import.meta.url), 'utf8'),
-  );
+  await execute(template, ...grants, readFileSync(new URL('reset-database.sql', import.meta.url), 'utf8'));
   return server;
 }
 

@@ -15,6 +15,7 @@ import { Sha256, SignatureV4 } from '../../../../tools/exports/aws-signature.ts'
 import { Webhook } from '../../../../tools/exports/standard-webhooks.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { listen } from '../../../support/listen.ts';
+import { admitOldReleases } from '../../../support/old-releases.ts';
 import { buildSearch } from '../../../support/questions.ts';
 import { newKey, recordingServer, useVault } from '../../../support/vault-api.ts';
 
@@ -246,6 +247,7 @@ const uses = {
 for (const [name, [definition, account, release = release1_1]] of Object.entries(uses)) {
   t.test(`the first use of ${name} takes the database over`, async (t) => {
     const api = await useVault(t, 'http://127.0.0.1:9', undefined, true);
+    await admitOldReleases(api.database);
     const oldest = async () => (await api.database.query<OldestVersion>(selectOldestVersion))[0]!.oldest;
     await api.putApi({ base_url: `http://127.0.0.1:9/\${UNLISTED}`, credentials: { type: 'bearer', token: 'a' } });
     t.ok((await oldest()) < release1_1.programVersion, 'what 1.0.0 can use does not');

@@ -4,6 +4,7 @@ import { type OldestVersion, selectOldestVersion } from '../../../../src/db/prog
 import { release1_1, release1_2 } from '../../../../src/db/take-over.ts';
 import { copyAccounts } from '../../../../src/features/retention/copy-accounts.ts';
 import { eventually } from '../../../support/eventually.ts';
+import { admitOldReleases } from '../../../support/old-releases.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 import { recordingServer, useVault } from '../../../support/vault-api.ts';
 
@@ -113,6 +114,7 @@ t.test('credentials of a new type or with a new field take the other cell over',
   const { url } = await recordingServer(t);
   const old = await useVault(t, url, undefined, true);
   const young = await useVault(t, url, old.vault, true);
+  for (const cell of [old, young]) await admitOldReleases(cell.database);
   const oldest = async () => (await young.database.query<OldestVersion>(selectOldestVersion))[0]!.oldest;
   await young.putApi();
   await old.putAccount('a', bearer('plain'));

@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import { heldUnknown } from '../../../support/claims.ts';
 import type { Item } from '../../../support/intake.ts';
+import { admitOldReleases } from '../../../support/old-releases.ts';
 import { backsOff, exhausted, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { stopClock } from '../../../support/stopped-clock.ts';
@@ -127,6 +128,7 @@ t.test('a scheduled value inherits a backoff, but no run_at', async (t) => {
 
 t.test('while an older worker is alive, only the scheduled item is rejected; its first use takes over', async (t) => {
   const { add, inMs, database, app } = await setup(t);
+  await admitOldReleases(database);
   const addOlder = () =>
     database.query(`insert into sluice.workers (id, host, pid, concurrency, lease_expires_at, version, release)
                     values (gen_random_uuid(), 'old-host', 1, 1, 'infinity', 59, '1.0.0')`);

@@ -15,6 +15,7 @@ import { erasedColumns } from '../../../support/erased-columns.ts';
 import { defaults } from '../../../support/intake.ts';
 import { testLogger } from '../../../support/log.ts';
 import { hasMarker, marker } from '../../../support/marker.ts';
+import { admitOldReleases } from '../../../support/old-releases.ts';
 import { element, lost, response, usePackedJobs } from '../../../support/packed-jobs.ts';
 import { SteppedClock } from '../../../support/stepped-clock.ts';
 
@@ -130,6 +131,7 @@ t.test(
 t.test('beside a worker of 1.1.0, an erasure and its scope are refused before anything changes', async (t) => {
   const store = await setup(t);
   const old = await newWorker(store.database);
+  await admitOldReleases(store.database);
   await store.database.query(`update sluice.workers set version = 67, release = '1.1.0' where id = $1`, [old]);
   await store.add(item('a'));
   const refusal = `needs version 1.2.0.*${old}`;

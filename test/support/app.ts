@@ -3,7 +3,6 @@ import { randomBytes } from 'node:crypto';
 import type { DestinationStream } from 'pino';
 import type { Test } from 'tap';
 import { type AppDependencies, buildApp } from '../../src/app.ts';
-import { readOpenApi } from '../../src/compose/openapi/read-document.ts';
 import { type Database, openDatabase } from '../../src/db/database.ts';
 import { Vault } from '../../src/engine/decisions/credentials/vault.ts';
 import { WorkJournal } from '../../src/engine/io/journal/work-journal.ts';
@@ -14,6 +13,7 @@ import { Metrics } from '../../src/system/metrics.ts';
 import { processClock } from './counted-clock.ts';
 import './built-threads.ts';
 import { isPlainTestDatabase } from './database.ts';
+import { readDocument } from './documents.ts';
 import { testLogger } from './log.ts';
 import { serverScope } from './test-server.ts';
 
@@ -99,7 +99,8 @@ function build({ log, ...parts }: Parts & Partial<AppDependencies>): TestApp['ap
     keyRetentionDays: 7,
     adminKey: undefined,
     readiness: () => [],
-    readOpenApi,
+    // To make the document takes seconds. test/unit/http/openapi.test.ts checks that this file is equal.
+    readOpenApi: async () => readDocument('openapi/openapi.json'),
     ...parts,
   });
 }

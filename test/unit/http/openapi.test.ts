@@ -40,13 +40,6 @@ t.test('the file in the repository is what the routes say', async (t) => {
   t.ok(file === text, 'openapi/openapi.json is current; if not, run `npm run openapi`');
 });
 
-t.test('the same code gives the same bytes, and the service serves the same document', async (t) => {
-  t.ok((await openApiText()) === text);
-  const { app } = await createTestApp(t, unreachableDatabase(t));
-  t.same((await app.inject({ url: '/openapi.json' })).json(), document);
-  t.equal((await app.inject({ url: '/docs' })).statusCode, 200);
-});
-
 t.test('one thread makes the document for all requests, so the event loop of the worker does not pause', async (t) => {
   // A copy of the module, because another test of this process may have asked for the document.
   const { readOpenApi } = await import('../../../src/compose/openapi/read-document.ts?copy.ts');
@@ -55,7 +48,7 @@ t.test('one thread makes the document for all requests, so the event loop of the
   process.on('worker', watch);
   t.teardown(() => process.off('worker', watch));
   const { app } = await createTestApp(t, unreachableDatabase(t), { readOpenApi });
-  await app.inject('/docs');
+  t.equal((await app.inject('/docs')).statusCode, 200);
   t.equal(threads.length, 0, 'none before the first request for the document');
 
   const responses = await Promise.all([app.inject('/openapi.json'), app.inject('/openapi.json')]);
@@ -103,13 +96,14 @@ t.test('every operation says what it is, what it needs and how it refuses', asyn
 // turkerdev/fastify-type-provider-zod#188: dates and transforms come out as {}.
 t.test('no field of an answer is without a type, but those that may be any JSON', async (t) => {
   const anyJson = /\/(body|definition)$/;
+  const untyped = [];
   const look = (value: unknown, path: string): void => {
     if (typeof value !== 'object' || value === null) return;
     for (const [key, each] of Object.entries(value)) {
       if (key === 'properties') {
         for (const [name, schema] of Object.entries(each as object)) {
           const said = Object.keys(schema).filter((keyword) => keyword !== 'description' && keyword !== 'default');
-          t.ok(said.length > 0 || anyJson.test(`${path}/${name}`), `${path}/${name}`);
+          if (said.length === 0 && !anyJson.test(`${path}/${name}`)) untyped.push(`${path}/${name}`);
         }
       }
       look(each, `${path}/${key}`);
@@ -117,6 +111,7 @@ t.test('no field of an answer is without a type, but those that may be any JSON'
   };
   look(document.paths, 'paths');
   look(document.components.schemas, 'schemas');
+  t.strictSame(untyped, []);
 });
 
 t.test('each kind of definition has its paths', async (t) => {

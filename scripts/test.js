@@ -1,7 +1,4 @@
-/**
- * `npm test`: runs tap with one process more than there are cores, as far as the memory allows. A suite often waits for a timer
- * or its database, so fewer processes would leave a core idle.
- */
+/** `npm test`: runs tap with one process for each core, as far as the memory allows. tap would leave a core idle. */
 import { readFileSync } from 'node:fs';
 import { availableParallelism, totalmem } from 'node:os';
 
@@ -9,7 +6,7 @@ import { availableParallelism, totalmem } from 'node:os';
 const bytesPerJob = 1.5 * 1024 ** 3;
 const bytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
 
-const jobs = Math.max(1, Math.min(availableParallelism() + 1, Math.floor(bytes / bytesPerJob)));
+const jobs = Math.max(1, Math.min(availableParallelism(), Math.floor(bytes / bytesPerJob)));
 
 process.argv.splice(2, 0, `--jobs=${jobs}`);
 const manifest = new URL(import.meta.resolve('tap/package.json'));

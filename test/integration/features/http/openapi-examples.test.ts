@@ -1,7 +1,7 @@
 /** The examples of the document: each fits its schema, and the service takes those of requests. */
 import t from 'tap';
-import { useIntake } from '../../support/intake.ts';
-import { type Media, readOpenApi, type Schema } from '../../support/openapi.ts';
+import { useIntake } from '../../../support/intake.ts';
+import { type Media, readOpenApi, type Schema } from '../../../support/openapi.ts';
 
 const openApi = readOpenApi();
 const { schemas } = openApi.document.components as { schemas: Record<string, Schema> };

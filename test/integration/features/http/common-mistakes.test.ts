@@ -1,7 +1,7 @@
 /** The refusal of a newcomer's mistake names its cure. */
 import t from 'tap';
-import { useIntake } from '../../support/intake.ts';
-import { containing } from '../../support/patterns.ts';
+import { useIntake } from '../../../support/intake.ts';
+import { containing } from '../../../support/patterns.ts';
 
 const item = { idempotency_key: 'k', upstream: 'api', path: '/x' };
 const base_url = 'https://api.example.test';

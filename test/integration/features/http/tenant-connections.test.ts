@@ -1,10 +1,10 @@
 /** The requests of one tenant leave database connections to the others. */
 import pg from 'pg';
 import t from 'tap';
-import { numberedItems } from '../../support/client.ts';
-import { eventually } from '../../support/eventually.ts';
-import { defaults, useIntake } from '../../support/intake.ts';
-import { tenantClient } from '../../support/tenants.ts';
+import { numberedItems } from '../../../support/client.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { defaults, useIntake } from '../../../support/intake.ts';
+import { tenantClient } from '../../../support/tenants.ts';
 
 t.test('a tenant is served while more batches of another one wait than there are connections', async (t) => {
   const intake = await useIntake(t, { fresh: true, max: 4 });

@@ -1,12 +1,12 @@
 /** Clients that stop in the middle of a body, or of a line. */
 import { connect } from 'node:net';
 import t, { type Test } from 'tap';
-import { systemClock } from '../../../src/system/clock.ts';
-import { createTestApp } from '../../support/app.ts';
-import { eventually } from '../../support/eventually.ts';
-import { useIntake } from '../../support/intake.ts';
-import { containing, strictly } from '../../support/patterns.ts';
-import { StreamClient } from '../../support/stream-client.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
+import { createTestApp } from '../../../support/app.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { useIntake } from '../../../support/intake.ts';
+import { containing, strictly } from '../../../support/patterns.ts';
+import { StreamClient } from '../../../support/stream-client.ts';
 
 const checkMs = 12_345;
 

@@ -7,9 +7,9 @@ import { type IncomingMessage, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
-import { planCalls } from '../../../src/tables/calls/plan-calls.ts';
-import { defaults, type Problem, useIntake } from '../../support/intake.ts';
-import { bytesOf } from '../../support/table-plan.ts';
+import { planCalls } from '../../../../src/tables/calls/plan-calls.ts';
+import { defaults, type Problem, useIntake } from '../../../support/intake.ts';
+import { bytesOf } from '../../../support/table-plan.ts';
 
 const form = { 'content-type': 'application/x-www-form-urlencoded' };
 const json = { 'content-type': 'application/json' };

@@ -1,8 +1,8 @@
 /** A proxy in front of a service without an API key. */
 import t from 'tap';
-import { createTestApp } from '../../support/app.ts';
-import { createTestDatabase } from '../../support/database.ts';
-import { thisFile } from '../../support/this-file.ts';
+import { createTestApp } from '../../../support/app.ts';
+import { createTestDatabase } from '../../../support/database.ts';
+import { thisFile } from '../../../support/this-file.ts';
 
 const { database } = await createTestDatabase(thisFile);
 const visitor = { 'x-forwarded-for': '203.0.113.9' };

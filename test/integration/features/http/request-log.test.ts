@@ -1,7 +1,7 @@
 import t from 'tap';
-import { createTestApp, unreachableDatabase } from '../../support/app.ts';
-import { createTestDatabase } from '../../support/database.ts';
-import { strictly } from '../../support/patterns.ts';
+import { createTestApp, unreachableDatabase } from '../../../support/app.ts';
+import { createTestDatabase } from '../../../support/database.ts';
+import { strictly } from '../../../support/patterns.ts';
 
 t.test('one line per request, from an allow-list', async (t) => {
   const { database } = await createTestDatabase(t);

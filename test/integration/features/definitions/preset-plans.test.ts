@@ -1,10 +1,10 @@
 /** The definitions that the first run makes of the presets. They are only stored: no call is made. */
 import t from 'tap';
-import type { Preset } from '../../../src/client/api-types.ts';
-import { caveatsOf, planOfPreset, secretHeaders, takesToken, withToken } from '../../../src/dashboard/forms/plan.ts';
-import { presetNames } from '../../../src/features/definitions/presets.ts';
-import { createTestApp } from '../../support/app.ts';
-import { useClaims } from '../../support/claims.ts';
+import type { Preset } from '../../../../src/client/api-types.ts';
+import { caveatsOf, planOfPreset, secretHeaders, takesToken, withToken } from '../../../../src/dashboard/forms/plan.ts';
+import { presetNames } from '../../../../src/features/definitions/presets.ts';
+import { createTestApp } from '../../../support/app.ts';
+import { useClaims } from '../../../support/claims.ts';
 
 t.test('with packs=true, the service lists only presets with their bulk endpoints', async (t) => {
   const { app } = await createTestApp(t, (await useClaims(t)).database);

@@ -312,3 +312,20 @@ t.test("run reads and writes the lines of OpenAI's batches; answers prints a tab
   const table = await run('answers', batch!.id, '--csv', '--fields', 'state,status,/effect').ended;
   t.match(table, strictly({ code: 0, stdout: /^state,status,\/effect\nsucceeded,200,\d\nsucceeded,200,\d\n$/ }));
 });
+
+t.test('a second submission gets a retry command only if its duplicates have ended in one state', async (t) => {
+  const { intake, run, file } = await useService(t, { rules: [{ path: '/bad', answer: { status: 422 } }] });
+  const submit = async (text, ...flags) =>
+    (await run('submit', await file('calls.ndjson', text), '--upstream', 'api', ...flags).ended).stdout;
+  const { batch_id } = JSON.parse(await submit(lineOf(0), '--json', '--key', 'cancelled'));
+  await intake.app.app.inject({ method: 'POST', url: `/v1/batches/${batch_id}/cancel` });
+  await startWorker(t, { ...intake, awake: true });
+  const both = lineOf(0) + lineOf(1, '/bad');
+  t.match(
+    await submit(both, '--wait', '--key', 'failed'),
+    /To retry the cancelled jobs: sluice retry \S+ --state cancelled/,
+  );
+  const again = await submit(both, '--key', 'again');
+  t.match(again, /For the next step, see: sluice failures/);
+  t.notMatch(again, /sluice retry/);
+});

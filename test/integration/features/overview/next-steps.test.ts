@@ -52,4 +52,7 @@ t.test('with too many dead letters to read, the fix retries exactly the safe one
   await store.drain(response(303));
   const filter = { status: 303, safe_to_retry: true };
   t.has(await store.send('/admin/dead-letter/redrive', { filter }), { redriven: 0 }, 'a 303 may follow an effect');
+  const refusal = await store.send('/admin/dead-letter/redrive', { filter, fresh_key: true });
+  t.equal(refusal.status, 400);
+  t.match(JSON.stringify(refusal), /cannot be combined with fresh_key/);
 });

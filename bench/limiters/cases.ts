@@ -1,10 +1,10 @@
 /** The cases of the comparison: how Sluice is set up, against which server, and the criteria that it must meet. */
-import { spread } from '../figures.ts';
 import {
   distant,
   down,
-  limiters,
+  limitersWith,
   oneBadJob,
+  type Quota,
   randomErrors,
   randomRefusals,
   reportedBucket,
@@ -15,6 +15,16 @@ import {
 } from './servers.ts';
 import { rateOf, refusedPart, sum, type Trace } from './trace.ts';
 
+/** What the command line chooses for all cases. */
+export interface Conditions {
+  readonly quota: Quota;
+  /** A run of less than a minute only tries the bench. It shortens each phase in proportion. */
+  readonly seconds: number;
+  /** In seconds. */
+  readonly secondBatch?: number;
+  readonly busy: boolean;
+}
+
 /** One upstream against one instance of a server. */
 export interface Setup {
   readonly server: Server;
@@ -24,10 +34,25 @@ export interface Setup {
   readonly upstream?: object;
   /** The seconds between which the server's quota is halved. */
   readonly halved?: readonly [from: number, to: number];
+  /** The rest of the first batch is canceled, and `afterSeconds` later another one is submitted. */
+  readonly secondBatch?: { readonly afterSeconds: number; readonly seconds: number };
   /** Whether only the worker slots bound the rate. */
   readonly unbounded?: boolean;
 }
 
+/** A caller whose server is running. */
+export interface Prepared<Outcome> {
+  run(): Promise<void>;
+  /** Stops the server, and reads its log. */
+  collect(): Promise<Outcome>;
+}
+
+export interface Rival {
+  readonly name: string;
+  readonly trace: Trace;
+}
+
+/** Of one batch. */
 export interface Run {
   readonly trace: Trace;
   readonly failedJobs: number;
@@ -38,12 +63,13 @@ export interface Run {
 export interface Check {
   readonly criterion: string;
   readonly measured: string;
+  /** Puts repeated runs in order. */
+  readonly value: number;
   readonly ok: boolean;
 }
 
 export interface Case extends Setup {
   readonly name: string;
-  readonly warmUp: number;
   /** What gives the `rival` of `judge`: Bottleneck, or Sluice with some changes to this setup. */
   readonly against?: 'bottleneck' | { readonly name: string; readonly changes: Partial<Setup> };
   judge(run: Run, rival: Trace | undefined): Check[];
@@ -51,11 +77,9 @@ export interface Case extends Setup {
 
 const paceOff = { name: 'pace off', changes: { upstream: { pace: 'off' } } };
 
-/** A run of less than a minute only tries the bench. It shortens each phase in proportion. */
-export function allCases(seconds: number): Case[] {
+export function allCases({ quota, seconds, secondBatch, busy }: Conditions): Case[] {
   const scaled = (ofMinute: number) => Math.max(1, Math.round(ofMinute * Math.min(1, seconds / 60)));
   const likeBottleneck = (warmUp: number, maxRefused: number, minRatio: number, ratioFrom: number) => ({
-    warmUp,
     against: 'bottleneck' as const,
     judge: (run: Run, rival?: Trace) => [
       failed(run),
@@ -65,6 +89,38 @@ export function allCases(seconds: number): Case[] {
   });
   const known = likeBottleneck(scaled(5), 0.02, 0.95, 0);
   const unknown = likeBottleneck(scaled(15), 0.05, 0.9, scaled(15));
+
+  const judgeEven = ({ perSecond, hasNoBurst }: Server, run: Run, rival: Trace): Check[] => {
+    const ofBottleneck = (min: number) => ratio(run, rival, 'Bottleneck', min);
+    if (busy) return [ofBottleneck(0.9), refusedCalls(run, sum(rival.refused))];
+    if (quota.per >= 60) return [share(run, perSecond, 0.95), refusedCalls(run, 2)];
+    return hasNoBurst ? [ofBottleneck(0.95), refused(run, 0, 0.02)] : [ofBottleneck(1), refused(run, 0, 0.01)];
+  };
+
+  /** The definitions of the README, with the default pace and with the even one. */
+  const asDocumented = (server: Server): Case[] => {
+    const retry = { for_s: 86_400 };
+    const base = {
+      server,
+      seconds,
+      rateLimit: server.stated,
+      against: 'bottleneck' as const,
+      ...(secondBatch && { secondBatch: { afterSeconds: 3 * quota.per, seconds: secondBatch } }),
+    };
+    const stated: Case = {
+      name: 'stated',
+      ...base,
+      upstream: { retry },
+      judge: (run, rival) => [failed(run), ratio(run, rival!, 'Bottleneck', 0.9)],
+    };
+    const even: Case = {
+      name: 'even',
+      ...base,
+      upstream: { retry, pace: 'even' },
+      judge: (run, rival) => [failed(run), ...judgeEven(server, run, rival!)],
+    };
+    return server.stated.limit === null ? [stated] : [stated, even];
+  };
 
   const ofLimiter = (server: Server): Case[] => {
     const { stated, perSecond } = server;
@@ -76,7 +132,6 @@ export function allCases(seconds: number): Case[] {
       ...base,
       seconds: recovered + scaled(15),
       halved,
-      warmUp: scaled(15),
       judge: (run: Run) => [
         failed(run),
         near(run, halved[0] + scaled(15), halved[1], halvedQuota(server)),
@@ -84,8 +139,7 @@ export function allCases(seconds: number): Case[] {
       ],
     };
     return [
-      { name: 'stated', ...base, ...known },
-      { name: 'even', ...base, upstream: { pace: 'even' }, warmUp: 0, judge: (run) => [refused(run, 0, 0.02)] },
+      ...asDocumented(server),
       { name: 'no-limit', ...base, ...unknown, rateLimit: null },
       { name: 'twice', ...base, ...unknown, rateLimit: { ...stated, ...twice } },
       ...(server.sendsQuotaHeaders ? [{ name: 'headers', ...base, ...known, upstream: { rate_headers: 'auto' } }] : []),
@@ -96,7 +150,7 @@ export function allCases(seconds: number): Case[] {
 
   const harmless = (server: Server, badJobs: number): Case[] => {
     const judge = (run: Run, rival?: Trace) => [failed(run, badJobs), ratio(run, rival!, 'pace off', 0.9)];
-    const base = { server, seconds, warmUp: scaled(5), against: paceOff, judge };
+    const base = { server, seconds, against: paceOff, judge };
     return [
       { name: 'no-harm', ...base, rateLimit: server.stated },
       { name: 'no-harm-no-limit', ...base, rateLimit: null, unbounded: true },
@@ -109,7 +163,6 @@ export function allCases(seconds: number): Case[] {
     seconds,
     rateLimit: null,
     unbounded: true,
-    warmUp: scaled(5),
     against,
     judge: (run, rival) => [failed(run), ratio(run, rival!, against.name, 0.8)],
   });
@@ -120,18 +173,16 @@ export function allCases(seconds: number): Case[] {
     seconds,
     rateLimit: null,
     upstream: { rate_headers: 'auto' },
-    warmUp: scaled(5),
     judge: (run) => [failed(run), refusedCalls(run, maxRefused)],
   });
 
   return [
-    ...limiters.flatMap(ofLimiter),
+    ...limitersWith(quota).flatMap(ofLimiter),
     {
       name: 'distant',
       server: distant,
       seconds,
       rateLimit: distant.stated,
-      warmUp: scaled(5),
       judge: (run) => [failed(run), share(run, distant.perSecond, 0.85)],
     },
     undisturbed('random-errors', randomErrors, paceOff),
@@ -145,48 +196,57 @@ export function allCases(seconds: number): Case[] {
       server: down,
       seconds,
       rateLimit: down.stated,
-      warmUp: 0,
-      judge: (run) => [failed(run), { criterion: 'true', measured: `outage: ${run.showsOutage}`, ok: run.showsOutage }],
+      judge: (run) => [failed(run), outage(run)],
     },
   ];
 }
 
-/** The criterion for the runs of the case `stated` on all servers together. */
-export function judgeMedian(runs: readonly { readonly trace: Trace; readonly rival: Trace }[]): Check {
-  const { median } = spread(runs.map(({ trace, rival }) => rateOf(trace) / rateOf(rival)));
-  return { criterion: 'at least 0.98', measured: `${median.toFixed(3)} of Bottleneck`, ok: median >= 0.98 };
+function outage({ showsOutage }: Run): Check {
+  return { criterion: 'true', measured: `outage: ${showsOutage}`, value: Number(showsOutage), ok: showsOutage };
 }
 
 function failed({ failedJobs }: Run, max = 0): Check {
-  return { criterion: `at most ${max}`, measured: `${failedJobs} jobs failed`, ok: failedJobs <= max };
+  return {
+    criterion: `at most ${max}`,
+    measured: `${failedJobs} jobs failed`,
+    value: failedJobs,
+    ok: failedJobs <= max,
+  };
 }
 
 function refused({ trace }: Run, from: number, most: number): Check {
   const part = refusedPart(trace, from);
   const measured = `${(part * 100).toFixed(1)} % refused${from > 0 ? ` after ${from} s` : ''}`;
-  return { criterion: `at most ${most * 100} %`, measured, ok: part <= most && rateOf(trace, from) > 0 };
+  return { criterion: `at most ${most * 100} %`, measured, value: part, ok: part <= most && rateOf(trace, from) > 0 };
 }
 
 function refusedCalls({ trace }: Run, max: number): Check {
   const calls = sum(trace.refused);
-  return { criterion: `at most ${max}`, measured: `${calls} refused`, ok: calls <= max && rateOf(trace) > 0 };
+  const ok = calls <= max && rateOf(trace) > 0;
+  return { criterion: `at most ${max}`, measured: `${calls} refused`, value: calls - max, ok };
 }
 
 function share({ trace }: Run, quota: number, min: number): Check {
   const value = rateOf(trace) / quota;
-  return { criterion: `at least ${min}`, measured: `${value.toFixed(3)} of the quota`, ok: value >= min };
+  return { criterion: `at least ${min}`, measured: `${value.toFixed(3)} of the quota`, value, ok: value >= min };
 }
 
 function ratio({ trace }: Run, rival: Trace, name: string, min: number, from = 0): Check {
   const value = rateOf(trace, from) / rateOf(rival, from);
   const measured = `${value.toFixed(3)} of ${name}${from > 0 ? ` after ${from} s` : ''}`;
-  return { criterion: `at least ${min}`, measured, ok: value >= min };
+  return { criterion: `at least ${min}`, measured, value, ok: value >= min };
 }
 
 function near({ trace }: Run, from: number, to: number, quota: number): Check {
   const rate = rateOf(trace, from, to);
   const measured = `${rate.toFixed(1)}/s from ${from} to ${to} s`;
-  return { criterion: `within 20 % of ${quota}`, measured, ok: Math.abs(rate - quota) <= 0.2 * quota };
+  const value = Math.abs(rate - quota);
+  return { criterion: `within 20 % of ${quota}`, measured, value, ok: value <= 0.2 * quota };
+}
+
+/** In seconds, with the second batch. */
+export function lengthOf({ seconds, secondBatch }: Setup): number {
+  return seconds + (secondBatch ? secondBatch.afterSeconds + secondBatch.seconds : 0);
 }
 
 /** The server's quota in this second of a run. */

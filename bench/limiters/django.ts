@@ -9,7 +9,7 @@ import { type Limiter, parseLog } from '../../test/system/real/limiter.ts';
 import { startRealServer } from '../../test/system/real/real-server.ts';
 
 // The application writes the log, because gunicorn logs only whole seconds.
-const application = (perSecond: number) => `
+const application = (limit: number, perSeconds: number) => `
 import os, secrets, time
 from django.conf import settings
 from django.core.wsgi import get_wsgi_application
@@ -28,8 +28,10 @@ from rest_framework.throttling import AnonRateThrottle
 from rest_framework.views import APIView
 
 class Throttle(AnonRateThrottle):
-    def get_rate(self):
-        return "${Math.floor(perSecond / 2)}/s" if os.path.exists("halved") else "${perSecond}/s"
+    rate = "given by parse_rate"
+
+    def parse_rate(self, rate):
+        return (${Math.floor(limit / 2)} if os.path.exists("halved") else ${limit}, ${perSeconds})
 
 class Calls(APIView):
     throttle_classes = [Throttle]
@@ -46,10 +48,10 @@ def application(environ, start_response):
     return response
 `;
 
-export async function startDjango(scope: Scope, perSecond: number): Promise<Limiter> {
+export async function startDjango(scope: Scope, limit: number, perSeconds: number): Promise<Limiter> {
   const gunicorn = await startRealServer(scope, 'gunicorn', ({ port }) => ({
     args: ['--preload', '--bind', `127.0.0.1:${port}`, 'api'],
-    files: { 'api.py': application(perSecond) },
+    files: { 'api.py': application(limit, perSeconds) },
   }));
   const url = `http://127.0.0.1:${gunicorn.port}`;
   // The port opens before the worker has started.

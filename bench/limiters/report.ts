@@ -1,24 +1,28 @@
 /** The results as rows for a terminal, as a Markdown table, and as a plot of the rate over time. */
-import { inPercent } from '../figures.ts';
+import { percentile } from '../figures.ts';
 import { svgPlot } from '../plot.ts';
-import type { Baseline } from './bottleneck.ts';
-import { type Check, judgeMedian, type Run } from './cases.ts';
-import type { Server } from './servers.ts';
-import { rateOf, sum, type Trace } from './trace.ts';
+import type { Check, Rival, Run } from './cases.ts';
+import { sum } from './trace.ts';
 
 export interface Result extends Run {
   readonly server: string;
   readonly case: string;
+  readonly batch: number;
   readonly replicas: number;
-  readonly warmUp: number;
   /** For each second; null: the case has neither a quota nor a limit. */
   readonly quota: readonly number[] | null;
-  readonly rival: { readonly name: string; readonly trace: Trace } | null;
+  readonly rival: Rival | null;
   readonly checks: readonly Check[];
 }
 
-const headings = ['server', 'case', 'replicas', 'refused', 'share (after warm-up)', 'compared with', 'criteria'];
-const widths = [12, 16, 8, 13, 21, 38];
+/** The runs of one case, with the middle one of each figure. */
+export interface Median {
+  readonly runs: readonly Result[];
+  readonly checks: readonly Check[];
+}
+
+const headings = ['server', 'case', 'replicas', 'refused', 'share', 'accepted calls, compared', 'criteria'];
+const widths = [12, 16, 8, 11, 8, 46];
 
 export const heading = inColumns(headings);
 
@@ -33,23 +37,34 @@ export function traceRows({ trace, rival }: Result): string {
   return [line('accepted', trace.accepted), line('refused', trace.refused), ...ofRival].join('\n');
 }
 
-export function baselineRow({ name, perSecond }: Server, tries: readonly Baseline[]): string {
-  const cell = ({ minTime, trace, starved }: Baseline) =>
-    `${minTime} ms: ${inPercent(rateOf(trace) / perSecond)}, ${sum(trace.refused)} refused${starved ? ' (starved)' : ''}`;
-  return inColumns([name, tries.map(cell).join('; ')]);
-}
-
-/** For each number of replicas, the criterion that covers all servers. */
-export function medians(results: readonly Result[]): Check[] {
-  const stated = results.filter((result) => result.case === 'stated');
-  return [...new Set(stated.map(({ replicas }) => replicas))].map((replicas) => {
-    const runs = stated.filter((result) => result.replicas === replicas);
-    const check = judgeMedian(runs.map(({ trace, rival }) => ({ trace, rival: rival!.trace })));
-    return { ...check, measured: `stated, replicas: ${replicas}, median of ${runs.length} servers: ${check.measured}` };
+export function medians(results: readonly Result[]): Median[] {
+  const keyOf = (result: Result) => namesOf(result).join();
+  return [...new Set(results.map(keyOf))].map((key) => {
+    const runs = results.filter((result) => keyOf(result) === key);
+    const nth = (i: number) => runs.map(({ checks }) => checks[i]!);
+    return { runs, checks: runs[0]!.checks.map((_, i) => middle(nth(i), ({ value }) => value)) };
   });
 }
 
-export function verdict({ ok, measured, criterion }: Check): string {
+export function medianRow({ runs, checks }: Median): string {
+  return inColumns([
+    ...namesOf(runs[0]!),
+    refusedCell(middle(runs, ({ trace }) => sum(trace.refused))),
+    shareCell(middle(runs, ({ trace }) => sum(trace.accepted))),
+    rivalCell(middle(runs, ratioOf)),
+    checks.map(verdict).join('; '),
+  ]);
+}
+
+function middle<Item>(items: readonly Item[], figure: (item: Item) => number): Item {
+  const median = percentile(
+    items.map(figure).sort((a, b) => a - b),
+    50,
+  );
+  return items.find((item) => Object.is(figure(item), median))!;
+}
+
+function verdict({ ok, measured, criterion }: Check): string {
   return ok ? `pass ${measured}` : `MISS ${measured} (${criterion})`;
 }
 
@@ -65,8 +80,8 @@ export function plot(results: readonly Result[]): string {
   });
   return svgPlot(
     'Calls per second that each server accepted and refused, and its quota',
-    results.map(({ server, case: name, replicas, trace, quota }) => ({
-      title: `${server}, ${name}, ${replicas} ${replicas === 1 ? 'replica' : 'replicas'}: calls per second`,
+    results.map(({ server, case: name, batch, replicas, trace, quota }) => ({
+      title: `${server}, ${name}${batch > 1 ? `, batch ${batch}` : ''}, ${replicas} ${replicas === 1 ? 'replica' : 'replicas'}: calls per second`,
       lines: [
         line('accepted', trace.accepted),
         line('refused', trace.refused),
@@ -76,20 +91,33 @@ export function plot(results: readonly Result[]): string {
   );
 }
 
-function cellsOf({ server, case: name, replicas, warmUp, quota, trace, rival, checks }: Result): string[] {
-  const share = ({ accepted }: Trace, from = 0) => {
-    const calls = sum(accepted.slice(from));
-    return quota ? inPercent(calls / sum(quota.slice(from))) : `${Math.round(calls / (accepted.length - from))}/s`;
-  };
-  return [
-    server,
-    name,
-    String(replicas),
-    `${sum(trace.refused)} of ${sum(trace.refused) + sum(trace.accepted)}`,
-    `${share(trace)} (${share(trace, warmUp)})`,
-    rival === null ? '' : `${rival.name}: ${share(rival.trace)}, ${sum(rival.trace.refused)} refused`,
-    checks.map(verdict).join('; '),
-  ];
+function cellsOf(result: Result): string[] {
+  const criteria = result.checks.map(verdict).join('; ');
+  return [...namesOf(result), refusedCell(result), shareCell(result), rivalCell(result), criteria];
+}
+
+function namesOf({ server, case: name, batch, replicas }: Result): string[] {
+  return [server, batch > 1 ? `${name}, batch ${batch}` : name, String(replicas)];
+}
+
+function refusedCell({ trace }: Result): string {
+  return `${sum(trace.refused)} of ${sum(trace.refused) + sum(trace.accepted)}`;
+}
+
+function shareCell({ trace: { accepted }, quota }: Result): string {
+  return quota
+    ? `${((100 * sum(accepted)) / sum(quota)).toFixed(1)} %`
+    : `${Math.round(sum(accepted) / accepted.length)}/s`;
+}
+
+function rivalCell(result: Result): string {
+  if (result.rival === null) return '';
+  const { name, trace } = result.rival;
+  return `${ratioOf(result).toFixed(3)} of ${name}: ${sum(trace.accepted)}, ${sum(trace.refused)} refused`;
+}
+
+function ratioOf({ trace, rival }: Result): number {
+  return rival === null ? 0 : sum(trace.accepted) / sum(rival.trace.accepted);
 }
 
 function inColumns(cells: readonly string[]): string {

@@ -14,6 +14,12 @@ import { authority, makeDistant } from './distant.ts';
 import { startDjango } from './django.ts';
 import { startTraefik } from './traefik.ts';
 
+/** `limit` calls in `per` seconds. */
+export interface Quota {
+  readonly limit: number;
+  readonly per: number;
+}
+
 export interface Server {
   readonly name: string;
   /** The quota, or the rate of `stated` if the server has none. */
@@ -23,6 +29,8 @@ export interface Server {
   /** The rate limit that a user would write. */
   readonly stated: { readonly limit: number | null; readonly per?: number; readonly max_in_flight?: number };
   readonly sendsQuotaHeaders?: boolean;
+  /** It refuses any two calls that arrive closer together than the gap at its quota. */
+  readonly hasNoBurst?: boolean;
   /** How long an accepted call takes, if that is over a moment. */
   readonly callMs?: number;
   /** Fields that an upstream needs to reach it. */
@@ -32,34 +40,39 @@ export interface Server {
 
 const twenty = { perSecond: 20, stated: { limit: 20, per: 1 } };
 
-export const limiters: readonly Server[] = [
-  { name: 'nginx', ...twenty, start: (scope) => startNginxLimitReq(scope, 20) },
-  { name: 'nginx-burst', ...twenty, start: (scope) => startNginxLimitReq(scope, 20, 'burst=10 nodelay', 429) },
+/** The limiters that count calls, with this quota, and those that count connections. */
+export function limitersWith(quota: Quota): Server[] {
+  const { limit, per } = quota;
+  const perSecond = limit / per;
+  const rate = { perSecond, stated: quota };
+  const bucket = (average: number, burst: number) => ({ rateLimit: { average, period: `${per}s`, burst } });
+  return [
+    { name: 'nginx-429', ...rate, hasNoBurst: true, start: (scope) => startNginxLimitReq(scope, perSecond, '', 429) },
+    { name: 'nginx-503', ...rate, hasNoBurst: true, start: (scope) => startNginxLimitReq(scope, perSecond) },
+    { name: 'nginx-burst', ...rate, start: (scope) => startNginxLimitReq(scope, perSecond, 'burst=10 nodelay', 429) },
+    { name: 'haproxy', ...rate, start: (scope) => startHaproxy(scope, limit, per) },
+    {
+      name: 'traefik',
+      ...rate,
+      async start(scope) {
+        const backend = await startLoggingNginx(scope, "return 200 '{}';");
+        return startTraefik(scope, backend.url, bucket(limit, 10), bucket(Math.floor(limit / 2), 5));
+      },
+    },
+    { name: 'express', ...rate, sendsQuotaHeaders: true, start: (scope) => startExpress(scope, limit, per) },
+    { name: 'fastify', ...rate, sendsQuotaHeaders: true, start: (scope) => startFastify(scope, limit, per) },
+    { name: 'django', ...rate, start: (scope) => startDjango(scope, limit, per) },
+    ...connectionLimiters,
+  ];
+}
+
+const connectionLimiters: readonly Server[] = [
   {
     name: 'nginx-conn',
     perSecond: 20,
     halvedPerSecond: 12,
     stated: { limit: null, max_in_flight: 5 },
     start: async (scope) => startNginxLimitConn(scope, 5, 3, (await startBackend(scope, 250)).url),
-  },
-  { name: 'haproxy-1s', ...twenty, start: (scope) => startHaproxy(scope, 20, 1) },
-  { name: 'haproxy-5s', perSecond: 20, stated: { limit: 100, per: 5 }, start: (scope) => startHaproxy(scope, 100, 5) },
-  { name: 'express-1s', ...twenty, sendsQuotaHeaders: true, start: (scope) => startExpress(scope, 20, 1) },
-  {
-    name: 'express-3s',
-    perSecond: 20,
-    stated: { limit: 60, per: 3 },
-    sendsQuotaHeaders: true,
-    start: (scope) => startExpress(scope, 60, 3, { standardHeaders: 'draft-7', legacyHeaders: false }),
-  },
-  { name: 'fastify', ...twenty, sendsQuotaHeaders: true, start: (scope) => startFastify(scope, 20, 1) },
-  {
-    name: 'traefik',
-    ...twenty,
-    async start(scope) {
-      const bucket = (average: number) => ({ rateLimit: { average, burst: average / 2 } });
-      return startTraefik(scope, (await startBackend(scope, 0)).url, bucket(20), bucket(10));
-    },
   },
   {
     name: 'traefik-conn',
@@ -72,7 +85,6 @@ export const limiters: readonly Server[] = [
       return startTraefik(scope, (await startBackend(scope, 2000)).url, inFlight(5), inFlight(3));
     },
   },
-  { name: 'django', ...twenty, start: (scope) => startDjango(scope, 20) },
 ];
 
 /** nginx with TLS, 160 ms away there and back. It closes each connection after one call. */

@@ -6,19 +6,17 @@ import { systemClock as clock } from '../../src/system/clock.ts';
 import { TestClient } from '../../test/support/client.ts';
 import type { Scope } from '../../test/support/scope.ts';
 import type { Stage } from '../stage.ts';
-import type { Run, Setup } from './cases.ts';
-import { traceOf } from './trace.ts';
+import type { Prepared, Run, Setup } from './cases.ts';
+import { overtimeMs, sum, traceOf } from './trace.ts';
 
 export interface Fleet {
-  /** Starts the server and submits the jobs to a paused queue. The function that it gives makes the run. */
-  prepare(setup: Setup): Promise<() => Promise<Run>>;
+  /** Starts the server and submits the jobs to a paused queue. */
+  prepare(setup: Setup): Promise<Prepared<Run[]>>;
 }
 
 const batchSize = 1000;
 /** For a server with a low rate and a large burst. */
 const spareJobs = 100;
-/** The first call comes a moment after the queue opens, and the last second of the log must be whole. */
-const overtimeMs = 1000;
 let fleets = 0;
 
 /** @param slots for each setup, in all replicas together */
@@ -39,7 +37,7 @@ export async function startFleet(
   let prepared = 0;
 
   return {
-    async prepare({ server, seconds, rateLimit, upstream, halved, unbounded }) {
+    async prepare({ server, seconds, rateLimit, upstream, halved, secondBatch, unbounded }) {
       const name = `${server.name}-${++prepared}`;
       const limiter = await server.start(scope);
       const body = {
@@ -54,38 +52,76 @@ export async function startFleet(
       if (rateLimit !== null) await client.putRateLimit(name, { ...rateLimit, upstreams: [name] });
       const { callMs = 0 } = server;
       const maxPerSecond = unbounded ? ((reserved + 1) * replicas * 1000) / callMs : server.perSecond;
-      const batches = await submitJobs(client, name, Math.ceil(maxPerSecond * (seconds + 10)) + spareJobs);
+      const jobsFor = (length: number) => Math.ceil(maxPerSecond * (length + 10)) + spareJobs;
+      const firstJobs = jobsFor(seconds);
+      const batches = [await submitJobs(client, name, 0, firstJobs)];
+      const outages: boolean[] = [];
+      let secondAfterMs = 0;
 
-      return async () => {
-        await client.admin.queues.resume(name);
-        const startMs = clock.monotonicMs();
-        const until = (ms: number) => clock.sleep(Math.max(0, startMs + ms - clock.monotonicMs()));
-        for (const [i, second] of halved?.entries() ?? []) {
-          await until(second * 1000);
-          await limiter.setHalved(i === 0);
-        }
-        await until(seconds * 1000 + overtimeMs);
+      const sleepUntil = (ms: number) => clock.sleep(Math.max(0, ms - clock.monotonicMs()));
+      const endBatch = async (startMs: number, length: number) => {
+        await sleepUntil(startMs + length * 1000 + overtimeMs);
         const { cooldowns } = await client.admin.upstreams.get(name);
-        await client.admin.queues.pause(name);
-        // A server logs a call when it ends.
-        await clock.sleep(callMs);
-        let failedJobs = 0;
-        for (const id of batches) {
-          const { jobs } = await client.batch(id);
-          failedJobs += (jobs.failed ?? 0) + (jobs.held ?? 0);
-        }
-        const showsOutage = cooldowns.some(({ reason }) => reason === 'outage');
-        return { trace: traceOf(await limiter.stop(), seconds), failedJobs, showsOutage };
+        outages.push(cooldowns.some(({ reason }) => reason === 'outage'));
+      };
+
+      return {
+        async run() {
+          await client.admin.queues.resume(name);
+          const startMs = clock.monotonicMs();
+          for (const [i, second] of halved?.entries() ?? []) {
+            await sleepUntil(startMs + second * 1000);
+            await limiter.setHalved(i === 0);
+          }
+          await endBatch(startMs, seconds);
+          if (secondBatch) {
+            for (const id of batches[0]!) await client.call('POST', `/v1/batches/${id}/cancel`, { body: {} });
+            await clock.sleep(secondBatch.afterSeconds * 1000);
+            batches.push(await submitJobs(client, name, firstJobs, jobsFor(secondBatch.seconds)));
+            secondAfterMs = clock.monotonicMs() - startMs;
+            await endBatch(startMs + secondAfterMs, secondBatch.seconds);
+          }
+          await client.admin.queues.pause(name);
+          // A server logs a call when it ends.
+          await clock.sleep(callMs);
+        },
+        async collect() {
+          const log = await limiter.stop();
+          const traces = [traceOf(log, seconds)];
+          if (secondBatch) {
+            // A wait before its first call counts against it.
+            const startMs = (log[0]?.atMs ?? 0) + secondAfterMs;
+            traces.push(
+              traceOf(
+                log.filter(({ number }) => number >= firstJobs),
+                secondBatch.seconds,
+                startMs,
+              ),
+            );
+          }
+          return Promise.all(
+            traces.map(async (trace, i) => ({
+              trace,
+              failedJobs: await countFailed(client, batches[i]!),
+              showsOutage: outages[i]!,
+            })),
+          );
+        },
       };
     },
   };
 }
 
+async function countFailed(client: TestClient, ids: readonly string[]): Promise<number> {
+  const polls = await Promise.all(ids.map((id) => client.batch(id)));
+  return sum(polls.map(({ jobs }) => (jobs.failed ?? 0) + (jobs.held ?? 0)));
+}
+
 /** Gives the ids of the batches. */
-async function submitJobs(client: TestClient, name: string, count: number): Promise<string[]> {
+async function submitJobs(client: TestClient, name: string, from: number, count: number): Promise<string[]> {
   const ids: string[] = [];
-  for (let first = 0; first < count; first += batchSize) {
-    const items = Array.from({ length: Math.min(batchSize, count - first) }, (_, i) => ({
+  for (let first = from; first < from + count; first += batchSize) {
+    const items = Array.from({ length: Math.min(batchSize, from + count - first) }, (_, i) => ({
       idempotency_key: `${name}-${first + i}`,
       path: `/calls/${first + i}`,
       queue: name,

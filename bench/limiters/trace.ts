@@ -7,14 +7,22 @@ export interface Trace {
   readonly refused: readonly number[];
 }
 
-export function traceOf(log: readonly LoggedCall[], seconds: number): Trace {
+/** The first call comes a moment after the start, and the last second of the log must be whole. So callers go on for this long. */
+export const overtimeMs = 1000;
+
+/** @param startMs by the server's clock, if second 0 must not begin later than this */
+export function traceOf(log: readonly LoggedCall[], seconds: number, startMs = Infinity): Trace {
   const accepted = new Array<number>(seconds).fill(0);
   const refused = [...accepted];
   for (const { atMs, status } of log) {
-    const second = Math.floor((atMs - log[0]!.atMs) / 1000);
+    const second = Math.floor((atMs - Math.min(startMs, log[0]!.atMs)) / 1000);
     if (second < seconds) (status === 200 ? accepted : refused)[second]! += 1;
   }
   return { accepted, refused };
+}
+
+export function firstSeconds({ accepted, refused }: Trace, seconds: number): Trace {
+  return { accepted: accepted.slice(0, seconds), refused: refused.slice(0, seconds) };
 }
 
 /** Accepted calls per second. */

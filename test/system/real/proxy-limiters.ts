@@ -7,12 +7,14 @@ import { startNginx, startRealServer } from './real-server.ts';
 
 /** `limit_req`, which refuses with 503 unless `status` is given. @param options such as `burst=10 nodelay` */
 export function startNginxLimitReq(t: Scope, perSecond: number, options = '', status = 503): Promise<Limiter> {
+  const perMinute = Math.round(perSecond * 60);
   return startLoggingNginx(
     t,
     // `return` in this location would respond before the limiter runs.
     `limit_req zone=full ${options}; limit_req zone=half ${options}; limit_req_status ${status};
      try_files /none @accept;`,
-    `limit_req_zone $full zone=full:1m rate=${perSecond}r/s; limit_req_zone $half zone=half:1m rate=${perSecond / 2}r/s;`,
+    `limit_req_zone $full zone=full:1m rate=${perMinute}r/m;
+     limit_req_zone $half zone=half:1m rate=${Math.ceil(perMinute / 2)}r/m;`,
   );
 }
 
@@ -67,7 +69,7 @@ export async function startHaproxy(t: Scope, limit: number, perSeconds: number):
           timeout client 60s
           log global
           log-format "%Ts.%ms %ST %HP"
-          stick-table type ip size 10 expire 1m store http_req_rate(${perSeconds}s)
+          stick-table type ip size 10 expire 1h store http_req_rate(${perSeconds}s)
           http-request set-var(proc.limit) url_param(to),add(0) if { path /limit }
           http-request return status 204 if { path /limit }
           http-request track-sc0 src

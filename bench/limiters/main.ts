@@ -34,7 +34,12 @@ const serverNames = [...new Set(allCases(defaults).map(({ server }) => server.na
 const caseNames = [...new Set(allCases(defaults).map(({ name }) => name))];
 
 const program = new Command('bench/limiters/main.ts')
-  .option('--servers <names>', 'separated by commas', someOf(serverNames), serverNames)
+  .option(
+    '--servers <names>',
+    'separated by commas; repeat a name for more runs of it',
+    someOf(serverNames),
+    serverNames,
+  )
   .option('--cases <names>', 'separated by commas', someOf(caseNames), caseNames)
   .addOption(
     new Option('--quota <calls/seconds>', 'of each limiter that counts calls')
@@ -89,12 +94,15 @@ async function readSaved(files: readonly string[]): Promise<void> {
 function planRounds(): Round[] {
   const { quota, seconds, busy, slots, together } = options;
   const conditions = `${quota.limit}/${quota.per}, ${seconds} s, ${busy ? 'busy' : 'quiet'}`;
-  const chosen = allCases(options).filter(({ server, name }) => isChosen(server.name, name));
+  const chosen = allCases(options).filter(({ name }) => options.cases.includes(name));
+  const servers = Array.from({ length: options.runs }, () => options.servers).flat();
   // Cases of one length share a round.
-  const cases = Array.from({ length: options.runs }, (_, run) =>
-    chosen.map((each) => ({ ...each, baseline: `${each.server.name}, ${conditions}, run ${run + 1}` })),
-  )
-    .flat()
+  const cases = servers
+    .flatMap((name, i) => {
+      const run = servers.slice(0, i + 1).filter((other) => other === name).length;
+      const baseline = `${name}, ${conditions}, run ${run}`;
+      return chosen.filter(({ server }) => server.name === name).map((each) => ({ ...each, baseline }));
+    })
     .sort((a, b) => a.seconds - b.seconds);
   return options.replicas.flatMap((replicas) =>
     Array.from({ length: Math.ceil(cases.length / together) }, (_, i) => ({

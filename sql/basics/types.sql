@@ -45,7 +45,15 @@ create type fn.gate as (
   choice fn.choice,
   busy boolean,           -- another claim has locked the rows that decide
   starts_at timestamptz,  -- under a pace: when the first call starts …
-  spacing_s float8        -- … and the time between two calls
+  spacing_s float8,       -- … the time between two calls …
+  write_gap_ms float8     -- … and the least such time if a call is late; null: none
+);
+
+-- In calls per second (stated-pace.sql).
+create type fn.stated_pace as (
+  quota float8,           -- what the tightest limit allows
+  fastest float8,         -- with the usual margin
+  slowest float8          -- with the whole margin
 );
 
 -- The lanes of one tenant in one group (virtual-time.sql).
@@ -191,7 +199,7 @@ create type fn.search as (
 
 -- A ready job that a claim takes. settle_from: by rate limit, a JSON pointer to the real cost in the response, if any.
 create type fn.picked_job as (
-  at tid, permit_ms float8, charges text, settle_from jsonb, starts_at timestamptz,
+  at tid, permit_ms float8, charges text, settle_from jsonb, starts_at timestamptz, write_gap_ms float8,
   probes_path boolean,
   pack fn.pack,           -- that it leads
   pack_id uuid, pack_size int, rides boolean  -- as in running_jobs; fn.with_riding_picks sets them
@@ -295,7 +303,7 @@ create type fn.leased as (
   job_id uuid, group_id int, epoch int, calls int, attempts_used int, throttles int, first_sent_at timestamptz,
   outcome_unknown boolean, reconcile_failures int, permit_ms float8, slot_wait_ms int, settle_from jsonb,
   prefetched boolean, counted boolean, admitted_at timestamptz, starts_at timestamptz, failing_since timestamptz,
-  step text, pack jsonb, rides boolean
+  step text, pack jsonb, rides boolean, write_gap_ms float8
 );
 
 -- A claim in progress.

@@ -38,6 +38,7 @@ begin
   a.busy := a.busy or b.busy;
   a.starts_at := greatest(a.starts_at, b.starts_at);
   a.spacing_s := greatest(a.spacing_s, b.spacing_s);
+  a.write_gap_ms := greatest(a.write_gap_ms, b.write_gap_ms);
   return a;
 end $$;
 

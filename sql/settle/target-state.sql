@@ -82,8 +82,9 @@ begin
                                                       'sharesCooldown', x.shares_cooldown and x.by_partition = (k <> ''))
                                from sluice.rate_limits x, unnest(array['', fn.partition_scope(l.partition_key)]) k
                               where x.name = any (g.shared_limits || g.partition_limits)),
-             'statedRate', case when l.id = any (p_refused) or exists (select from fn.target('upstream', g.upstream, r.scope))
-                                then fn.stated_rate(g, r.scope) end,
+             'statedPace', case when l.id = any (p_refused)
+                                  or exists (select from fn.target('upstream', g.upstream, r.scope))
+                                then fn.stated_pace(g, r.scope) end,
              'movedMs', fn.ms_of(greatest(
                fn.unless_after(a.target_changed_at, v_soon),
                case when a.base_url is null then fn.unless_after(u.target_changed_at, v_soon) end)),

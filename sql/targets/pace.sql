@@ -1,7 +1,8 @@
 -- Spaces the calls of all replicas to a target. That rate is the "pace", and it has two sources:
 -- - Learned: the API has refused calls, with the HTTP status in `pace_status` (src/engine/decisions/targets/pace.ts).
 --   A learned pace limits either the rate, or the calls in flight (`pace_in_flight`).
--- - Stated: the upstream has `"pace": "even"`, so calls are spread over its rate limits. `pace_status` is null.
+-- - Stated: the upstream has `"pace": "even"`, so calls are spread over its rate limits (stated-pace.sql).
+--   `pace_status` is null.
 --
 -- A claim calls fn.judge_pace, books a start time for each call, and then calls fn.charge_paces. The worker waits for
 -- these times, so the gaps do not depend on how long a claim takes. p_member is the queue and upstream that the claim
@@ -20,6 +21,7 @@ declare
   lead interval := least(k_max_lead_ms, greatest(k_min_lead_ms, p_wanted_ms / 4)) * interval '1 millisecond';
   gate fn.gate := fn.open_gate();
   pace sluice.targets;
+  stated fn.stated_pace;
   books_whole_beat boolean;
   reopens_at timestamptz;
 begin
@@ -29,11 +31,13 @@ begin
   pace := fn.pace_of(p_member, p_scope, p_now);
   if pace.per_second is null then return gate; end if;
 
+  stated := fn.stated_pace(p_member.lane_group, p_scope);
   gate.spacing_s := 1 / pace.per_second;
+  gate.write_gap_ms := fn.write_gap_ms(pace.per_second, stated);
   gate.starts_at := greatest(p_now + lead, pace.last_start_at + gate.spacing_s * interval '1 second');
   gate.horizon_us := fn.us_of(p_now + k_booked_leads * lead) + 1;  -- the first time that is not booked
   -- Fewer claims are needed if each books all starts until the next regular claim (sql/windows/beat.sql).
-  books_whole_beat := (p_member.beat).length_us is not null and fn.is_pace_steady(pace, p_member.lane_group, p_scope);
+  books_whole_beat := (p_member.beat).length_us is not null and fn.is_pace_steady(pace, stated);
   if books_whole_beat then
     gate.horizon_us := greatest(gate.horizon_us, fn.horizon_us(p_member.beat, fn.us_of(p_now)));
   end if;
@@ -52,14 +56,14 @@ create function fn.is_pace_learned(pace sluice.targets) returns boolean language
 $$;
 
 -- Whether it is safe to book many starts, which keep their times even if the pace changes.
-create function fn.is_pace_steady(pace sluice.targets, p_group sluice.lane_groups, p_scope text) returns boolean
-language plpgsql stable as $$
+create function fn.is_pace_steady(pace sluice.targets, stated fn.stated_pace) returns boolean
+language plpgsql immutable as $$
 begin
-  if not fn.is_pace_learned(pace) then return true; end if;
+  if not fn.is_pace_learned(pace) or pace.per_second >= stated.slowest then return true; end if;
   -- Unlike a 429, a 503 withdraws no booked call, so the next ones would be refused too.
   if pace.pace_status = 503 then return false; end if;
-  -- Each call changes the rate, until that has met the API's ceiling or the stated rate.
-  return fn.knows_pace_ceiling(pace) or pace.per_second is not distinct from fn.stated_rate(p_group, p_scope);
+  -- Each call changes the rate, until that has met the API's ceiling.
+  return fn.knows_pace_ceiling(pace);
 end $$;
 
 -- Records the last booked start in the pace of the lane's target, and in that of the whole upstream if it applies too.
@@ -106,29 +110,13 @@ begin
     pace.pace_since := null;
   end if;
   if fn.is_pace_learned(pace) and pace.pace_in_flight is null then
-    pace.per_second := least(pace.per_second, fn.stated_rate(p_member.lane_group, p_scope));
+    pace.per_second := least(pace.per_second, (fn.stated_pace(p_member.lane_group, p_scope)).fastest);
   elsif p_member.pace_mode = 'even' then
-    pace.per_second := fn.stated_rate(p_member.lane_group, p_scope);
+    pace.per_second := (fn.stated_pace(p_member.lane_group, p_scope)).fastest;
   else
     pace.per_second := null;
   end if;
   return pace;
-end $$;
-
--- The calls per second that the rate limits of a minute or less allow in this scope. null: there is no such limit.
-create function fn.stated_rate(p_group sluice.lane_groups, p_scope text) returns float8 language plpgsql stable as $$
-declare
-  v_limits text[] := p_group.shared_limits;
-begin
-  if p_scope is distinct from '' then v_limits := v_limits || p_group.partition_limits; end if;
-  return (select min(sized."limit"::float8 / sized.per_seconds)
-            from sluice.rate_limits defined cross join fn.sized(defined, p_scope) sized
-           where defined.name = any (v_limits) and not fn.is_job_limit(sized.name)  -- a copy for `live_reserve`
-             and sized."limit" > 0 and sized.per_seconds <= 60 and sized.calendar is null
-             -- All queues of the upstream share the pace, so a limit that leaves one out does not count.
-             and not exists (select from sluice.lane_groups other
-                              where other.upstream = p_group.upstream
-                                and sized.name <> all (other.shared_limits || other.partition_limits)));
 end $$;
 
 -- The paces that apply now. next_at: the earliest start of the next call.

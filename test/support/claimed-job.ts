@@ -25,6 +25,7 @@ export function claimedJob(overrides: Partial<ClaimedJob> = {}): ClaimedJob {
     cost: 1,
     permitMs: null,
     startsAtMs: null,
+    writeGapMs: null,
     settleFrom: null,
     costs: null,
     slotWaitMs: 0,

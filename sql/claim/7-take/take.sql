@@ -69,7 +69,7 @@ begin
       room.windows := fn.charge(room.windows, booking.start_us, price.costs, 1);
     end if;
     picks := picks || fn.new_picked_job(
-      at => job.at, charges => charges, settle_from => room.settle_from,
+      at => job.at, charges => charges, settle_from => room.settle_from, write_gap_ms => p_gate.write_gap_ms,
       starts_at => fn.at_us(booking.start_us), permit_ms => coalesce(booking.permit_ms, p_gate.permit_ms),
       probes_path => nullif((p_gate.choice).payload = 'probe_path', false), pack => pack);
     virtual_cost := virtual_cost + price.virtual_cost;

@@ -15,7 +15,8 @@ begin
   gone as (
     delete from sluice.ready_jobs x using pick where x.ctid = pick.at
     returning x.*, pick.permit_ms, pick.charges, pick.settle_from, pick.starts_at, pick.probes_path, pick.nth,
-              pick.pack, pick.pack_id, pick.pack_size, pick.rides, p_tracks and pick.rides is null as counted,
+              pick.write_gap_ms, pick.pack, pick.pack_id, pick.pack_size, pick.rides,
+              p_tracks and pick.rides is null as counted,
               fn.step_of(x.job_id, x.rank, pick.probes_path, pick.pack_id, x.calls, x.first_sent_at,
                          x.outcome_unknown) as step),
   leased as (
@@ -34,7 +35,8 @@ begin
       outcome_unknown => x.outcome_unknown, reconcile_failures => x.reconcile_failures, permit_ms => x.permit_ms,
       slot_wait_ms => fn.wait_ms(x.eligible_at, coalesce(x.starts_at, p_now)), settle_from => x.settle_from,
       prefetched => x.nth > p_starts is true, counted => x.counted, admitted_at => p_now, starts_at => x.starts_at,
-      failing_since => x.failing_since, step => x.step, pack => fn.claimed_pack(x.pack), rides => x.rides
+      failing_since => x.failing_since, step => x.step, pack => fn.claimed_pack(x.pack), rides => x.rides,
+      write_gap_ms => x.write_gap_ms
     ) order by x.nth)
     into leases from gone x;
   return leases;
@@ -69,6 +71,7 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
                 x.settle_from as "settleFrom", x.group_id as "groupId",
                 fn.count_of(p_slots, x.group_id) as "groupSlots",
                 x.prefetched, x.counted, date_part('epoch', x.starts_at) * 1000 as "startsAtMs",
+                x.write_gap_ms as "writeGapMs",
                 j.batch_id as "batchId", j.correlation_id as "correlationId", j.tenant, j.queue, j.upstream,
                 fn.routed_from(j.tenant) as "routedFrom",
                 j.key_source as "keySource", j.fresh_keys as "freshKeys", j.method,

@@ -31,6 +31,7 @@ import { manyRows, type Settler } from './settler.ts';
 import type { SlotShares } from './slot-shares.ts';
 import type { TokenLoop } from './token-loop.ts';
 import { isUnsafeToRepeat } from './unsafe-to-repeat.ts';
+import { WriteGaps } from './write-gaps.ts';
 
 /** For how long the beat stays short after jobs that could start at once have found no slot. */
 const shortOfSlotsMs = 300;
@@ -61,6 +62,7 @@ export interface DispatcherParts {
 export class Dispatcher {
   readonly #parts: DispatcherParts;
   readonly #databaseTime = new DatabaseTime();
+  readonly #writeGaps = new WriteGaps();
   #claimMemory: ClaimMemory = {};
   /** The targets that the last claim left out. */
   #fullTargets: readonly string[] = [];
@@ -200,11 +202,12 @@ export class Dispatcher {
     const versions = new Map(claim.upstreams.map(({ name, updatedAt }) => [name, updatedAt]));
     return claim.jobs.map((job) => {
       const upstream = upstreams.get(job.routedFrom ?? job.upstream);
-      const permit = new Permit(job, admission);
+      const target = targetOf(job, claim.partitioned);
+      const permit = new Permit(job, admission, this.#writeGaps.before(target, job.writeGapMs));
       return {
         job,
         lease: leaseOf(job),
-        target: targetOf(job, claim.partitioned),
+        target,
         upstream,
         upstreamVersion: versions.get(job.upstream),
         permit,

@@ -105,7 +105,7 @@ export class JobRunner {
     const mark = this.#marks.get(call);
     this.#marks.delete(call);
     // A quarter of a permit is about the time of a claim, which is enough for this write.
-    if (mark !== undefined && (await permit.untilStart(meter.permitMs / 4))) {
+    if (mark !== undefined && (await permit.until(permit.startsAtMs - meter.permitMs / 4))) {
       if (!(await mark) || !(await this.#isReleased(releaseJob(database, workerId, job)))) permit.recall();
     }
     return permit.untilStart();

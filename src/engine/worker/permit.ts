@@ -7,6 +7,7 @@ import type { SettleRow } from '../decisions/outcome/settle-row.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
 import { maxBookingMs } from './beat.ts';
 import type { DatabaseTime } from './database-time.ts';
+import type { WriteGap } from './write-gaps.ts';
 
 /** The wall clock counts whole milliseconds, so a span differs by this much from the monotonic clock without a suspension. */
 const wallClockErrorMs = 2;
@@ -30,12 +31,14 @@ export class Permit {
   readonly startsAtMs: number;
   readonly #terms: Terms;
   readonly #admission: Admission;
+  readonly #gap: WriteGap;
   #state: 'granted' | 'recalled' | 'aborted' = 'granted';
   #endWait: (() => void) | undefined;
 
-  constructor(terms: Terms, admission: Admission) {
+  constructor(terms: Terms, admission: Admission, gap: WriteGap) {
     this.#terms = terms;
     this.#admission = admission;
+    this.#gap = gap;
     const { databaseTime, arrivedAtMs } = admission;
     const bookedMs = terms.startsAtMs === null ? arrivedAtMs : databaseTime.latestMs(terms.startsAtMs);
     // A later start means that the database's clock was set back during the claim.
@@ -74,11 +77,20 @@ export class Permit {
     this.#endWait?.();
   }
 
-  /** Resolves with true `earlyMs` before the start, or with false as soon as the permit is withdrawn. */
-  async untilStart(earlyMs = 0): Promise<boolean> {
+  /** Resolves with true when the call is due, or with false as soon as the permit is withdrawn. */
+  async untilStart(): Promise<boolean> {
+    if (!(await this.until(this.startsAtMs))) return false;
+    // It waits for one gap at most, so that delays cannot add up. If another call leaves first, `maySend` returns this one.
+    const gapEndsAtMs = this.#gap.endsAtMs();
+    if (gapEndsAtMs >= this.claimedAtMs + (this.#terms.permitMs ?? Infinity)) this.recall();
+    return this.until(gapEndsAtMs);
+  }
+
+  /** Resolves with true at this time of the monotonic clock, or with false as soon as the permit is withdrawn. */
+  async until(atMs: number): Promise<boolean> {
     const { clock } = this.#admission;
     while (!this.isWithdrawn) {
-      const waitMs = this.startsAtMs - earlyMs - clock.monotonicMs();
+      const waitMs = atMs - clock.monotonicMs();
       if (waitMs <= 0) return true;
       await new Promise<void>((resolve) => {
         this.#endWait = resolve;
@@ -88,13 +100,19 @@ export class Permit {
     return false;
   }
 
-  /** The last check before the write. */
+  /** The last check before the write. true: the call counts as written. */
   maySend(): boolean {
+    const nowMs = this.#admission.clock.monotonicMs();
+    if (nowMs < this.#gap.endsAtMs()) this.recall();
+    if (!this.#isValidAt(nowMs)) return false;
+    this.#gap.noteWrite(nowMs);
+    return true;
+  }
+
+  #isValidAt(nowMs: number): boolean {
     const { clock, databaseTime, heartbeat, startedAtMs, startedWallMs } = this.#admission;
     const { permitMs, token } = this.#terms;
-    if (this.isWithdrawn || !heartbeat.hasLeaseSince(startedAtMs)) return false;
-    const nowMs = clock.monotonicMs();
-    if (nowMs < this.startsAtMs) return false;
+    if (this.isWithdrawn || !heartbeat.hasLeaseSince(startedAtMs) || nowMs < this.startsAtMs) return false;
     if (token?.usableUntilMs != null && nowMs >= databaseTime.earliestMs(token.usableUntilMs)) return false;
     // The longer time counts: the monotonic clock stops while a machine is suspended, and the wall clock can be set back.
     return permitMs === null || Math.max(nowMs - startedAtMs, clock.wallMs() - startedWallMs) < permitMs;

@@ -50,7 +50,74 @@ t.test('"even" spreads the calls of all workers at the rate of the tightest limi
   }
   t.equal(calls.length, 22);
   t.same(new Set(gapsOf(calls)), new Set([5]));
+  t.same(new Set(calls.map(({ writeGapMs }) => writeGapMs)), new Set([null]), 'so fast a pace keeps its booked times');
 });
+
+for (const { limit, per, slack_ms = 25, usual, widest } of [
+  { limit: 20, per: 1, usual: 51.5, widest: 57.5 },
+  { limit: 100, per: 60, usual: 618, widest: 625 },
+  { limit: 100, per: 60, slack_ms: 60, usual: 618, widest: 660 },
+  { limit: 30, per: 60, usual: 2060, widest: 2060 },
+]) {
+  t.test(
+    `under ${limit} in ${per} s with a slack of ${slack_ms} ms, refusals widen gaps of ${usual} to ${widest} ms`,
+    async (t) => {
+      const store = await setup(t, { pace: 'even' });
+      await store.putLimit('quota', { limit, per, slack_ms, upstreams: ['api'] });
+      await store.addJobs({ count: 100 });
+      const neededMs = (1000 * per) / limit;
+      const nextCall = async () => {
+        for (;;) {
+          const { jobs, nextInMs } = await store.claim(1);
+          if (jobs.length > 0) return jobs[0]!;
+          await store.wait(nextInMs! / 1000);
+        }
+      };
+      const nextGapMs = async () => {
+        const calls = [];
+        for (const _ of [1, 2]) {
+          calls.push(await nextCall());
+          await store.settle(calls.slice(-1));
+        }
+        const gapMs = calls[1]!.startsAtMs! - calls[0]!.startsAtMs!;
+        const { writeGapMs } = calls[1]!;
+        t.ok(writeGapMs! >= neededMs && writeGapMs! < gapMs, `late calls keep ${writeGapMs} ms, and so catch up`);
+        return Math.round(2 * gapMs) / 2;
+      };
+      t.equal(await nextGapMs(), usual);
+      const gaps = [];
+      for (const _ of [1, 2, 3, 4, 5]) {
+        await store.settle([await nextCall()], throttledFor(1));
+        gaps.push(await nextGapMs());
+      }
+      t.ok(gaps[0]! <= usual * 1.03, `the first refusal widens them to ${gaps[0]} ms`);
+      t.ok(gaps[4]! <= widest && gaps[4]! >= widest * 0.995, `the fifth to ${gaps[4]} ms`);
+    },
+  );
+}
+
+t.test(
+  'at a stated pace, the first cooldown without Retry-After lasts one gap, and the next as long as ever',
+  async (t) => {
+    const store = await setup(t, { pace: 'even' });
+    await store.putLimit('second', { limit: 20, per: 1, upstreams: ['api'] });
+    await store.addJobs({ count: 100 });
+    await store.run(0.2, 0.01);
+    const cooldownsMs = [];
+    for (const _ of [1, 2]) {
+      await store.wait(0.1);
+      await store.settle((await store.claim(1)).jobs, {
+        ...throttledFor(0),
+        throttle: { delayMs: null, header: null },
+      });
+      cooldownsMs.push(
+        ...(await store.column(`select round(1000 * date_part('epoch', until - at)) from sluice.targets`)),
+      );
+    }
+    t.equal(cooldownsMs[0], 53);
+    t.ok(cooldownsMs[1] >= 500, `${cooldownsMs[1]} ms`);
+  },
+);
 
 t.test('tenants and queues take turns under a pace', async (t) => {
   const store = await setup(t, { pace: 'even' });
@@ -153,7 +220,7 @@ t.test('under a limit by partition, only the refused partition is slowed', async
   await store.addJobs({ count: 19, partitionKey: 'fast' });
   const calls = await store.run(0.2, 0.01);
   t.equal(countOf(calls, { partitionKey: 'fast', startsAtMs: null }), 19);
-  t.same(new Set(gapsOf(calls.filter(({ partitionKey }) => partitionKey === 'slow'))), new Set([20]));
+  t.same(new Set(gapsOf(calls.filter(({ partitionKey }) => partitionKey === 'slow'))), new Set([21]));
 });
 
 t.test('a pace ends after a time without refusals, with "off", and with a resume', async (t) => {
@@ -181,7 +248,7 @@ t.test('a refusal can be settled after a limit was lowered under a pace', async 
   await store.putLimit('second', { limit: 10, per: 1, upstreams: ['api'] });
   await store.wait(2);
   await store.settle((await store.claim(1)).jobs, throttledFor(100));
-  t.same(await store.column('select per_second from sluice.targets'), [9.75]);
+  t.same(await store.column('select round(per_second::numeric, 1)::float8 from sluice.targets'), [9.4]);
 });
 
 t.test('no paced call is planned after the end of its fixed window', async (t) => {

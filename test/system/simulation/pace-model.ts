@@ -47,6 +47,7 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
   const { limiter, seconds, quota, limit } = run;
   const dice = new Dice(1);
   const lane = laneOf(run);
+  const evenRate = run.pace === 'even' ? lane.statedPace!.fastest : null;
   const seen: { atS: number; isRefused: boolean }[] = [];
   const starts: number[] = [];
   const waiting: Job[] = [];
@@ -55,8 +56,10 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
   let [jobs, failed, acceptedMs] = [0, 0, 0];
 
   const claim = (nowMs: number) => {
-    const { until, ramp, job_id, pace_until, pace_in_flight, per_second } = target;
-    const isPaced = (pace_until ?? 0) > nowMs && per_second !== null;
+    const { until, ramp, job_id, pace_in_flight } = target;
+    const isLearned = (target.pace_until ?? 0) > nowMs && target.pace_status !== null;
+    const per_second = isLearned ? target.per_second : evenRate;
+    const isPaced = per_second !== null;
     while (until <= nowMs && running.length < Math.min(slots, (isPaced && pace_in_flight) || slots)) {
       const ramped = running.filter(({ admittedMs }) => admittedMs >= until);
       const slow = ramped.filter(({ admittedMs }) => target.reason !== 'outage' && admittedMs <= nowMs - 500);
@@ -67,6 +70,8 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
         sentMs = Math.max(nowMs + 10, (target.last_start_at ?? 0) + 1000 / per_second);
         if (sentMs > nowMs + 25) return;
         target.last_start_at = sentMs;
+        if (!isLearned)
+          Object.assign(target, { per_second, pace_status: null, pace_until: sentMs + 1000 / per_second + 5000 });
         sentMs += dice.next() * jitterMs;
       }
       const wantsNewJob = ramp === 1 && target.in_row > 1;
@@ -128,7 +133,11 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
 function laneOf({ pace, limit }: PacedRun): Lane {
   const route = { id: 1, upstream: 'api', scope: '', host: '', limits: [], isFifo: false };
   const access = { movedMs: null, credentialsMs: null, stop: null, stopVersion: null, token: null };
-  const rules = { paceMode: pace ?? 'auto', statedRate: limit ?? null, maxAttempts: 5 } as const;
+  // As sql/targets/stated-pace.sql, for the default `slack_ms`.
+  const statedPace = limit
+    ? { fastest: limit / 1.03, slowest: limit / Math.min(1.15, Math.max(1.03, 1 + 0.025 * limit)) }
+    : null;
+  const rules = { paceMode: pace ?? 'auto', statedPace, maxAttempts: 5 } as const;
   return { ...route, ...access, ...rules, hasUntried: true, hasUncalled: true };
 }
 

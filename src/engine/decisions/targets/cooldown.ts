@@ -53,6 +53,11 @@ export function backoffMs(inRow: number, random01: number): number {
   return Math.min(60_000, 250 * 2 ** (inRow - 1)) * (1 + random01 / 2);
 }
 
+/** The limiter only missed one gap, so the first cooldown need not last longer. */
+function backoffAfterJitter(gapMs: number): typeof backoffMs {
+  return (inRow, random01) => Math.min(inRow === 1 ? gapMs : Infinity, backoffMs(inRow, random01));
+}
+
 /**
  * A throttle closes the target and the limits that share its cooldowns. A job that is to blame also waits by itself. It closes
  * nothing only if the API has named no time.
@@ -73,12 +78,13 @@ export function throttle(target: Target, sharing: readonly Target[], call: Call)
   const wasBlamed = forgetBlame(target, call);
   if ((isOwn || wasBlamed) && row.next.kind !== 'done' && row.step !== 'live') rememberBlame(target, call);
   noteThrottle(target, call, isOwn);
+  const backoff = call.isJitter ? backoffAfterJitter(1000 / target.per_second!) : backoffMs;
   for (const each of [target, ...sharing]) {
     const wave = roleOf(call, each) === 'early' ? each.memory.wave : undefined;
     const { throttled = 0, answered = 0 } = wave ?? {};
     // The API answers again. Live calls pass the pause of an outage, so the throttle takes its place.
     if (waitAt(each, nowMs) === 'outage') each.until = nowMs;
-    close(each, call, { reason: 'throttled', header, delayMs });
+    close(each, call, { reason: 'throttled', header, delayMs, backoff });
     const tookMs = (row.endedAfterMs ?? 0) - (row.sentAfterMs ?? 0);
     each.memory.wave = { throttled: throttled + 1, answered, tookMs, ...(isOfPack && { isOfPack }) };
   }

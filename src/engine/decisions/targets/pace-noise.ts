@@ -10,6 +10,8 @@
 import { beginRound, beginsFall, fewCalls, isSearching, largestStep } from './pace-rate.ts';
 import type { Pace, PaceEvent } from './pace-state.ts';
 
+/** Refusals for each accepted call that begin no search: 5 % of all calls. A search would cost about as much of the quota. */
+export const toleratedShare = 1 / 19;
 /** So many 503s are more than the jitter of calls causes … */
 const minStrays = 3;
 /** … and more than this for each accepted call come from a limiter, which refuses every second call when they are a little too close. */
@@ -26,6 +28,8 @@ const surelyAcceptedPart = 0.4;
 /** The test keeps the pace just below that, for this many calls. If a fifth are refused at random, it sees one in 96 of 100 cases. */
 const testedPart = 0.38;
 const testedCalls = 15;
+/** Then Sluice tests again whether slowing down helps. A test costs some seconds. */
+export const noiseMemoryS = 600;
 
 /** Whether this round counts single 503s instead of ending at the first. */
 export function isMeasuring(p: Pace, e: PaceEvent): boolean {

@@ -26,17 +26,15 @@ const smallestStep = 0.975;
 export const largestStep = 0.3;
 /** Below an accepted rate, each refusal doubles the distance to it, by at most this step. So random ones soon meet the test. */
 const largestDoubtStep = 0.8;
-/** If the stated rate is refused at once, it is most likely just too tight. */
-const stepFromStated = 0.93;
 /** The return to the refused rate takes this many times the calls of a round. So a long window is seen before the pace is back. */
 const roundGrowth = 8;
 /** It also lies within these multiples of the calls that a refusal costs. So tests of the limit soon cost about 2 % of the quota. */
 const minCallsPerLostCall = 6;
-const maxCallsPerLostCall = 50;
+export const maxCallsPerLostCall = 50;
 /** The trouble may have passed, so the return takes at most this time. A quota of any size is then found within three minutes. */
 const maxReturnS = 80;
 /** Where a refusal costs only its own call, this many keep the refusals well under 2 %. */
-const callsPerCheapRefusal = 80;
+export const callsPerCheapRefusal = 80;
 /** Above the refused rate, the excess grows by the factor e this many times in such a return. So a doubled quota takes under half of one. */
 const escapeSpeed = 10;
 
@@ -46,9 +44,14 @@ export function beginPace(p: Pace, e: PaceEvent, status: number | null): void {
   beginRound(p, e.statedRate < Infinity ? e.statedRate : firstRate, e.nowS);
 }
 
+/** Whether the calls are spaced at the stated rate, apart from the margin for jitter. */
+export function isAtStatedRate(p: Pace, e: PaceEvent): boolean {
+  return p.per_second !== null && p.max_in_flight === null && p.per_second >= e.slowestStatedRate;
+}
+
 /** Whether the rate is still doubling. */
 export function isSearching(p: Pace, e: PaceEvent): boolean {
-  return p.round_calls === 0 && p.per_second! < e.statedRate;
+  return p.round_calls === 0 && p.per_second! < e.slowestStatedRate;
 }
 
 /** After an accepted call of this round. Slow calls end long after the refusals around them, so a refusal cannot count them. */
@@ -63,7 +66,7 @@ export function noteAcceptedRate(p: Pace, e: PaceEvent): void {
 export function raiseRate(p: Pace, e: PaceEvent): void {
   const rate = p.per_second!;
   const growth = Math.min(growthPerCall(p, rate), maxGrowthPerCall, maxGrowthPerS / rate);
-  p.per_second = Math.min(e.statedRate, rate * Math.exp(growth));
+  p.per_second = Math.min(e.slowestStatedRate, rate * Math.exp(growth));
 }
 
 function growthPerCall(p: Pace, rate: number): number {
@@ -88,11 +91,10 @@ export function lowerRate(p: Pace, e: PaceEvent): void {
   const acceptedRate = measureRound(p, e);
   const doubtStep = Math.max(largestDoubtStep, rate / p.best_rate);
   const step = Math.min(smallestStep, doubtStep, (acceptedRate / rate) ** towardsAccepted);
-  const isStated = p.round_calls === 0 && rate >= e.statedRate && p.accepted < fewCalls;
   p.round_calls = p.round_calls === 0 ? Math.max(p.accepted, fewCalls) : (p.round_calls + p.accepted) / 2;
   p.ceiling = rate;
   p.status = e.status;
-  beginRound(p, rate * Math.max(step, isStated ? stepFromStated : largestStep), e.nowS);
+  beginRound(p, rate * Math.max(step, largestStep), e.nowS);
 }
 
 /** Retry-After says when a limiter has recovered. One that has accepted many calls in a round needs no slow pace, but more time. */

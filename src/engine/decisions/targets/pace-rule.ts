@@ -3,15 +3,17 @@
  *
  * 1. `blame.ts` leaves out the refusals of one bad job, and `pace-refusal.ts` the 503s of an outage.
  * 2. Refusals beyond a tolerated share begin a pace.
- * 3. `pace-rate.ts` searches for the rate that the API accepts.
- * 4. `pace-noise.ts` tests whether slowing down helps. If it does not, the pace ends, and tolerates the refusals.
- * 5. If refusals depend on the calls in flight, `pace-concurrency.ts` limits those instead.
+ * 3. At a stated rate, `pace-jitter.ts` first widens the gaps a little.
+ * 4. `pace-rate.ts` searches for the rate that the API accepts.
+ * 5. `pace-noise.ts` tests whether slowing down helps. If it does not, the pace ends, and tolerates the refusals.
+ * 6. If refusals depend on the calls in flight, `pace-concurrency.ts` limits those instead.
  *
  * test/system/simulation/pace-rule.test.ts runs the rule against models of rate limiters.
  */
 
 import { backoffMs } from './cooldown.ts';
 import { countOverlap, limitInFlight, lowerInFlight, raiseInFlight, startOverlap } from './pace-concurrency.ts';
+import { narrowGaps, takeBackMargin, takeForJitter } from './pace-jitter.ts';
 import {
   beginTest,
   countStray,
@@ -20,15 +22,15 @@ import {
   isMeasuring,
   isTesting,
   looksRandom,
+  noiseMemoryS,
+  toleratedShare,
 } from './pace-noise.ts';
-import { beginPace, lowerRate, noteAcceptedRate, raiseRate } from './pace-rate.ts';
+import { beginPace, isAtStatedRate, lowerRate, noteAcceptedRate, raiseRate } from './pace-rate.ts';
 import { endGap, mayBeOutage } from './pace-refusal.ts';
 import type { Pace, PaceEvent } from './pace-state.ts';
 
 /** Five refusals in a row exceed this. Fewer happen by chance. */
 const maxDebt = 4;
-/** Refusals for each accepted call that begin no pace: 5 % of all calls. A pace would cost about as much of the quota. */
-const toleratedWithoutPace = 1 / 19;
 /** With slow calls, a pace would need minutes to find that refusals are random. So a seventh of the calls may be refused. */
 const toleratedIfCheap = 1 / 6;
 /** A round that measures the share of refusals gets past one 503 in three. A limiter refuses more, as soon as the pace is too fast. */
@@ -38,8 +40,6 @@ const noiseMargin = 2.5;
 /** Refusals come back before successes. So accepted calls save up for this many, and for more once they are known to be random. */
 const maxCredit = 8;
 const maxNoiseCredit = 50;
-/** Then Sluice tests again whether slowing down helps. A test costs some seconds. */
-const noiseMemoryS = 600;
 /** Calls that leave within this time meet a limiter in the same state. */
 const togetherS = 0.01;
 /** A call that left later than this after a throttle has waited for its cooldown, even if the next one has begun since. */
@@ -48,16 +48,20 @@ const shortestCooldownS = backoffMs(1, 0) / 1000;
 const minMemoryS = 90;
 const minMemoryCalls = 200;
 
-/** Changes `p`. Returns whether the event is a refusal by a limiter, or a random one. */
-export function stepPace(p: Pace, e: PaceEvent, isJobsOwn: boolean): boolean {
+/** A `refusal` comes from a limiter, or is random. The refusals of a bad job or of an outage are none. */
+type PaceVerdict = 'no_refusal' | 'refusal' | 'jitter';
+
+/** Changes `p`. */
+export function stepPace(p: Pace, e: PaceEvent, isJobsOwn: boolean): PaceVerdict {
   if (e.kind === 'accepted') {
     accept(p, e);
-    return false;
+    return 'no_refusal';
   }
   if (isJobsOwn) {
     // If the next call is refused too, the limiter is the cause.
     p.in_row = Math.min(p.in_row, 1);
-    return false;
+    takeBackMargin(p, e);
+    return 'no_refusal';
   }
   if (p.refused_s === null) startOverlap(p);
   p.refused_s = Math.min(p.refused_s ?? Infinity, e.sentS);
@@ -66,10 +70,20 @@ export function stepPace(p: Pace, e: PaceEvent, isJobsOwn: boolean): boolean {
   const isOutdated = p.per_second !== null && e.admittedS <= p.lowered_s;
   // All throttles that have begun a pace must be excused to end it.
   if (!isOutdated || (e.kind === 'throttled' && p.round_calls === 0)) p.debt += 1;
-  if (mayBeOutage(p, e)) endPace(p);
-  else if (!isOutdated) refuse(p, e);
+  const verdict = judgeRefusal(p, e, isOutdated);
   remember(p, e.nowS);
-  return p.accepted_s !== null;
+  return verdict;
+}
+
+function judgeRefusal(p: Pace, e: PaceEvent, isOutdated: boolean): PaceVerdict {
+  if (mayBeOutage(p, e)) {
+    endPace(p);
+    return 'no_refusal';
+  }
+  if (isOutdated) return 'refusal';
+  if (takeForJitter(p, e, p.debt > maxDebt)) return 'jitter';
+  refuse(p, e);
+  return 'refusal';
 }
 
 function refuse(p: Pace, e: PaceEvent): void {
@@ -90,7 +104,8 @@ function accept(p: Pace, e: PaceEvent): void {
   if (p.refused_s !== null) acceptAfterRefusal(p, e, p.refused_s);
   p.took_s = e.endedS - e.sentS;
   const credit = p.noise > 0 && p.status === null ? maxNoiseCredit : isCheap(p, e) ? maxCredit : 0;
-  p.debt = Math.max(Math.min(p.debt, -credit), p.debt - tolerated(p, e));
+  const repaid = Math.max(tolerated(p, e), isAtStatedRate(p, e) ? toleratedShare : 0);
+  p.debt = Math.max(Math.min(p.debt, -credit), p.debt - repaid);
   p.in_row += 1;
   p.accepted_s = e.nowS;
   if (p.per_second === null || e.admittedS <= p.lowered_s) return;
@@ -102,7 +117,8 @@ function accept(p: Pace, e: PaceEvent): void {
   else {
     // A search can get a whole window's quota in a moment, so its rate counts only between refusals.
     if (p.ceiling !== null) noteAcceptedRate(p, e);
-    if (!isTesting(p)) raiseRate(p, e);
+    if (isAtStatedRate(p, e)) narrowGaps(p, e);
+    else if (!isTesting(p)) raiseRate(p, e);
     shortenMemory(p);
   }
 }
@@ -138,7 +154,7 @@ function excuseThrottle(p: Pace): void {
 function tolerated(p: Pace, e: PaceEvent): number {
   const withPace = p.per_second !== null && isMeasuring(p, e) ? toleratedWhileMeasuring : 0;
   const ifCheap = isCheap(p, e) ? toleratedIfCheap : 0;
-  return Math.max(noiseMargin * p.noise, ifCheap, p.per_second === null ? toleratedWithoutPace : withPace);
+  return Math.max(noiseMargin * p.noise, ifCheap, p.per_second === null ? toleratedShare : withPace);
 }
 
 /** Whether a refusal costs little, because the calls take far longer than its cooldown. 503s have a faster test. */

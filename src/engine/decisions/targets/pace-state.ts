@@ -35,7 +35,7 @@ export const nothingLearned = {
 
   // The rate (pace-rate.ts). A round lasts from one lowering to the next.
   lowered_s: 0,
-  /** The accepted calls of this round, its 503s, and the time that refusals have cost. */
+  /** The accepted calls of this round, its 503s or tolerated refusals, and the time that refusals have cost. */
   accepted: 0,
   refused: 0,
   closed_s: 0,
@@ -67,6 +67,7 @@ export interface PaceEvent {
   readonly seenSuccessS: number;
   /** The target was throttled after this call was admitted. */
   readonly hasCooldown: boolean;
-  /** Calls per second that the limits allow; Infinity: they state none. */
+  /** The fastest pace that suits the limits, and that pace with its whole margin for jitter. Infinity: they state no rate. */
   readonly statedRate: number;
+  readonly slowestStatedRate: number;
 }

@@ -17,23 +17,27 @@ const aheadMs = 2_000;
 /** Changes the 503s that count as refusals. Returns whether a refusal has begun or lowered the pace. */
 export function adjustPace(target: Target, calls: readonly Call[]): boolean {
   const { nowMs, lane } = calls[0]!;
-  const statedRate = calls.find((call) => call.lane.statedRate !== null)?.lane.statedRate ?? Infinity;
+  const stated = calls.map((call) => call.lane.statedPace).find((pace) => pace?.fastest);
+  const rates = { statedRate: stated?.fastest ?? Infinity, slowestStatedRate: stated?.slowest ?? Infinity };
   const seenSuccessS =
     (nowMs - Math.min(...calls.map(({ row }) => (row.ifRefused && row.acceptedAgoMs) ?? Infinity))) / 1000;
   const isThrottled = calls.some(({ row }) => row.throttle !== null);
   // In the order in which the upstream saw the calls.
   const events = calls
     .flatMap((call) =>
-      eventOf(call, { statedRate, seenSuccessS, hasCooldown: isThrottled || target.until > call.admittedMs }),
+      eventOf(call, { ...rates, seenSuccessS, hasCooldown: isThrottled || target.until > call.admittedMs }),
     )
     .sort((one, other) => one.sentS - other.sentS);
   if (lane.paceMode === 'off' || events.length === 0) return false;
   if (target.pace_until === null && events.every(({ kind }) => kind === 'accepted')) return false;
-  const before = paceOf(target, lane.paceMode === 'even', statedRate, nowMs);
+  const before = paceOf(target, lane.paceMode === 'even', rates.statedRate, nowMs);
   const p = { ...before };
-  const refused = events.filter(
-    (event) => stepPace(p, event, isOwnRefusal(target, event.call, p)) && event.kind === 'unavailable',
-  );
+  const refused: typeof events = [];
+  for (const event of events) {
+    const verdict = stepPace(p, event, isOwnRefusal(target, event.call, p));
+    event.call.isJitter = verdict === 'jitter';
+    if (verdict !== 'no_refusal' && event.kind === 'unavailable') refused.push(event);
+  }
   if (p.accepted_s !== null && (p.status !== null || p.noise > 0)) {
     // Before a call is accepted under the pace, an outage may be beginning. It must not end a job that has attempts left.
     const isSure = p.status !== null && (p.accepted > 0 || p.round_calls > 0);
@@ -49,7 +53,7 @@ export function adjustPace(target: Target, calls: readonly Call[]): boolean {
 
 function eventOf(
   call: Call,
-  shared: Pick<PaceEvent, 'statedRate' | 'seenSuccessS' | 'hasCooldown'>,
+  shared: Pick<PaceEvent, 'statedRate' | 'slowestStatedRate' | 'seenSuccessS' | 'hasCooldown'>,
 ): (PaceEvent & { readonly call: Call })[] {
   const { row, admittedMs, nowMs } = call;
   const isAccepted = isSuccess(row) || row.outcome === 'rejected';

@@ -163,8 +163,8 @@ export interface Lane {
   readonly limits: readonly (TargetKey & { readonly sharesCooldown: boolean })[];
   readonly isFifo: boolean;
   readonly paceMode: 'auto' | 'even' | 'off';
-  /** Calls per second that the limits allow; null: they state none. */
-  readonly statedRate: number | null;
+  /** The paces that suit its limits (sql/targets/stated-pace.sql). null, also in the fields: the limits state no rate. */
+  readonly statedPace: { readonly fastest: number | null; readonly slowest: number | null } | null;
   readonly maxAttempts: number;
   /** Its upstream has `retry.for_s`. */
   readonly isPatient?: boolean | null;
@@ -258,6 +258,8 @@ export interface Call extends Lease {
   /** Uniform in [0, 1). */
   readonly random01: number;
   row: SettleRow;
+  /** The pace has taken its refusal for jitter. */
+  isJitter?: boolean;
 }
 
 export function healthyTarget({ kind, name, partition_key }: TargetKey): Target {

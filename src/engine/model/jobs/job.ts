@@ -186,6 +186,8 @@ export interface LeasedJob extends Ledger, BodyKind, CallOptions {
   readonly permitMs: number | null;
   /** The booked start, before which the call must not leave, in milliseconds since 1970 by the database's clock; null: at once. */
   readonly startsAtMs: number | null;
+  /** Under a pace: the least time since this worker's last call to the target. null: the booked start is enough. */
+  readonly writeGapMs: number | null;
   readonly slotWaitMs: number;
   readonly laneId: number;
   /** The queue at the upstream (a lane group). */

@@ -32,11 +32,12 @@ for (const pace of ['auto', 'even']) {
           [rate, status, inFlight, new Date(nowMs + leftMs)],
         );
         const [claim] = await database.query(
-          `select to_json(t)::text as target, p.per_second, p.pace_status, ${fn}.paced_in_flight(t) as max_in_flight
+          `select to_json(t)::text as target, p.per_second, p.pace_status, ${fn}.paced_in_flight(t) as max_in_flight,
+                  (${fn}.stated_pace(g, '')).fastest
              from sluice.targets t, sluice.lane_groups g, ${fn}.pace_of(${fn}.try_lock_member(g.id), '', $1) p`,
           [new Date(nowMs)],
         );
-        const controller = paceOf(parseState(claim.target), pace === 'even', statedRate, nowMs);
+        const controller = paceOf(parseState(claim.target), pace === 'even', claim.fastest ?? Infinity, nowMs);
         assert.equal(claim.pace_status, controller.status);
         assert.equal(claim.max_in_flight, controller.max_in_flight);
         // Under `max_in_flight`, the controller's rate is a measurement, and spaces no calls.

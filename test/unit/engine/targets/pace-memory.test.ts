@@ -3,9 +3,11 @@ import t from 'tap';
 import { stepPace } from '../../../../src/engine/decisions/targets/pace-rule.ts';
 import { nothingLearned, type Pace, type PaceEvent } from '../../../../src/engine/decisions/targets/pace-state.ts';
 
+const stated = { statedRate: 10, slowestStatedRate: 10 };
+
 function event(status: 200 | 429, nowS: number): PaceEvent {
   const times = { admittedS: nowS, sentS: nowS, endedS: nowS, nowS, seenSuccessS: nowS, retryAfterS: null };
-  return { kind: status === 200 ? 'accepted' : 'throttled', status, ...times, hasCooldown: false, statedRate: 10 };
+  return { kind: status === 200 ? 'accepted' : 'throttled', status, ...times, hasCooldown: false, ...stated };
 }
 
 t.test('a slow pace is kept for long, but not once it has risen', async (t) => {

@@ -22,7 +22,7 @@ const uncalled: History = { calls: 0, spent: 0, throttles: 0, firstRefusals: nul
 const usualLane: Lane = {
   ...{ id: 1, upstream: 'api', scope: '', host: '', limits: [], isFifo: false },
   ...{ movedMs: null, credentialsMs: null, stop: null, stopVersion: null, token: null },
-  ...{ paceMode: 'off', statedRate: null, maxAttempts: 5, hasUntried: true, hasUncalled: false },
+  ...{ paceMode: 'off', statedPace: null, maxAttempts: 5, hasUntried: true, hasUncalled: false },
 };
 const usualRow = {
   ...noResponse,

@@ -2,6 +2,7 @@
 import t from 'tap';
 import { DatabaseTime } from '../../../../src/engine/worker/database-time.ts';
 import { Permit } from '../../../../src/engine/worker/permit.ts';
+import { WriteGaps } from '../../../../src/engine/worker/write-gaps.ts';
 import { type Clock, endOfTurn } from '../../../../src/system/clock.ts';
 
 /** The claim was sent at 0 and arrived at 10. The database's clock is 1,000 ahead, and each way took 2 ms. */
@@ -16,12 +17,27 @@ function setup(terms: Partial<ConstructorParameters<typeof Permit>[0]> = {}) {
   databaseTime.claimed({ sentAtMs: 0, beganAtMs: 1_002, endedAtMs: 1_008, arrivedAtMs: 10 });
   const heartbeat = { hasLeaseSince: () => world.hasLease };
   const admission = { clock, databaseTime, heartbeat, startedAtMs: 0, startedWallMs: 0, arrivedAtMs: 10 };
-  const permit = new Permit({ permitMs: 140, startsAtMs: null, ...terms }, admission);
+  const gaps = new WriteGaps();
+  const permitOf = (own: typeof terms, target = 'api', gapMs: number | null = null) =>
+    new Permit({ permitMs: 140, startsAtMs: null, ...own }, admission, gaps.before(target, gapMs));
+  const permit = permitOf(terms);
   const maySendAt = (nowMs: number) => {
     world.nowMs = nowMs;
     return permit.maySend();
   };
-  return { world, permit, maySendAt };
+  /** A call with a gap of 30 ms, booked for this time of the monotonic clock. */
+  const paced = (atMs: number, target = 'api') => permitOf({ startsAtMs: atMs + 998, permitMs: atMs + 40 }, target, 30);
+  /** Lets time pass, and returns when the call is written. null: it goes back. */
+  const write = async (call: Permit) => {
+    let starts: boolean | undefined;
+    void call.untilStart().then((result) => (starts = result));
+    for (await endOfTurn(); starts === undefined; await endOfTurn()) {
+      world.nowMs += 1;
+      world.timers.pop()?.();
+    }
+    return starts && call.maySend() ? world.nowMs : null;
+  };
+  return { world, permit, maySendAt, paced, write };
 }
 
 t.test('a call may leave from its start until its permit or its token ends', async (t) => {
@@ -61,4 +77,29 @@ t.test('a recall and an abort end the wait at once, but only an abort ends a cal
 
 t.test('a clock that was set back during the claim delays the call by 250 ms at most', async (t) => {
   t.equal(setup({ startsAtMs: 3_600_000 }).permit.bookedWaitMs, 250);
+});
+
+t.test('the calls after a late one keep their gap, and return to their booked times', async (t) => {
+  const { world, paced, write } = setup();
+  world.nowMs = 32;
+  const written = [];
+  for (const atMs of [20, 55, 90, 125, 160]) written.push(await write(paced(atMs)));
+  t.same(written, [32, 62, 92, 125, 160]);
+  t.equal(await write(paced(161, 'other')), 161, 'another target has its own gaps');
+});
+
+t.test('a call that is not written begins no gap', async (t) => {
+  const { world, paced, write } = setup();
+  world.nowMs = 60;
+  t.same([await write(paced(20)), await write(paced(55))], [null, 60]);
+});
+
+t.test('a call goes back at once if its gap outlasts its permit, or another call has just left', async (t) => {
+  const { world, paced, write } = setup();
+  world.nowMs = 70;
+  const [overtaken, late] = [paced(60), paced(55)];
+  t.ok(await overtaken.untilStart(), 'it waits for its connection');
+  t.equal(await write(paced(65)), 70);
+  t.same([overtaken.maySend(), await write(late), world.nowMs], [false, null, 70]);
+  t.ok(overtaken.isWithdrawn && late.isWithdrawn, 'neither permit counts as too short');
 });

@@ -1,0 +1,51 @@
+-- The pace that an upstream's rate limits state, and its margin for jitter. A limiter without a burst refuses a call
+-- that is a millisecond early. So the gaps are a little wider than the quota needs, and refusals widen them further
+-- (src/engine/decisions/targets/pace-jitter.ts). pace.sql applies these values.
+-- For example, 20 calls a second need gaps of 50 ms. The pace begins at 51.5 ms, and refusals widen that to 57.5 ms.
+
+-- The paces that suit the tightest limit of a minute or less in this scope. All fields are null without such a limit.
+create function fn.stated_pace(p_group sluice.lane_groups, p_scope text) returns fn.stated_pace
+language plpgsql stable as $$
+declare
+  k_usual_margin constant float8 := 0.03;
+  v_limits text[] := p_group.shared_limits;
+  slack_s float8;
+  stated fn.stated_pace;
+begin
+  if p_scope is distinct from '' then v_limits := v_limits || p_group.partition_limits; end if;
+  select sized."limit"::float8 / sized.per_seconds, sized.slack_ms / 1000::float8 into stated.quota, slack_s
+    from sluice.rate_limits defined cross join fn.sized(defined, p_scope) sized
+   where defined.name = any (v_limits) and not fn.is_job_limit(sized.name)  -- a copy for `live_reserve`
+     and sized."limit" > 0 and sized.per_seconds <= 60 and sized.calendar is null
+     -- All queues of the upstream share the pace, so a limit that leaves one out does not count.
+     and not exists (select from sluice.lane_groups other
+                      where other.upstream = p_group.upstream
+                        and sized.name <> all (other.shared_limits || other.partition_limits))
+   order by 1, 2 limit 1;
+  stated.fastest := stated.quota / case when fn.keeps_gaps(stated.quota) then 1 + k_usual_margin else 1 end;
+  stated.slowest := stated.quota / (1 + least(fn.widest_margin(), greatest(k_usual_margin, slack_s * stated.quota)));
+  return stated;
+end $$;
+
+-- As a part of the gap.
+create function fn.widest_margin() returns float8 language sql immutable as $$
+  select 0.15::float8
+$$;
+
+-- Whether a worker's timers are exact enough to keep the gaps of this pace. Faster calls leave at their booked times.
+create function fn.keeps_gaps(p_per_second float8) returns boolean language sql immutable as $$
+  select p_per_second <= 50
+$$;
+
+-- The least time between two calls of one worker, in milliseconds. It is shorter than the gap between their booked
+-- starts, so that the calls after a late one return to their booked times. It is never shorter than the quota needs.
+create function fn.write_gap_ms(p_per_second float8, stated fn.stated_pace) returns float8
+language plpgsql immutable as $$
+declare
+  k_timer_delay_ms constant float8 := 1.5;  -- a call must catch up by more than its timer is late
+  booked_ms float8 := 1000 / p_per_second;
+  needed_ms float8 := greatest(1000 / stated.quota, booked_ms / (1 + fn.widest_margin()));
+begin
+  if not fn.keeps_gaps(p_per_second) then return null; end if;
+  return greatest(needed_ms, least((needed_ms + booked_ms) / 2, booked_ms - k_timer_delay_ms));
+end $$;

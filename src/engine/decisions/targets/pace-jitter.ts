@@ -1,0 +1,83 @@
+/**
+ * Under a stated rate, a refusal is first taken for jitter: a call was late, so the next one came too soon after it.
+ *
+ * Each such refusal widens the gaps by a step, down to `slowestStatedRate`, and accepted calls narrow them again.
+ * sql/targets/stated-pace.sql sets the size of this margin. If refusals go on with the whole margin, there are two cases:
+ * - They are frequent or expensive. Then `pace-rate.ts` searches for another rate.
+ * - They are rare and cheap. Then they count as random, and the margin is given up. If that brings more, the search begins.
+ */
+
+import { noiseMemoryS, toleratedShare } from './pace-noise.ts';
+import { beginRound, callsPerCheapRefusal, isAtStatedRate, maxCallsPerLostCall } from './pace-rate.ts';
+import type { Pace, PaceEvent } from './pace-state.ts';
+
+/** As a logarithm. Four steps reach the widest margin. */
+const step = 0.028;
+/** The gaps narrow by a step in this many calm rounds. So tests of the margin cost about half a percent of the quota. */
+const roundsPerStep = 4;
+/** After a cheap refusal, the API accepts a call again within this many gaps and seconds. */
+const cheapClosure = { gaps: 3, seconds: 0.5 };
+/** So many refusals with the whole margin show their share closely enough. */
+const minRandomRefusals = 8;
+
+/**
+ * After a refusal of a call of this round. Changes `p`, and returns whether the refusal needs no further reaction.
+ * @param isRun refusals have exceeded the tolerated share
+ */
+export function takeForJitter(p: Pace, e: PaceEvent, isRun: boolean): boolean {
+  if (!isAtStatedRate(p, e)) return false;
+  if (p.noise > 0) {
+    if (isRun) p.noise = 0;
+    return !isRun;
+  }
+  const hasMarginLeft = p.status === null || p.per_second! > e.slowestStatedRate * Math.exp(step / 2);
+  if (hasMarginLeft) return widenGaps(p, e);
+  if (isRun) return false;
+  const closureS = e.retryAfterS ?? p.closed_s / Math.max(1, p.refused);
+  const isCheap = closureS < cheapClosure.gaps / p.per_second! + cheapClosure.seconds;
+  if (!isCheap) return p.accepted >= callsOfCalmRound(p, closureS) && widenGaps(p, e);
+  return tolerate(p, e);
+}
+
+/** After an accepted call of this round. */
+export function narrowGaps(p: Pace, e: PaceEvent): void {
+  narrowBy(p, e, step / roundsPerStep / callsOfCalmRound(p, p.closed_s / Math.max(1, p.refused)));
+}
+
+/** For a refusal that is the job's own. Up to two of its earlier refusals have looked like jitter. */
+export function takeBackMargin(p: Pace, e: PaceEvent): void {
+  if (isAtStatedRate(p, e)) narrowBy(p, e, 2 * step);
+}
+
+/** Returns whether it has widened them. Small steps would be expensive at an API that closes for long, so each second is a step. */
+function widenGaps(p: Pace, e: PaceEvent): boolean {
+  const closureS = e.retryAfterS ?? e.sentS - p.refused_s!;
+  // Before a call of this round is accepted, the calls of the last round may be the cause.
+  const steps = Math.max(p.accepted > 0 ? 1 : 0, Math.floor(closureS));
+  if (steps === 0) return false;
+  p.status = e.status;
+  beginRound(p, Math.max(e.slowestStatedRate, p.per_second! * Math.exp(-steps * step)), e.nowS);
+  return true;
+}
+
+/** For a cheap refusal with the whole margin. Returns whether these refusals are rare, or still too few to tell. */
+function tolerate(p: Pace, e: PaceEvent): boolean {
+  p.per_second = e.slowestStatedRate;
+  p.refused += 1;
+  if (p.refused < minRandomRefusals) return true;
+  if (p.refused > toleratedShare * p.accepted) return false;
+  // Once a search has found that a lower rate helps, the refusals are not random.
+  if (p.round_calls > 0) return true;
+  Object.assign(p, { noise: p.refused / p.accepted, debt: 0, until_s: e.nowS + noiseMemoryS });
+  beginRound(p, e.statedRate, e.nowS);
+  return true;
+}
+
+function narrowBy(p: Pace, e: PaceEvent, growth: number): void {
+  p.per_second = Math.min(e.statedRate, p.per_second! * Math.exp(growth));
+}
+
+/** After so many accepted calls, a refusal that closes the target for this time costs little of the quota. */
+function callsOfCalmRound(p: Pace, closureS: number): number {
+  return Math.max(callsPerCheapRefusal, maxCallsPerLostCall * closureS * p.per_second!);
+}

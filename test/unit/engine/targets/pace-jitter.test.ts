@@ -1,0 +1,90 @@
+/** A pace at its stated rate, against limiters that are given a list of arrivals. The limit is 20 a second. */
+import t from 'tap';
+import { stepPace } from '../../../../src/engine/decisions/targets/pace-rule.ts';
+import { nothingLearned, type Pace } from '../../../../src/engine/decisions/targets/pace-state.ts';
+
+const [usualMs, widestMs] = [51.5, 57.5];
+
+interface Response {
+  readonly status: 200 | 429 | 503;
+  readonly retryAfterS?: number;
+  readonly isJobsOwn?: boolean;
+}
+
+function setup() {
+  const rates = { statedRate: 1000 / usualMs, slowestStatedRate: 1000 / widestMs };
+  const pace: Pace = { ...nothingLearned, per_second: rates.statedRate, max_in_flight: null, status: null, until_s: 0 };
+  let nowS = 1;
+  const gapMs = () => 1000 / pace.per_second!;
+  /** Makes so many calls, and returns the gap after each refusal. */
+  const call = (calls: number, respond: (nth: number, atMs: number) => Response) => {
+    const gapsMs: number[] = [];
+    for (let nth = 1; nth <= calls; nth += 1) {
+      nowS += gapMs() / 1000;
+      const { status, retryAfterS = null, isJobsOwn = false } = respond(nth, nowS * 1000);
+      const kind = ({ 200: 'accepted', 429: 'throttled', 503: 'unavailable' } as const)[status];
+      const times = { admittedS: nowS, sentS: nowS, endedS: nowS, nowS, seenSuccessS: nowS };
+      stepPace(pace, { kind, status, retryAfterS, hasCooldown: false, ...times, ...rates }, isJobsOwn);
+      nowS += retryAfterS ?? 0;
+      if (status !== 200) gapsMs.push(Math.round(10 * gapMs()) / 10);
+    }
+    return gapsMs;
+  };
+  return { call, gapMs };
+}
+
+const every = (calls: number, refusal: Response) => (nth: number) => (nth % calls === 0 ? refusal : { status: 200 as const });
+
+for (const status of [429, 503] as const) {
+  t.test(`a few ${status}s widen the gaps until calls that travel 4 ms longer do no harm`, async (t) => {
+    let lastMs = 0;
+    const refusals = setup().call(2000, (nth, atMs) => {
+      const arrivesMs = atMs + 4 * (nth % 2);
+      if (arrivesMs - lastMs < 50) return { status };
+      lastMs = arrivesMs;
+      return { status: 200 };
+    });
+    t.ok(refusals.length >= 2 && refusals.length <= 10, `${refusals.length} refusals`);
+    t.ok(Math.max(...refusals) < 56, `gaps of ${refusals}`);
+  });
+
+  t.test(`frequent ${status}s use the whole margin before they lower the rate`, async (t) => {
+    const gapsMs = setup().call(100, every(5, { status }));
+    t.same(gapsMs.slice(0, 6), [53, 54.4, 56, 57.5, 57.5, 57.5]);
+    t.ok(gapsMs.at(-1)! > 60);
+  });
+
+  t.test(`rare ${status}s that the whole margin does not prevent leave no margin`, async (t) => {
+    const gapsMs = setup().call(1500, every(50, { status }));
+    t.equal(Math.max(...gapsMs), widestMs);
+    t.same(new Set(gapsMs.slice(12)), new Set([usualMs]));
+  });
+}
+
+t.test('if refusals that seemed random grow without the margin, the search begins', async (t) => {
+  const { call, gapMs } = setup();
+  call(800, every(50, { status: 429 }));
+  t.equal(gapMs().toFixed(1), String(usualMs));
+  t.ok(call(100, every(5, { status: 429 })).at(-1)! > widestMs);
+});
+
+t.test('the gaps narrow slowly', async (t) => {
+  const { call, gapMs } = setup();
+  call(8, every(2, { status: 429 }));
+  call(100, () => ({ status: 200 }));
+  t.ok(gapMs() > 56.5);
+  call(1300, () => ({ status: 200 }));
+  t.equal(gapMs().toFixed(1), String(usualMs));
+});
+
+t.test('after a long Retry-After, the whole margin applies at once, and the next refusal lowers the rate', async (t) => {
+  const [first, second] = setup().call(400, every(200, { status: 429, retryAfterS: 30 }));
+  t.equal(first, widestMs);
+  t.ok(second! > 60);
+});
+
+t.test('the refusals of one bad job leave no margin', async (t) => {
+  const { call } = setup();
+  t.same(call(6, every(3, { status: 503 })), [53, 54.5]);
+  t.same(call(3, every(3, { status: 503, isJobsOwn: true })), [usualMs]);
+});

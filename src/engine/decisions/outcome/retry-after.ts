@@ -1,7 +1,7 @@
 /**
  * Reads a Retry-After header (RFC 9110, 10.2.3): delay-seconds, or one of the three forms of HTTP-date (5.6.7). Strict
- * on purpose: an invalid value counts as absent, never as 0, so that no upstream's typing error becomes a hot loop. One
- * extension: a plain decimal, which real APIs send, rounded up. What to do with the delay is decided in `settle.ts`.
+ * on purpose: an invalid value counts as absent, never as 0, so that no upstream's typing error becomes a hot loop. Real
+ * APIs also send a plain decimal, a time of RFC 3339, or seconds since 1970. `settle.ts` decides what to do with the delay.
  */
 
 export type RetryAfter =
@@ -12,7 +12,7 @@ export type RetryAfter =
 
 export interface RetryAfterContext {
   /**
-   * The same answer's Date header: an HTTP-date is read against it, so that the two clocks need not agree. Absent or not
+   * The same answer's Date header: a date is read against it, so that the two clocks need not agree. Absent or not
    * a date: `nowMs` counts.
    */
   readonly responseDate: string | string[] | undefined;
@@ -24,6 +24,9 @@ export interface RetryAfterContext {
 
 /** Over 30 years. A number up to this size is printed without an exponent. */
 const longestMs = 1e12;
+
+/** 31 days, the longest period of a quota. Seconds since 1970 that are so near to the response's time are a date. */
+const nearMs = 31 * 86_400_000;
 
 /** The values of Retry-After. A valid `retry-after-ms`, as OpenAI and Azure send it, replaces them. */
 export function waitsInHeaders(headers: Readonly<Record<string, string | string[] | undefined>>): string[] {
@@ -39,10 +42,7 @@ export function msAsRetryAfter(ms: number): string {
 
 export const plainNumber = /^\d+(\.\d+)?$/;
 
-/**
- * The delay that one or several Retry-After headers ask for; of several, the largest valid one. A number that looks like
- * a time since 1970 is not guessed at: it is capped.
- */
+/** The delay that one or several Retry-After headers ask for; of several, the largest valid one. */
 export function parseRetryAfter(value: string | string[] | undefined, context: RetryAfterContext): RetryAfter {
   if (value === undefined) return { kind: 'absent' };
   const values = typeof value === 'string' ? [value] : value;
@@ -60,12 +60,20 @@ export function parseRetryAfter(value: string | string[] | undefined, context: R
 
 /** Milliseconds (Infinity for a number beyond a double's range, which the cap then bounds), or null if invalid. */
 function delayOf(text: string, context: RetryAfterContext): number | null {
-  if (plainNumber.test(text)) return secondsToMs(text);
-  const at = parseHttpDate(text, context.nowMs);
-  if (at === null) return null;
-  const date = typeof context.responseDate === 'string' ? context.responseDate : context.responseDate?.[0];
-  const from = date === undefined ? null : parseHttpDate(trimWhitespace(date), context.nowMs);
-  return Math.max(0, at - (from ?? context.nowMs));
+  if (plainNumber.test(text)) {
+    const ms = secondsToMs(text);
+    // A shorter number stays a delay, also from a server whose clock began in 1970.
+    if (!/^\d{10}$/.test(text)) return ms;
+    const aheadMs = ms - responseTimeMs(context);
+    return Math.abs(aheadMs) <= nearMs ? Math.max(0, aheadMs) : ms;
+  }
+  const at = parseHttpDate(text, context.nowMs) ?? parseRfc3339(text);
+  return at === null ? null : Math.max(0, at - responseTimeMs(context));
+}
+
+function responseTimeMs({ responseDate, nowMs }: RetryAfterContext): number {
+  const [date = ''] = [responseDate ?? []].flat();
+  return parseHttpDate(trimWhitespace(date), nowMs) ?? nowMs;
 }
 
 /** Rounds up to whole milliseconds. Works on the digits, because a floating-point error could add a millisecond. */
@@ -84,6 +92,11 @@ const time = '(?<hour>\\d\\d):(?<minute>\\d\\d):(?<second>\\d\\d)';
 const imfFixdate = new RegExp(`^${dayNames}, (?<day>\\d\\d) ${month} (?<year>\\d{4}) ${time} GMT$`);
 const rfc850Date = new RegExp(`^${longDayNames}, (?<day>\\d\\d)-${month}-(?<year>\\d\\d) ${time} GMT$`);
 const asctimeDate = new RegExp(`^${dayNames} ${month} (?<day>\\d\\d| \\d) ${time} (?<year>\\d{4})$`);
+const offset = '(?:Z|(?<sign>[+-])(?<hours>[01]\\d|2[0-3]):(?<minutes>[0-5]\\d))';
+const rfc3339Time = new RegExp(
+  `^(?<year>\\d{4})-(?<month>\\d\\d)-(?<day>\\d\\d)[T ]${time}(?<fraction>\\.\\d+)?${offset}$`,
+  'i',
+);
 
 /**
  * Milliseconds since 1970 of an HTTP-date in any of its three forms, or null where it is none, or names a day or an hour
@@ -92,14 +105,29 @@ const asctimeDate = new RegExp(`^${dayNames} ${month} (?<day>\\d\\d| \\d) ${time
 export function parseHttpDate(text: string, nowMs: number): number | null {
   const parts = (imfFixdate.exec(text) ?? rfc850Date.exec(text) ?? asctimeDate.exec(text))?.groups;
   if (parts === undefined) return null;
+  const year = parts.year?.length === 2 ? fullYear(Number(parts.year), nowMs) : Number(parts.year);
+  return utcMs(year, months.indexOf(parts.month as string), parts);
+}
+
+/** Milliseconds since 1970, rounded up, or null. A time without an offset names no moment. */
+function parseRfc3339(text: string): number | null {
+  const parts = rfc3339Time.exec(text)?.groups;
+  if (parts === undefined) return null;
+  const localMs = utcMs(Number(parts.year), Number(parts.month) - 1, parts);
+  if (localMs === null) return null;
+  const { fraction = '', sign, hours = 0, minutes = 0 } = parts;
+  const offsetMs = (Number(hours) * 60 + Number(minutes)) * 60_000;
+  return localMs + secondsToMs(`0${fraction}`) + (sign === '-' ? offsetMs : -offsetMs);
+}
+
+/** null: the day or the time does not exist. */
+function utcMs(year: number, monthIndex: number, parts: Readonly<Record<string, string>>): number | null {
   const day = Number(parts.day);
-  const monthIndex = months.indexOf(parts.month as string);
   const hour = Number(parts.hour);
   const minute = Number(parts.minute);
   const second = Number(parts.second);
   // 60 is a leap second, which the grammar allows; it becomes the second after.
   if (hour > 23 || minute > 59 || second > 60) return null;
-  const year = parts.year?.length === 2 ? fullYear(Number(parts.year), nowMs) : Number(parts.year);
   const midnight = new Date(0);
   // Not Date.UTC: it takes the years 0 to 99 for 1900 to 1999.
   midnight.setUTCFullYear(year, monthIndex, day);

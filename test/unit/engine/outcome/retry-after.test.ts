@@ -6,6 +6,7 @@ import {
   parseRetryAfter,
   type RetryAfter,
 } from '../../../../src/engine/decisions/outcome/retry-after.ts';
+import { strictly } from '../../../support/patterns.ts';
 
 const now = Date.parse('2026-01-01T00:00:00Z');
 const dayMs = 86_400_000;
@@ -64,7 +65,7 @@ t.test(
 );
 
 t.test('an unparsable date is invalid and never NaN (earendil-works/pi#9571)', async (t) => {
-  for (const raw of ['garbage', 'Thu, 99 Foo 2026 00:00:00 GMT', '2026-01-01T00:02:00Z', 'tomorrow']) {
+  for (const raw of ['garbage', 'Thu, 99 Foo 2026 00:00:00 GMT', '2026-01-01', 'tomorrow']) {
     t.same(parse(raw), { kind: 'invalid', raw });
   }
 });
@@ -124,7 +125,69 @@ t.test('several headers: the largest valid one (aaronpowell/httpstatus#153)', as
   t.same(parse(['5', 'Thu, 01 Jan 2026 00:02:00 GMT']).kind === 'delay', true);
 });
 
-t.test('a number that looks like a time since 1970 is capped, not guessed at (openclaw/clawhub#407)', async (t) => {
+t.test('a time of RFC 3339 with an offset is a date', async (t) => {
+  for (const raw of [
+    '2026-01-01T00:02:00Z',
+    '2026-01-01t00:02:00z',
+    '2026-01-01 00:02:00Z',
+    '2026-01-01T00:02:00.000Z',
+    '2026-01-01T00:02:00-00:00',
+    '2026-01-01T05:32:00+05:30',
+    '2025-12-31T20:32:00-03:30',
+    '2026-01-02T00:01:00+23:59',
+    '2026-01-01T00:01:60Z',
+  ]) {
+    t.same(parse(raw), delay(120_000, raw), raw);
+  }
+  t.match(parse('2026-01-01T00:00:01.000000001Z'), strictly({ ms: 1001 }), 'a fraction is rounded up');
+  t.match(parse('2025-12-31T23:59:59Z'), strictly({ kind: 'delay', ms: 0 }), 'the past');
+  t.match(parse('2026-01-01T00:10:00Z', 'Thu, 01 Jan 2026 00:09:00 GMT'), strictly({ ms: 60_000 }), 'against Date');
+  t.match(parse('2026-01-02T00:00:00Z'), strictly({ ms: dayMs, capped: false }));
+  t.match(parse('2026-01-02T00:00:01Z'), strictly({ ms: dayMs, capped: true }));
+  t.match(parse(['30', '2026-01-01T00:02:00Z']), strictly({ ms: 120_000 }), 'the largest of several');
+});
+
+t.test('a time without an offset, or one that does not exist, is invalid', async (t) => {
+  for (const raw of [
+    '2026-01-01T00:02:00',
+    '2026-01-01T00:02Z',
+    '2026-01-01T00:02:00.Z',
+    '2026-01-01T00:02:00+01',
+    '2026-01-01T00:02:00+24:00',
+    '2026-01-01T00:02:00+00:60',
+    '2026-01-01T24:00:00Z',
+    '2026-01-01T00:60:00Z',
+    '2026-01-01T00:00:61Z',
+    '2026-02-29T00:00:00Z',
+    '2026-00-01T00:00:00Z',
+    '2026-13-01T00:00:00Z',
+    '2026-01-01T00:02:00Z.',
+  ]) {
+    t.same(parse(raw), { kind: 'invalid', raw }, raw);
+  }
+});
+
+t.test('whole seconds since 1970 are a date within 31 days of the response', async (t) => {
+  const capMs = 365 * dayMs;
+  const read = (fromNowS: number, responseDate?: string) =>
+    parseRetryAfter(String(now / 1000 + fromNowS), { responseDate, nowMs: now, capMs });
+  const daysS = 31 * 86_400;
+  t.match(read(120), strictly({ ms: 120_000, capped: false }));
+  t.match(read(daysS), strictly({ ms: 31 * dayMs, capped: false }));
+  t.match(read(daysS + 1), strictly({ ms: capMs, capped: true }));
+  t.match(read(-daysS), strictly({ ms: 0, capped: false }));
+  t.match(read(-daysS - 1), strictly({ ms: capMs, capped: true }));
+  t.match(read(120.5), strictly({ ms: capMs, capped: true }), 'not whole');
+  const later = 'Sun, 01 Feb 2026 00:00:00 GMT';
+  t.match(read(daysS + 60, later), strictly({ ms: 60_000, capped: false }), 'the 31 days count from Date');
+  t.match(read(-1, later), strictly({ ms: capMs, capped: true }), 'and not from our clock');
+});
+
+t.test('a server whose clock began in 1970 still asks for a number of seconds', async (t) => {
+  t.same(parse('120', 'Thu, 01 Jan 1970 03:00:00 GMT'), delay(120_000, '120'));
+});
+
+t.test('a number that is far from the time of the response is capped (openclaw/clawhub#407)', async (t) => {
   t.same(parse('1771404540'), delay(dayMs, '1771404540', true));
   t.same(parse('999999999'), delay(dayMs, '999999999', true));
   t.same(parse('9999999999'), delay(dayMs, '9999999999', true));

@@ -4,6 +4,7 @@ import { keyMayBeForgotten, repeatRisk } from '../../../../src/engine/decisions/
 import { decideSettlement, refuseLateResend } from '../../../../src/engine/decisions/outcome/settle.ts';
 import type { SettledCall, SettledJob, Settlement } from '../../../../src/engine/decisions/outcome/settlement.ts';
 import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';
+import { callbackKeyPrefix } from '../../../../src/engine/model/jobs/callback.ts';
 import { type CallResult, cancelledCode, type UpstreamAnswer } from '../../../../src/engine/model/jobs/outcome.ts';
 import { isLegalTransition } from '../../../../src/engine/model/jobs/state-machine.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
@@ -188,6 +189,18 @@ t.test('a throttle honours the date form, two headers, and the answer’s own Da
   t.equal(delayOf({ 'retry-after': ['1', '30'] }), 30_000);
   t.equal(delayOf({ 'retry-after': 'Wed, 31 Dec 2025 23:59:00 GMT', date: 'Wed, 31 Dec 2025 23:58:00 GMT' }), 60_000);
   t.equal(delayOf({ 'retry-after': '2.0' }), 2000);
+});
+
+t.test('a job and a callback wait until a time of RFC 3339, or until seconds since 1970', async (t) => {
+  for (const value of ['2026-01-01T02:00:00+01:00', '1767229200']) {
+    const headers = { 'retry-after': value };
+    for (const status of [403, 429, 503]) {
+      t.same(settle(answered(status, headers)).throttle, { delayMs: 3_600_000, header: value }, `a ${status}`);
+    }
+    t.same(settle(answered(408, headers)).next, scheduled(3_600_000), 'a 408');
+    const callback = { keySource: 'derived', idempotencyKey: `${callbackKeyPrefix}1` } as const;
+    t.same(settle(answered(429, headers), callback).next, scheduled(3_600_000), 'a callback');
+  }
 });
 
 t.test('a throttle is capped by retry_after_cap_s and says so', async (t) => {

@@ -54,6 +54,10 @@ t.test('a status that says that there is no token endpoint blames token_url', as
 t.test('a 5xx, a 429 and a response without a token only delay', async (t) => {
   t.match(read(500, { error: 'invalid_grant' }), strictly({ kind: 'delayed' }));
   t.match(read(429, '', { 'retry-after': '7' }), strictly({ kind: 'delayed', waitMs: 7_000 }));
+  for (const value of ['2026-01-01T00:00:07Z', '1767225607']) {
+    const headers = { 'retry-after': value, date: 'Thu, 01 Jan 2026 00:00:00 GMT' };
+    t.match(read(429, '', headers), strictly({ kind: 'delayed', waitMs: 7_000 }), value);
+  }
   t.match(read(200, '<html>'), strictly({ kind: 'delayed' }));
   t.match(read(200, { access_token: 'a\nb', refresh_token: 'r' }), strictly({ kind: 'delayed', refreshToken: 'r' }));
 });

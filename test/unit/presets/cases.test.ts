@@ -2,7 +2,8 @@
 import t from 'tap';
 import { presetNames } from '../../../src/features/definitions/presets.ts';
 import { definitionsOf } from '../../support/api-presets.ts';
-import { caseTables, judgeCase } from '../../support/preset-cases.ts';
+import { upstream } from '../../support/claimed-job.ts';
+import { caseTables, judgeCase, presetCases } from '../../support/preset-cases.ts';
 
 const tables = caseTables();
 
@@ -23,6 +24,16 @@ for (const { preset, fewer, cases } of tables) {
     }
   });
 }
+
+t.test('no rule spends attempts on a response that is a throttle without the preset', async (t) => {
+  for (const each of presetCases().filter(({ then }) => then === 'retried')) {
+    const withWait = { ...each, headers: { ...each.headers, 'retry-after': '1' } };
+    for (const form of [withWait, { ...withWait, status: 503 }, { ...each, status: 429 }]) {
+      if (judgeCase(form, upstream()).result !== 'throttled') continue;
+      t.equal(judgeCase(form).result, 'throttled', `${each.preset}: ${each.when}, as a ${form.status}`);
+    }
+  }
+});
 
 t.test('both upstreams of GitHub have the same rules', async (t) => {
   const { upstreams } = definitionsOf('github');

@@ -14,7 +14,7 @@ import { secretPattern } from '../../system/request/request-rules.ts';
 const folder = new URL('../../../presets/', import.meta.url);
 const extension = '.json';
 
-/** The share of each limit that `--gateway` keeps for live calls. */
+/** The share of each limit that `--gateway` keeps for live calls, unless the limit has its own. */
 const liveReserve = 0.2;
 
 const daySeconds = 86_400;
@@ -226,8 +226,8 @@ function describeBan({ status, header, body }: Conditions): string {
   return value === undefined ? `the status ${status}` : JSON.stringify(value);
 }
 
-function addToEach<T>(definitions: Record<string, T>, fields: NoInfer<Partial<T>>): Record<string, T> {
-  return Object.fromEntries(Object.entries(definitions).map(([name, each]) => [name, { ...each, ...fields }]));
+function addToEach<T>(definitions: Record<string, T>, defaults: NoInfer<Partial<T>>): Record<string, T> {
+  return Object.fromEntries(Object.entries(definitions).map(([name, each]) => [name, { ...defaults, ...each }]));
 }
 
 function readPreset(name: string): Preset {

@@ -8,7 +8,9 @@ t.test('every preset is a valid file with streams and a reserve', async (t) => {
     const known = { upstreams: new Set<string>(), queues: new Set<string>() };
     t.same(checkDefinitions(definitions, known, { secrets: new Set(secrets) }), [], name);
     t.ok(Object.values(definitions.upstreams).every((each) => each.gateway && each.live_streams));
-    t.ok(Object.values(definitions.rate_limits).every((each) => each.live_reserve === 0.2));
+    for (const [limit, { live_reserve }] of Object.entries(definitions.rate_limits)) {
+      t.equal(live_reserve, limit === 'github-content-second' ? 0.99 : 0.2, limit);
+    }
   }
 });
 

@@ -56,6 +56,8 @@ const fileSchema = z.strictObject({
   probe: z.strictObject({ path: z.string(), upstreams: z.array(z.string()), source: z.string() }).optional(),
   /** The responses to a banned account. More calls could count against an appeal, so `--unattended` lets them wait for a person. */
   bans: z.array(z.custom<Conditions>()).default([]),
+  /** A run has only one upstream. If its method is not GET, it also gets this limit, unless its path ends with `except`. */
+  writes: z.strictObject({ limit: z.string(), except: z.string() }).optional(),
   /** A configuration file. Its first upstream takes the ordinary calls. */
   definitions: z.strictObject({
     upstreams: z.record(z.string(), z.custom<z.input<typeof upstreamSchema> & { credentials?: Credentials }>()),

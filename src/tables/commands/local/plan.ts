@@ -31,6 +31,8 @@ import { variableReader } from './variables.ts';
 export interface LocalRequest extends LocalFlags {
   /** Default: that of the preset. */
   readonly origin?: string | undefined;
+  /** Default: POST. */
+  readonly method?: string | undefined;
   /** The template of the path and the query in `--to`, as the user wrote it. */
   readonly path?: string | undefined;
   /** The headers that all calls have, as the user wrote them. */
@@ -123,7 +125,7 @@ interface PresetPart {
 }
 
 /** Takes the upstream with this origin, or else the first one. */
-function readPreset(name: string, { origin, packs }: LocalRequest): PresetPart {
+function readPreset(name: string, { origin, packs, method, path }: LocalRequest): PresetPart {
   const found = findPreset(name);
   if (found === undefined) {
     const hint = `${didYouMean(name, presetNames())}; \`sluice presets\` lists them`;
@@ -139,8 +141,10 @@ function readPreset(name: string, { origin, packs }: LocalRequest): PresetPart {
   const preset = packs ? forPacks(found, { spreads: false }) : found;
   const upstreams = Object.entries(preset.definitions.upstreams);
   const [chosen, upstream] = upstreams.find(([, { base_url }]) => base_url === origin) ?? upstreams[0]!;
+  const { writes } = preset;
+  const ofWrites = writes && method?.toUpperCase() !== 'GET' && !path?.endsWith(writes.except) ? writes.limit : null;
   const limits = Object.entries(preset.definitions.rate_limits)
-    .filter(([, limit]) => limit.upstreams?.includes(chosen))
+    .filter(([limitName, limit]) => limit.upstreams?.includes(chosen) || limitName === ofWrites)
     .map(([limitName, limit]) => [limitName, rateLimitSchema.parse(limit)] as const);
   return { name, upstream, limits };
 }

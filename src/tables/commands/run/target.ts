@@ -60,7 +60,8 @@ function localTarget(options: RunOptions): Target {
     if (to?.[name] && options[name]) throw new UsageError(`--to has a ${name} already, so leave out --${name}`);
   }
   const headers = header.filter((each) => !hasPlaceholder(each)).map(nameAndValue);
-  const plan = planLocal({ ...options, origin: to?.origin, path: to?.path, headers });
+  const method = to?.method ?? options.method;
+  const plan = planLocal({ ...options, method, origin: to?.origin, path: to?.path, headers });
   let used: readonly StoredWindow[] = [];
   const connected = (local: Local, view: ProgressView): Connection => {
     if (local.secretsWarning !== undefined && !options.again) view.say(local.secretsWarning);
@@ -69,7 +70,7 @@ function localTarget(options: RunOptions): Target {
   return {
     scope: plan.origin,
     upstream: plan.upstream,
-    method: to?.method ?? options.method,
+    method,
     path: plan.path ?? options.path,
     itemHeaders: header.filter((each) => hasPlaceholder(each)),
     maskedHeaders: Object.entries(plan.maskedHeaders).map(([name, value]) => `${name}: ${value}`),

@@ -122,3 +122,12 @@ t.test('a variable comes from the environment first, then from the file', async 
   t.same([read('A'), read('B'), variableReader({}, join(folder, 'utf16'))('B')], ['environment', 'b # b', 'wide']);
   for (const name of ['EMPTY', 'constructor']) t.throws(() => read(name), /has no value/);
 });
+
+t.test("a run spaces GitHub's writes, but neither its reads nor GraphQL", async (t) => {
+  const isSpaced = (method: string | undefined, path: string) =>
+    plan({ preset: 'github', method, path }, { GITHUB_TOKEN: 'value' }).rateLimits.has('github-content-second');
+  for (const method of [undefined, 'POST', 'PATCH', 'DELETE']) t.ok(isSpaced(method, '/repos/o/r/issues'), method);
+  t.notOk(isSpaced('GET', '/repos/o/r/issues'));
+  t.notOk(isSpaced('POST', '/graphql'));
+  t.notOk(isSpaced('POST', '/api/graphql'));
+});

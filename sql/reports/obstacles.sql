@@ -217,7 +217,8 @@ create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now t
                         'error', fn.start_of(a.error, 200), 'room', c.room, 'after_cooldown', t.ramp is not null,
                         'is_answered', coalesce(t.ramp > 1, false), 'closed_until', t.until)
        || case when fn.was_closed_by_failover(x.target) then '{"is_failover": true}'::jsonb else '{}' end
-       || case when c."is" = 'outage' and a.error is not null then fn.unreached_detail(t.job_id) else '{}' end,
+       || case when c."is" = 'outage' and a.error is not null then fn.unreached_detail(t.job_id) else '{}' end
+       || fn.throttled_in_row_detail(x.target, p_tenant, p_now),
      since => case when fn.was_closed_by_outage(x.target) and fn.has_unended_outage(x.target) then t.outage_since
                    else t.at end,
      until => case when t.until > p_now then t.until end, job_id => t.job_id,
@@ -237,7 +238,10 @@ create function fn.find_in_targets(p_lanes fn.lane_ref[], p_tenant text, p_now t
      jsonb_build_object('per_second', p.per_second, 'status', p.status, 'message', (
        select fn.start_of(a.message, 200) from fn.target('upstream', p.upstream, s.scope) t
         cross join lateral fn.evidence_of(t.job_id, p.status, p_tenant) a where p.status is not null))
-       || case when p.max_in_flight is null then '{}' else jsonb_build_object(
+       || case when p.status is null then '{}' else (
+            select fn.throttled_in_row_detail(t, p_tenant, p_now) from fn.target('upstream', p.upstream, s.scope) t) end
+       || case when p.max_in_flight is null then jsonb_build_object(
+            'could_be_even', p.status is not null and fn.could_be_even(p.upstream, s.scope)) else jsonb_build_object(
             'max_in_flight', p.max_in_flight, 'room', (select fn.calls_left(t) from fn.target('upstream', p.upstream, s.scope) t)) end,
      since => p.since, until => case when p.max_in_flight is null then p.next_at end, variant => (p.status is null)::text,
      rank => p.per_second) f

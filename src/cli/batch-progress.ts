@@ -80,10 +80,10 @@ function flowOf({ condition }: BatchProgress, nowMs: number, isIdle: boolean): F
 
 /**
  * Says a cause when it changes in more than a count, or when it returns after jobs have gone on. A pace comes and goes all the
- * time, so it is said once.
+ * time, so it is said once, and again if its cause gains a sentence with a remedy.
  */
 function causesIn(view: ProgressView): (condition: BatchProgress['condition'], flow: Flow, ended: number) => void {
-  const slowStates = new Set<string>();
+  const slowKinds = new Set<string>();
   let last = { words: '', ended: 0 };
   return (condition, flow, ended) => {
     if (flow === 'none') {
@@ -93,8 +93,10 @@ function causesIn(view: ProgressView): (condition: BatchProgress['condition'], f
       return;
     }
     if (ended !== last.ended) last = { words: '', ended };
-    if (flow === 'usual' || slowStates.has(condition.state)) return;
-    slowStates.add(condition.state);
+    if (flow === 'usual') return;
+    const kind = `${condition.state} ${condition.cause!.split('. ').length}`;
+    if (slowKinds.has(kind)) return;
+    slowKinds.add(kind);
     view.say(condition.cause!);
   };
 }

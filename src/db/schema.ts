@@ -1445,7 +1445,7 @@ export const history = sluice.table(
 
 /** The last write of each writer of the history, so that a repeated write counts once. */
 export const historyWriters = sluice.table('history_writers', {
-  /** A random id of a process, or `backlog`. */
+  /** A random id of a process, or `backlog`. `even:NAME`: the log's last hint for that upstream (sql/reports/remedies.sql). */
   writer: text('writer').primaryKey(),
   number: bigint('number', { mode: 'number' }).notNull(),
   at: instant('at').notNull(),

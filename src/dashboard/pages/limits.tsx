@@ -137,8 +137,8 @@ export function askIfCooling(condition: Condition | null | undefined): ActionPro
   if (condition?.state !== 'cooling') return undefined;
   return async () => (
     <p>
-      <Sentence text={condition.cause ?? ''} /> Calls continue by themselves after that. If you resume now, Sluice sends
-      a call at once, and the API may refuse it again.
+      <Sentence text={condition.cause ?? ''} /> Calls continue by themselves after the cooldown. If you resume now,
+      Sluice sends a call at once, and the API may refuse it again.
     </p>
   );
 }

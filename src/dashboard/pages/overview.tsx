@@ -20,7 +20,7 @@ import { Problems } from './problems.tsx';
 
 const headlines = {
   ok: ['tick', 'ok', 'All is well'],
-  notice: ['tick', 'ok', 'No action is needed'],
+  notice: ['tick', 'ok', 'Nothing is urgent'],
   failing: ['clock', 'warn', 'Some calls are failing'],
   action: ['triangle', 'bad', 'Action is needed'],
   late: ['clock', 'calm', 'Waiting for an answer from Sluice …'],

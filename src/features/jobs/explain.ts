@@ -13,6 +13,7 @@ import {
   slotAdvice,
 } from '../../engine/decisions/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
+import { remediesOf } from '../../engine/decisions/reports/remedies.ts';
 import type { CostFactors, Costs } from '../../engine/model/definitions/costs.ts';
 import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
 import type { WrittenBy } from '../../engine/model/definitions/written-by.ts';
@@ -278,7 +279,7 @@ function waitOf(obstacle: Obstacle, facts: WaitFacts): Wait | null {
   const cause = causeOf(obstacle, new Date(nowUs / 1000));
   const partitionKey = accountsOf(obstacle).only;
   const is = (kind: WaitKind, detail = cause, untilUs = usOf(obstacle.until)) =>
-    wait(kind, name || null, { partitionKey, untilUs, detail });
+    wait(kind, name || null, { partitionKey, untilUs, detail: withRemedies(detail, obstacle) });
   switch (obstacle.is) {
     case 'restored':
       return wait('upstream_paused', upstream, {
@@ -362,6 +363,11 @@ function waitOf(obstacle: Obstacle, facts: WaitFacts): Wait | null {
     case 'outcomes_unwritten':
       return null;
   }
+}
+
+function withRemedies(detail: string, obstacle: Obstacle): string {
+  const remedies = remediesOf(obstacle);
+  return remedies.length === 0 ? detail : `${detail.replace(/\.$/, '')}. ${remedies.join(' ')}`;
 }
 
 function usOf(instant: string | null): number | null {

@@ -3,6 +3,7 @@
 import { credentialsRequest } from '../../engine/decisions/credentials/credentials-request.ts';
 import { accountsOf, because, causeOf, giveUpOf, nextTryOf, timeOfDay } from '../../engine/decisions/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
+import { endpointRemedy } from '../../engine/decisions/reports/remedies.ts';
 import { lastingFailure } from '../../engine/model/jobs/connection-failure.ts';
 import { instant } from './glance.ts';
 import type { Problem } from './schemas.ts';
@@ -119,13 +120,13 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
       return { kind: 'cooling', needs_action: isLong, advice, fix: resume(obstacle) };
     }
     case 'cooldown': {
-      const advice = 'No action is needed. Calls continue automatically.';
+      const advice = adviceOnThrottles(obstacle, 'Calls continue automatically.');
       const fix = obstacle.kind === 'upstream' ? resume(obstacle) : null;
       return { kind: 'cooling', needs_action: false, advice, until: obstacle.until, fix };
     }
     case 'pace':
     case 'concurrency': {
-      const advice = 'No action is needed. Sluice raises the rate again when the API accepts more.';
+      const advice = adviceOnThrottles(obstacle, 'Sluice raises the rate again when the API accepts more.');
       return obstacle.status !== null && obstacle.busy ? { kind: 'slowed', needs_action: false, advice } : null;
     }
     case 'failing': {
@@ -144,6 +145,15 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
     case 'order':
       return null;
   }
+}
+
+function adviceOnThrottles(
+  { throttled_in_row: inRow }: ObstacleOf<'cooldown' | 'pace' | 'concurrency'>,
+  outlook: string,
+): string {
+  if (inRow === undefined) return `No action is needed. ${outlook}`;
+  const example = inRow.endpoint === null ? '' : `, such as “${inRow.endpoint}”`;
+  return `The API keeps throttling calls${example}. ${endpointRemedy(inRow)} ${outlook}`;
 }
 
 export function isLongOutage({ since, closed_until, has_failing_jobs }: ObstacleOf<'outage'>, now: Date): boolean {

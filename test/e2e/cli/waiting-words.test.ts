@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { progressIn } from '../../../src/cli/batch-progress.ts';
 import type { BatchProgress } from '../../../src/client/index.ts';
+import { endpointRemedy, evenPaceRemedy } from '../../../src/engine/decisions/reports/remedies.ts';
 import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
 import { systemClock } from '../../../src/system/clock.ts';
@@ -113,6 +114,13 @@ t.test('short waits, changing numbers and the steps of a pace fill no log', (t) 
   t.end();
 });
 
+t.test('a pace is said again when its cause gains a remedy', (t) => {
+  const { said, see } = setup();
+  for (const cause of ['Slowed.', 'Slowed. Do this.', 'Slowed.', 'Slowed. Do this.']) see('slowed', cause);
+  t.same(said, ['Slowed.', 'Slowed. Do this.']);
+  t.end();
+});
+
 t.test('short cooldowns in a row are said when no job ends', (t) => {
   const { said, see } = setup();
   for (let second = 1; second < 20; second += 1) see('cooling', 'Cooling (429: Quota spent).', { untilS: second + 1 });
@@ -127,5 +135,7 @@ t.test('a run without a service names only options that were given', (t) => {
     ownNames(target, { concurrency: 2 })('run-ab-in-flight, run-ab-60s, run-ab'),
     '--concurrency, --rate, https://api.example.com',
   );
+  const remedies = `${evenPaceRemedy('run-ab')} ${endpointRemedy({ endpoint: null, shares_cooldown: false })}`;
+  t.equal(ownNames(target, {})(`Slowed. ${remedies}`), "Slowed. --pace even can avoid the API's refusals.");
   t.end();
 });

@@ -2,6 +2,7 @@
 import type { JobState } from '../../model/jobs/job.ts';
 import { causeOf, giveUpOf, heldCause, maxCounted, nextTryOf, numberOfJobs } from './cause.ts';
 import { type Obstacle, traitsOf } from './obstacle.ts';
+import { remediesOf } from './remedies.ts';
 
 /** The gravest first. */
 export const conditionStates = [
@@ -286,7 +287,9 @@ function condition(state: Condition['state'], cause: string | null = null, until
 
 function gravest(obstacles: readonly Obstacle[], now: Date): Condition | null {
   const [first] = byGravity(obstacles, now);
-  return first === undefined ? null : conditionOf(first, now);
+  if (first === undefined) return null;
+  const shown = conditionOf(first, now)!;
+  return { ...shown, cause: [shown.cause, ...remediesOf(first, obstacles)].join(' ') };
 }
 
 /** Of two with the same state, the one that ends later is graver. */

@@ -23,6 +23,14 @@ interface Common {
   readonly job_id: string | null;
 }
 
+/** The API has throttled five calls in a row without Retry-After. */
+export interface ThrottledInRow {
+  /** The method and path of one such call. The job may be another tenant's, so only the overview shows them. null: unknown. */
+  readonly endpoint: string | null;
+  /** A limit of the upstream has `shares_cooldown`. */
+  readonly shares_cooldown: boolean;
+}
+
 /** The response that closed a target. */
 interface Evidence {
   /** `throttled`, `quota_used`, `outage`, `failover`, or the words of an operator. */
@@ -33,6 +41,7 @@ interface Evidence {
   readonly closed_until: string;
   /** The API's own words. */
   readonly message: string | null;
+  readonly throttled_in_row?: ThrottledInRow;
 }
 
 export interface Reach {
@@ -52,6 +61,7 @@ interface Paced extends PaceRate {
   readonly busy: boolean;
   /** The API's own words in its last throttle. A snapshot of an earlier release lacks them. */
   readonly message?: string | null;
+  readonly throttled_in_row?: ThrottledInRow;
 }
 
 /** The fields of each member, besides the common ones. */
@@ -109,8 +119,8 @@ interface Details {
     readonly after_cooldown: boolean;
     readonly is_answered: boolean;
   };
-  /** `until`: the next start. */
-  pace: Paced;
+  /** `until`: the next start. `could_be_even`: refusals have begun it under `"auto"`, and a limit states a rate. */
+  pace: Paced & { readonly could_be_even?: boolean };
   /** The pace limits the calls in flight instead of spacing them. `room`: the calls that may start now. */
   concurrency: Paced & { readonly max_in_flight: number; readonly room: number };
   /** A window has no room for the next job. `until`: when the first such window opens. */

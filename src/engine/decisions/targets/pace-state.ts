@@ -52,6 +52,9 @@ export const nothingLearned = {
   freed_s: null as number | null,
   /** `overlap` at the last refusal without a pace. null: it is still being counted. */
   unpaced_overlap: null as number | null,
+
+  /** Only for reports (bare-throttles.ts). */
+  bare_throttles: 0,
 };
 
 export interface PaceEvent {

@@ -2,6 +2,7 @@
 
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { amend } from '../packs/riders.ts';
+import { countBareThrottles } from './bare-throttles.ts';
 import { isOwnRefusal, isSuccess } from './blame.ts';
 import { backoffMs } from './cooldown.ts';
 import { pauseUntilS } from './pace-refusal.ts';
@@ -47,6 +48,7 @@ export function adjustPace(target: Target, calls: readonly Call[]): boolean {
   if (before.per_second === null && p.per_second !== null) target.last_start_at = nowMs + unpacedMs;
   const pauseS = refused.length === 0 ? null : pauseUntilS(p, refused.at(-1)!);
   if (pauseS !== null) target.last_start_at = Math.max(target.last_start_at ?? 0, pauseS * 1000);
+  p.bare_throttles = p.status === null ? 0 : countBareThrottles(p.bare_throttles, target, calls);
   keepPace(target, p, nowMs);
   return p.status !== null && p.lowered_s > before.lowered_s;
 }

@@ -14,6 +14,7 @@ import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
 import { messageOfRow } from '../../decisions/outcome/settle-row.ts';
 import { type Health, type HealthSign, UpstreamHealth } from '../../decisions/outcome/upstream-health.ts';
 import { jobRowsOf } from '../../decisions/packs/riders.ts';
+import { evenPaceRemedy } from '../../decisions/reports/remedies.ts';
 import { refusalKindOf } from '../../decisions/targets/blame.ts';
 import { type ClaimedJob, jobsOfCall, type Verdict } from '../../model/jobs/job.ts';
 import type { OutcomeClass } from '../../model/jobs/outcome.ts';
@@ -21,6 +22,7 @@ import type { LoweredPace } from '../../model/windows/pace-in-force.ts';
 import { describePace } from '../../model/windows/pace-in-force.ts';
 import type { FetchEnd, TokenLease } from '../tokens/token-store.ts';
 import { CallCounts } from './call-counts.ts';
+import { EvenHints } from './even-hints.ts';
 import { readFailedJobs } from './failed-jobs.ts';
 import { HeldLines } from './held-lines.ts';
 import { PaceLines } from './pace-lines.ts';
@@ -61,6 +63,7 @@ export class WorkJournal {
   readonly #options: JournalOptions;
   readonly #health = new Map<string, UpstreamHealth>();
   readonly #paces = new PaceLines();
+  readonly #evenHints = new EvenHints();
   readonly #held = new HeldLines();
   readonly #upstreams = new Set<string>();
   readonly #failedJobs: LineLimit;
@@ -81,7 +84,7 @@ export class WorkJournal {
     }
   }
 
-  /** Sets the database to read the details of failed jobs from. */
+  /** Sets the database to read the details of failed jobs and of paces from. */
   readFrom(database: Database): void {
     this.#database = database;
   }
@@ -96,6 +99,7 @@ export class WorkJournal {
 
   flush(all = false): void {
     this.#logHeld(all);
+    this.#evenHints.flush();
     for (const pace of this.#paces.flush(this.#options.clock.monotonicMs())) this.#logPace(pace);
     for (const { kind, lines } of this.#failedJobs.flush(all)) {
       this.#options.logger.warn({ upstream: kind, jobs: lines }, 'more jobs failed');
@@ -210,6 +214,7 @@ export class WorkJournal {
 
   paceLowered(pace: LoweredPace): void {
     if (this.#paces.note(pace, this.#options.clock.monotonicMs())) this.#logPace(pace);
+    void this.#proposeEven(pace);
   }
 
   itemsDecided(verdicts: Iterable<{ readonly verdict: Verdict }>): void {
@@ -277,6 +282,13 @@ export class WorkJournal {
     if (!this.#troubles.allows(pace.upstream)) return;
     const fields = { ...pace, partition_key: pace.partition_key.trim() || undefined };
     this.#options.logger.info(fields, `calls to the upstream are ${describePace(pace)}`);
+  }
+
+  async #proposeEven(pace: LoweredPace): Promise<void> {
+    const { upstream } = pace;
+    // If the database fails, a later refusal asks again.
+    const isDue = this.#database && (await this.#evenHints.isDue(this.#database, pace).catch(() => false));
+    if (isDue) this.#options.logger.info({ upstream }, evenPaceRemedy(upstream));
   }
 
   async #logFailed(jobIds: readonly string[]): Promise<void> {

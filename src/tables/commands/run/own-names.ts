@@ -1,4 +1,5 @@
 /** Without a service, the upstream and its limits have made-up names. Texts for people show the address and the options instead. */
+import { endpointRemedy } from '../../../engine/decisions/reports/remedies.ts';
 import { untrustedCertificate } from '../../../engine/model/jobs/connection-failure.ts';
 import { certificateAdvice } from '../local/error-advice.ts';
 import type { RunOptions } from './options.ts';
@@ -13,6 +14,9 @@ export function ownNames(
   const inFlight = concurrency === undefined ? 'the number of calls in flight' : '--concurrency';
   return (text) =>
     text
+      .replace(`Setting "pace": "even" on ${upstream}`, '--pace even')
+      // A run has only one endpoint.
+      .replace(` ${endpointRemedy({ endpoint: null, shares_cooldown: false })}`, '')
       .replace(names, (_name, limit?: string) => (!limit ? scope : limit === '-in-flight' ? inFlight : '--rate'))
       .replace(`${untrustedCertificate}.`, `$& ${certificateAdvice}`);
 }

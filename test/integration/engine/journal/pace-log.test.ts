@@ -4,6 +4,7 @@ import { WorkJournal } from '../../../../src/engine/io/journal/work-journal.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { Metrics } from '../../../../src/system/metrics.ts';
 import { settleRow, useClaims } from '../../../support/claims.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { testLogger } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
 
@@ -68,4 +69,46 @@ t.test('503s between successes are no failure, and 503s alone are', async (t) =>
   };
   t.same([run(false, 503, 1), run(true, 503, 10)], [false, false]);
   t.same([run(false, 500, 1), run(false, 503, 10), run(true, 503, 20)], [true, true, true]);
+});
+
+t.test('all processes together propose "even" once an hour for an upstream, and only where it can help', async (t) => {
+  const store = await useClaims(t);
+  const { database } = store;
+  const upstreams = { api: 'auto', other: 'auto', even: 'even', hourly: 'auto', capped: 'auto' };
+  for (const [upstream, pace] of Object.entries(upstreams)) {
+    await store.putUpstream(upstream, { pace });
+    const per = upstream === 'hourly' ? 3_600 : 60;
+    await store.putLimit(upstream, { limit: 100, per, by_partition: true, upstreams: [upstream] });
+    await store.addJobs({ count: 1, upstream });
+  }
+  const hinted: unknown[] = [];
+  let statements = 0;
+  /** A new process lowers the paces of many accounts. */
+  const lowerAll = async () => {
+    const { journal, lines } = setup();
+    let running = 0;
+    const query: typeof database.query = (...args) => {
+      statements += 1;
+      running += 1;
+      return database.query<never>(...args).finally(() => setImmediate(() => (running -= 1)));
+    };
+    journal.readFrom({ ...database, query });
+    for (const upstream of Object.keys(upstreams)) {
+      const pace = { upstream, per_second: 1, status: 429, max_in_flight: upstream === 'capped' ? 5 : undefined };
+      for (let n = 0; n < 100; n += 1) journal.paceLowered({ ...pace, partition_key: `account-${n}` });
+    }
+    await eventually('the end of the statements', () => running === 0);
+    hinted.push(...lines.filter(({ msg }) => /"pace": "even"/.test(String(msg))).map(({ upstream }) => upstream));
+  };
+  const age = (minutes: number) =>
+    database.query(`update sluice.history_writers set at = at - $1 * interval '1 minute'`, [minutes]);
+  await Promise.all([lowerAll(), lowerAll()]);
+  t.same(hinted.splice(0).sort(), ['api', 'other']);
+  t.equal(statements, 2 * 4, 'one for each process and upstream');
+  await age(59);
+  await lowerAll();
+  t.same(hinted, []);
+  await age(1);
+  await lowerAll();
+  t.same(hinted.sort(), ['api', 'other']);
 });

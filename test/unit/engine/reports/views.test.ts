@@ -187,3 +187,11 @@ t.test('a stop by a 402 does not blame the credentials', async (t) => {
     t.equal(cure?.label, 'Resume');
   }
 });
+
+t.test('a cooldown names "even" only for the pace of its own upstream', async (t) => {
+  const causeWith = (name: string) =>
+    unfinishedCondition('processing', jobs, [examples.cooldown, { ...examples.pace, name, could_be_even: true }], now)
+      .cause;
+  t.match(causeWith('api'), /cooling.*"even" on api/);
+  t.notMatch(causeWith('other'), /"even"/);
+});

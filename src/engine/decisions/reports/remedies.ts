@@ -1,0 +1,30 @@
+/**
+ * The sentences that say which change of the definitions can avoid the API's refusals (sql/reports/remedies.sql). They follow a
+ * cause, but are no part of it: the caller of a live call has no use for them.
+ */
+import type { Obstacle, ObstacleOf, ThrottledInRow } from './obstacle.ts';
+
+export function evenPaceRemedy(upstream: string): string {
+  return `Setting "pace": "even" on ${upstream} can avoid the API's refusals.`;
+}
+
+export function endpointRemedy({ shares_cooldown }: ThrottledInRow): string {
+  const limits = `the same limits${shares_cooldown ? ', without shares_cooldown' : ''}`;
+  return `If the API refuses only one endpoint, later items for it need an upstream of their own under ${limits}.`;
+}
+
+/**
+ * The sentences after the cause of `shown`. Jobs under a pace wait for cooldowns and full windows in turn, so these also give the
+ * remedy for a pace among `others`.
+ */
+export function remediesOf(shown: Obstacle, others: readonly Obstacle[] = []): string[] {
+  const pace = [shown, ...others].find((each) => each.is === 'pace' && each.could_be_even && belongsTo(shown, each));
+  const inRow = 'throttled_in_row' in shown ? shown.throttled_in_row : undefined;
+  return [pace && evenPaceRemedy(pace.name), inRow && endpointRemedy(inRow)].filter((each) => each !== undefined);
+}
+
+/** Whether the refusals behind a pace can explain this obstacle. Refused calls also spend the window. */
+function belongsTo(obstacle: Obstacle, { name, busy }: ObstacleOf<'pace'>): boolean {
+  if (!busy || (obstacle.kind === 'upstream' && obstacle.name !== name)) return false;
+  return obstacle.is === 'cooldown' ? obstacle.reason === 'throttled' : ['pace', 'full'].includes(obstacle.is);
+}

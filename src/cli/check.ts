@@ -6,9 +6,15 @@ import { loadSecrets } from '../config.ts';
 import { below, checkConfigFile, definitionKinds } from '../engine/decisions/definitions/check-definitions.ts';
 import type { CheckOptions } from '../engine/decisions/definitions/check-upstream.ts';
 import { expandVariables, type Variables } from '../engine/decisions/definitions/expand-variables.ts';
+import { findUnspread } from '../engine/decisions/definitions/unspread.ts';
 import { repeatRisk } from '../engine/decisions/outcome/effect.ts';
 import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
-import { retryPolicySchema, type Upstream, upstreamSchema } from '../engine/model/definitions/definitions.ts';
+import {
+  rateLimitSchema,
+  retryPolicySchema,
+  type Upstream,
+  upstreamSchema,
+} from '../engine/model/definitions/definitions.ts';
 import { soundFields } from '../engine/model/definitions/sound-fields.ts';
 import { strictIssuesOfFile } from '../features/definitions/strict-mode.ts';
 import { findWarnings, type WarningOptions } from '../features/definitions/warnings.ts';
@@ -57,9 +63,18 @@ export function checkCommand(): Command {
 
 function warningsOfFile(file: unknown, options: WarningOptions): Issue[] {
   const entriesOf = (byName: unknown) => Object.entries(membersOf(byName));
+  const even = entriesOf(membersOf(file).upstreams).filter(([, given]) => membersOf(given).pace === 'even');
+  const limits = entriesOf(membersOf(file).rate_limits).flatMap(([name, given]) => {
+    const { data } = rateLimitSchema.safeParse(given);
+    return data === undefined ? [] : [[name, data] as const];
+  });
+  const unspread = findUnspread(
+    even.map(([name]) => ({ name })),
+    new Map(limits),
+  );
   const ofDefinitions = definitionKinds.flatMap((kind) =>
     entriesOf(membersOf(file)[kind]).flatMap(([name, given]) =>
-      below([kind, name], findWarnings(kind, given, options)),
+      below([kind, name], findWarnings(kind, given, { ...options, unspread: unspread.get(`${kind}/${name}`) })),
     ),
   );
   const ofAccounts = entriesOf(membersOf(file).accounts).flatMap(([upstream, accounts]) =>

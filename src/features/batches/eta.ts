@@ -11,6 +11,7 @@ import { type PackLimit, sumsItems } from '../../engine/decisions/items/count-ca
 import { hasEta, type Obstacle } from '../../engine/decisions/reports/obstacle.ts';
 import type { WindowSize } from '../../engine/io/windows/account-sizes.ts';
 import type { CostFactors } from '../../engine/model/definitions/costs.ts';
+import { givesRate } from '../../engine/model/definitions/stated-rate.ts';
 import { lastStartUs, type PaceInForce } from '../../engine/model/windows/pace-in-force.ts';
 import {
   emptyWindow,
@@ -297,7 +298,7 @@ function gatesOver(lane: BatchLane, facts: EtaFacts, turns: Map<string, Turns>):
         opensUs: (fromUs, work) => admittedUs(state, rule, fromUs, inPieces(work, name, facts), observed),
         shared,
       });
-      if (rule.per <= longestEvenSeconds && lane.isEven) {
+      if (lane.isEven && givesRate(rule)) {
         gates.push({ name, opensUs: spread({ per_second: rule.limit / rule.per, next_us: null }), shared });
       }
     }
@@ -343,9 +344,6 @@ function withinQuotaUs(
   );
   return Math.max(fromUs, untilUs) + Math.floor((later - 1) / size) * periodUs + ((later - 1) % size) * gapUs;
 }
-
-/** `"pace": "even"` follows only limits with this period or a shorter one. */
-const longestEvenSeconds = 60;
 
 /** Removes the error of floating point, because 3.0000000001 calls would need a fourth period. */
 export function withoutNoise(figure: number): number {

@@ -16,6 +16,7 @@ import { readCredentialStates } from '../../engine/io/definitions/credential-sta
 import { fieldsOf, filedNameOf, readFiled, releaseOthers } from '../../engine/io/definitions/filed-definitions.ts';
 import { allowPathSecrets } from '../../engine/io/definitions/new-features.ts';
 import type { Actor } from '../../engine/io/definitions/pauses.ts';
+import { readUnspread } from '../../engine/io/definitions/read-unspread.ts';
 import { readAllStored, readDefinitions, readStored } from '../../engine/io/definitions/stored-definitions.ts';
 import { asRead } from '../../engine/io/definitions/write-definitions.ts';
 import { resumeLanesOfUpstream } from '../../engine/io/jobs/stopped-lanes.ts';
@@ -75,7 +76,7 @@ const actor: Actor = { by: 'config file', reason: null };
  * `invalid_definition` with every error and its JSON pointer.
  */
 export async function applyConfigFile(deps: DefinitionDependencies, json: unknown): Promise<FileReport> {
-  const { applied, accounts, left } = await change(deps, async (client, reach) => {
+  const { applied, accounts, left, unspread } = await change(deps, async (client, reach) => {
     refuseFile(checkDefinitions(json, await readKnown(client, json), { secrets: deps.secrets }));
     const application: Application = { deps, client, file: json as ConfigFile, applied: [], refused: [] };
     const before = await readDefinitions(client, 'upstreams', Object.keys(application.file.upstreams ?? {}));
@@ -83,13 +84,15 @@ export async function applyConfigFile(deps: DefinitionDependencies, json: unknow
     refuseFile(application.refused);
     await guardPlainText(application, before);
     const accounts = await applyAccounts(application);
-    return { applied: application.applied, accounts, left: await readLeftDefinitions(client) };
+    const limits = await readDefinitions(client, 'rate_limits', Object.keys(application.file.rate_limits ?? {}));
+    const unspread = await readUnspread(client, Object.keys(application.file.upstreams ?? {}), [...limits.values()]);
+    return { applied: application.applied, accounts, left: await readLeftDefinitions(client), unspread };
   });
   await publishAccounts(deps, accounts);
   const report: FileReport = { created: [], overwritten: [], kept: [] };
   for (const { kind, path, given, names, fate, changed, difference } of applied) {
     // Also for a definition that is unchanged, which an earlier release may have stored without these warnings.
-    warnOfRisks(deps, kind, given, names);
+    warnOfRisks({ ...deps, unspread: unspread.get(path.join('/')) }, kind, given, names);
     const definition = jsonPointer(path);
     report[fate].push(definition);
     // The new definition may correct the cause of a stop.

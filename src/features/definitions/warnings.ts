@@ -28,13 +28,15 @@ export interface WarningOptions {
   readonly secrets?: ReadonlySet<string> | undefined;
   /** undefined: every secret counts as set. */
   readonly readSecret?: ((name: string) => string | undefined) | undefined;
+  /** What `unspread.ts` has found for this definition. */
+  readonly unspread?: readonly string[] | undefined;
 }
 
 type Check = (definition: unknown, options: WarningOptions) => Issue[];
 
 const checks: Readonly<Record<FiledKind, readonly Check[]>> = {
-  upstreams: [repeatWarnings, addressWarnings, lengthWarnings, secretWarnings, packWarnings],
-  rate_limits: [limitWarnings],
+  upstreams: [repeatWarnings, addressWarnings, lengthWarnings, secretWarnings, packWarnings, unspreadAt('/pace')],
+  rate_limits: [limitWarnings, unspreadAt('/limit')],
   queues: [],
   accounts: [accountWarnings, lengthWarnings],
 };
@@ -136,6 +138,15 @@ function limitWarnings(definition: unknown): Issue[] {
     warnings.push({ pointer: '/algorithm', code: 'starved_packs', message });
   }
   return warnings;
+}
+
+function unspreadAt(pointer: string): Check {
+  return (_definition, { unspread = [] }) => {
+    if (unspread.length === 0) return [];
+    const names = unspread.length === 1 ? unspread[0] : `${unspread[0]} and ${unspread.length - 1} more`;
+    const message = `"pace": "even" spreads no call to ${names}, because no limit of a minute or less covers all its queues and replicas. If the API refuses bursts, give the upstream a second limit with "per": 60 and the calls that the API accepts in a minute`;
+    return [{ pointer, code: 'unspread_calls', message }];
+  };
 }
 
 export function ignoresBurst({ burst = 0, algorithm, scope }: Partial<RateLimit>): boolean {

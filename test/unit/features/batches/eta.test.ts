@@ -302,3 +302,9 @@ t.test('a million jobs in a thousand lanes are worked out at once', (t) => {
   t.ok(Math.abs(end[0] - alone[0]) < 2, `${end[0]} s is what one lane with all of it takes, ${alone[0]} s`);
   t.end();
 });
+
+t.test('a limit of each process gives an even pace no rate', async (t) => {
+  const narrow = { limit: 100, per: 60, algorithm: 'token_bucket', burst: 100, scope: 'process' };
+  const endUs = (isEven: boolean) => projectEnd(facts([lane({ count: 50, isEven })], { narrow }))!.atUs;
+  t.equal(endUs(true), endUs(false));
+});

@@ -9,6 +9,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'Reading the file:': ['sheet', 'rows', 'header-row', 'delimiter', 'decimal', 'encoding', 'format'],
   'Without a service:': [
     'rate',
+    'pace',
     'preset-limit',
     'packs',
     'pack',

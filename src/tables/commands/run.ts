@@ -25,7 +25,7 @@ import { batchName, defaultsOf } from './submission-options.ts';
 const help = `
 Examples:
   sluice run customers.csv --to 'PATCH https://api.example.com/customers/{id}' \\
-    --header 'Authorization: Bearer \${CRM_TOKEN}' --rate 20/s --add new_id=/id --out result.csv
+    --header 'Authorization: Bearer \${CRM_TOKEN}' --rate 20/s --pace even --add new_id=/id --out result.csv
   sluice run calls.ndjson --upstream stripe --path /v1/charges --out answers.ndjson
 
 With --to or --preset, run needs no service. Otherwise it uses the service at --url.
@@ -90,6 +90,7 @@ export async function runFile(
 ): Promise<Report> {
   checkOptions(options);
   const target = targetOf(options);
+  for (const warning of target.warnings) view.say(warning);
   const { scope } = target;
   const input = await openInput(file, options, target, signal);
   const defaults = defaultsFor(input, target, options);

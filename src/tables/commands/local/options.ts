@@ -3,7 +3,12 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { integerOption } from '../../../cli/integer-option.ts';
 import { durationMs } from '../../../engine/decisions/outcome/duration.ts';
 import { largestCost } from '../../../engine/model/definitions/costs.ts';
-import { maxPeriodSeconds, maxTimeoutMs } from '../../../engine/model/definitions/definitions.ts';
+import {
+  maxPeriodSeconds,
+  maxTimeoutMs,
+  type Upstream,
+  upstreamSchema,
+} from '../../../engine/model/definitions/definitions.ts';
 
 export interface Rate {
   readonly limit: number;
@@ -15,6 +20,7 @@ export type PresetLimit = readonly [name: string, size: number];
 
 export interface LocalFlags {
   readonly rate?: readonly Rate[] | undefined;
+  readonly pace?: Upstream['pace'] | undefined;
   readonly concurrency?: number | undefined;
   /** Milliseconds. */
   readonly timeout?: number | undefined;
@@ -46,6 +52,12 @@ export function localOptions(command: Command): Command {
       '--rate <n/period>',
       'at most so many calls, such as 20/s, 600/min, 190/10s or 10000/day; can be repeated',
       (text: string, before: readonly Rate[] = []) => [...before, parseRate(text)],
+    )
+    .addOption(
+      new Option(
+        '--pace <when>',
+        "even: spread all calls at a --rate of a minute or less; auto: only after refusals (default: auto, or the preset's)",
+      ).choices(upstreamSchema.shape.pace.unwrap().options),
     )
     .option('--concurrency <n>', 'at most so many calls at a time (default: 32)', integerOption(1, maxInFlight))
     .option(

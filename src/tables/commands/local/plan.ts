@@ -3,6 +3,7 @@
 import { UsageError } from '../../../cli/run-client-command.ts';
 import type { Environment } from '../../../config/variables.ts';
 import { inheritedEnvironment } from '../../../config.ts';
+import { findUnspread } from '../../../engine/decisions/definitions/unspread.ts';
 import { largestCost } from '../../../engine/model/definitions/costs.ts';
 import {
   type RateLimit,
@@ -51,6 +52,8 @@ export interface LocalPlan {
   readonly presetEntries: number;
   readonly terms: RunTerms;
   readonly rateLimits: ReadonlyMap<string, RateLimit>;
+  /** For people, in the words of the options. */
+  readonly warnings: readonly string[];
   readonly secrets: ReadonlyMap<string, string>;
   readonly secretVersions: readonly SecretVersion[];
   readonly concurrency: number;
@@ -58,6 +61,8 @@ export interface LocalPlan {
   readonly environment: Environment;
 }
 
+const unspreadWarning =
+  'warning: --pace even spreads no call, because no limit has a period of a minute or less. If the API refuses bursts, add --rate N/min with the calls that it accepts in a minute';
 const usualConcurrency = 32;
 const calendarSeconds = { hour: 3_600, day: 86_400, month: 2_678_400 };
 
@@ -83,6 +88,7 @@ export function planLocal(request: LocalRequest, environment: Environment = inhe
     rate_headers: rate.length === 0 ? 'auto' : 'off',
     ...preset?.upstream,
     ...(onUnknown === undefined ? {} : { on_unknown: onUnknown }),
+    ...(request.pace === undefined ? {} : { pace: request.pace }),
     ...(timeout === undefined ? {} : { timeout_ms: timeout }),
     // Neither changes for an origin, because that would hold its unfinished jobs.
     base_url: origin,
@@ -94,6 +100,7 @@ export function planLocal(request: LocalRequest, environment: Environment = inhe
     allow_private_addresses: true,
   });
   const limits = limitsOf(upstream, rate, concurrency, resizeLimits(preset, request.presetLimit ?? [], rate));
+  const isUnspread = definition.pace === 'even' && findUnspread([{ name: upstream }], limits).size > 0;
   return {
     origin,
     upstream,
@@ -106,6 +113,7 @@ export function planLocal(request: LocalRequest, environment: Environment = inhe
       expectation: expect.length === 0 ? undefined : { pointers: expect, ownRules: rules.length },
     },
     rateLimits: limits,
+    warnings: isUnspread ? [unspreadWarning] : [],
     secrets: new Map([...secrets, ...versions.map((name) => [name, ''] as const)]),
     secretVersions: [
       version,

@@ -79,6 +79,7 @@ const withoutService: Partial<Record<Name, string>> = {
   presetLimit: 'A service has its limits in its definitions',
   packs: 'A service has packs in the definition of the upstream',
   pack: 'A service has packs in the definition of the upstream',
+  pace: 'A service has pace in the definition of the upstream',
   timeout: 'A service has timeout_ms in the definition of the upstream',
   onUnknown: 'A service has on_unknown in the definition of the upstream',
   rule: 'A service has its rules in the definition of the upstream',

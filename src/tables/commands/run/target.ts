@@ -29,6 +29,8 @@ export interface Target {
   readonly maskedHeaders: readonly string[];
   /** false: the calls are known to share no packs. */
   readonly mayPack: boolean;
+  /** About the options. They are no doubts, so `--strict` goes on. */
+  readonly warnings: readonly string[];
   /** Sends and stores nothing. Without a service, it knows the used quota only after `look`. */
   forecast(calls: Calls, defaults: LineDefaults, signal: AbortSignal): Promise<Forecast>;
   connect(view: ProgressView, signal: AbortSignal): Promise<Connection>;
@@ -75,6 +77,7 @@ function localTarget(options: RunOptions): Target {
     itemHeaders: header.filter((each) => hasPlaceholder(each)),
     maskedHeaders: Object.entries(plan.maskedHeaders).map(([name, value]) => `${name}: ${value}`),
     mayPack: plan.definition.packs !== undefined,
+    warnings: plan.warnings,
     async forecast(calls, defaults) {
       const forecast = await forecastLocal(plan, calls, defaults, used);
       const rate = forecast.limitedBy?.startsWith(plan.upstream) && plan.rateLimits.get(forecast.limitedBy);
@@ -121,6 +124,7 @@ function serviceTarget({ url, tenant, upstream, method, path, header = [] }: Run
     itemHeaders: header,
     maskedHeaders: [],
     mayPack: true,
+    warnings: [],
     forecast: async (calls, defaults, signal) =>
       forecastOf(calls, client, defaults, await invalidItems(calls, defaults), signal),
     async connect(view, signal) {

@@ -76,3 +76,26 @@ t.test('a killed run continues only with its own command, and leaves no secret a
     t.equal(statSync(join(run.folder, '.sluice/run/postgres', path)).mode & 0o077, 0, `${path} is closed to others`);
   }
 });
+
+t.test('--pace even spreads the calls of one run, and warns if it has no rate', async (t) => {
+  const run = await tableRun(t, builtFile('main.js'));
+  const look = (...args: string[]) => run.start(['--dry-run', '--strict', ...args]).ended;
+  run.writeRows(1, 51);
+  const even = await look('--rate', '100/min', '--pace', 'even');
+  t.match(even.stdout, containing('expected time: 30 s'));
+  t.notMatch(even.stderr, /warning/);
+  t.match((await look('--rate', '100/min')).stdout, containing('expected time: 1 s'));
+  t.match(
+    await look('--rate', '1200/5min', '--pace', 'even'),
+    strictly({ code: 0, stdout: containing('expected time: 1 s'), stderr: /warning: --pace even spreads no call/ }),
+  );
+
+  // A pace of one call a minute must not outlast its run.
+  run.writeRows(1, 1);
+  t.equal((await run.start(['--rate', '1/min', '--pace', 'even']).ended).code, 0);
+  run.writeRows(1, 9);
+  const unspread = await run.start(['--rate', '9/hour', '--pace', 'even', '--strict']).ended;
+  t.equal(unspread.code, 0);
+  t.equal(unspread.stderr.match(/spreads no call/g)?.length, 1);
+  t.equal(run.calls.length, 9, 'no row is sent twice');
+});

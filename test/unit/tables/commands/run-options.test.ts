@@ -40,6 +40,12 @@ t.test('a held row cannot be both done and sent again, and --again takes no deci
   t.throws(() => check('--again', '--columns', 'same'), /leave out --columns/);
 });
 
+t.test('--pace takes the paces of an upstream, and needs a run without a service', async (t) => {
+  t.equal(parse('a.csv', '--pace', 'even').pace, 'even');
+  t.throws(() => parse('a.csv', '--pace', 'slow'), /auto, even, off/);
+  t.throws(() => checkOptions(parse('a.csv', '--dry-run', '--pace', 'even')), /--pace needs --to or --preset/);
+});
+
 t.test('only a dry run needs no --out', async (t) => {
   t.doesNotThrow(() => checkOptions(parse('a.csv', '--dry-run')));
   t.throws(() => checkOptions(parse('a.csv')), /--out is missing/);

@@ -5,7 +5,7 @@ import type { GetPresetsData } from '../../client/api-types.ts';
 import { Loaded } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { link } from '../route.ts';
-import { ApiStep } from './api-step.tsx';
+import { ApiStep, Notes } from './api-step.tsx';
 import { useForm } from './form.tsx';
 import { QuotaStep } from './quota-step.tsx';
 import { mainName, type Stored } from './store-plan.ts';
@@ -72,6 +72,7 @@ export function FirstRun() {
         {step.value === 1 && <QuotaStep form={forms.quota} stored={stored} back={button('Back', 0)} next={goTo(2)} />}
         {step.value === 2 && (
           <>
+            <Notes title="Warnings" notes={stored.value.warnings ?? []} />
             <p>
               Choose a call that changes nothing. It goes to{' '}
               <code>{stored.value.upstreams.get(upstream!)!.base_url as string}</code>.

@@ -6,10 +6,11 @@ import { duration } from '../format.ts';
 import { namesIn } from '../read-page.ts';
 import { Notes } from './api-step.tsx';
 import { rateLimits } from './definitions.ts';
+import { evenPaceHint } from './even-pace.ts';
 import { Field } from './field.tsx';
 import { Form, type FormState, InvalidInput, issuesOf } from './form.tsx';
 import { numberIn } from './members.ts';
-import { mainName, put, remove, type Stored } from './store-plan.ts';
+import { mainName, put, remove, type Stored, storePace } from './store-plan.ts';
 
 interface QuotaStepProps {
   readonly form: FormState;
@@ -40,6 +41,7 @@ function OwnQuota({ form, stored, back, next }: QuotaStepProps) {
       const body = { limit: quotaIn(limit, '/limit'), per: Number(per), upstreams: [upstream] };
       await put(stored, 'limits', own ?? (await freeLimitName(upstream)), body);
     } else if (own !== undefined) await remove(stored, 'limits', own);
+    await storePace(stored, !unknown && isEven(form));
     next();
   };
   return (
@@ -50,6 +52,7 @@ function OwnQuota({ form, stored, back, next }: QuotaStepProps) {
           <Field form={form} name="/per" kind="choice" label="Per" options={periods} initial={usualPeriod} />
         </div>
       )}
+      {!unknown && <EvenPace form={form} />}
       <Field
         form={form}
         name="/unknown"
@@ -76,6 +79,7 @@ function PresetQuota({ form, stored, back, next }: QuotaStepProps) {
         throw new InvalidInput(...issuesOf(error).map(({ message }) => ({ pointer, message })));
       });
     }
+    await storePace(stored, isEven(form));
     next();
   };
   return (
@@ -91,9 +95,20 @@ function PresetQuota({ form, stored, back, next }: QuotaStepProps) {
           initial={String(limit[figureOf(limit)])}
         />
       ))}
+      <EvenPace form={form} />
       <Notes title="Not confirmed" notes={stored.value.preset!.unconfirmed} />
     </Form>
   );
+}
+
+function EvenPace({ form }: { readonly form: FormState }) {
+  return (
+    <Field form={form} name="/pace" kind="tick" initial="on" label="Spread the calls evenly" hint={evenPaceHint} />
+  );
+}
+
+function isEven({ typed }: FormState): boolean {
+  return typed.value['/pace'] !== '';
 }
 
 function periodOf({ limit, per, calendar }: RateLimit): string {

@@ -6,13 +6,15 @@ import type { Signal } from '@preact/signals';
 import type { Preset, Upstream } from '../../client/api-types.ts';
 import { call } from '../api.ts';
 import { namesIn } from '../read-page.ts';
-import { isNotFound, pathOf, rateLimits, upstreams } from './definitions.ts';
+import { isNotFound, pathOf, rateLimits, type Saved, upstreams } from './definitions.ts';
 import { InvalidInput } from './form.tsx';
 import type { Definition } from './merge.ts';
 import type { Plan } from './plan.ts';
 
 export interface Stored extends Plan {
   readonly preset?: Preset | undefined;
+  /** About the upstreams, under their limits. */
+  readonly warnings?: readonly string[];
 }
 
 type Kind = keyof Plan;
@@ -63,6 +65,16 @@ async function isPaused(upstream: string): Promise<boolean> {
 export async function put(stored: Signal<Stored>, kind: Kind, name: string, body: Definition): Promise<void> {
   const definition = await call<Definition>('PUT', pathOf(collections[kind], name), { body });
   stored.value = { ...stored.value, [kind]: new Map(stored.value[kind]).set(name, definition) };
+}
+
+/** Call it when the limits are stored, because the warnings depend on them. Unless `isEven`, the pace of the plan applies. */
+export async function storePace(stored: Signal<Stored>, isEven: boolean): Promise<void> {
+  const warnings: string[] = [];
+  for (const [name, { pace }] of stored.value.upstreams) {
+    const saved = await call<Saved>('PATCH', pathOf(upstreams, name), { body: { pace: isEven ? 'even' : pace } });
+    warnings.push(...(saved.warnings ?? []));
+  }
+  stored.value = { ...stored.value, warnings: [...new Set(warnings)] };
 }
 
 export async function remove(stored: Signal<Stored>, kind: Kind, name: string): Promise<void> {

@@ -4,6 +4,7 @@ import { link } from '../route.ts';
 import { Grant } from './credentials.tsx';
 import { upstreams } from './definitions.ts';
 import { Create, Delete, Edit, type Kind } from './editor.tsx';
+import { evenPaceHint } from './even-pace.ts';
 import { useForm } from './form.tsx';
 import { TestCall } from './test-call.tsx';
 import { proposedTrySeconds, tryForLook } from './try-for.ts';
@@ -30,6 +31,17 @@ const kind: Kind = {
       label: 'Allow live calls',
       kind: 'tick',
       hint: 'A program can then use /gateway/NAME of Sluice as the base URL of its SDK.',
+    },
+    {
+      member: 'pace',
+      label: 'Spread the calls evenly',
+      kind: 'choice',
+      options: [
+        ['even', 'from the first call'],
+        ['auto', 'after the API refuses calls'],
+        ['off', 'never'],
+      ],
+      hint: evenPaceHint,
     },
     {
       member: 'idempotency_header',
@@ -60,6 +72,7 @@ const kind: Kind = {
 /** The service's default is an idempotency header, which would let it repeat a POST at an API that ignores the header. */
 const initial = {
   idempotency_header: null,
+  pace: 'even',
   accounts: 'optional',
   account_secrets: [],
   timeout_ms: 15_000,

@@ -121,7 +121,7 @@ t.test('the first run leads by keyboard past a wrong token to the answer of a te
   t.equal(await page.locator('.result').getByText('Run a table').getAttribute('href'), '#/run?upstream=api');
   t.match(
     await ask('GET', '/admin/upstreams/api'),
-    strictly({ idempotency_header: null, credentials: { type: 'header' } }),
+    strictly({ idempotency_header: null, pace: 'even', credentials: { type: 'header' } }),
   );
   t.match((await ask('GET', '/admin/rate-limits')).items, strictly([{ limit: 100, per: 60, upstreams: ['api'] }]));
 });
@@ -144,6 +144,7 @@ t.test('a preset gets its token as credentials, and never replaces a definition'
   await field('Repeat a call whose answer was lost').uncheck();
   await field('Name').fill('model');
   await page.keyboard.press('Enter');
+  await field('Spread the calls evenly').uncheck();
   await field('model-requests, per minute').fill('50');
   await page.keyboard.press('Enter');
   for (const [path, status] of [
@@ -159,12 +160,31 @@ t.test('a preset gets its token as credentials, and never replaces a definition'
     ((await ask('GET', '/v1/jobs')) as { items: unknown[] }).items[0],
     strictly({ path: '/busy', state: 'cancelled' }),
   );
-  t.match(await ask('GET', '/admin/upstreams/model'), strictly({ on_unknown: null }));
+  t.match(await ask('GET', '/admin/upstreams/model'), strictly({ on_unknown: null, pace: 'auto' }));
   t.match(api.log.requests.at(-1)!.headers, strictly({ 'x-api-key': 'a$&b', 'anthropic-version': /\d/ }));
   t.match(
     await ask('GET', '/admin/rate-limits/model-requests'),
     strictly({ limit: 50, burst: 49, upstreams: ['model'] }),
   );
+});
+
+t.test('the first run warns of an even pace without a rate, and sets none without a quota', async (t) => {
+  await page.goto(`${url}/#/start`);
+  await page.reload();
+  await field('Address').fill('https://hourly.test');
+  await page.keyboard.press('Enter');
+  await field('Per').selectOption('3600');
+  await field('Calls').fill('100');
+  await page.keyboard.press('Enter');
+  await sees(/spreads no call to hourly/);
+  await check(t, 'unspread');
+  await press('Back');
+  await field('I do not know the quota').check();
+  await press('Continue');
+  await field('Path').waitFor();
+  t.equal(await page.getByText(/spreads no call/).count(), 0);
+  t.equal((await ask('GET', '/admin/upstreams/hourly')).pace, 'auto');
+  await fetch(`${url}/admin/upstreams/hourly`, { method: 'DELETE' });
 });
 
 t.test('an edit keeps the credentials, the other fields and what others have changed meanwhile', async (t) => {
@@ -306,10 +326,11 @@ t.test('a new upstream has no idempotency header, and a limit can change its alg
     await page.locator('.error').getByText(error).waitFor();
     t.match(await errorAt('Name'), containing(error));
   }
+  await check(t, 'new-upstream');
   await field('Name').fill('crm');
   await page.keyboard.press('Enter');
   await sees('Created crm.');
-  t.hasStrict(await ask('GET', '/admin/upstreams/crm'), { retry: { for_s: 86_400 } });
+  t.hasStrict(await ask('GET', '/admin/upstreams/crm'), { pace: 'even', retry: { for_s: 86_400 } });
   t.match(await ask('GET', '/admin/upstreams/crm'), strictly({ idempotency_header: null }));
 
   await page.goto(`${url}/#/new/limit`);
@@ -322,7 +343,7 @@ t.test('a new upstream has no idempotency header, and a limit can change its alg
   await check(t, 'new-limit');
   await field('crm').check();
   await field('Name').press('Enter');
-  await sees('Created daily.');
+  await sees(/Created daily. Warning: .* spreads no call to crm/);
   const path = '/admin/rate-limits/daily';
   t.match(await ask('GET', path), strictly({ limit: 500, calendar: 'day', upstreams: ['crm'] }));
 
@@ -352,7 +373,7 @@ t.test('a saved upstream keeps its lookups, and the page of a job shows its doub
   await others.fill(JSON.stringify({ ...JSON.parse(await others.inputValue()), key_ttl_s: 600 }));
   await field('Address').press('Enter');
   await sees('Saved searched.');
-  t.hasStrict(await ask('GET', path), { lookups, key_ttl_s: 600 });
+  t.hasStrict(await ask('GET', path), { lookups, key_ttl_s: 600, pace: 'auto' });
 
   const item = { idempotency_key: 'order-1', upstream: 'searched', path: '/orders', body: { ref: 'order-1' } };
   const { items } = await ask('POST', '/v1/batches', { items: [item] });

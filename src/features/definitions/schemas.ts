@@ -23,6 +23,7 @@ const putUpstreamSchema = upstreamSchema.extend({ credentials: putCredentialsSch
       idempotency_header: 'Idempotency-Key',
       allow_private_addresses: true,
       retry: { for_s: 86_400 },
+      pace: 'even',
     },
   ],
 });

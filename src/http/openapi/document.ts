@@ -19,7 +19,8 @@ const description = [
   '',
   '1. **Declare an upstream**, the API to call: `PUT /admin/upstreams/{name}`. ' +
     'If the API has no idempotency keys, write `"idempotency_header": null`.',
-  '2. **Declare a limit** for it: `PUT /admin/rate-limits/{name}`.',
+  '2. **Declare a limit** for it: `PUT /admin/rate-limits/{name}`. ' +
+    'Many APIs refuse bursts, so give the upstream `"pace": "even"`.',
   '3. **Submit** the calls: `POST /v1/batches`.',
   '   ```json',
   '   { "defaults": { "upstream": "practice", "method": "POST", "path": "/charges" },',

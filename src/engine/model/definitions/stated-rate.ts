@@ -1,5 +1,5 @@
 /**
- * Which rate limits give `"pace": "even"` its rate. `fn.stated_rate` applies this rule to calls, and this file to definitions that
+ * Which rate limits give `"pace": "even"` its rate. `fn.stated_pace` applies this rule to calls, and this file to definitions that
  * need not be stored. test/integration/features/definitions/unspread.test.ts holds the two together.
  */
 import type { RateLimit } from './definitions.ts';

@@ -1,6 +1,6 @@
 /**
- * A reporter for tap: a line for each suite, each failure, and the totals. Outside a terminal, tap's own reporters print every
- * assertion, or a new frame for each. `.tap/test-results` has the whole output.
+ * A reporter for tap: a line for each suite, each failure, the slowest files, and the totals. Outside a terminal, tap's own
+ * reporters print every assertion, or a new frame for each. `.tap/test-results` has the whole output.
  */
 import { Transform } from 'node:stream';
 import { Parser } from 'tap-parser';
@@ -8,16 +8,23 @@ import { stringify } from 'yaml';
 
 /** One bug can fail thousands of assertions. */
 const maxFailuresShown = 30;
+const slowestShown = 20;
 
 export default class Reporter extends Transform {
   #parser = new Parser();
   #counts = { passed: 0, failed: 0, skipped: 0 };
   #failedBeforeSuite = 0;
   #seen = new WeakSet();
+  /** The seconds of each file, from the comments of `runSuite`. */
+  #seconds = new Map();
 
   constructor() {
     super();
     this.#parser.on('result', (result) => this.#count(result));
+    this.#parser.on('line', (line) => {
+      const [, path, seconds] = /^ *# (\S+\.test\.ts) \(([\d.]+) s\)$/.exec(line.trimEnd()) ?? [];
+      if (path !== undefined) this.#seconds.set(path, Number(seconds));
+    });
     this.#parser.on('assert', (suite) => {
       // A process can fail although none of its assertions has.
       if (!suite.ok && this.#counts.failed === this.#failedBeforeSuite) this.#count(suite);
@@ -47,6 +54,9 @@ export default class Reporter extends Transform {
       this.push('No test has run. `--grep` matches the titles of top-level tests.\n');
       process.exitCode = 1;
     }
+    const slowest = [...this.#seconds].sort(([, a], [, b]) => b - a).slice(0, slowestShown);
+    if (slowest.length > 0) this.push('\nSlowest files:\n');
+    for (const [path, seconds] of slowest) this.push(`${seconds.toFixed(0).padStart(5)} s  ${path}\n`);
     const totals = Object.entries(this.#counts).map(([name, count]) => `${count} ${name}`);
     done(null, `\nTotal: ${totals.join(', ')}\nTime: ${Math.round(process.uptime())} s\n`);
   }

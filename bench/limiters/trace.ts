@@ -7,8 +7,8 @@ export interface Trace {
   readonly refused: readonly number[];
 }
 
-/** The first call comes a moment after the start, and the last second of the log must be whole. So callers go on for this long. */
-export const overtimeMs = 1000;
+/** The first call of a new fleet can come seconds after the start, and the last second of the log must be whole. So callers go on for this long. */
+export const overtimeMs = 3000;
 
 /** @param startMs by the server's clock, if second 0 must not begin later than this */
 export function traceOf(log: readonly LoggedCall[], seconds: number, startMs = Infinity): Trace {

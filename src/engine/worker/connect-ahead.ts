@@ -67,7 +67,7 @@ export class ConnectAhead {
   during<T>(job: ClaimedJob, upstreamVersion: number | undefined, wait: Promise<T>): Promise<T> {
     const watched = this.#watched.get(keyOf(job));
     return watched !== undefined && watched.upstreamVersion === upstreamVersion
-      ? wait.finally(watched.spares.book())
+      ? wait.finally(watched.spares.book(job.writeGapMs !== null))
       : wait;
   }
 

@@ -12,6 +12,8 @@ import type { Clock } from '../../../system/clock.ts';
 
 /** A faster handshake fits into the shortest permit. */
 const minHandshakeMs = 15;
+/** A call that keeps a gap connects only after it, so each longer handshake would widen that gap. */
+const minHandshakeInGapMs = 1;
 /** More than a burst of calls has, because its handshakes delay each other. */
 const recentHandshakes = 64;
 /** How long an open connection may wait for its first request. */
@@ -58,9 +60,7 @@ export class SpareConnections {
 
   /** The fastest of the recent handshakes. null: spare connections are of no use now. */
   get handshakeMs(): number | null {
-    if (!this.#isWanted || this.#hasGivenUp || this.#isClosed || this.#handshakesMs.length === 0) return null;
-    const fastestMs = Math.min(...this.#handshakesMs);
-    return fastestMs < minHandshakeMs ? null : fastestMs;
+    return this.#savesMs(minHandshakeMs) ? Math.min(...this.#handshakesMs) : null;
   }
 
   /** Prepares for this many more calls. A surplus is closed only at the second time, because admitted calls may be on their way. */
@@ -71,11 +71,12 @@ export class SpareConnections {
   }
 
   /** Prepares for a call that surely comes. Returns the function that ends its wait. */
-  book(): () => void {
+  book(keepsGap = false): () => void {
     this.booked += 1;
     this.#hasGivenUp = false;
     for (const spare of this.#spares) spare.isAbandoned = false;
-    if (this.handshakeMs !== null) this.#openFor(this.booked);
+    const minMs = keepsGap ? minHandshakeInGapMs : minHandshakeMs;
+    if (this.#savesMs(minMs)) this.#openFor(this.booked, minMs);
     return () => {
       this.booked -= 1;
     };
@@ -107,12 +108,18 @@ export class SpareConnections {
   }
 
   /** Returns how many spare connections these calls need. */
-  #openFor(calls: number): number {
+  #openFor(calls: number, minMs = minHandshakeMs): number {
     const used = [...this.#given.values()].filter((wasUsed) => wasUsed()).length;
     const idle = Math.max(0, used - this.#callsInProgress());
     const count = Math.max(0, calls - idle);
-    while (this.#spares.size < count && this.handshakeMs !== null) this.#add();
+    while (this.#spares.size < count && this.#savesMs(minMs)) this.#add();
     return count;
+  }
+
+  /** Whether a spare connection would now save a call this much time. */
+  #savesMs(minMs: number): boolean {
+    if (!this.#isWanted || this.#hasGivenUp || this.#isClosed || this.#handshakesMs.length === 0) return false;
+    return Math.min(...this.#handshakesMs) >= minMs;
   }
 
   async #open(): Promise<Socket> {

@@ -1,6 +1,8 @@
 /** Connections that are opened before their calls: who gets them, and when they are closed. */
+import { Socket } from 'node:net';
 import t, { type Test } from 'tap';
-import type { SpareConnections } from '../../../../src/engine/io/outbound/spare-connections.ts';
+import { SpareConnections } from '../../../../src/engine/io/outbound/spare-connections.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
 import { setupDistantServer } from '../../../support/distant-server.ts';
 import { eventually } from '../../../support/eventually.ts';
 import type { Call } from '../../../support/setup-sender.ts';
@@ -131,4 +133,22 @@ t.test('a booked call gets a connection, also after a wasted one, and no forecas
   spares.expect(0);
   endWait();
   t.same([await call(), server.handshakes()], ['answered', 1 + 2]);
+});
+
+t.test('a call that keeps a gap gets a connection, also if the handshake is short', async (t) => {
+  let nowMs = 0;
+  const clock = { ...systemClock, monotonicMs: () => nowMs };
+  const sockets: Socket[] = [];
+  const connect = async () => {
+    nowMs += 5;
+    sockets.push(Object.defineProperty(new Socket(), 'bytesWritten', { value: 0, writable: true }));
+    return sockets.at(-1)!;
+  };
+  const spares = new SpareConnections(clock, connect, () => 0);
+  t.teardown(() => spares.close());
+  Object.assign(await spares.take(), { bytesWritten: 1 }).emit('close');
+  spares.book()();
+  t.equal(sockets.length, 1, 'another call connects within its permit');
+  spares.book(true)();
+  t.equal(sockets.length, 2);
 });

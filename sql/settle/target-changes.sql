@@ -70,10 +70,14 @@ begin
     target.last_start_at := greatest(target.last_start_at, old.last_start_at);
     target.version := txid_current();
     target.changed_at := fn.at_us(fn.clock_us());
-    insert into sluice.targets select target.* on conflict do nothing;
     if target.until > greatest(old.until, target.changed_at) then
       perform fn.recall_target(target.kind, target.name, target.partition_key);
+      -- The booked calls go back, so a pace can use their starts again.
+      if target.last_start_at = old.last_start_at and old.last_start_at > target.changed_at then
+        target.last_start_at := target.changed_at;
+      end if;
     end if;
+    insert into sluice.targets select target.* on conflict do nothing;
     -- Calls are counted only while a quota is short or a pace limits them. Skips locked rows, because a settle deletes them.
     update sluice.running_jobs r set counted = true
      where (change ->> 'begins_count')::boolean and r.job_id = any (array(

@@ -22,6 +22,7 @@ import { DatabaseTime } from './database-time.ts';
 import type { Heartbeat } from './heartbeat.ts';
 import type { JobRunner } from './job-runner.ts';
 import type { KnownUpstreams } from './known-upstreams.ts';
+import { LastWrites } from './last-writes.ts';
 import { type GroupLoad, nextClaim } from './next-claim.ts';
 import type { Valve } from './outcomes.ts';
 import { Permit } from './permit.ts';
@@ -31,7 +32,6 @@ import { manyRows, type Settler } from './settler.ts';
 import type { SlotShares } from './slot-shares.ts';
 import type { TokenLoop } from './token-loop.ts';
 import { isUnsafeToRepeat } from './unsafe-to-repeat.ts';
-import { WriteGaps } from './write-gaps.ts';
 
 /** For how long the beat stays short after jobs that could start at once have found no slot. */
 const shortOfSlotsMs = 300;
@@ -62,7 +62,7 @@ export interface DispatcherParts {
 export class Dispatcher {
   readonly #parts: DispatcherParts;
   readonly #databaseTime = new DatabaseTime();
-  readonly #writeGaps = new WriteGaps();
+  readonly #lastWrites = new LastWrites();
   #claimMemory: ClaimMemory = {};
   /** The targets that the last claim left out. */
   #fullTargets: readonly string[] = [];
@@ -197,13 +197,14 @@ export class Dispatcher {
     const { clock, heartbeat, meter, leaseSeconds } = this.#parts;
     const { startedAtMs, startedWallMs } = claim;
     const arrivedAtMs = clock.monotonicMs();
-    const admission = { clock, heartbeat, databaseTime: this.#databaseTime, startedAtMs, startedWallMs, arrivedAtMs };
+    const shared = { clock, heartbeat, databaseTime: this.#databaseTime, lastWrites: this.#lastWrites };
+    const admission = { ...shared, startedAtMs, startedWallMs, arrivedAtMs };
     const upstreams = this.#parts.upstreams.read(claim.upstreams);
     const versions = new Map(claim.upstreams.map(({ name, updatedAt }) => [name, updatedAt]));
     return claim.jobs.map((job) => {
       const upstream = upstreams.get(job.routedFrom ?? job.upstream);
       const target = targetOf(job, claim.partitioned);
-      const permit = new Permit(job, admission, this.#writeGaps.before(target, job.writeGapMs));
+      const permit = new Permit(job, admission, target);
       return {
         job,
         lease: leaseOf(job),

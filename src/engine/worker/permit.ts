@@ -7,7 +7,7 @@ import type { SettleRow } from '../decisions/outcome/settle-row.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
 import { maxBookingMs } from './beat.ts';
 import type { DatabaseTime } from './database-time.ts';
-import type { WriteGap } from './write-gaps.ts';
+import type { LastWrites } from './last-writes.ts';
 
 /** The wall clock counts whole milliseconds, so a span differs by this much from the monotonic clock without a suspension. */
 const wallClockErrorMs = 2;
@@ -16,6 +16,7 @@ const wallClockErrorMs = 2;
 export interface Admission {
   readonly clock: Clock;
   readonly databaseTime: DatabaseTime;
+  readonly lastWrites: LastWrites;
   readonly heartbeat: { hasLeaseSince(monotonicMs: number): boolean };
   /** Before the claim was sent, by both clocks. */
   readonly startedAtMs: number;
@@ -24,21 +25,21 @@ export interface Admission {
   readonly arrivedAtMs: number;
 }
 
-type Terms = Pick<ClaimedJob, 'permitMs' | 'startsAtMs' | 'token'>;
+type Terms = Pick<ClaimedJob, 'permitMs' | 'startsAtMs' | 'writeGapMs' | 'token'>;
 
 export class Permit {
   /** The call must not leave before this time of the monotonic clock. */
   readonly startsAtMs: number;
   readonly #terms: Terms;
   readonly #admission: Admission;
-  readonly #gap: WriteGap;
+  readonly #target: string;
   #state: 'granted' | 'recalled' | 'aborted' = 'granted';
   #endWait: (() => void) | undefined;
 
-  constructor(terms: Terms, admission: Admission, gap: WriteGap) {
+  constructor(terms: Terms, admission: Admission, target: string) {
     this.#terms = terms;
     this.#admission = admission;
-    this.#gap = gap;
+    this.#target = target;
     const { databaseTime, arrivedAtMs } = admission;
     const bookedMs = terms.startsAtMs === null ? arrivedAtMs : databaseTime.latestMs(terms.startsAtMs);
     // A later start means that the database's clock was set back during the claim.
@@ -81,7 +82,7 @@ export class Permit {
   async untilStart(): Promise<boolean> {
     if (!(await this.until(this.startsAtMs))) return false;
     // It waits for one gap at most, so that delays cannot add up. If another call leaves first, `maySend` returns this one.
-    const gapEndsAtMs = this.#gap.endsAtMs();
+    const gapEndsAtMs = this.#gapEndsAtMs;
     if (gapEndsAtMs >= this.claimedAtMs + (this.#terms.permitMs ?? Infinity)) this.recall();
     return this.until(gapEndsAtMs);
   }
@@ -102,11 +103,21 @@ export class Permit {
 
   /** The last check before the write. true: the call counts as written. */
   maySend(): boolean {
-    const nowMs = this.#admission.clock.monotonicMs();
-    if (nowMs < this.#gap.endsAtMs()) this.recall();
+    const { clock, lastWrites } = this.#admission;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.#gapEndsAtMs) this.recall();
     if (!this.#isValidAt(nowMs)) return false;
-    this.#gap.noteWrite(nowMs);
+    if (this.#terms.writeGapMs !== null) {
+      lastWrites.note(this.#target, nowMs);
+      // The write follows in this tick, but the process can lose its processor before it.
+      queueMicrotask(() => lastWrites.note(this.#target, clock.monotonicMs()));
+    }
     return true;
+  }
+
+  get #gapEndsAtMs(): number {
+    const { writeGapMs } = this.#terms;
+    return writeGapMs === null ? -Infinity : this.#admission.lastWrites.atMs(this.#target) + writeGapMs;
   }
 
   #isValidAt(nowMs: number): boolean {
@@ -120,12 +131,15 @@ export class Permit {
 
   /**
    * The times of a call end its count in a rate window early. They are too low if the machine was suspended. Such a call gets
-   * the start 0, which means "not measured".
+   * the start 0, which means "not measured". A paced call also reports the end of its gap.
    */
   checkTimes(row: SettleRow): SettleRow {
-    if (this.#terms.permitMs === null || row.sentAfterMs === null) return row;
+    const { permitMs, writeGapMs } = this.#terms;
+    if (permitMs === null || row.sentAfterMs === null) return row;
     const { clock, startedAtMs, startedWallMs } = this.#admission;
     const lostMs = clock.wallMs() - startedWallMs - (clock.monotonicMs() - startedAtMs);
-    return lostMs > wallClockErrorMs ? { ...row, sentAfterMs: 0 } : row;
+    if (lostMs > wallClockErrorMs) return { ...row, sentAfterMs: 0 };
+    const lateMs = startedAtMs + row.sentAfterMs - this.startsAtMs;
+    return writeGapMs === null ? row : { ...row, gapEndsAfterMs: lateMs + writeGapMs };
   }
 }

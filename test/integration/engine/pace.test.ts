@@ -2,10 +2,11 @@
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { causeOf } from '../../../src/engine/decisions/reports/cause.ts';
+import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { resumeUpstreamNow } from '../../../src/engine/io/jobs/stopped-lanes.ts';
 import { readLaneObstacles } from '../../../src/engine/io/reports/read-obstacles.ts';
 import { settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
-import { newWorker, settleRow, throttledFor, unavailable } from '../../support/claims.ts';
+import { neverLeft, newWorker, settleRow, throttledFor, unavailable } from '../../support/claims.ts';
 import { countOf, type SteppedClaims, useSteppedClaims } from '../../support/stepped-claims.ts';
 
 const exhausted = {
@@ -118,6 +119,31 @@ t.test(
     t.ok(cooldownsMs[1] >= 500, `${cooldownsMs[1]} ms`);
   },
 );
+
+t.test('after a cooldown, the pace uses the starts of the recalled calls again', async (t) => {
+  const store = await setup(t, { pace: 'even' });
+  await store.putLimit('second', { limit: 20, per: 1, upstreams: ['api'] });
+  await store.addJobs({ count: 100 });
+  await store.run(0.2, 0.01);
+  await store.wait(0.1);
+  const beat = { lengthMs: 100, leadMs: 150 };
+  const [refused, ...booked] = (await claimJobs(store.database, { workerId: store.workerId, slots: 8, beat })).jobs;
+  await store.settle([refused!], throttledFor(1));
+  await store.settle(booked, neverLeft);
+  await store.wait(0.04);
+  t.ok((await store.claim(1)).jobs[0]!.startsAtMs! < booked.at(-1)!.startsAtMs!);
+});
+
+t.test('the next start of any worker keeps the gap after a call that has left late', async (t) => {
+  const store = await setup(t, { pace: 'even' });
+  await store.putLimit('minute', { limit: 100, per: 60, upstreams: ['api'] });
+  await store.addJobs({ count: 2 });
+  const [late] = (await store.claim(1)).jobs;
+  await store.settle([late!], { gapEndsAfterMs: 100 + late!.writeGapMs! });
+  await store.wait(0.7);
+  const [next] = (await store.claim(1, await newWorker(store.database))).jobs;
+  t.equal(Math.round(next!.startsAtMs! - late!.startsAtMs!), 709);
+});
 
 t.test('tenants and queues take turns under a pace', async (t) => {
   const store = await setup(t, { pace: 'even' });

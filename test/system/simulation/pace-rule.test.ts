@@ -92,6 +92,11 @@ t.test('after four minutes at a fifteenth of the stated quota, the pace is back 
   }
 });
 
+t.test('a stated pace whose calls are under 10 ms apart finds a limiter with half that quota', async (t) => {
+  const { span } = runModel({ limiter: slow(leakyBucket(10, 429), 0.02), quota: () => 100, limit: 200, seconds: 16 });
+  holds(t, span(8, 16), 90, 0.02);
+});
+
 t.test('a limiter behind random 503s is found', async (t) => {
   const [noise, bucket] = [atRandom(0.2, seeded(3), 503, 0.4), leakyBucket(0, 503)];
   const { span, failed } = runModel({

@@ -1,6 +1,6 @@
 /**
  * The sentences that say which change of the definitions can avoid the API's refusals (sql/reports/remedies.sql). They follow a
- * cause, but are no part of it: the caller of a live call has no use for them.
+ * cause, but stay apart from it, because the caller of a live call has no use for them.
  */
 import type { Obstacle, ObstacleOf, ThrottledInRow } from './obstacle.ts';
 

@@ -4,11 +4,17 @@
  * Each such refusal widens the gaps by a step, down to `slowestStatedRate`, and accepted calls narrow them again.
  * sql/targets/stated-pace.sql sets the size of this margin. If refusals go on with the whole margin, there are two cases:
  * - They are frequent or expensive. Then `pace-rate.ts` searches for another rate.
- * - They are rare and cheap. Then they count as random, and the margin is given up. If that brings more, the search begins.
+ * - They are rare and cheap. Then they count as random, and the margin is given up. If that brings more, it returns.
  */
 
 import { noiseMemoryS, toleratedShare } from './pace-noise.ts';
-import { beginRound, callsPerCheapRefusal, isAtStatedRate, maxCallsPerLostCall } from './pace-rate.ts';
+import {
+  beginRound,
+  callsPerCheapRefusal,
+  isAtStatedRate,
+  maxCallsPerLostCall,
+  noteAcceptedRate,
+} from './pace-rate.ts';
 import type { Pace, PaceEvent } from './pace-state.ts';
 
 /** As a logarithm. Four steps reach the widest margin. */
@@ -17,8 +23,8 @@ const step = 0.028;
 const roundsPerStep = 4;
 /** After a cheap refusal, the API accepts a call again within this many gaps and seconds. */
 const cheapClosure = { gaps: 3, seconds: 0.5 };
-/** So many refusals with the whole margin show their share closely enough. */
-const minRandomRefusals = 8;
+/** So many refusals with the whole margin show their share, and outlast a spell of jitter. */
+const minRandomRefusals = 20;
 
 /**
  * After a refusal of a call of this round. Changes `p`, and returns whether the refusal needs no further reaction.
@@ -27,11 +33,12 @@ const minRandomRefusals = 8;
 export function takeForJitter(p: Pace, e: PaceEvent, isRun: boolean): boolean {
   if (!isAtStatedRate(p, e)) return false;
   if (p.noise > 0) {
-    if (isRun) p.noise = 0;
-    return !isRun;
+    if (isRun) restoreMargin(p, e);
+    return true;
   }
   const hasMarginLeft = p.status === null || p.per_second! > e.slowestStatedRate * Math.exp(step / 2);
-  if (hasMarginLeft) return widenGaps(p, e);
+  // Once the whole margin was tried, the round goes on, so that even rare refusals add up.
+  if (hasMarginLeft && p.refused === 0) return widenGaps(p, e);
   if (isRun) return false;
   const closureS = e.retryAfterS ?? p.closed_s / Math.max(1, p.refused);
   const isCheap = closureS < cheapClosure.gaps / p.per_second! + cheapClosure.seconds;
@@ -62,15 +69,25 @@ function widenGaps(p: Pace, e: PaceEvent): boolean {
 
 /** For a cheap refusal with the whole margin. Returns whether these refusals are rare, or still too few to tell. */
 function tolerate(p: Pace, e: PaceEvent): boolean {
-  p.per_second = e.slowestStatedRate;
+  p.per_second = Math.max(e.slowestStatedRate, p.per_second! * Math.exp(-step));
   p.refused += 1;
   if (p.refused < minRandomRefusals) return true;
-  if (p.refused > toleratedShare * p.accepted) return false;
+  if (p.refused > toleratedShare * p.accepted) {
+    // The test for random refusals needs a rate that the API has accepted between them.
+    noteAcceptedRate(p, e);
+    return false;
+  }
   // Once a search has found that a lower rate helps, the refusals are not random.
   if (p.round_calls > 0) return true;
   Object.assign(p, { noise: p.refused / p.accepted, debt: 0, until_s: e.nowS + noiseMemoryS });
   beginRound(p, e.statedRate, e.nowS);
   return true;
+}
+
+/** The refusals were not random after all. This counts as the first round of a search. */
+function restoreMargin(p: Pace, e: PaceEvent): void {
+  Object.assign(p, { status: e.status, noise: 0, ceiling: p.per_second, round_calls: callsPerCheapRefusal });
+  beginRound(p, e.slowestStatedRate, e.nowS);
 }
 
 function narrowBy(p: Pace, e: PaceEvent, growth: number): void {

@@ -91,7 +91,9 @@ export function lowerRate(p: Pace, e: PaceEvent): void {
   const acceptedRate = measureRound(p, e);
   const doubtStep = Math.max(largestDoubtStep, rate / p.best_rate);
   const step = Math.min(smallestStep, doubtStep, (acceptedRate / rate) ** towardsAccepted);
-  p.round_calls = p.round_calls === 0 ? Math.max(p.accepted, fewCalls) : (p.round_calls + p.accepted) / 2;
+  // At the stated rate, a round outlasts several refusals.
+  const calls = isAtStatedRate(p, e) ? p.accepted / Math.max(1, p.refused) : p.accepted;
+  p.round_calls = p.round_calls === 0 ? Math.max(calls, fewCalls) : (p.round_calls + calls) / 2;
   p.ceiling = rate;
   p.status = e.status;
   beginRound(p, rate * Math.max(step, largestStep), e.nowS);

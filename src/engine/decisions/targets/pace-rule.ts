@@ -95,7 +95,9 @@ function refuse(p: Pace, e: PaceEvent): void {
   if (isRandom) takeAsRandom(p, e, 1 / p.round_calls);
   if (isRandom || (!isRun && tolerated(p, e) > 0)) return;
   p.debt = Math.min(p.debt, maxDebt + 1);
-  if (isSpaced && !isRun && looksRandom(p)) beginTest(p, e);
+  // A search that has returned to the stated rate has passed the test.
+  const isTested = p.round_calls > 0 && isAtStatedRate(p, e);
+  if (isSpaced && !isRun && !isTested && looksRandom(p)) beginTest(p, e);
   else if (isSpaced) lowerRate(p, e);
   else if (p.max_in_flight === null || !lowerInFlight(p)) beginPace(p, e, e.status);
 }
@@ -103,8 +105,10 @@ function refuse(p: Pace, e: PaceEvent): void {
 function accept(p: Pace, e: PaceEvent): void {
   if (p.refused_s !== null) acceptAfterRefusal(p, e, p.refused_s);
   p.took_s = e.endedS - e.sentS;
-  const credit = p.noise > 0 && p.status === null ? maxNoiseCredit : isCheap(p, e) ? maxCredit : 0;
-  const repaid = Math.max(tolerated(p, e), isAtStatedRate(p, e) ? toleratedShare : 0);
+  // Jitter comes in spells, and its refusals are cheap too.
+  const mayJitter = isAtStatedRate(p, e);
+  const credit = p.noise > 0 && p.status === null ? maxNoiseCredit : mayJitter || isCheap(p, e) ? maxCredit : 0;
+  const repaid = Math.max(tolerated(p, e), mayJitter && p.noise === 0 ? toleratedIfCheap : 0);
   p.debt = Math.max(Math.min(p.debt, -credit), p.debt - repaid);
   p.in_row += 1;
   p.accepted_s = e.nowS;
@@ -131,7 +135,7 @@ function acceptAfterRefusal(p: Pace, e: PaceEvent, refusedS: number): void {
   const afterS = e.sentS - refusedS;
   if (afterS < (e.hasCooldown ? shortestCooldownS : togetherS)) {
     countOverlap(p, e, refusedS);
-    if (afterS > 0 && afterS < togetherS && e.hasCooldown) excuseThrottle(p);
+    if (afterS > 0 && afterS < togetherS && e.hasCooldown) excuseThrottle(p, e);
     return;
   }
   p.closed_s += afterS;
@@ -144,8 +148,10 @@ function acceptAfterRefusal(p: Pace, e: PaceEvent, refusedS: number): void {
  * For an accepted call that left just after a throttled one. A limiter would have refused it too. Only throttles are excused in
  * this way, because each costs a cooldown, which makes the test of slowing down expensive.
  */
-function excuseThrottle(p: Pace): void {
-  if (p.round_calls > 0 || p.max_in_flight !== null) return;
+function excuseThrottle(p: Pace, e: PaceEvent): void {
+  // Such a pace has met a limiter. Its own calls can be this close together.
+  const hasSlowedDown = p.round_calls > 0 || (isAtStatedRate(p, e) && p.per_second! < e.statedRate);
+  if (hasSlowedDown || p.max_in_flight !== null) return;
   if (p.debt > -maxCredit) p.debt -= 1;
   if (p.debt <= 0 && p.status !== null && p.accepted === 0) endPace(p);
 }

@@ -48,9 +48,18 @@ export function adjustPace(target: Target, calls: readonly Call[]): boolean {
   if (before.per_second === null && p.per_second !== null) target.last_start_at = nowMs + unpacedMs;
   const pauseS = refused.length === 0 ? null : pauseUntilS(p, refused.at(-1)!);
   if (pauseS !== null) target.last_start_at = Math.max(target.last_start_at ?? 0, pauseS * 1000);
+  if (p.per_second !== null) followLateCalls(target, calls, 1000 / p.per_second);
   p.bare_throttles = p.status === null ? 0 : countBareThrottles(p.bare_throttles, target, calls);
   keepPace(target, p, nowMs);
   return p.status !== null && p.lowered_s > before.lowered_s;
+}
+
+/** Only its own worker knows that a call has left late. If the next start is not booked yet, other workers can keep that gap too. */
+function followLateCalls(target: Target, calls: readonly Call[], spacingMs: number): void {
+  for (const { bookedMs, row, nowMs } of calls) {
+    if (bookedMs == null || row.gapEndsAfterMs === undefined || bookedMs > nowMs + aheadMs) continue;
+    target.last_start_at = Math.max(target.last_start_at ?? 0, bookedMs + row.gapEndsAfterMs - spacingMs);
+  }
 }
 
 function eventOf(

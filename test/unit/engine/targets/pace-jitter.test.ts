@@ -33,7 +33,8 @@ function setup() {
   return { call, gapMs };
 }
 
-const every = (calls: number, refusal: Response) => (nth: number) => (nth % calls === 0 ? refusal : { status: 200 as const });
+const every = (calls: number, refusal: Response) => (nth: number) =>
+  nth % calls === 0 ? refusal : { status: 200 as const };
 
 for (const status of [429, 503] as const) {
   t.test(`a few ${status}s widen the gaps until calls that travel 4 ms longer do no harm`, async (t) => {
@@ -49,23 +50,31 @@ for (const status of [429, 503] as const) {
   });
 
   t.test(`frequent ${status}s use the whole margin before they lower the rate`, async (t) => {
-    const gapsMs = setup().call(100, every(5, { status }));
-    t.same(gapsMs.slice(0, 6), [53, 54.4, 56, 57.5, 57.5, 57.5]);
+    const gapsMs = setup().call(200, every(4, { status }));
+    t.same(gapsMs.slice(0, 6), [53, 54.5, 56, 57.5, 57.5, 57.5]);
     t.ok(gapsMs.at(-1)! > 60);
   });
 
   t.test(`rare ${status}s that the whole margin does not prevent leave no margin`, async (t) => {
-    const gapsMs = setup().call(1500, every(50, { status }));
-    t.equal(Math.max(...gapsMs), widestMs);
-    t.same(new Set(gapsMs.slice(12)), new Set([usualMs]));
+    for (const roundCalls of [[50], [100, 300]]) {
+      const { call } = setup();
+      const rounds = Array.from({ length: 60 }, (_, nth) => roundCalls[nth % roundCalls.length]!);
+      const gapsMs = rounds.flatMap((calls) => call(calls, every(calls, { status })));
+      t.equal(Math.max(...gapsMs), widestMs);
+      t.same(new Set(gapsMs.slice(35)), new Set([usualMs]));
+    }
   });
 }
 
-t.test('if refusals that seemed random grow without the margin, the search begins', async (t) => {
+t.test('if refusals that seemed random grow without the margin, it returns, and then the search begins', async (t) => {
   const { call, gapMs } = setup();
-  call(800, every(50, { status: 429 }));
+  call(1400, every(50, { status: 429 }));
   t.equal(gapMs().toFixed(1), String(usualMs));
-  t.ok(call(100, every(5, { status: 429 })).at(-1)! > widestMs);
+  t.equal(
+    call(600, every(10, { status: 429 })).find((each) => each > usualMs),
+    widestMs,
+  );
+  t.ok(gapMs() > widestMs);
 });
 
 t.test('the gaps narrow slowly', async (t) => {
@@ -77,11 +86,14 @@ t.test('the gaps narrow slowly', async (t) => {
   t.equal(gapMs().toFixed(1), String(usualMs));
 });
 
-t.test('after a long Retry-After, the whole margin applies at once, and the next refusal lowers the rate', async (t) => {
-  const [first, second] = setup().call(400, every(200, { status: 429, retryAfterS: 30 }));
-  t.equal(first, widestMs);
-  t.ok(second! > 60);
-});
+t.test(
+  'after a long Retry-After, the whole margin applies at once, and the next refusal lowers the rate',
+  async (t) => {
+    const [first, second] = setup().call(400, every(200, { status: 429, retryAfterS: 30 }));
+    t.equal(first, widestMs);
+    t.ok(second! > 60);
+  },
+);
 
 t.test('the refusals of one bad job leave no margin', async (t) => {
   const { call } = setup();

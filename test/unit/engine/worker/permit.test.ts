@@ -1,8 +1,8 @@
 /** When a claimed call may leave. Only the test moves the clocks and fires the timers. */
 import t from 'tap';
 import { DatabaseTime } from '../../../../src/engine/worker/database-time.ts';
+import { LastWrites } from '../../../../src/engine/worker/last-writes.ts';
 import { Permit } from '../../../../src/engine/worker/permit.ts';
-import { WriteGaps } from '../../../../src/engine/worker/write-gaps.ts';
 import { type Clock, endOfTurn } from '../../../../src/system/clock.ts';
 
 /** The claim was sent at 0 and arrived at 10. The database's clock is 1,000 ahead, and each way took 2 ms. */
@@ -16,17 +16,18 @@ function setup(terms: Partial<ConstructorParameters<typeof Permit>[0]> = {}) {
   const databaseTime = new DatabaseTime();
   databaseTime.claimed({ sentAtMs: 0, beganAtMs: 1_002, endedAtMs: 1_008, arrivedAtMs: 10 });
   const heartbeat = { hasLeaseSince: () => world.hasLease };
-  const admission = { clock, databaseTime, heartbeat, startedAtMs: 0, startedWallMs: 0, arrivedAtMs: 10 };
-  const gaps = new WriteGaps();
-  const permitOf = (own: typeof terms, target = 'api', gapMs: number | null = null) =>
-    new Permit({ permitMs: 140, startsAtMs: null, ...own }, admission, gaps.before(target, gapMs));
+  const times = { startedAtMs: 0, startedWallMs: 0, arrivedAtMs: 10 };
+  const admission = { clock, databaseTime, heartbeat, lastWrites: new LastWrites(), ...times };
+  const permitOf = (own: typeof terms, target = 'api') =>
+    new Permit({ permitMs: 140, startsAtMs: null, writeGapMs: null, ...own }, admission, target);
   const permit = permitOf(terms);
   const maySendAt = (nowMs: number) => {
     world.nowMs = nowMs;
     return permit.maySend();
   };
   /** A call with a gap of 30 ms, booked for this time of the monotonic clock. */
-  const paced = (atMs: number, target = 'api') => permitOf({ startsAtMs: atMs + 998, permitMs: atMs + 40 }, target, 30);
+  const paced = (atMs: number, target = 'api') =>
+    permitOf({ startsAtMs: atMs + 998, permitMs: atMs + 40, writeGapMs: 30 }, target);
   /** Lets time pass, and returns when the call is written. null: it goes back. */
   const write = async (call: Permit) => {
     let starts: boolean | undefined;
@@ -102,4 +103,10 @@ t.test('a call goes back at once if its gap outlasts its permit, or another call
   t.equal(await write(paced(65)), 70);
   t.same([overtaken.maySend(), await write(late), world.nowMs], [false, null, 70]);
   t.ok(overtaken.isWithdrawn && late.isWithdrawn, 'neither permit counts as too short');
+});
+
+t.test('a paced call reports when the gap after its real write ends', async (t) => {
+  const row = { sentAfterMs: 32 } as Parameters<Permit['checkTimes']>[0];
+  t.equal(setup().paced(20).checkTimes(row).gapEndsAfterMs, 42);
+  t.equal(setup().permit.checkTimes(row).gapEndsAfterMs, undefined);
 });

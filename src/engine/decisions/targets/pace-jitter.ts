@@ -23,6 +23,8 @@ const step = 0.028;
 const roundsPerStep = 4;
 /** After a cheap refusal, the API accepts a call again within this many gaps and seconds. */
 const cheapClosure = { gaps: 3, seconds: 0.5 };
+/** So much of a round's closures can be due to Sluice, because the stall that has made a call late also delays the next ones. */
+const ownDelayS = 2;
 /** So many refusals with the whole margin show their share, and outlast a spell of jitter. */
 const minRandomRefusals = 20;
 
@@ -40,7 +42,7 @@ export function takeForJitter(p: Pace, e: PaceEvent, isRun: boolean): boolean {
   // Once the whole margin was tried, the round goes on, so that even rare refusals add up.
   if (hasMarginLeft && p.refused === 0) return widenGaps(p, e);
   if (isRun) return false;
-  const closureS = e.retryAfterS ?? p.closed_s / Math.max(1, p.refused);
+  const closureS = e.retryAfterS ?? meanClosureS(p);
   const isCheap = closureS < cheapClosure.gaps / p.per_second! + cheapClosure.seconds;
   if (!isCheap) return p.accepted >= callsOfCalmRound(p, closureS) && widenGaps(p, e);
   return tolerate(p, e);
@@ -48,7 +50,7 @@ export function takeForJitter(p: Pace, e: PaceEvent, isRun: boolean): boolean {
 
 /** After an accepted call of this round. */
 export function narrowGaps(p: Pace, e: PaceEvent): void {
-  narrowBy(p, e, step / roundsPerStep / callsOfCalmRound(p, p.closed_s / Math.max(1, p.refused)));
+  narrowBy(p, e, step / roundsPerStep / callsOfCalmRound(p, meanClosureS(p)));
 }
 
 /** For a refusal that is the job's own. Up to two of its earlier refusals have looked like jitter. */
@@ -92,6 +94,11 @@ function restoreMargin(p: Pace, e: PaceEvent): void {
 
 function narrowBy(p: Pace, e: PaceEvent, growth: number): void {
   p.per_second = Math.min(e.statedRate, p.per_second! * Math.exp(growth));
+}
+
+/** Of the refusal that has begun this round, and of the tolerated ones. */
+function meanClosureS(p: Pace): number {
+  return Math.max(0, p.closed_s - ownDelayS) / (p.refused + 1);
 }
 
 /** After so many accepted calls, a refusal that closes the target for this time costs little of the quota. */

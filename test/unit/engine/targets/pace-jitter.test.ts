@@ -9,6 +9,8 @@ interface Response {
   readonly status: 200 | 429 | 503;
   readonly retryAfterS?: number;
   readonly isJobsOwn?: boolean;
+  /** Until the next call. */
+  readonly stallS?: number;
 }
 
 function setup() {
@@ -21,11 +23,11 @@ function setup() {
     const gapsMs: number[] = [];
     for (let nth = 1; nth <= calls; nth += 1) {
       nowS += gapMs() / 1000;
-      const { status, retryAfterS = null, isJobsOwn = false } = respond(nth, nowS * 1000);
+      const { status, retryAfterS = null, isJobsOwn = false, stallS = 0 } = respond(nth, nowS * 1000);
       const kind = ({ 200: 'accepted', 429: 'throttled', 503: 'unavailable' } as const)[status];
       const times = { admittedS: nowS, sentS: nowS, endedS: nowS, nowS, seenSuccessS: nowS };
       stepPace(pace, { kind, status, retryAfterS, hasCooldown: false, ...times, ...rates }, isJobsOwn);
-      nowS += retryAfterS ?? 0;
+      nowS += retryAfterS ?? stallS;
       if (status !== 200) gapsMs.push(Math.round(10 * gapMs()) / 10);
     }
     return gapsMs;
@@ -75,6 +77,18 @@ t.test('if refusals that seemed random grow without the margin, it returns, and 
     widestMs,
   );
   t.ok(gapMs() > widestMs);
+});
+
+t.test('a stall after a refusal begins no search, but an API that stays closed for seconds does', async (t) => {
+  for (const [stallS, searches] of [
+    [1, false],
+    [5, true],
+  ] as const) {
+    const { call } = setup();
+    call(6, every(2, { status: 429 }));
+    call(2, every(2, { status: 429, stallS }));
+    t.equal(call(40, every(40, { status: 429 }))[0]! > widestMs, searches);
+  }
 });
 
 t.test('the gaps narrow slowly', async (t) => {

@@ -145,6 +145,17 @@ t.test('the next start of any worker keeps the gap after a call that has left la
   t.equal(Math.round(next!.startsAtMs! - late!.startsAtMs!), 709);
 });
 
+t.test('after a change to "even", the pace no longer blames the refusals of the burst before it', async (t) => {
+  const store = await setup(t);
+  await store.putLimit('minute', { limit: 100, per: 60, upstreams: ['api'] });
+  await store.refuseClump(throttledFor(100));
+  await store.run(1);
+  t.same(await store.column('select pace_status from sluice.targets'), [429]);
+  await store.putUpstream('api', { pace: 'even' });
+  await store.run(1);
+  t.same([await store.column('select pace_status from sluice.targets'), await store.paced()], [[null], ['']]);
+});
+
 t.test('tenants and queues take turns under a pace', async (t) => {
   const store = await setup(t, { pace: 'even' });
   await store.putQueue('other', {});

@@ -58,6 +58,13 @@ export function takeBackMargin(p: Pace, e: PaceEvent): void {
   if (isAtStatedRate(p, e)) narrowBy(p, e, 2 * step);
 }
 
+/** Whether refusals have left no mark on a pace that they would have widened. Under `"even"`, reports then stop naming them. */
+export function needsNoMargin(p: Pace, last: PaceEvent): boolean {
+  const hasLearned = p.noise > 0 || p.round_calls > 0 || p.refused > 0 || p.bare_throttles > 0;
+  const isFastest = p.per_second === last.statedRate && last.statedRate > last.slowestStatedRate;
+  return last.kind === 'accepted' && isFastest && !hasLearned;
+}
+
 /** Returns whether it has widened them. Small steps would be expensive at an API that closes for long, so each second is a step. */
 function widenGaps(p: Pace, e: PaceEvent): boolean {
   const closureS = e.retryAfterS ?? e.sentS - p.refused_s!;

@@ -5,6 +5,7 @@ import { amend } from '../packs/riders.ts';
 import { countBareThrottles } from './bare-throttles.ts';
 import { isOwnRefusal, isSuccess } from './blame.ts';
 import { backoffMs } from './cooldown.ts';
+import { needsNoMargin } from './pace-jitter.ts';
 import { pauseUntilS } from './pace-refusal.ts';
 import { stepPace } from './pace-rule.ts';
 import { nothingLearned, type Pace, type PaceEvent } from './pace-state.ts';
@@ -50,6 +51,7 @@ export function adjustPace(target: Target, calls: readonly Call[]): boolean {
   if (pauseS !== null) target.last_start_at = Math.max(target.last_start_at ?? 0, pauseS * 1000);
   if (p.per_second !== null) followLateCalls(target, calls, 1000 / p.per_second);
   p.bare_throttles = p.status === null ? 0 : countBareThrottles(p.bare_throttles, target, calls);
+  if (lane.paceMode === 'even' && needsNoMargin(p, events.at(-1)!)) p.status = null;
   keepPace(target, p, nowMs);
   return p.status !== null && p.lowered_s > before.lowered_s;
 }

@@ -54,7 +54,7 @@ for (const algorithm of ['sliding_window', 'fixed_window', 'token_bucket']) {
 t.test('an even pace goes on', async (t) => {
   const { after, putLimit } = await setup(t, { pace: 'even' });
   await putLimit('api', { limit: 6, per: 60, upstreams: ['api'] });
-  t.strictSame([await after(0), await after(-3_600), await after(9), await after(1)], [1, 0, 0, 1]);
+  t.strictSame([await after(0), await after(-3_600), await after(9), await after(1.5)], [1, 0, 0, 1]);
 });
 
 t.test('a cooldown keeps its time, but one that has ended does not return', async (t) => {

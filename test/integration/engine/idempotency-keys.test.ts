@@ -25,6 +25,7 @@ t.test('a job waits at a 409 only if a gateway may have sent its earlier 5xx', a
     'the 503 of Varnish': [{}, response(503, {}, { server: 'Varnish', 'retry-after': '1' }), 'scheduled'],
     'a 500 under a retry rule': [{ rules: [{ status: 500, then: 'retry' }] }, response(500), 'scheduled'],
     'a key that expires in the pause': [{ key_ttl_s: 2 }, response(504), 'held'],
+    'such a key after a plain 503': [{ key_ttl_s: 2 }, response(503), 'held'],
     'the 503 of the API': [{}, response(503, {}, { 'retry-after': '1' }), 'failed'],
     'a 502 that means unavailable': [{ rules: [{ status: 502, then: 'unavailable' }] }, response(502), 'failed'],
     'a 408': [{}, response(408), 'failed'],

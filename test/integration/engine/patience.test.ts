@@ -1,5 +1,6 @@
 /** With `retry.for_s`, bad jobs leave the quota and the target to the good ones. */
 import t from 'tap';
+import { fn } from '../../../src/db/functions.ts';
 import { sweepBudgets } from '../../../src/engine/io/claim/sweep.ts';
 import { passTime } from '../../support/counted-clock.ts';
 import { response, usePackedJobs } from '../../support/packed-jobs.ts';
@@ -118,6 +119,25 @@ for (const by_partition of [false, true]) {
     },
   );
 }
+
+t.test('accounts in an outage divide the probes of a common limit, but not of their own', async (t) => {
+  const store = await setup(t, { outage: { failures: 3 } });
+  await store.putLimit('own', { limit: 600, per: 60, by_partition: true, upstreams: ['api'] });
+  await store.putLimit('common', { limit: 1200, per: 60, upstreams: ['api'] });
+  await store.add(...items('abc', { partition_key: 'first' }), ...items('def', { partition_key: 'second' }));
+  await store.after(0, 502);
+  await passTime(store, 60_000);
+  await store.claim(1);
+  const budgets = await store.database.query(
+    `select b.* from sluice.running_jobs r,
+            json_to_recordset(${fn}.probe_budgets(r.lane_id, r.charged)) as b ("costMs" int, targets int)
+      order by 1`,
+  );
+  t.strictSame(budgets, [
+    { costMs: 300, targets: 2 },
+    { costMs: 600, targets: 1 },
+  ]);
+});
 
 for (const [method, idempotency_header, state] of [
   ['GET', 'Idempotency-Key', 'succeeded'],

@@ -160,3 +160,15 @@ t.test('no call starts within the slack of an edge, and no quota idles outside i
     { numRuns: 8 },
   );
 });
+
+// Above, a claim before the edge closes the lane, which then stays closed without another look at the window.
+t.test('the slack also holds for a lane whose first claim comes after the edge', async (t) => {
+  const store = await useClaims(t, { max: 1 });
+  await store.putUpstream('api');
+  await store.putLimit('daily', { ...ruleOf('day', 'UTC'), slack_ms: 5_000, upstreams: ['api'] });
+  await store.addJobs({ count: 1 });
+  await store.setClock(usOf('2050-06-11T00:00:04.999Z'));
+  t.equal((await store.claim(1)).jobs.length, 0);
+  await store.setClock(usOf('2050-06-11T00:00:05Z'));
+  t.equal((await store.claim(1)).jobs.length, 1);
+});

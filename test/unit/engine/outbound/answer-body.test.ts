@@ -1,4 +1,4 @@
-/** The stored part of a response has no secret, however JSON escapes it. */
+/** The stored part of a response: when it is complete, and that it has no secret, however JSON escapes it. */
 import t from 'tap';
 import { longEnough } from '../../../../src/engine/decisions/credentials/redact-secrets.ts';
 import { AnswerBody } from '../../../../src/engine/decisions/outcome/answer-body.ts';
@@ -8,6 +8,17 @@ function kept(text: string, limit?: number): string {
   body.add(Buffer.from(text));
   return body.finish(true).excerpt;
 }
+
+t.test('a body is complete up to the last byte of the limit', async (t) => {
+  for (const [text, complete] of [
+    ['1234', true],
+    ['12345', false],
+  ] as const) {
+    const body = new AnswerBody([], 4);
+    body.add(Buffer.from(text));
+    t.hasStrict(body.finish(true), { complete, truncated: !complete }, text);
+  }
+});
 
 t.test('a secret with JSON escapes is redacted, also across the size limit', async (t) => {
   for (const echo of ['top\\/secret+key', 'top/secret\\u002Bkey', '\\u0074op\\/secret\\u002bkey']) {

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { decideLookup } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
 import { findLookup, findRecord } from '../../../../src/engine/decisions/outcome/lookup.ts';
+import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
 import { outboundKeyOf } from '../../../../src/engine/decisions/requests/outbound-key.ts';
 import { findSentKey } from '../../../../src/engine/decisions/requests/sent-key.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
@@ -142,4 +143,11 @@ t.test('a search from a cache is as early as its Age says, and counts towards a 
 t.test('only a rule on the body declares the error of a search harmless', async (t) => {
   t.equal(searchAfter(70_000, { error: 'E7' }, {}, [{ status: 200, then: 'success' }]), 'unclear');
   t.equal(searchAfter(70_000, { error: 'E7' }, {}, [{ body: { '/error': 'E7' }, then: 'success' }]), 'absent');
+});
+
+t.test('a 503 is an unknown outcome only if a lookup can prove an absence', async (t) => {
+  const after503 = (fields) =>
+    decideSettlement(order('{"ref":7}'), withLookup(fields), response(503), { random01: 0, nowWallMs: 0 });
+  t.hasStrict(after503({ absent_after_s: 60 }), { asksFirst: true, outcome: 'unknown', outcomeUnknown: true });
+  t.hasStrict(after503({}), { asksFirst: true, outcome: 'error', outcomeUnknown: false });
 });

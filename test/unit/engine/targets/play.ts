@@ -79,6 +79,7 @@ function describeTarget(target: Target, nowMs: number) {
     pauseMs: Math.max(0, target.until - nowMs),
     reason: target.reason,
     ramp: target.ramp,
+    blamed: letters(target.memory.blamed?.map(({ jobId }) => jobId) ?? []),
     outage: target.outage_since !== null,
     probesPath: target.memory.jobProbeMs !== undefined,
     pacedBy: target.pace_status,

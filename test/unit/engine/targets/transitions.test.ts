@@ -1,5 +1,5 @@
 /** The controller's transitions: each row lists responses to a healthy target, and the state that they leave. */
-// cspell:ignore defg efghijk bcdefgh bcdefghi bcdefghij fghijklm
+// cspell:ignore defg efghijk bcdefgh bcdefghi bcdefghij cdefghij fghi fghij fghijklm
 import t from 'tap';
 import type { Lane } from '../../../../src/engine/decisions/targets/state.ts';
 import { rejected } from '../../../../src/engine/decisions/targets/stop.ts';
@@ -52,6 +52,7 @@ function tokens(amount: number, requests: number): Reply {
 }
 
 const throttled: Step = [0, 'a', throttle(1000)];
+const blamed: Step[] = [throttled, [2000, 'b', ok], [3000, 'a', throttle(1000)]];
 const down: Step = [0, 'abc', error(502)];
 const downWithPath: Step = [0, 'abc', { ...error(502), outage: { ...outage, probe_path: '/health' } }];
 const pathProbe = {
@@ -95,8 +96,9 @@ const table: Record<string, readonly Row[]> = {
     ['a longer one counts', [throttled, [0, 'b', throttle(5000)]], { pauseMs: 5000 }],
     ['a job that is to blame waits alone',
       [throttled, [2000, 'b', ok], [3000, 'a', throttle(null)]], { pauseMs: 0, lastJob: 'scheduled' }],
-    ['but its Retry-After holds for all',
-      [throttled, [2000, 'b', ok], [3000, 'a', throttle(1000)]], { pauseMs: 1000, lastJob: 'scheduled' }],
+    ['but its Retry-After holds for all', blamed, { pauseMs: 1000, lastJob: 'scheduled' }],
+    ['its blame outlasts the success of another job', [...blamed, [4500, 'c', ok]], { blamed: 'a' }],
+    ['but not its own success', [...blamed, [4500, 'a', ok]], { blamed: '' }],
   ],
   ramps: [
     ['a call that was in flight opens nothing', [throttled, [0, 'b', ok]], { pauseMs: 1000, ramp: 1 }],
@@ -105,6 +107,7 @@ const table: Record<string, readonly Row[]> = {
     ['each response doubles the calls', [throttled, [2000, 'bcdefgh', ok]], { ramp: 128 }],
     ['the eighth ends the ramp', [throttled, [2000, 'bcdefghi', ok]], { hasRow: false }],
     ['after a rare throttle, half the calls return', [throttled, [0, 'bcdefghij', ok], [2000, 'k', ok]], { ramp: 5 }],
+    ['a fifth is not rare', [[0, 'ab', throttle(1000)], [0, 'cdefghij', ok], [2000, 'k', ok]], { ramp: 2 }],
     ['a throttle begins it again', [throttled, [2000, 'bc', ok], [3000, 'd', throttle(null)]], { ramp: 1 }],
   ],
   outages: [
@@ -173,6 +176,9 @@ const table: Record<string, readonly Row[]> = {
     ['four throttles begin none', [[0, 'abcd', throttle(null)]], { pacedBy: null }, auto],
     ['five begin one', [[0, 'abcde', throttle(null)]], { pacedBy: 429, perSecond: 10 }, auto],
     ['unless it is off', [[0, 'abcde', throttle(null)]], { pacedBy: null }, { paceMode: 'off' }],
+    ['it ends if five calls just after them have succeeded',
+      [[0, 'abcde', throttle(null)], [1, 'fghij', ok]], { pacedBy: null }, auto],
+    ['four do not excuse them', [[0, 'abcde', throttle(null)], [1, 'fghi', ok]], { pacedBy: 429 }, auto],
     ['it outlasts the ramp',
       [[0, 'abcde', throttle(null)], [1000, 'fghijklm', ok]], { pacedBy: 429, ramp: null }, auto],
     ['it is forgotten later', [[0, 'abcde', throttle(null)], [600_000, 'f', ok]], { pacedBy: null }, auto],

@@ -1,6 +1,6 @@
 /**
  * The quota that the API behind each preset enforces, and a load that uses it up. They run in the time of a test
- * (test/system/simulation/preset-quotas.test.ts). `strict-api.ts` judges the requests themselves.
+ * (test/system/simulation/windows/preset-quotas.test.ts). `strict-api.ts` judges the requests themselves.
  */
 import { findPreset } from '../../src/features/definitions/presets.ts';
 import type { ApiCall, ApiJob, ApiQuota } from './simulated-api.ts';

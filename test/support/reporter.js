@@ -25,12 +25,16 @@ export default class Reporter extends Transform {
       const [, path, seconds] = /^ *# (\S+\.test\.ts) \(([\d.]+) s\)$/.exec(line.trimEnd()) ?? [];
       if (path !== undefined) this.#seconds.set(path, Number(seconds));
     });
-    this.#parser.on('assert', (suite) => {
-      // A process can fail although none of its assertions has.
-      if (!suite.ok && this.#counts.failed === this.#failedBeforeSuite) this.#count(suite);
-      this.#failedBeforeSuite = this.#counts.failed;
-      this.push(`${suite.ok ? 'ok' : 'FAILED'} ${suite.name} (${Math.round(suite.time / 1000)} s)\n`);
-    });
+    this.#parser.on('assert', (suite) => this.#ended(suite));
+    // test/slow.ts starts suites of its own.
+    this.#parser.on('child', (child) => child.on('assert', (each) => each.name.endsWith('suite.ts') && this.#ended(each)));
+  }
+
+  #ended(suite) {
+    // A process can fail although none of its assertions has.
+    if (!suite.ok && this.#counts.failed === this.#failedBeforeSuite) this.#count(suite);
+    this.#failedBeforeSuite = this.#counts.failed;
+    this.push(`${suite.ok ? 'ok' : 'FAILED'} ${suite.name} (${Math.round(suite.time / 1000)} s)\n`);
   }
 
   #count(result) {

@@ -8,7 +8,7 @@
  * 5. `pace-noise.ts` tests whether slowing down helps. If it does not, the pace ends, and tolerates the refusals.
  * 6. If refusals depend on the calls in flight, `pace-concurrency.ts` limits those instead.
  *
- * test/system/simulation/pace-rule.test.ts runs the rule against models of rate limiters.
+ * test/system/simulation/pace/pace-rule.test.ts runs the rule against models of rate limiters.
  */
 
 import { backoffMs } from './cooldown.ts';

@@ -4,16 +4,16 @@
  */
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
-import { fn } from '../../../src/db/functions.ts';
-import type { SettleRow } from '../../../src/engine/io/settle/settle-jobs.ts';
-import { resetWindow, withLimitLock } from '../../../src/engine/io/windows/steer-rate-windows.ts';
-import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
-import { putDefinition } from '../../../src/features/definitions/manage-definitions.ts';
-import { getRateWindow } from '../../../src/features/rate-windows/get-windows.ts';
-import { systemClock } from '../../../src/system/clock.ts';
-import { neverLeft, useClaims } from '../../support/claims.ts';
-import { definitionDependencies } from '../../support/definitions.ts';
-import { seed } from '../../support/seed.ts';
+import { fn } from '../../../../src/db/functions.ts';
+import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import { resetWindow, withLimitLock } from '../../../../src/engine/io/windows/steer-rate-windows.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
+import { putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
+import { getRateWindow } from '../../../../src/features/rate-windows/get-windows.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
+import { neverLeft, useClaims } from '../../../support/claims.ts';
+import { definitionDependencies } from '../../../support/definitions.ts';
+import { seed } from '../../../support/seed.ts';
 
 const fast = { sentAfterMs: 2, endedAfterMs: 6 };
 /** As the lease of a dead worker ends. */

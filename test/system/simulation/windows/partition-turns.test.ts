@@ -1,6 +1,6 @@
 /** Turns in the window of one partition, over many periods. */
 import t from 'tap';
-import { useClaims } from '../../support/claims.ts';
+import { useClaims } from '../../../support/claims.ts';
 
 const second = 1_000_000;
 

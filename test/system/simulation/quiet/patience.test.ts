@@ -1,13 +1,13 @@
 /** With `for_s`, bad jobs live for a day. They must cost the good jobs nothing, and still get their own chances. */
 import t from 'tap';
-import { useClaims } from '../../support/claims.ts';
-import { thisFile } from '../../support/this-file.ts';
-import { countJobs, findComplaints } from './quiet/judge.ts';
-import * as cases from './quiet/patience-cases.ts';
-import { drawPatience } from './quiet/patience-draw.ts';
-import { findDelays, findNeglect, findStragglers, judgePatience, withoutBadJobs } from './quiet/patience-judge.ts';
-import { runQuiet } from './quiet/run.ts';
-import { daily, every, hourS, inOrder, type QuietScenario } from './quiet/scenario.ts';
+import { useClaims } from '../../../support/claims.ts';
+import { thisFile } from '../../../support/this-file.ts';
+import { countJobs, findComplaints } from './judge.ts';
+import * as cases from './patience-cases.ts';
+import { drawPatience } from './patience-draw.ts';
+import { findDelays, findNeglect, findStragglers, judgePatience, withoutBadJobs } from './patience-judge.ts';
+import { runQuiet } from './run.ts';
+import { daily, every, hourS, inOrder, type QuietScenario } from './scenario.ts';
 
 const store = await useClaims(thisFile, { max: 1, breaks: 'all', fresh: true });
 const run = (scenario: QuietScenario) => runQuiet(store, scenario);

@@ -1,6 +1,6 @@
 /** The pace against models of rate limiters, through the SQL and in simulated time. `pace-rule.test.ts` has more limiters. */
 import t from 'tap';
-import { concurrencyLimit, fixedWindow, type Limiter, leakyBucket } from './limiters.ts';
+import { concurrencyLimit, fixedWindow, type Limiter, leakyBucket } from '../limiters.ts';
 import { holds, runPaced } from './paced-run.ts';
 
 const quota = () => 20;

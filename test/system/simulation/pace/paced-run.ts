@@ -1,14 +1,14 @@
 /** One worker sends an endless batch to a model of a rate limiter, through the real SQL and with a stepped clock. */
 import type { Test } from 'tap';
-import { ifRefused } from '../../../src/engine/decisions/outcome/refusal.ts';
-import { decideSettlement } from '../../../src/engine/decisions/outcome/settle.ts';
-import type { SettleRow } from '../../../src/engine/io/settle/settle-jobs.ts';
-import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
-import { upstream } from '../../support/claimed-job.ts';
-import { useSteppedClaims } from '../../support/stepped-claims.ts';
-import { onRecall, recalled } from './departures.ts';
-import type { Limiter, Verdict } from './limiters.ts';
-import { Worker } from './worker.ts';
+import { ifRefused } from '../../../../src/engine/decisions/outcome/refusal.ts';
+import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
+import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
+import { upstream } from '../../../support/claimed-job.ts';
+import { useSteppedClaims } from '../../../support/stepped-claims.ts';
+import { onRecall, recalled } from '../departures.ts';
+import type { Limiter, Verdict } from '../limiters.ts';
+import { Worker } from '../worker.ts';
 
 export interface PacedRun {
   readonly limiter: Limiter;

@@ -1,9 +1,9 @@
 /** Who gets how much of a rate limit or of the slots, while all have a backlog. */
 import t from 'tap';
-import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
-import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
-import { newWorker } from '../../support/claims.ts';
-import { countOf, useSteppedClaims } from '../../support/stepped-claims.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
+import { newWorker } from '../../../support/claims.ts';
+import { countOf, useSteppedClaims } from '../../../support/stepped-claims.ts';
 
 const upstreams = ['api'];
 const bucket = { algorithm: 'token_bucket', upstreams };

@@ -4,10 +4,10 @@
  */
 import fc from 'fast-check';
 import t from 'tap';
-import { openDatabase } from '../../../src/db/database.ts';
-import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
-import { settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
-import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
+import { openDatabase } from '../../../../src/db/database.ts';
+import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import {
   chargeWindow,
   emptyWindow,
@@ -18,12 +18,12 @@ import {
   windowOpensAtUs,
   windowPermitMs,
   windowRoom,
-} from '../../../src/engine/model/windows/rate-window.ts';
-import { horizonUs } from '../../../src/engine/model/windows/sliding-window.ts';
-import { coverAllBy, newWorker, settleRow, useClaims } from '../../support/claims.ts';
-import { testLogger } from '../../support/log.ts';
-import { seed } from '../../support/seed.ts';
-import { rulesOf } from '../../support/window-rules.ts';
+} from '../../../../src/engine/model/windows/rate-window.ts';
+import { horizonUs } from '../../../../src/engine/model/windows/sliding-window.ts';
+import { coverAllBy, newWorker, settleRow, useClaims } from '../../../support/claims.ts';
+import { testLogger } from '../../../support/log.ts';
+import { seed } from '../../../support/seed.ts';
+import { rulesOf } from '../../../support/window-rules.ts';
 
 const workersCount = 4;
 /** More than all histories take together. */

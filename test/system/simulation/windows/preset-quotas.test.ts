@@ -3,10 +3,10 @@
  * at least 85 % of the quota is used. Runs in simulated time (test/support/simulated-api.ts).
  */
 import t, { type Test } from 'tap';
-import { presetNames } from '../../../src/features/definitions/presets.ts';
-import { definitionsOf, loads } from '../../support/api-presets.ts';
-import { type Claims, useClaims } from '../../support/claims.ts';
-import { type ApiCall, type ApiQuota, runInItsTime, SimulatedApi } from '../../support/simulated-api.ts';
+import { presetNames } from '../../../../src/features/definitions/presets.ts';
+import { definitionsOf, loads } from '../../../support/api-presets.ts';
+import { type Claims, useClaims } from '../../../support/claims.ts';
+import { type ApiCall, type ApiQuota, runInItsTime, SimulatedApi } from '../../../support/simulated-api.ts';
 
 const daySeconds = 86_400;
 

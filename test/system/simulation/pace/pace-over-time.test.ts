@@ -1,6 +1,6 @@
 /** The controller while the quota changes or refusals have other causes. It needs no database. */
 import t, { type Test } from 'tap';
-import { atRandom, blocking, fixedWindow, leakyBucket } from './limiters.ts';
+import { atRandom, blocking, fixedWindow, leakyBucket } from '../limiters.ts';
 import { runModel } from './pace-model.ts';
 import { holds, type PacedRun, type Span } from './paced-run.ts';
 

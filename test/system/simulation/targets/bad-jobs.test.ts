@@ -1,6 +1,6 @@
 /** Ten bad jobs in a batch of 300 good ones, with the default definition. */
 import t from 'tap';
-import { insideRetryAfter, runLogged } from './targets/logged-run.ts';
+import { insideRetryAfter, runLogged } from './logged-run.ts';
 
 const positions = {
   first: [1, 2, 3, 4, 5],

@@ -1,6 +1,6 @@
 /** Throttles with long calls and windows of a minute. */
 import t from 'tap';
-import { insideRetryAfter, type LoggedRun, runLogged } from './targets/logged-run.ts';
+import { insideRetryAfter, type LoggedRun, runLogged } from './logged-run.ts';
 
 function perMinute(quota: number, takesS: number): LoggedRun['api'] {
   return (_, atS, log) => {

@@ -1,7 +1,7 @@
 /** The controller against models of rate limiters, without a database. `pace.test.ts` runs some of them through the SQL. */
 import t from 'tap';
-import { nothingLearned } from '../../../src/engine/decisions/targets/pace-state.ts';
-import { Dice } from './dice.ts';
+import { nothingLearned } from '../../../../src/engine/decisions/targets/pace-state.ts';
+import { Dice } from '../dice.ts';
 import {
   atRandom,
   concurrencyLimit,
@@ -10,7 +10,7 @@ import {
   leakyBucket,
   slidingLog,
   weightedWindow,
-} from './limiters.ts';
+} from '../limiters.ts';
 import { runModel } from './pace-model.ts';
 import { holds } from './paced-run.ts';
 

@@ -1,12 +1,12 @@
 /** The setup of docs/guides/webhooks.md, with endpoints that die, hang or refuse events. */
 import t from 'tap';
-import { useClaims } from '../../support/claims.ts';
-import { thisFile } from '../../support/this-file.ts';
-import { openService } from './service/story.ts';
-import { countUnfinished, pagingKinds } from './webhooks/metrics.ts';
-import type { Endpoints } from './webhooks/receivers.ts';
-import { dayS, hourS, runWebhooks } from './webhooks/run.ts';
-import * as week from './webhooks/week.ts';
+import { useClaims } from '../../../support/claims.ts';
+import { thisFile } from '../../../support/this-file.ts';
+import { openService } from '../service/story.ts';
+import { countUnfinished, pagingKinds } from './metrics.ts';
+import type { Endpoints } from './receivers.ts';
+import { dayS, hourS, runWebhooks } from './run.ts';
+import * as week from './week.ts';
 
 const service = await openService(thisFile, await useClaims(thisFile, { max: 1, breaks: 'all', fresh: true }));
 const run = (endpoints: Endpoints, untilS: number, changes = {}) => runWebhooks(service, endpoints, untilS, changes);

@@ -1,6 +1,6 @@
 /** An API that comes and goes, and bad jobs that look like an outage. */
 import t from 'tap';
-import { type LoggedRun, runLogged } from './targets/logged-run.ts';
+import { type LoggedRun, runLogged } from './logged-run.ts';
 
 for (const downS of [3, 1_200]) {
   t.test(`an API that comes back for one call after ${downS} s fails no batch`, async (t) => {

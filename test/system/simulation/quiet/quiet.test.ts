@@ -1,12 +1,12 @@
 /** Applications that send too little for other jobs to show that the API is down. */
 import t from 'tap';
-import { useClaims } from '../../support/claims.ts';
-import { thisFile } from '../../support/this-file.ts';
-import * as cases from './quiet/cases.ts';
-import { drawQuiet } from './quiet/draw.ts';
-import { countJobs, findComplaints, findWrongEffects } from './quiet/judge.ts';
-import { type QuietRun, runQuiet } from './quiet/run.ts';
-import { dayS, forADay, probePath, type QuietScenario, withoutKeys } from './quiet/scenario.ts';
+import { useClaims } from '../../../support/claims.ts';
+import { thisFile } from '../../../support/this-file.ts';
+import * as cases from './cases.ts';
+import { drawQuiet } from './draw.ts';
+import { countJobs, findComplaints, findWrongEffects } from './judge.ts';
+import { type QuietRun, runQuiet } from './run.ts';
+import { dayS, forADay, probePath, type QuietScenario, withoutKeys } from './scenario.ts';
 
 const store = await useClaims(thisFile, { max: 1, breaks: 'all', fresh: true });
 const run = (scenario: QuietScenario) => runQuiet(store, scenario);

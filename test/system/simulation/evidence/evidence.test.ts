@@ -1,12 +1,12 @@
 /** Wherever features meet, Sluice acts only on evidence about the job. The API's records decide. */
 import t from 'tap';
-import { useClaims } from '../../support/claims.ts';
-import { thisFile } from '../../support/this-file.ts';
-import { changingRecord, drawEvidence, plain } from './evidence/draw.ts';
-import { withLateRetry } from './evidence/draw-keys.ts';
-import { findComplaints } from './evidence/judge.ts';
-import { runScenario } from './evidence/run.ts';
-import { openService } from './service/story.ts';
+import { useClaims } from '../../../support/claims.ts';
+import { thisFile } from '../../../support/this-file.ts';
+import { changingRecord, drawEvidence, plain } from './draw.ts';
+import { withLateRetry } from './draw-keys.ts';
+import { findComplaints } from './judge.ts';
+import { runScenario } from './run.ts';
+import { openService } from '../service/story.ts';
 
 const seeds = 48;
 const service = await openService(thisFile, await useClaims(thisFile, { max: 1, breaks: 'all', fresh: true }));

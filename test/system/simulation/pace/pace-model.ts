@@ -1,8 +1,8 @@
 /** An endless batch against a model of a rate limiter, with the real controller and a model of the claim. It needs no database. */
 
-import { noResponse, type SettleRow } from '../../../src/engine/decisions/outcome/settle-row.ts';
-import { refusalKindOf, refusalOf } from '../../../src/engine/decisions/targets/blame.ts';
-import { react } from '../../../src/engine/decisions/targets/controller.ts';
+import { noResponse, type SettleRow } from '../../../../src/engine/decisions/outcome/settle-row.ts';
+import { refusalKindOf, refusalOf } from '../../../../src/engine/decisions/targets/blame.ts';
+import { react } from '../../../../src/engine/decisions/targets/controller.ts';
 import {
   type Call,
   healthyTarget,
@@ -10,11 +10,11 @@ import {
   type Lane,
   type Lease,
   type Target,
-} from '../../../src/engine/decisions/targets/state.ts';
-import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
-import { claimedJob } from '../../support/claimed-job.ts';
-import { Dice } from './dice.ts';
-import type { Verdict } from './limiters.ts';
+} from '../../../../src/engine/decisions/targets/state.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
+import { claimedJob } from '../../../support/claimed-job.ts';
+import { Dice } from '../dice.ts';
+import type { Verdict } from '../limiters.ts';
 import { type PacedRun, type Span, settlementOf, spanOf } from './paced-run.ts';
 
 interface Job {

@@ -1,11 +1,11 @@
 /** FIFO and paced lanes: their share of a window, their order after a stop, and what a claim reads for them. */
 import pg from 'pg';
 import t from 'tap';
-import { fn } from '../../../src/db/functions.ts';
-import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
-import { stoppedLane } from '../../support/claims.ts';
-import { readsOver } from '../../support/rows-read.ts';
-import { countOf, type SteppedClaims, useSteppedClaims } from '../../support/stepped-claims.ts';
+import { fn } from '../../../../src/db/functions.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
+import { stoppedLane } from '../../../support/claims.ts';
+import { readsOver } from '../../../support/rows-read.ts';
+import { countOf, type SteppedClaims, useSteppedClaims } from '../../../support/stepped-claims.ts';
 
 /** Each call takes one step. */
 async function runSteps(store: SteppedClaims, seconds: number, step: number): Promise<ClaimedJob[]> {

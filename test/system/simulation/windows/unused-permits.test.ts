@@ -5,11 +5,11 @@
 
 import fc from 'fast-check';
 import t from 'tap';
-import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
-import type { WindowRule } from '../../../src/engine/model/windows/rate-window.ts';
-import { horizonUs } from '../../../src/engine/model/windows/sliding-window.ts';
-import { coverAllBy, neverLeft, useClaims } from '../../support/claims.ts';
-import { seed } from '../../support/seed.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
+import type { WindowRule } from '../../../../src/engine/model/windows/rate-window.ts';
+import { horizonUs } from '../../../../src/engine/model/windows/sliding-window.ts';
+import { coverAllBy, neverLeft, useClaims } from '../../../support/claims.ts';
+import { seed } from '../../../support/seed.ts';
 
 const rules = fc.record({
   limit: fc.integer({ min: 1, max: 12 }),

@@ -1,11 +1,11 @@
 /** The bucket of one process: never more than its size plus the rate, and no token is lost while jobs wait. */
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
-import { type ClaimMemory, claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
-import { bucketLevels } from '../../../src/engine/worker/process-buckets.ts';
-import { systemClock } from '../../../src/system/clock.ts';
-import { useClaims } from '../../support/claims.ts';
-import { strictly } from '../../support/patterns.ts';
+import { type ClaimMemory, claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { bucketLevels } from '../../../../src/engine/worker/process-buckets.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
+import { useClaims } from '../../../support/claims.ts';
+import { strictly } from '../../../support/patterns.ts';
 
 /** The periods are long, so that few tokens flow in while the test runs. */
 const rules = fc.record({

@@ -1,14 +1,14 @@
 /**
- * A person works with a table and its results, and the log of the API judges each run (`tables/judge.ts`).
+ * A person works with a table and its results, and the log of the API judges each run (`judge.ts`).
  * FUZZ_SEED is the first seed, FUZZ_RUNS the number of seeds, and FUZZ_STEPS the number of runs for each seed.
  */
 import t from 'tap';
-import { openDesk } from '../../support/player/desk.ts';
-import { withoutService, withService } from '../../support/player/in-process.ts';
-import { startModelApi } from '../../support/player/model-api.ts';
-import { seed as firstSeed } from '../../support/seed.ts';
-import { Dice } from './dice.ts';
-import { Person } from './tables/person.ts';
+import { openDesk } from '../../../support/player/desk.ts';
+import { withoutService, withService } from '../../../support/player/in-process.ts';
+import { startModelApi } from '../../../support/player/model-api.ts';
+import { seed as firstSeed } from '../../../support/seed.ts';
+import { Dice } from '../dice.ts';
+import { Person } from './person.ts';
 
 const seeds = Number(process.env.FUZZ_RUNS ?? 6);
 const steps = Number(process.env.FUZZ_STEPS ?? 10);

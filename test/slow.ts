@@ -1,0 +1,46 @@
+/**
+ * `npm run test:slow`: the suites of test/e2e and test/system in one pool. tap would start them in the order of their names, and a
+ * long suite that starts last leaves the other cores idle.
+ */
+import { readdirSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { basename, dirname, join } from 'node:path';
+import t from 'tap';
+
+/** By the times that a run prints. A suite that is not listed starts first. */
+const longestFirst = [
+  'test/e2e/cli',
+  'test/system/simulation',
+  'test/system/upgrade',
+  'test/system/real',
+  'test/e2e/features',
+  'test/e2e/engine',
+  'test/e2e/service',
+  'test/system/browser',
+  'test/system/load',
+  'test/e2e/crashes',
+  'test/system',
+  'test/system/simulation/quiet',
+  'test/system/simulation/evidence',
+  'test/e2e/engine/worker',
+  'test/e2e/package',
+  'test/e2e',
+  'test/e2e/db',
+  'test/system/simulation/windows',
+  'test/system/simulation/webhooks',
+  'test/system/simulation/pace',
+  'test/system/simulation/targets',
+  'test/system/simulation/tables',
+].map((folder) => join(folder));
+
+const suites = ['test/e2e', 'test/system']
+  .flatMap((root) => readdirSync(root, { recursive: true, encoding: 'utf8' }).map((path) => join(root, path)))
+  .filter((path) => basename(path) === 'suite.ts')
+  .sort((a, b) => longestFirst.indexOf(dirname(a)) - longestFirst.indexOf(dirname(b)));
+
+// Many tests wait for real deadlines, so one suite for each core would leave the cores half idle.
+t.jobs = 2 * availableParallelism();
+t.plan(suites.length);
+for (const suite of suites) {
+  void t.spawn(process.execPath, [...process.execArgv, suite], { name: suite, buffered: true, timeout: t.options.timeout });
+}

@@ -42,5 +42,9 @@ const suites = ['test/e2e', 'test/system']
 t.jobs = 2 * availableParallelism();
 t.plan(suites.length);
 for (const suite of suites) {
-  void t.spawn(process.execPath, [...process.execArgv, suite], { name: suite, buffered: true, timeout: t.options.timeout });
+  void t.spawn(process.execPath, [...process.execArgv, suite], {
+    name: suite,
+    buffered: true,
+    timeout: t.options.timeout,
+  });
 }

@@ -5,6 +5,8 @@ on:
     branches: [main]
     tags: ['v*']
   pull_request:
+  schedule:
+    - cron: '17 3 * * 1'
 
 permissions:
   contents: read
@@ -28,6 +30,19 @@ jobs:
         with:
           init-shell: none
       - run: .ci/run
+
+  # Weekly, and for a release. `check` runs only the small size.
+  simulations:
+    if: github.event_name == 'schedule' || github.ref_type == 'tag'
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 20
+      - run: npm ci --no-audit --no-fund
+      - run: npm run test:simulations
 
   # The upgrades and the tests with a database, on the newest minor version of each supported PostgreSQL and Node.
   versions:
@@ -113,7 +128,7 @@ jobs:
 
   tarball:
     if: github.ref_type == 'tag'
-    needs: [check, versions, audit, image]
+    needs: [check, simulations, versions, audit, image]
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:

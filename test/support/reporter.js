@@ -27,7 +27,9 @@ export default class Reporter extends Transform {
     });
     this.#parser.on('assert', (suite) => this.#ended(suite));
     // test/slow.ts starts suites of its own.
-    this.#parser.on('child', (child) => child.on('assert', (each) => each.name.endsWith('suite.ts') && this.#ended(each)));
+    this.#parser.on('child', (child) =>
+      child.on('assert', (each) => each.name.endsWith('suite.ts') && this.#ended(each)),
+    );
   }
 
   #ended(suite) {

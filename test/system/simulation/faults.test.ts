@@ -188,7 +188,7 @@ const faults: readonly Fault[] = [
     of: 'claim_at',
     right: 'return least(',
     wrong: "return interval '200 milliseconds' + least(",
-    firstSeed: 119,
+    firstSeed: 179,
   },
   {
     name: 'a cooldown recalls no call',

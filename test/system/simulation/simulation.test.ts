@@ -1,5 +1,6 @@
 /** The first seeds of each kind of scenario, and the seeds that have found a fault. main.ts runs any number. */
 import t from 'tap';
+import { bySize, seedsUpTo } from '../../support/size.ts';
 import { thisFile } from '../../support/this-file.ts';
 import { drawScenario, drawWithAccounts } from './draw.ts';
 import { shrink } from './shrink.ts';
@@ -21,14 +22,15 @@ function run(simulation: Simulation, scenario: Failure['scenario']): Promise<Fai
   return simulation.run(scenario);
 }
 
-const upTo = (last: number) => Array.from({ length: last }, (_, nth) => nth + 1);
+/** Seed 11 has found a fault too. */
+const first = (small: number, full: number) => [...new Set([...seedsUpTo(bySize({ small, full })), 11])];
 const simulation = await Simulation.open(thisFile);
 
 for (const [kind, scenarios] of Object.entries({
   // Twenty seeds have each kind of contest once.
-  'limits, crashes and contests': [...upTo(20), ...revealing].map(drawScenario),
-  'accounts that size their limits': [...upTo(4), 11].map(drawWithAccounts),
-  'throttles, outages and stops': [...upTo(12), ...revealingOfStories].map(drawTargets),
+  'limits, crashes and contests': [...first(3, 20), ...revealing].map(drawScenario),
+  'accounts that size their limits': first(1, 4).map(drawWithAccounts),
+  'throttles, outages and stops': [...first(2, 12), ...revealingOfStories].map(drawTargets),
   'brief troubles': revealingOfTargets.map(drawBriefTroubles),
 })) {
   t.test(`${scenarios.length} scenarios with ${kind} keep every invariant`, async (t) => {

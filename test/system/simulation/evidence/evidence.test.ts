@@ -1,14 +1,15 @@
 /** Wherever features meet, Sluice acts only on evidence about the job. The API's records decide. */
 import t from 'tap';
 import { useClaims } from '../../../support/claims.ts';
+import { bySize } from '../../../support/size.ts';
 import { thisFile } from '../../../support/this-file.ts';
+import { openService } from '../service/story.ts';
 import { changingRecord, drawEvidence, plain } from './draw.ts';
 import { withLateRetry } from './draw-keys.ts';
 import { findComplaints } from './judge.ts';
 import { runScenario } from './run.ts';
-import { openService } from '../service/story.ts';
 
-const seeds = 48;
+const seeds = bySize({ small: 12, full: 48 });
 const service = await openService(thisFile, await useClaims(thisFile, { max: 1, breaks: 'all', fresh: true }));
 const complaintsOf = async (scenario) => findComplaints(await runScenario(service, scenario));
 
@@ -159,8 +160,8 @@ t.test(`in ${seeds} seeds, the results agree with the API's records`, async (t) 
     t.strictSame(findComplaints(run), [], `seed ${seed}`);
     for (const { state, evidence } of run.results) kinds.add((state === 'succeeded' && evidence) || state);
   }
-  for (const kind of ['cancelled', 'expired', 'failed', 'held', 'receipt', 'reconciled', 'response'])
-    t.ok(kinds.has(kind), kind);
+  const rareKinds = bySize({ small: [], full: ['cancelled', 'expired', 'held', 'receipt'] });
+  for (const kind of ['failed', 'reconciled', 'response', ...rareKinds]) t.ok(kinds.has(kind), kind);
 });
 
 t.test('the judge finds the harm of a definition that does not fit the API', async (t) => {

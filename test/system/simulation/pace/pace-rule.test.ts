@@ -1,6 +1,7 @@
 /** The controller against models of rate limiters, without a database. `pace.test.ts` runs some of them through the SQL. */
 import t from 'tap';
 import { nothingLearned } from '../../../../src/engine/decisions/targets/pace-state.ts';
+import { bySize, seedsUpTo } from '../../../support/size.ts';
 import { Dice } from '../dice.ts';
 import {
   atRandom,
@@ -68,7 +69,7 @@ t.test('random throttles cost little if calls are slow', async (t) => {
     { fromS: 10, toS: 30, share: 0.06, kept: 0.8, limit: 16, retryAfterS: 1 },
     { fromS: 3, toS: 9, share: 0.1, kept: 0.7 },
   ]) {
-    for (const seed of [1, 2, 3, 4]) {
+    for (const seed of seedsUpTo(bySize({ small: 1, full: 4 }))) {
       const successes = (refused: number) => {
         const [refusals, lengths] = [seeded(seed), seeded(seed + 7)];
         const limiter: Limiter = () =>

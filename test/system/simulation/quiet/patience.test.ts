@@ -1,6 +1,7 @@
 /** With `for_s`, bad jobs live for a day. They must cost the good jobs nothing, and still get their own chances. */
 import t from 'tap';
 import { useClaims } from '../../../support/claims.ts';
+import { bySize, seedsUpTo } from '../../../support/size.ts';
 import { thisFile } from '../../../support/this-file.ts';
 import { countJobs, findComplaints } from './judge.ts';
 import * as cases from './patience-cases.ts';
@@ -49,8 +50,8 @@ for (const [name, scenario] of Object.entries({
   });
 }
 
-t.test('in the stories of 3 seeds, bad jobs delay no good one', async (t) => {
-  for (let seed = 1; seed <= 3; seed += 1)
+t.test('in drawn stories, bad jobs delay no good one', async (t) => {
+  for (const seed of seedsUpTo(bySize({ small: 1, full: 3 })))
     t.strictSame(await judgePatience(store, await run(drawPatience(seed))), [], `seed ${seed}`);
 });
 

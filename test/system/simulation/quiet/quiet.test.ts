@@ -1,6 +1,7 @@
 /** Applications that send too little for other jobs to show that the API is down. */
 import t from 'tap';
 import { useClaims } from '../../../support/claims.ts';
+import { bySize, seedsUpTo } from '../../../support/size.ts';
 import { thisFile } from '../../../support/this-file.ts';
 import * as cases from './cases.ts';
 import { drawQuiet } from './draw.ts';
@@ -12,8 +13,9 @@ const store = await useClaims(thisFile, { max: 1, breaks: 'all', fresh: true });
 const run = (scenario: QuietScenario) => runQuiet(store, scenario);
 const goodJobs = ({ jobs }: QuietRun) => jobs.filter(({ bad }) => bad === undefined);
 
-t.test('in the outages of 3 seeds, and of one without keys, each job is applied once', async (t) => {
-  for (let seed = 1; seed <= 3; seed += 1) t.strictSame(findComplaints(await run(drawQuiet(seed))), [], `seed ${seed}`);
+t.test('in drawn outages, also without keys, each job is applied once', async (t) => {
+  for (const seed of seedsUpTo(bySize({ small: 1, full: 3 })))
+    t.strictSame(findComplaints(await run(drawQuiet(seed))), [], `seed ${seed}`);
   t.strictSame(findComplaints(await run(drawQuiet(11, { hasKeys: false }))), [], 'seed 11');
 });
 

@@ -7,10 +7,11 @@ import { openDesk } from '../../../support/player/desk.ts';
 import { withoutService, withService } from '../../../support/player/in-process.ts';
 import { startModelApi } from '../../../support/player/model-api.ts';
 import { seed as firstSeed } from '../../../support/seed.ts';
+import { bySize } from '../../../support/size.ts';
 import { Dice } from '../dice.ts';
 import { Person } from './person.ts';
 
-const seeds = Number(process.env.FUZZ_RUNS ?? 6);
+const seeds = Number(process.env.FUZZ_RUNS ?? bySize({ small: 2, full: 6 }));
 const steps = Number(process.env.FUZZ_STEPS ?? 10);
 
 t.test('after a run without a warning, the API has what the table says, and no POST twice', async (t) => {
@@ -21,7 +22,7 @@ t.test('after a run without a warning, the API has what the table says, and no P
     t.test(`seed ${seed}`, async (t) => {
       const desk = openDesk(t, counts);
       const hosts = [await startModelApi(t), await startModelApi(t)];
-      const startEngine = () => (seed % 6 === 0 ? withoutService(t) : withService(t));
+      const startEngine = () => (seed % bySize({ small: 2, full: 6 }) === 0 ? withoutService(t) : withService(t));
       const broken = await new Person(startEngine, new Dice(seed), desk, hosts).work(steps);
       if (!t.strictSame(broken, [], broken[0] ?? 'every promise holds')) t.comment(desk.story());
     }),

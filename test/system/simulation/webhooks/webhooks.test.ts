@@ -84,11 +84,11 @@ t.test('dead endpoints with a backlog are listed, and page only if no endpoint w
   t.strictSame(pagingKinds(all.metrics), ['cooling']);
 });
 
-t.test('in a week, 20 bad endpoints cost the other 180 and the operator nothing', async (t) => {
+t.test('in a week, 20 bad endpoints cost the others and the operator nothing', async (t) => {
   const result = await run(week.endpoints, week.weekS);
   const { checks } = result;
   const hoursWhen = (holds) => checks.filter(holds).map(({ atS }) => atS / hourS);
-  t.equal(Object.keys(week.endpoints).length, 200);
+  t.equal(Object.keys(week.endpoints).length - Object.keys(week.healthy).length, 20);
   t.strictSame(findLate(result, { ...week.healthy, ...week.slow }, 1), [], 'each event leaves at once');
   t.strictSame(findLate(result, week.picky, 1), [`picky-0/${week.badEvent}`]);
   t.strictSame(findLate(result, week.restarting, week.refusesForS + 60), []);

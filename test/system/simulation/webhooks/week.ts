@@ -1,8 +1,10 @@
-/** A week of 200 endpoints, of which 20 misbehave. Events are sparse, because a delivery that fails for a day makes about 200 calls. */
+/** A week of up to 200 endpoints, of which 20 misbehave. Events are sparse, because a delivery that fails for a day makes about 200 calls. */
+import { bySize } from '../../../support/size.ts';
 import type { Endpoint, Endpoints, Reply } from './receivers.ts';
 import { dayS, hourS } from './run.ts';
 
-export const weekS = 7 * dayS;
+/** The dead endpoints are disabled on the fifth day. */
+export const weekS = bySize({ small: 5, full: 7 }) * dayS;
 /** Under a day, so that a dead endpoint always has a delivery. */
 export const eventEveryS = 23 * hourS;
 export const diesAtS = eventEveryS;
@@ -32,5 +34,5 @@ export const restarting = group(
   [400, 401, 404, 502, 'no connection'],
   (status) => (atS) => (atS % (4 * eventEveryS) < refusesForS ? { status } : undefined),
 );
-export const healthy = group('healthy', Array.from({ length: 180 }), () => undefined);
+export const healthy = group('healthy', Array.from({ length: bySize({ small: 30, full: 180 }) }), () => undefined);
 export const endpoints = { ...dead, ...gone, ...slow, ...picky, ...restarting, ...healthy };

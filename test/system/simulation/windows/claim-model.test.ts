@@ -23,6 +23,7 @@ import { horizonUs } from '../../../../src/engine/model/windows/sliding-window.t
 import { coverAllBy, newWorker, settleRow, useClaims } from '../../../support/claims.ts';
 import { testLogger } from '../../../support/log.ts';
 import { seed } from '../../../support/seed.ts';
+import { bySize } from '../../../support/size.ts';
 import { rulesOf } from '../../../support/window-rules.ts';
 
 const workersCount = 4;
@@ -124,7 +125,7 @@ t.test('every claim of every history admits what the model admits, and no more',
         if (within > rule.limit) throw new Error(`${within} admitted within one horizon of a limit of ${rule.limit}`);
       }
     }),
-    { numRuns: 30, seed },
+    { numRuns: bySize({ small: 10, full: 30 }), seed },
   );
   const [left] = await store.database.query<{ n: number }>('select count(*)::int as n from sluice.ready_jobs');
   t.ok(left!.n > 0, 'there was always work, so that only the window decided');

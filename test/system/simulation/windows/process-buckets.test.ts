@@ -6,6 +6,7 @@ import { bucketLevels } from '../../../../src/engine/worker/process-buckets.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { bySize } from '../../../support/size.ts';
 
 /** The periods are long, so that few tokens flow in while the test runs. */
 const rules = fc.record({
@@ -80,7 +81,7 @@ t.test('in every interval a bucket gives at most its size plus what flows in', a
     });
     return isBounded && taken[0]!.tokens > 0;
   });
-  await t.resolves(fc.assert(holds, { numRuns: 12 }));
+  await t.resolves(fc.assert(holds, { numRuns: bySize({ small: 5, full: 12 }) }));
 });
 
 t.test('claims that come when the bucket says so use the whole rate', async (t) => {

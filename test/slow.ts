@@ -3,15 +3,13 @@
  * long suite that starts last leaves the other cores idle.
  */
 import { readdirSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import t from 'tap';
 
 /** By the times that a run prints. A suite that is not listed starts first. */
 const longestFirst = [
-  'test/e2e/cli',
-  'test/system/simulation',
   'test/system/upgrade',
+  'test/e2e/cli',
   'test/system/real',
   'test/e2e/features',
   'test/e2e/engine',
@@ -20,6 +18,7 @@ const longestFirst = [
   'test/system/load',
   'test/e2e/crashes',
   'test/system',
+  'test/system/simulation',
   'test/system/simulation/quiet',
   'test/system/simulation/evidence',
   'test/e2e/engine/worker',
@@ -38,8 +37,8 @@ const suites = ['test/e2e', 'test/system']
   .filter((path) => basename(path) === 'suite.ts')
   .sort((a, b) => longestFirst.indexOf(dirname(a)) - longestFirst.indexOf(dirname(b)));
 
-// Many tests wait for real deadlines, so one suite for each core would leave the cores half idle.
-t.jobs = 2 * availableParallelism();
+// Many tests wait for real deadlines, so two cores need four suites to stay busy.
+t.jobs = 4;
 t.plan(suites.length);
 for (const suite of suites) {
   void t.spawn(process.execPath, [...process.execArgv, suite], {

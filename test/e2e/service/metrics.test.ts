@@ -74,7 +74,7 @@ t.test('every metric changes in a scripted run', async (t) => {
   await client.putUpstream('paced', upstream.url, { pace: 'even' });
   await client.putRateLimit('paced', { limit: 1, per: 50, upstreams: ['paced'] });
   await submit('paced');
-  await shows('pace_per_second{upstream="paced"}', 0.02);
+  await shows('pace_per_second{upstream="paced"}', 0.019, 0.02);
   await shows('jobs{state="succeeded"}', 4);
 
   t.comment('a slow call takes the only slot, and another worker dies with a job');

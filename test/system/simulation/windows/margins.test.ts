@@ -14,7 +14,6 @@ import { systemClock } from '../../../../src/system/clock.ts';
 import { neverLeft, useClaims } from '../../../support/claims.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
 import { seed } from '../../../support/seed.ts';
-import { bySize } from '../../../support/size.ts';
 
 const fast = { sentAfterMs: 2, endedAfterMs: 6 };
 /** As the lease of a dead worker ends. */
@@ -296,7 +295,7 @@ t.test(
           nowMs = Math.min(agenda[0]?.atMs ?? Infinity, nowMs + Math.max(0.5, nextInMs ?? 0));
         }
       }),
-      { numRuns: bySize({ small: 8, full: 20 }), seed, endOnFailure: true },
+      { numRuns: 20, seed, endOnFailure: true },
     );
     t.ok(withinMargin > 20, `${withinMargin} claims have used a margin`);
   },

@@ -10,7 +10,6 @@ import type { WindowRule } from '../../../../src/engine/model/windows/rate-windo
 import { horizonUs } from '../../../../src/engine/model/windows/sliding-window.ts';
 import { coverAllBy, neverLeft, useClaims } from '../../../support/claims.ts';
 import { seed } from '../../../support/seed.ts';
-import { bySize } from '../../../support/size.ts';
 
 const rules = fc.record({
   limit: fc.integer({ min: 1, max: 12 }),
@@ -78,7 +77,7 @@ t.test('what starts keeps the bound, whatever is given back and when', async (t)
         }
       }
     }),
-    { numRuns: bySize({ small: 10, full: 30 }), seed },
+    { numRuns: 30, seed },
   );
   t.ok(givenBack > 100, `${givenBack} permits were given back`);
 });

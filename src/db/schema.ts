@@ -82,6 +82,10 @@ export const upstreams = sluice.table(
     targetChangedAt: instant('target_changed_at'),
     /** Where its calls went before that (sql/jobs/moves.sql). */
     formerAddresses: jsonb('former_addresses'),
+    /** An earlier call went to a deleted upstream of this name. null: before release 1.5.0. */
+    createdAt: instant('created_at').default(clock),
+    /** When `lookups` last changed, so that a new search can have another result. null: not since release 1.5.0. */
+    lookupsChangedAt: instant('lookups_changed_at'),
     updatedAt: instant('updated_at').notNull().default(clock),
   },
   (t) => [

@@ -1,6 +1,6 @@
 /** Writes and removes definitions. Rate limits are stored in columns, for the claim. */
 
-import { and, eq, isNull, max } from 'drizzle-orm';
+import { and, eq, isNull, max, sql } from 'drizzle-orm';
 import { unionAll } from 'drizzle-orm/pg-core';
 import { fn } from '../../../db/functions.ts';
 import { anyOf, clockTime, orm } from '../../../db/orm.ts';
@@ -35,6 +35,10 @@ export async function highestRevision(client: TransactionClient): Promise<number
   return Math.max(0, ...rows.map(({ revision }) => revision ?? 0));
 }
 
+const lookupsChangedAt = sql`
+  case when ${upstreams.definition} -> 'lookups' is distinct from excluded.definition -> 'lookups' then ${clockTime}
+       else ${upstreams.lookupsChangedAt} end`;
+
 /** Creates or overwrites a definition. A deleted rate limit returns with its windows. */
 export async function writeStored<K extends DefinitionKind>(
   client: TransactionClient,
@@ -47,13 +51,14 @@ export async function writeStored<K extends DefinitionKind>(
   await allowNewFeatures(client, kind, definition);
   const set = { definition: toStoredForm(definition), revision, updatedAt: clockTime };
   const table = kind === 'queues' ? queues : upstreams;
+  const update = kind === 'upstreams' ? { ...set, lookupsChangedAt } : set;
   const [row] =
     kind === 'rate_limits'
       ? await writeRateLimit(client, name, definition as RateLimit, revision)
       : await orm(client)
           .insert(table)
           .values({ name, ...set })
-          .onConflictDoUpdate({ target: table.name, set })
+          .onConflictDoUpdate({ target: table.name, set: update })
           .returning({ updated_at: table.updatedAt });
   if (kind === 'rate_limits') await writeJobLimit(client, name, definition as RateLimit);
   return { name, definition, revision, updatedAt: row!.updated_at };

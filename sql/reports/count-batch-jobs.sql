@@ -99,7 +99,7 @@ begin
      where j.batch_id = p_batch group by p.state;
 end $$;
 
--- The POSTs and PATCHes of a batch that were repeated after an unknown outcome.
+-- The POSTs and PATCHes of a batch that were repeated after a call in doubt.
 create function fn.count_repeated_jobs(p_batch uuid) returns int language plpgsql stable
 set sluice.plan = 'lookups' as $$
 declare

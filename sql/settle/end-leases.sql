@@ -24,7 +24,7 @@ begin
               fn.failing_since_after(r, o) as failing_since, fn.is_unknown_after(r, o) as outcome_unknown,
               r.admitted_at + o.sent_after_ms * interval '1 millisecond' as sent_at,
               coalesce(r.admitted_at + o.ended_after_ms * interval '1 millisecond', p_now) as ended_at,
-              r.outcome_unknown and o.counts_as_sent as is_repeat),
+              fn.repeats_doubt(r, o) as is_repeat),
   repeated as (  -- jobs whose effect may have happened twice
     insert into sluice.repeated_jobs (job_id)
     select j.job_id from job j
@@ -84,7 +84,7 @@ begin
 end $$;
 
 -- The state that a job gets. If the call may have had its effect, and its address or key header has changed, a
--- person must decide. null: a call through the gateway, which has no job. PostgreSQL inlines this and the next four.
+-- person must decide. null: a call through the gateway, which has no job. PostgreSQL inlines this and the next five.
 create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns text language sql stable as $$
   select case
     when r.rank = fn.ticket_rank() then null
@@ -98,6 +98,12 @@ create function fn.next_state_after(r sluice.running_jobs, o fn.outcome) returns
     then 'held'
     else o.next
   end
+$$;
+
+-- Whether this call follows one in doubt. A first call costs no read of `attempts`.
+create function fn.repeats_doubt(r sluice.running_jobs, o fn.outcome) returns boolean language sql stable as $$
+  select case when o.counts_as_sent and (r.outcome_unknown or r.calls > 0)
+              then fn.own_doubt(r.job_id, r.outcome_unknown) is not null end
 $$;
 
 -- How many lookups in a row have given no clear verdict. Calls and polls (`following`) leave the count as it is.

@@ -59,7 +59,7 @@ export async function findThrottledAlone(database: Database, batchId: string): P
   return (await database.query<{ id: string | null }>(text, [batchId], 'find-throttled-alone'))[0]!.id;
 }
 
-/** The POSTs and PATCHes that were sent again after an unknown outcome. */
+/** The POSTs and PATCHes that were sent again after a call in doubt. */
 export async function countRepeatedJobs(database: Database, batchId: string): Promise<number> {
   const [row] = await database.query<{ jobs: number }>(
     `select ${fn}.count_repeated_jobs($1::uuid) as jobs`,

@@ -22,19 +22,27 @@
 -- Claims and the worker read only the flag, so that a first call costs no read of `attempts`. It asks for a reconcile
 -- call (steps.sql), outlasts an operation (operations.sql), and makes the wait at a 409 end in a hold (settle.ts).
 
--- The calls of a job that got no usable response, a 5xx other than 503, or a 409 that reports a running call.
--- A `retry` rule declares that its 5xx had no effect. With idempotency keys, it only declares the same key safe.
 create function fn.undecided_calls(p_job uuid) returns setof sluice.attempts language sql stable as $$
+  select a.* from fn.calls_without_evidence(p_job) a where fn.leaves_doubt(a)
+$$;
+
+-- Whether a call got no usable response, a 5xx other than 503, or a 409 that reports a running call.
+-- A `retry` rule declares that its 5xx had no effect. With idempotency keys, it only declares the same key safe.
+create function fn.leaves_doubt(a sluice.attempts) returns boolean language sql stable as $$
+  select case fn.effect_of(a)
+    when 'in_doubt' then a.outcome <> 'error' or a.code = 'still_running'
+      or a.status >= 500 and (a.rule is null or fn.may_have_sent_key(a.job_id, a.started_at))
+    -- A 5xx that `retry_statuses` omits. Without keys or in a pack, the worker itself notes an unsafe one.
+    when 'refused' then a.status >= 500 and a.status <> 503 and a.rule is null
+      and a.pack_id is null and a.accepted_status is null and fn.may_have_sent_key(a.job_id, a.started_at)
+  end is true
+$$;
+
+-- The calls of a job about which nothing is known beyond their own response.
+create function fn.calls_without_evidence(p_job uuid) returns setof sluice.attempts language sql stable as $$
   select a.*
     from sluice.attempts a
    where a.job_id = p_job
-     and case fn.effect_of(a)
-       when 'in_doubt' then a.outcome <> 'error' or a.code = 'still_running'
-         or a.status >= 500 and (a.rule is null or fn.may_have_sent_key(a.job_id, a.started_at))
-       -- A 5xx that `retry_statuses` omits. Without keys or in a pack, the worker itself notes an unsafe one.
-       when 'refused' then a.status >= 500 and a.status <> 503 and a.rule is null
-         and a.pack_id is null and a.accepted_status is null and fn.may_have_sent_key(a.job_id, a.started_at)
-     end
      -- A later lookup decides the call if it finds no record or a failed one.
      and (select true from sluice.reconciliations q
            where q.job_id = a.job_id and q.epoch > a.epoch and q.verdict in ('absent', 'failed') limit 1) is null

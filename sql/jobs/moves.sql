@@ -11,9 +11,13 @@ begin
       left join lateral (
         select x.* from fn.lanes_by_id(array[p_lane]) l, fn.account(p_upstream, nullif(l.partition_key, '')) x
       ) a on true
-     where u.name = p_upstream
-       and (a.target_changed_at > p_since or a.base_url is null and u.target_changed_at > p_since));
+     where u.name = p_upstream and fn.moved_at(u, a) > p_since);
 end $$;
+
+-- The last move that concerns the calls of this account, or of the upstream itself (a is null).
+create function fn.moved_at(u sluice.upstreams, a sluice.accounts) returns timestamptz language sql immutable as $$
+  select greatest(a.target_changed_at, case when a.base_url is null then u.target_changed_at end)
+$$;
 
 -- Whether a job's base_url differs from that at p_since; true if unknown. It reads no lane, which may be deleted.
 create function fn.has_other_address(j sluice.jobs, p_since timestamptz) returns boolean language plpgsql stable as $$

@@ -86,3 +86,29 @@ begin
              and (select b.cancelled_at from sluice.batches b where b.id = j.batch_id) is null
            limit 1);
 end $$;
+
+-- Whether the upstream's present `lookups` have searched for a job in vain since its last call.
+create function fn.is_left_undecided(p_job uuid, p_lookups_since timestamptz) returns boolean
+language plpgsql stable as $$
+begin
+  return exists (
+    select from sluice.reconciliations q
+     where q.job_id = p_job and q.verdict in ('unclear', 'throttled', 'held', 'unfinished')
+       and q.started_at > coalesce(p_lookups_since, '-infinity')
+       and q.epoch > (select max(a.epoch) from fn.unrefused_calls(p_job) a));
+end $$;
+
+-- One example of each kind among the first suspects of a batch, if their definition has changed since.
+create function fn.suspect_examples(p_batch uuid, p_max int) returns uuid[] language plpgsql stable
+set sluice.plan = 'lookups' as $$
+declare
+  k_sample constant int := 1000;
+begin
+  return array(
+    select (min(array[d.job_id]))[1]
+      from fn.batch_suspects(p_batch, k_sample) d
+     cross join lateral (select * from sluice.jobs x where x.id = d.job_id offset 0) j
+     where (select u.updated_at from sluice.upstreams u where u.name = j.upstream collate "C") > j.created_at
+     group by j.upstream, j.method, d.evidence, d.suspect -> 'rule'
+     order by count(*) desc limit p_max);
+end $$;

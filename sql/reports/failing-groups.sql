@@ -7,7 +7,7 @@
 create function fn.failing_groups(p_jobs uuid[], p_max int)
 returns table (upstream text, status int, message text, jobs int, in_doubt int, first_at timestamptz,
                gives_up_at timestamptz, job_id uuid, key text, was_sent boolean, waits_at_conflict boolean,
-               repeats_after_504 boolean, is_throttled boolean, holds_replacement boolean)
+               repeated_status int, method text, is_throttled boolean, holds_replacement boolean, is_fifo boolean)
 language plpgsql stable set sluice.plan = 'lookups' as $$
 begin
   return query
@@ -17,8 +17,7 @@ begin
              fn.cause(j.id, null, a.status, a.words) as cause,
              fn.own_doubt(j.id, s.outcome_unknown) is not null or j.inherited_doubt_at is not null as in_doubt,
              a.status is not distinct from 409 and fn.waits_at_conflict(j.id) as waits,
-             a.status is not distinct from 504 and j.method in ('POST', 'PATCH') and not j.supersede
-               and (select count(*) from sluice.attempts x where x.job_id = j.id and x.status = 504) > 1 as repeats
+             fn.risky_status(j, a.status) as repeats, j.method
         from unnest(p_jobs) u (id)
        cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
         left join lateral fn.failing_state(j.id, j.lane_id, j.rank, j.seq) s on true
@@ -31,13 +30,29 @@ begin
              f.*, count(*) over same as size, count(*) filter (where f.in_doubt) over same as doubts
         from failing f
       window same as (partition by f.cause, f.waits)
-       order by f.cause, f.waits, f.repeats desc, f.since, f.id)
+       order by f.cause, f.waits, f.repeats nulls last, f.since, f.id)
     select g.upstream::text, g.status::int, g.words, g.size::int, g.doubts::int, g.since,
            fn.gives_up_at(g.id, g.failing_since), g.id, g.idempotency_key::text, g.outcome <> 'not_sent', g.waits,
-           g.repeats, g.is_alone, fn.holds_replacement(g.id, g.outcome_unknown, null)
+           g.repeats, g.method::text, g.is_alone, fn.holds_replacement(g.id, g.outcome_unknown, null),
+           exists (select from fn.fifo_job(g.id))
       from grouped g
      order by g.size desc, g.since, g.id
      limit p_max;
+end $$;
+
+-- The 5xx after which each repeat of a job may store another record, because some APIs free the key then. null: the
+-- job has too few such calls, or an outage explains them. p_status: that of its last failed call.
+create function fn.risky_status(j sluice.jobs, p_status int) returns int language plpgsql stable as $$
+declare
+  statuses int[];
+begin
+  if j.method not in ('POST', 'PATCH') or j.supersede then return null; end if;
+  if p_status = 504 and (select count(*) from sluice.attempts a where a.job_id = j.id and a.status = 504) > 1 then
+    return 504;
+  end if;
+  statuses := array(select a.status from fn.undecided_calls(j.id) a where a.status >= 500 order by a.number desc);
+  if cardinality(statuses) < 3 or fn.is_in_outage(j.lane_id, fn.at_us(fn.clock_us())) then return null; end if;
+  return statuses[1];
 end $$;
 
 -- Up to p_max failing jobs of a batch. It reads the batch's first items, and for a longer batch also the failing jobs

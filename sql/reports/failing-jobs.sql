@@ -132,8 +132,7 @@ begin
              cross join lateral (
                -- The first test is cheap, and spares most lanes the second.
                select g.upstream in (select t.name from sluice.targets t where fn.is_down(t, p_now))
-                      and exists (select from fn.targets_over(array[x.lane_id]) t
-                                   where t.kind <> 'limit' and fn.is_down(t, p_now)) as is_down offset 0) d
+                      and fn.is_in_outage(x.lane_id, p_now) as is_down offset 0) d
              group by l.tenant, g.upstream, d.is_down order by 2 limit k_max_obstacles) w
      cross join size s);
 end $$;
@@ -184,3 +183,8 @@ end $$;
 create function fn.long_failure() returns interval language sql immutable as $$
   select interval '5 minutes'
 $$;
+
+create function fn.is_in_outage(p_lane bigint, p_now timestamptz) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from fn.targets_over(array[p_lane]) t where t.kind <> 'limit' and fn.is_down(t, p_now));
+end $$;

@@ -5,15 +5,16 @@
 -- The largest groups of failures with one state and cause, of a batch or of the tenant's dead letters (p_batch null).
 -- The newest job of each group is the example. Status, message and code come from its last call.
 -- Overtaken jobs and those with fn.failure_marks have groups of their own, because their next step is no retry.
--- p_jobs: these jobs instead of the dead letters. For the last five columns, see src/features/advice/read-facts.ts.
+-- p_jobs: these jobs instead of the dead letters. For the last columns, see src/features/advice/read-facts.ts.
 create function fn.failure_groups(p_tenant text, p_batch uuid, p_max int, p_jobs uuid[] default null)
 returns table (upstream text, state text, reason text, status int, jobs int, "firstAt" timestamptz, "lastAt" timestamptz, "jobId" uuid,
                message text, "amidSuccesses" boolean, "isOneRecord" boolean, code text, "forSeconds" int,
                "isOvertaken" boolean, "retryPolls" boolean, "operationEnded" boolean, "inDoubt" int, doubts uuid[],
-               earlier uuid[], "firstId" uuid, head uuid, "followsOutsider" boolean)
+               earlier uuid[], "firstId" uuid, head uuid, "followsOutsider" boolean, passed uuid, "hasFifo" boolean)
 language plpgsql stable set sluice.plan = 'indexes no_sorts' as $$
 declare
   v_ordered uuid[] := coalesce(p_jobs, fn.ordered_failures(p_tenant, p_batch));
+  v_fifo text[] := array(select fn.fifo_queues());
 begin
   return query
     with failure as (
@@ -28,10 +29,12 @@ begin
              m.repeated_by is not null as is_repeated, d.kind,
              f.job_id in (select o.job_id from fn.overtaken(v_ordered) o) as is_overtaken,
              count(*) as jobs, min(f.at) as first_at, max(f.at) as last_at, max(array[f.job_id]) as last_id,
-             min(array[f.job_id]) as first_id,
+             min(array[f.job_id]) as first_id, count(*) filter (where d.is_in_doubt) as in_doubt,
+             bool_or(j.queue = any (v_fifo)) as has_fifo,
              min(array[lpad(fn.us_of(d.since)::text, 20, '0'), f.job_id::text] collate "C")
                filter (where d.kind is not null) as oldest,
-             string_agg(f.job_id::text, ',') filter (where j.ordering_key is not null) as ordered
+             string_agg(f.job_id::text, ',')
+               filter (where j.ordering_key is not null or j.queue = any (v_fifo)) as ordered
         from failure f
        cross join lateral (select * from sluice.jobs x where x.id = f.job_id offset 0) j
        cross join lateral fn.failure_marks(j.id, j.batch_id, j.retried_at, f.state, f.at) m
@@ -41,7 +44,7 @@ begin
     grouped as (
       select sum(k.jobs)::int as jobs, min(k.first_at) as first_at, max(k.last_at) as last_at, k.is_overtaken,
              (max(k.last_id))[1] as job_id, (min(k.first_id))[1] as first_id, string_agg(k.ordered, ',') as ordered,
-             coalesce(sum(k.jobs) filter (where k.kind is not null), 0)::int as in_doubt,
+             sum(k.in_doubt)::int as in_doubt, bool_or(k.has_fifo) as has_fifo,
              array_remove(array_agg(k.oldest[2]::uuid order by k.oldest), null) as doubts,
              not (k.is_overtaken or k.is_cancelled_alone or k.is_repeated) as is_wanted
         from by_doubt k
@@ -50,7 +53,7 @@ begin
       select g.first_id, unnest(string_to_array(g.ordered, ',')::uuid[]) as id from grouped g where g.is_wanted),
     heads as materialized (
       select h.* from (select array_agg(w.id) as jobs, array_agg(w.first_id) as groups from wanted w) a
-       cross join lateral fn.heads_of_groups(a.jobs, a.groups) h)
+       cross join lateral fn.order_of_groups(a.jobs, a.groups) h)
     select j.upstream, f.state, f.reason, coalesce(f.status, a.status)::int, g.jobs, g.first_at, g.last_at, g.job_id,
            -- message. A `pack_cap` of 1 after a 4xx to a pack: the job would go alone next.
            case when f.state = 'held' and j.pack_cap = 1 and a.pack_size > 1 and a.status / 100 = 4
@@ -70,9 +73,8 @@ begin
            -- retryPolls leaves out the reason `upstream_changed`, whose group mixes jobs with and without operations.
            g.is_overtaken, f.reason = 'operation_unknown' and j.operation is not null, a.accepted_status is not null,
            g.in_doubt, g.doubts, coalesce(fn.earlier_doubts(string_to_array(g.ordered, ',')::uuid[]), '{}'), g.first_id,
-           (select h.head from heads h where h.first_id = g.first_id),
-           g.first_id in (select h.first_id from heads h where h.follows_outsider)
-      from grouped g
+           h.head, h.follows_outsider is true, h.passed, g.has_fifo
+      from grouped g left join heads h on h.first_id = g.first_id
      cross join lateral (select * from sluice.jobs x where x.id = g.job_id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from fn.failures() x where x.job_id = g.job_id offset 0) f
       left join lateral (select x.*, fn.seal_message(x), fn.question_message(x), fn.effect_of(x) as effect
@@ -92,24 +94,24 @@ returns table (is_cancelled_alone boolean, repeated_by uuid) language sql stable
          case when exists (select from sluice.former_keys) then fn.repeated_by(p_job) end
 $$;
 
--- No row: the failure is not in doubt. `kind` has all that decides whether its repeat is safe, except for its age
--- (src/engine/io/jobs/repeats.ts). So one job can stand for thousands that an outage has left in doubt.
+-- No row: the failure has surely had no effect. `kind` has all that decides whether its repeat is safe, except for its
+-- age (src/engine/io/jobs/repeats.ts). So one job can stand for thousands that an outage has left in doubt.
 create function fn.kind_of_doubt(p_job uuid, p_reason text, p_inherited_at timestamptz)
-returns table (kind text, since timestamptz) language sql stable as $$
+returns table (kind text, since timestamptz, is_in_doubt boolean) language sql stable as $$
   select (select row(j.method, j.supersede, j.max_attempts, j.operation is null, s.outcome_unknown, i.inherits, c.calls,
-                     (select a.partition_key from sluice.accounts a
-                       where a.upstream = j.upstream and a.partition_key = j.partition_key))::text
+                     j.fresh_keys > 0 and c.first_at < j.retried_at,
+                     case when j.partition_key <> '' then fn.has_same_target(p_job, c.first_at) end)::text
             from sluice.jobs j where j.id = p_job),
-         coalesce(c.first_at, s.first_sent_at)
+         coalesce(c.first_at, s.first_sent_at), s.outcome_unknown or i.inherits or c.is_in_doubt is true
     from (select d.calls, d.outcome_unknown, d.first_sent_at from sluice.done_jobs d where d.job_id = p_job
           union all
           select p.calls, p.outcome_unknown, p.first_sent_at from sluice.parked_jobs p where p.job_id = p_job
            limit 1) s
    cross join lateral (
-     select min(a.started_at) as first_at,
+     select min(a.started_at) as first_at, bool_or(fn.leaves_doubt(a)) as is_in_doubt,
             array_agg(distinct row(a.outcome, a.status, a.rule, a.code,
                                    (select p.is_repeatable from sluice.packs p where p.id = a.pack_id))::text) as calls
-       from fn.undecided_calls(p_job) a
+       from fn.unrefused_calls(p_job) a
       where s.calls > 0) c
    cross join lateral (
      select p_inherited_at is not null or p_reason = 'replaced_outcome_unknown'
@@ -119,68 +121,6 @@ returns table (kind text, since timestamptz) language sql stable as $$
    where s.outcome_unknown or i.inherits or c.calls is not null
   offset 0
 $$;
-
--- The failures that may be in doubt, and that a retry of these jobs would overtake.
-create function fn.earlier_doubts(p_jobs uuid[]) returns uuid[] language plpgsql stable strict
-set sluice.plan = 'lookups' as $$
-begin
-  return array(
-    select e.job_id
-      from (select o.order_id, max(o.position) as position
-              from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
-             group by o.order_id) k
-     cross join lateral (select true from sluice.ordered_jobs x
-                          where x.order_id = k.order_id and x.position < k.position limit 1) has_earlier
-     cross join lateral unnest(fn.last_doubts_of(array[k.order_id])) d (id)
-     cross join lateral fn.ordered_job(d.id) e
-     where e.position < k.position and (select true from fn.failures() f where f.job_id = e.job_id));
-end $$;
-
--- The groups whose retry would overtake another failure, each with the first failure of that ordering key. p_groups has
--- the first job of each job's group. An *outsider* is a failure that is not among p_jobs.
-create function fn.heads_of_groups(p_jobs uuid[], p_groups uuid[])
-returns table (first_id uuid, head uuid, follows_outsider boolean) language sql stable as $$
-  with in_order as (
-    select u.first_id, first_value(o.job_id) over w as head, bool_or(u.is_outsider) over w as follows_outsider,
-           lag(u.first_id) over w <> u.first_id as follows_other_group
-      from (select x.id, x.first_id, false as is_outsider from unnest(p_jobs, p_groups) x (id, first_id)
-            union all
-            select a.id, a.id, true from fn.failures_ahead(p_jobs, 1) a (id)) u
-     cross join lateral fn.ordered_job(u.id) o
-    window w as (partition by o.order_id order by o.position))
-  select o.first_id, (min(array[o.head]))[1], bool_or(o.follows_outsider)
-    from in_order o where o.follows_other_group group by 1
-$$;
-
--- Other failures that a retry of these jobs would overtake: the first p_max of each ordering key, or all (null).
--- Cancelled and expired jobs are rarely wanted again, so they count only ahead of a job in the same state and batch.
-create function fn.failures_ahead(p_jobs uuid[], p_max int) returns setof uuid language plpgsql stable
-set sluice.plan = 'lookups generic no_bitmaps' as $$
-begin
-  return query
-    select ahead.job_id
-      from (select distinct on (o.order_id) o.order_id, o.position, o.job_id
-              from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
-             order by o.order_id, o.position desc) last
-     cross join lateral (select true from sluice.ordered_jobs x
-                          where x.order_id = last.order_id and x.position < last.position limit 1) has_earlier
-     cross join lateral (
-       select o.job_id
-         from (select x.job_id from sluice.ordered_jobs x
-                where x.order_id = last.order_id and x.position < last.position
-                  and x.position >= (select e.at from sluice.ordering_keys k cross join lateral fn.overtaking_job(k) e
-                                      where k.id = last.order_id)
-                  and x.job_id not in (select unnest(p_jobs))
-                order by x.position offset 0) o
-        cross join lateral (select * from fn.failures() x where x.job_id = o.job_id offset 0) f
-        cross join lateral (select * from sluice.jobs x where x.id = o.job_id offset 0) j
-        cross join lateral fn.failure_marks(j.id, j.batch_id, j.retried_at, f.state, f.at) m
-        where not m.is_cancelled_alone and m.repeated_by is null
-          and (f.state in ('failed', 'held')
-               or f.state = (select d.state from sluice.done_jobs d where d.job_id = last.job_id)
-                  and j.batch_id = (select x.batch_id from sluice.jobs x where x.id = last.job_id))
-        limit p_max) ahead;
-end $$;
 
 -- The causes of these failures, as fn.failure_groups sees them.
 create function fn.failure_causes(p_tenant text, p_jobs uuid[])

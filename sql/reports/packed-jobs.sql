@@ -11,26 +11,29 @@ declare
   pack sluice.packs := (select p from sluice.packs p where p.id = coalesce(job.sealed_pack, last_call.pack_id));
   v_upstream jsonb := (select u.definition from sluice.upstreams u where u.name = job.upstream collate "C");
   v_entry jsonb := fn.pack_entry_of(job, v_upstream -> 'packs');
-  v_first_call timestamptz := (
-    select min(a.started_at) from sluice.attempts a
-     where a.job_id = p_job and a.pack_id = pack.id and fn.may_be_handled(a));
 begin
   if pack.id is null then return null; end if;
   return json_build_object(
     'id', pack.id, 'size', cardinality(pack.job_ids), 'cap', job.pack_cap, 'isSealed', job.sealed_pack is not null,
     'hasElement', last_call.pack_list is not null, 'isUnlisted', (last_call.code = 'unlisted') is true,
     'status', last_call.status, 'splitOn', coalesce(v_entry -> 'split_on', '[]'),
-    'hasStoredError', fn.has_stored_error(p_job),
     'hasEarlierDoubt', exists (
-      select from sluice.attempts a where a.job_id = p_job and a.number < last_call.number and fn.may_have_acted(a)),
-    'keyAgeMs', fn.age_ms(v_first_call, fn.at_us(fn.clock_us())), 'keyTtlSeconds', v_upstream -> 'key_ttl_s',
-    -- Neither the pack's definition nor the API's address has changed, and each job is still sealed and held.
-    'isHeldWhole', (fn.hash_of_entry(v_entry) = pack.entry_hash) is true
-                   and fn.has_moved(job.upstream, job.lane_id, v_first_call) is not true and not exists (
-      select from unnest(pack.job_ids) m (id)
-       where (select j.sealed_pack from sluice.jobs j where j.id = m.id) is distinct from pack.id
-          or (select p.state = 'held' and p.dismissed_at is null from sluice.parked_jobs p
-               where p.job_id = m.id) is not true));
+      select from sluice.attempts a where a.job_id = p_job and a.number < last_call.number and fn.may_have_acted(a)));
+end $$;
+
+-- Whether the sealed pack of a job could go again as it was: its entry is unchanged, and each job is sealed and held.
+create function fn.is_pack_held_whole(p_job uuid) returns boolean language plpgsql stable
+set sluice.plan = 'lookups' as $$
+declare
+  job sluice.jobs := (select j from sluice.jobs j where j.id = p_job);
+  pack sluice.packs := (select p from sluice.packs p where p.id = job.sealed_pack);
+  v_entries jsonb := (select u.definition -> 'packs' from sluice.upstreams u where u.name = job.upstream collate "C");
+begin
+  return (fn.hash_of_entry(fn.pack_entry_of(job, v_entries)) = pack.entry_hash) is true and not exists (
+    select from unnest(pack.job_ids) m (id)
+     where (select j.sealed_pack from sluice.jobs j where j.id = m.id) is distinct from pack.id
+        or (select p.state = 'held' and p.dismissed_at is null from sluice.parked_jobs p
+             where p.job_id = m.id) is not true);
 end $$;
 
 -- Why a job is held after its last attempt, if the reason is the seal of its pack. Otherwise null.

@@ -50,8 +50,8 @@ create function fn.last_suspects(p_max int) returns setof sluice.done_jobs langu
 $$;
 
 -- The suspects of a batch, including the earlier jobs of which its items are duplicates.
-create function fn.batch_suspects(p_batch uuid) returns setof sluice.done_jobs language plpgsql stable
-set sluice.plan = 'lookups' as $$
+create function fn.batch_suspects(p_batch uuid, p_max int default null) returns setof sluice.done_jobs
+language plpgsql stable set sluice.plan = 'lookups' as $$
 declare
   ends record := fn.ends_of_batch(p_batch);
 begin
@@ -62,7 +62,8 @@ begin
     union all
     select d.* from fn.duplicated_jobs(p_batch) behind
      cross join lateral (select * from sluice.done_jobs x where x.job_id = behind.job_id and x.suspect is not null offset 0) d
-     where (select j.batch_id from sluice.jobs j where j.id = d.job_id) is distinct from p_batch;
+     where (select j.batch_id from sluice.jobs j where j.id = d.job_id) is distinct from p_batch
+     limit p_max;
 end $$;
 
 -- A list of batches cannot read every duplicate item, so for duplicates only the newest suspects count.

@@ -262,6 +262,29 @@ export interface AccountPatchInput {
     | null;
 }
 
+/** An action that the advice names */
+export interface AdvisedRequest {
+  /** HTTP method */
+  method: "POST" | "PUT";
+  /** Path in this API, with its query */
+  path: string;
+  /** Headers to send, such as `Sluice-Tenant` */
+  headers?: Partial<Record<string, string>>;
+  /** Body to send */
+  body: Partial<Record<string, unknown>>;
+  /** Send the request only if this is true. null: it is safe and useful without a question. Later releases may add values; send no request whose `when` you do not know */
+  when:
+    | "record_exists"
+    | "record_absent"
+    | "cause_fixed"
+    | "still_wanted"
+    | "record_absent_and_still_wanted"
+    | "not_wanted"
+    | null;
+  /** The key of the job that `when` asks about. Absent: many jobs */
+  idempotency_key?: string;
+}
+
 /** The answer to one item */
 export type AnswerLine =
   | {
@@ -799,6 +822,8 @@ export interface BatchProgress {
   waits_for_person: boolean;
   /** The next step, for people. All went well if it is absent and the condition is `completed` */
   advice?: string;
+  /** The actions in `advice`, for programs. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
+  advised_requests?: AdvisedRequest[];
   /**
    * When it was stored
    * @format date-time
@@ -939,7 +964,7 @@ export interface BatchProgress {
     created_at: string;
   }[];
   /**
-   * POSTs and PATCHes that were sent again after an unknown outcome. If the API ignores idempotency keys, each may have taken effect twice
+   * POSTs and PATCHes that were sent again after a call in doubt, such as a timeout, a 500 or a 504. If the API ignores idempotency keys, each may have taken effect twice
    * @min 0
    */
   repeated: number;
@@ -965,7 +990,7 @@ export interface BatchRetried {
   overtaken?: number;
   /** Selected jobs in doubt whose call a retry could apply twice. Strict mode skips them. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
   in_doubt?: number;
-  /** For people: what to do about `in_doubt`, or about jobs that get no fresh key */
+  /** For people: what to do about `in_doubt`, and why jobs were skipped */
   warnings?: string[];
   /** The jobs that run again, by their state before the retry. States without a job are left out */
   by_state: {
@@ -1479,7 +1504,7 @@ export interface DismissDeadLettersInput {
      * @format uuid
      */
     like_job?: string;
-    /** Only jobs whose retry under the same key applies no call twice, and overtakes no other dead letter */
+    /** Only jobs whose retry under the same key is proven to apply no call twice. It skips a job behind another dead letter of its ordering key, or behind an unsafe one of its FIFO lane */
     safe_to_retry?: true;
   };
   /**
@@ -1993,15 +2018,18 @@ export interface Explanation {
   position: number | null;
   /** For people: what fails, since when, and when Sluice gives up. It is about the job, or an earlier job that blocks it. null: neither is failing */
   failing: string | null;
-  /** For people: the job is sealed in a pack, was split, or is held because of its pack, and what to do. null: none of these */
+  /** For people: the job is sealed in a pack, was split, or is held because of its pack. null: none of these */
   pack: string | null;
-  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `search`: look for the record at the API before any retry. `none`: send nothing. Later releases may add steps */
+  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: look for the record at the API before any retry. `none`: send nothing. Later releases may add steps */
   step?:
     | "retry"
     | "correct"
     | "fresh_key"
     | "replace"
     | "resubmit"
+    | "retry_pack"
+    | "judge"
+    | "look_only"
     | "search"
     | "poll_again"
     | "dismiss"
@@ -2009,12 +2037,14 @@ export interface Explanation {
     | "correction_unsent"
     | "none";
   /**
-   * `step` is only for this job, which comes first in an ordering key. Another retry could overtake it
+   * `step` is only for this job, which comes first in an ordering key or a FIFO lane. Another retry could overtake it
    * @format uuid
    */
   step_job_id?: string;
   /** The next step for a held or unsuccessful job, for people */
   advice?: string;
+  /** The actions in `advice`, for programs. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
+  advised_requests?: AdvisedRequest[];
   /** The job was cancelled after a call that may have taken effect, and a retry can apply it twice. Absent: false */
   cancelled_in_doubt?: boolean;
   /** Everything that blocks the job, starting with causes that block its whole lane; empty: the next claim takes the job */
@@ -2082,6 +2112,8 @@ export interface FailingGroup {
   label: string | null;
   /** What to do, for people */
   advice: string;
+  /** The actions in `advice`, for programs. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
+  advised_requests: AdvisedRequest[];
 }
 
 /** Failures with the same cause */
@@ -2111,13 +2143,16 @@ export interface FailureGroup {
   label: string | null;
   /** How many of the jobs have a call that may have taken effect */
   in_doubt: number;
-  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `search`: look for the record at the API before any retry. `none`: send nothing. Later releases may add steps */
+  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: look for the record at the API before any retry. `none`: send nothing. Later releases may add steps */
   step:
     | "retry"
     | "correct"
     | "fresh_key"
     | "replace"
     | "resubmit"
+    | "retry_pack"
+    | "judge"
+    | "look_only"
     | "search"
     | "poll_again"
     | "dismiss"
@@ -2125,12 +2160,14 @@ export interface FailureGroup {
     | "correction_unsent"
     | "none";
   /**
-   * `step` is only for this job, which comes first in an ordering key. Another retry could overtake it
+   * `step` is only for this job, which comes first in an ordering key or a FIFO lane. Another retry could overtake it
    * @format uuid
    */
   step_job_id?: string;
   /** The next step, for people */
   advice: string;
+  /** The actions in `advice`, for programs. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
+  advised_requests: AdvisedRequest[];
   /** The jobs are overtaken, so a retry skips them. Submit the current value of each record, or dismiss them. false: no job of the group is overtaken */
   overtaken: boolean;
   /** The jobs are held, and their retry only polls their operations again. Absent: false */
@@ -2831,7 +2868,7 @@ export interface JobsChanged {
   overtaken?: number;
   /** Selected jobs in doubt whose call a retry could apply twice. Strict mode skips them. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
   in_doubt?: number;
-  /** For people: what to do about `in_doubt`, or about jobs that get no fresh key */
+  /** For people: what to do about `in_doubt`, and why jobs were skipped */
   warnings?: string[];
   /** Sealed packs that a retry has skipped, because the filter selects only some of their held jobs. Left out if there is none */
   partial_packs?: {
@@ -3011,6 +3048,8 @@ export interface JobsRetryInput {
   dry_run?: boolean;
   /** `next_cursor` of the response before, for the same `filter` and `dry_run` */
   cursor?: string | null;
+  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup, also in strict mode */
+  look_only?: boolean;
 }
 
 /** An account in a list */
@@ -3472,13 +3511,18 @@ export interface OverviewProblem {
   title: string;
   /** What to do, for people */
   advice: string;
-  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `search`: look for the record at the API before any retry. `none`: send nothing. Later releases may add steps */
+  /** The actions in `advice`, for programs. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
+  advised_requests: AdvisedRequest[];
+  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: look for the record at the API before any retry. `none`: send nothing. Later releases may add steps */
   step?:
     | "retry"
     | "correct"
     | "fresh_key"
     | "replace"
     | "resubmit"
+    | "retry_pack"
+    | "judge"
+    | "look_only"
     | "search"
     | "poll_again"
     | "dismiss"
@@ -4243,7 +4287,7 @@ export interface RedriveInput {
      * @format uuid
      */
     like_job?: string;
-    /** Only jobs whose retry under the same key applies no call twice, and overtakes no other dead letter */
+    /** Only jobs whose retry under the same key is proven to apply no call twice. It skips a job behind another dead letter of its ordering key, or behind an unsafe one of its FIFO lane */
     safe_to_retry?: true;
   };
   /**
@@ -4262,6 +4306,8 @@ export interface RedriveInput {
    * @default false
    */
   dry_run?: boolean;
+  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup, also in strict mode */
+  look_only?: boolean;
   /**
    * Send a new idempotency key with each; jobs with a call whose outcome is unknown are skipped
    * @default false
@@ -4279,7 +4325,7 @@ export interface Redriven {
   overtaken?: number;
   /** Selected jobs in doubt whose call a retry could apply twice. Strict mode skips them. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
   in_doubt?: number;
-  /** For people: what to do about `in_doubt`, or about jobs that get no fresh key */
+  /** For people: what to do about `in_doubt`, and why jobs were skipped */
   warnings?: string[];
   /** The jobs that run again, by their state before the retry. States without a job are left out */
   by_state: {
@@ -4314,6 +4360,8 @@ export interface RefusedGroup {
   label: string | null;
   /** What to do, for people */
   advice: string;
+  /** The actions in `advice`, for programs. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
+  advised_requests: AdvisedRequest[];
 }
 
 /** A job has ended, or is held */
@@ -4905,6 +4953,10 @@ export interface SuspectGroup {
      */
     probe_s?: number;
   };
+  /** The next step, for people */
+  advice: string;
+  /** The actions in `advice`, for programs. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
+  advised_requests: AdvisedRequest[];
   /** Where the rule belongs, as a JSON pointer into the upstream's definition: `/rules`, or the `rules` of a list in `packs` if the answers are elements. null: the definition has no such list now, or several; or the answers are records that lookups have found */
   rules_at: string | null;
 }
@@ -7986,6 +8038,8 @@ export type RetryBatchPayload = {
    * @default false
    */
   dry_run?: boolean;
+  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup, also in strict mode */
+  look_only?: boolean;
 } | null;
 
 export interface RetryBatchParams {
@@ -8264,6 +8318,8 @@ export interface CancelJobParams {
 export type CancelJobData = Job;
 
 export type RetryJobPayload = {
+  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup, also in strict mode */
+  look_only?: boolean;
   /**
    * Send a new idempotency key, for an API that replays the errors it has stored under the old one. Refused while the outcome of a call is not known, unless the latest call got a stored error other than a 409
    * @default false

@@ -111,7 +111,8 @@ t.test('within the engine, imports go down only', async (t) => {
 });
 
 /** The features, from the bottom. */
-const featureOrder = `advice jobs actions batches answer-text submit answers results failures interventions erasure
+const featureOrder =
+  `judgement advice jobs actions batches answer-text submit answers results failures interventions erasure
   definitions accounts config-file rate-windows overview gateway
   access batch-files calls history pages receipts retention runs`.split(/\s+/);
 

@@ -38,7 +38,7 @@ const positionSchema = z.object({
 export function actionRoute(
   app: FastifyInstance,
   deps: ActionDependencies,
-  action: JobAction,
+  action: JobAction | ((options: { readonly lookOnly: boolean }) => JobAction),
   { name, scope, summary, description, body = actionRequestSchema, errors = [] }: ActionRoute,
 ): void {
   app.withTypeProvider<ZodTypeProvider>().post(
@@ -62,11 +62,13 @@ export function actionRoute(
         throw new ProblemError('empty_filter', 'an empty filter would select all jobs; name at least an upstream');
       const metadata = typeof given.metadata === 'object' ? JSON.stringify(given.metadata) : given.metadata;
       const filter = toJobFilter({ ...given, metadata });
+      const lookOnly = 'look_only' in request.body && request.body.look_only === true;
+      const chosen = typeof action === 'function' ? action({ lookOnly }) : action;
       // With another filter, or after a dry run, the cursor would pass over jobs.
-      const digest = sha256(JSON.stringify([filter, dryRun]));
+      const digest = sha256(JSON.stringify(lookOnly ? [filter, dryRun, lookOnly] : [filter, dryRun]));
       const from = await request.openCursor(positionSchema.extend({ digest: z.literal(digest) }), cursor ?? undefined);
       const done = await withLogLine(deps, request, { action: name, filter: given, dryRun }, (onStep) =>
-        actOnJobs(forTenant(deps, tenant), action, { tenant, filter, dryRun }, { from, maxPages, onStep }),
+        actOnJobs(forTenant(deps, tenant), chosen, { tenant, filter, dryRun }, { from, maxPages, onStep }),
       );
       return {
         changed: done.changed,

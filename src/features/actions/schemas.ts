@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { jobState } from '../../http/schemas.ts';
 import { parseJson } from '../../system/json/json-pointer.ts';
 import { inDoubtFilter, jobFilters, maxMetadataLength, metadataText } from '../jobs/filter-schemas.ts';
+import { lookOnlySchema } from '../jobs/schemas.ts';
 
 const metadataObject = z
   .record(z.string(), z.unknown())
@@ -64,6 +65,7 @@ const retriedState = z
 
 export const retryActionSchema = actionRequestSchema
   .extend({
+    look_only: lookOnlySchema,
     filter: z
       .strictObject({ ...filterFields, state: retriedState })
       .superRefine(refuseEmptyValues)
@@ -104,7 +106,7 @@ export const retryNotes = {
   warnings: z
     .array(z.string())
     .optional()
-    .describe('For people: what to do about `in_doubt`, or about jobs that get no fresh key'),
+    .describe('For people: what to do about `in_doubt`, and why jobs were skipped'),
 };
 
 const jobsByState = jobState.options.map(

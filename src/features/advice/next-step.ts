@@ -1,57 +1,15 @@
 /**
  * Chooses a person's next step for a job that is held or has ended without a success. Pure.
- * Invariant: following the step doubles nothing, and ends the problem or leads to another step. `words.ts` words it.
+ *
+ * Invariant: a step that sends a call has a proof, or a search before it. Following a step ends the problem, or leads to
+ * another step. `requests.ts` builds its requests, and `words.ts` words them.
  */
-import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
-import type { JobState } from '../../engine/model/jobs/job.ts';
-
-export interface JobFacts {
-  readonly jobId: string;
-  readonly batchId: string;
-  readonly key: string;
-  readonly state: JobState;
-  readonly reason: string | null;
-  /** Of its last call. */
-  readonly status: number | null;
-  readonly message: string | null;
-  /** Why it gets no further call. `cancelled`: by itself, and not with its batch. */
-  readonly closed: Closed | null;
-  /** The end of its chain of replacements, which may be the job itself (`fn.last_replacement`). */
-  readonly last: {
-    readonly jobId: string;
-    readonly batchId: string | null;
-    readonly result: 'passed' | 'unsent' | 'deleted' | 'open';
-  };
-  /** The job that has its key now. null: the key has expired. */
-  readonly keyOwner: string | null;
-  /** A job that has made the same call since the key expired. */
-  readonly repeatedBy: string | null;
-  readonly isInDoubt: boolean;
-  /** A retry under the same key could apply its call twice. */
-  readonly isRepeatUnsafe: boolean;
-  /** This forbids a fresh key, except after a stored error. */
-  readonly hasUnknownOutcome: boolean;
-  readonly hasStoredError: boolean;
-  /** A person has retried it, and its last call has the same status as before. */
-  readonly hasFailedAgain: boolean;
-  /** It got only 429s while other calls succeeded (`fn.throttled_alone_since`). */
-  readonly isThrottledAlone?: boolean;
-  readonly hadFreshKey: boolean;
-  readonly retryPolls: boolean;
-  /** Its upstream and its queue still exist. */
-  readonly isDefined: boolean;
-  /** No call has ever reached its address. */
-  readonly isUnreached?: boolean;
-  readonly apiHasKeys: boolean;
-  /** Until when the API knows the key of its calls in doubt. null: there is no such key. */
-  readonly keyKnownUntil: Date | null;
-}
-
-export type Closed = 'overtaken' | 'dismissed' | 'erased' | 'cancelled' | 'deleted';
+import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
+import type { Closed, JobFacts } from './job-facts.ts';
 
 /** A way to make the call again. */
 export type Send =
-  | { readonly is: 'retry'; readonly until: Date | null }
+  | { readonly is: 'retry' }
   /** Only the user knows whether the item is wrong and needs a replacement, or whether a retry will do. */
   | { readonly is: 'correct'; readonly freshKey: boolean }
   | { readonly is: 'fresh_key' }
@@ -60,8 +18,12 @@ export type Send =
   | { readonly is: 'resubmit' };
 
 export type Step =
-  | Send
-  /** Look for the record at the API. */
+  | (Send & { readonly proof: Proof })
+  | { readonly is: 'retry_pack'; readonly proof: Extract<Proof, { is: 'same_pack' }> }
+  | { readonly is: 'judge' }
+  /** Sluice looks for the record. */
+  | { readonly is: 'look_only'; readonly ifAbsent: Send }
+  /** A person looks for the record at the API. */
   | { readonly is: 'search'; readonly ifFound: 'receipt' | 'dismiss'; readonly ifAbsent: Send }
   | { readonly is: 'poll_again' }
   | { readonly is: 'dismiss'; readonly otherJob: string }
@@ -78,15 +40,43 @@ export function nextStep(job: JobFacts, jobs = 1): Step | null {
   if (last.jobId !== jobId) return { is: 'see_replacement' };
   if (job.state === 'succeeded') return null;
   if (job.closed !== null) return { is: 'none', why: job.closed };
+  if (job.succeedsIfJudged !== null) return { is: 'judge' };
   const otherJob = job.repeatedBy ?? (keyOwner === jobId ? null : keyOwner);
   if (otherJob !== null) return { is: 'dismiss', otherJob };
-  if (job.retryPolls) return { is: 'poll_again' };
+  if (job.proof?.is === 'only_polls') return { is: 'poll_again' };
   const send = chooseSend(job, jobs);
-  if (!needsSearch(job, send)) return send;
-  const takesReceipt = keyOwner === jobId && (job.isInDoubt || job.state === 'held');
-  return { is: 'search', ifFound: takesReceipt ? 'receipt' : 'dismiss', ifAbsent: send };
+  return withProof(job, send) ?? searchFirst(job, send);
 }
 
+/** null: the job has no proof for this way to send it. */
+function withProof({ proof, isInDoubt }: JobFacts, send: Send): Step | null {
+  switch (proof?.is) {
+    case 'no_effect':
+      return isInDoubt ? null : { ...send, proof };
+    case 'repeatable':
+      return send.is === 'retry' || !isInDoubt ? { ...send, proof } : null;
+    case 'same_key':
+      return send.is === 'retry' ? { ...send, proof } : null;
+    case 'same_pack':
+      return send.is === 'retry' ? { is: 'retry_pack', proof } : null;
+    default:
+      return null;
+  }
+}
+
+function searchFirst(job: JobFacts, ifAbsent: Send): Step {
+  // No lookup can submit a new item. But the first absence may allow a fresh key instead.
+  const needsNewItem = isNewItem(ifAbsent) && job.hasFailedAfterAbsence;
+  if (job.isSearchable && !needsNewItem) return { is: 'look_only', ifAbsent };
+  const takesReceipt = job.keyOwner === job.jobId && (job.isInDoubt || job.state === 'held');
+  return { is: 'search', ifFound: takesReceipt ? 'receipt' : 'dismiss', ifAbsent };
+}
+
+export function isNewItem(send: Send): boolean {
+  return send.is === 'replace' || send.is === 'resubmit';
+}
+
+/** Only what would help. It does not ask what is safe. */
 function chooseSend(job: JobFacts, jobs: number): Send {
   const isRefused = job.reason === 'rejected_by_upstream' && (job.status ?? 0) < 500;
   const keepsError = hasLastingError(job, jobs) || (job.isThrottledAlone && jobs <= maxSearches);
@@ -95,7 +85,7 @@ function chooseSend(job: JobFacts, jobs: number): Send {
     return isRefused || job.hadFreshKey ? { is: 'correct', freshKey: true } : { is: 'fresh_key' };
   }
   if (isRefused || keepsError) return { is: 'correct', freshKey: false };
-  return { is: 'retry', until: job.isRepeatUnsafe ? null : job.keyKnownUntil };
+  return { is: 'retry' };
 }
 
 /** If more jobs get a gateway's error again, the outage has gone on. A search for each record would take too long. */
@@ -107,10 +97,4 @@ function hasLastingError({ hasFailedAgain, status, isInDoubt }: JobFacts, jobs: 
   // The API may be working under this key, and only a job in doubt gets a search.
   if ((status === 409 || status === 503) && !isInDoubt) return false;
   return status < 502 || jobs <= maxSearches;
-}
-
-function needsSearch({ state, reason, status, isInDoubt, isRepeatUnsafe }: JobFacts, send: Send): boolean {
-  if (isRepeatUnsafe || (isInDoubt && send.is !== 'retry')) return true;
-  if (state === 'held') return reason !== 'missing_secret' && reason !== 'unknown_account';
-  return status !== null && mayFollowEffect(status);
 }

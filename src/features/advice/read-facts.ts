@@ -1,16 +1,17 @@
 /** Reads the facts from which `next-step.ts` chooses. The SQL functions are in sql/reports/advice.sql. */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
+import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import {
   hasUnknownOutcomeOfRows,
   inDoubtOfRows,
   jobRows,
   reasonOfRows,
-  retryPollsOfRows,
   stateOfRows,
 } from '../../engine/io/jobs/job-state.ts';
-import { findLostOperations } from '../../engine/io/jobs/operation-addresses.ts';
-import type { JobFacts } from './next-step.ts';
+import { findSearchable } from '../../engine/io/jobs/look-only.ts';
+import { findChangedByJudgement } from '../judgement/judge-responses.ts';
+import type { JobFacts } from './job-facts.ts';
 
 /** Failures with one cause (`fn.failure_groups`). */
 export interface Group {
@@ -18,14 +19,17 @@ export interface Group {
   readonly firstId: string;
   readonly jobs: number;
   readonly inDoubt: number;
-  /** The oldest job of each kind of doubt, the oldest first. If their repeats are safe, all repeats are. */
+  /** The oldest job of each kind that may have had an effect, the oldest first. If their repeats are safe, all repeats are. */
   readonly doubts: readonly string[];
   /** The failures that may be in doubt, and that a job of the group would overtake. */
   readonly earlier: readonly string[];
-  /** The first failure of an ordering key in which a retry of this group would overtake a job of another group. */
+  /** The first failure of an order in which a retry of this group would overtake a job of another group. */
   readonly head: string | null;
   /** Even a retry of all the groups would overtake a failure, such as one of another batch. */
   readonly followsOutsider?: boolean;
+  /** The first failure of an order in which a job of this group is passed. */
+  readonly passed: string | null;
+  readonly hasFifo?: boolean;
 }
 
 const factsText = `
@@ -50,38 +54,84 @@ const factsText = `
          case when done.reason = 'throttled_too_long' then ${fn}.throttled_alone_since(job.id) end
            is not null as "isThrottledAlone",
          ${fn}.unreached_detail(job.id) ? 'is_unreached' as "isUnreached",
-         job.fresh_keys > 0 as "hadFreshKey", ${retryPollsOfRows} as "retryPolls",
+         job.fresh_keys > 0 as "hadFreshKey", job.retried_at is not null as "wasRetried", job.tenant, job.upstream,
          api.name is not null and exists (select from sluice.queues q where q.name = job.queue) as "isDefined",
          api.definition ->> 'idempotency_header' is not null as "apiHasKeys",
-         (select min(a.started_at) + make_interval(secs => (api.definition ->> 'key_ttl_s')::float8)
-            from ${fn}.undecided_calls(job.id) a
-           where api.definition ->> 'idempotency_header' is not null and not job.supersede
-             and job.method <> 'GET') as "keyKnownUntil"
-    from unnest($1::uuid[]) asked (id) ${jobRows('asked.id')}
+         api.definition ? 'lookups'
+           and not (parked.job_id is not null and ${fn}.is_left_undecided(job.id, api.lookups_changed_at)) as "mayLookUp",
+         exists (select from sluice.reconciliations q
+                  where q.job_id = job.id and q.verdict = 'absent' and q.at > job.retried_at) as "hasFailedAfterAbsence",
+         call.status is not null and api.updated_at > call.started_at as "hasNewDefinition",
+         job.sealed_pack is not null and ${fn}.is_pack_held_whole(job.id) as "isPackWhole",
+         asked.id in (select ${fn}.passed_jobs($2)) as "isPassed"
+    from unnest((select $1::uuid[])) asked (id) ${jobRows('asked.id')}
     left join sluice.upstreams api on api.name = job.upstream
     left join lateral ${fn}.failure_marks(job.id, job.batch_id, job.retried_at, done.state, done.ended_at) mark on true
     left join lateral (select * from sluice.attempts a where a.job_id = job.id order by a.number desc limit 1) call on true`;
 
-/** By id. A deleted job has only `jobId` and `last`. @param unsafe the jobs whose repeat is unsafe */
+interface Row extends Omit<JobFacts, 'proof' | 'isSearchable' | 'succeedsIfJudged'> {
+  readonly tenant: string;
+  readonly mayLookUp: boolean | null;
+  readonly hasNewDefinition: boolean | null;
+  readonly isPackWhole: boolean;
+}
+
+/**
+ * By id, for jobs of one tenant. A deleted job has only `jobId` and `last`.
+ * @param heads only these jobs get `isPassed`. For the others, their groups say it
+ */
 export async function readFacts(
   database: Database,
   jobIds: readonly string[],
-  unsafe: ReadonlySet<string>,
+  heads: readonly string[],
+  proofs: ReadonlyMap<string, Proof>,
 ): Promise<Map<string, JobFacts>> {
-  const rows = await database.query<Omit<JobFacts, 'isRepeatUnsafe'>>(factsText, [jobIds], 'read-advice-facts');
-  const polling = await findLostOperations(database, jobIds);
-  return new Map(
-    rows.map((row) => [
-      row.jobId,
-      { ...row, isRepeatUnsafe: unsafe.has(row.jobId), retryPolls: row.retryPolls || polling.has(row.jobId) },
-    ]),
+  const rows = await database.query<Row>(
+    factsText,
+    [[...new Set(jobIds)], heads.length === 0 ? null : heads],
+    'read-advice-facts',
   );
+  const searchable = await findSearchable(database, idsOf(rows.filter((row) => row.isInDoubt && row.mayLookUp)));
+  const judgements = await tryJudgements(
+    database,
+    rows.filter(({ state }) => state === 'failed' || state === 'held'),
+  );
+  const facts = new Map<string, JobFacts>();
+  for (const row of rows) {
+    const proof = proofs.get(row.jobId) ?? null;
+    facts.set(row.jobId, {
+      ...row,
+      proof: proof?.is === 'same_pack' && !row.isPackWhole ? null : proof,
+      isSearchable: searchable.has(row.jobId),
+      succeedsIfJudged: judgements.get(row.jobId) ?? null,
+    });
+  }
+  return facts;
+}
+
+/** Asks the code of the judgement itself, so that no judgement is advised that would change nothing. */
+async function tryJudgements(
+  database: Database,
+  rows: readonly Row[],
+): Promise<Map<string, JobFacts['succeedsIfJudged']>> {
+  const found = new Map<string, JobFacts['succeedsIfJudged']>();
+  const tenant = rows[0]?.tenant ?? '';
+  const omitted = idsOf(rows.filter(({ state, status }) => state === 'failed' && status !== null && status < 300));
+  for (const id of await findChangedByJudgement(database, tenant, omitted, () => ({ success_statuses: null })))
+    found.set(id, 'once_listed');
+  const redefined = idsOf(rows.filter(({ hasNewDefinition }) => hasNewDefinition));
+  for (const id of await findChangedByJudgement(database, tenant, redefined)) found.set(id, 'now');
+  return found;
+}
+
+function idsOf(rows: readonly Row[]): string[] {
+  return rows.map(({ jobId }) => jobId);
 }
 
 /** The groups of these jobs of one tenant, in the order of their acceptance. */
 export function readGroupsOf(database: Database, jobIds: readonly string[]): Promise<Group[]> {
   return database.query<Group>(
-    `select g."firstId", g.jobs, g."inDoubt", g.doubts, g.earlier, g.head, g."followsOutsider"
+    `select g."firstId", g.jobs, g."inDoubt", g.doubts, g.earlier, g.head, g."followsOutsider", g.passed, g."hasFifo"
        from ${fn}.failure_groups((select j.tenant from sluice.jobs j where j.id = ($1::uuid[])[1]) collate "default",
                                  null, cardinality($1), $1) g
       order by g."firstId"`,

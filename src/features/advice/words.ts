@@ -1,19 +1,11 @@
-/**
- * Puts a next step into words: the facts of the case, and then a request that can be pasted. Pure.
- * No full stop follows a request, because a reader would copy it too.
- */
+/** Puts a next step into words: the facts of the case, and then its requests, which can be pasted. Pure. */
+import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
+import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
-import type { Closed, JobFacts, Send, Step } from './next-step.ts';
-
-/** The jobs that the advice is for. */
-export interface Scope {
-  /** The batch that the reader has asked about. null: dead letters, or one job. */
-  readonly batchId: string | null;
-  readonly jobs: number;
-  readonly inDoubt: number;
-  /** The step is for another job, which comes before them in an ordering key. */
-  readonly isBehind?: boolean;
-}
+import type { Closed, JobFacts } from './job-facts.ts';
+import type { Send, Step } from './next-step.ts';
+import { post, type Requests, requestsOf, type Scope } from './requests.ts';
+import { say, type Words } from './say.ts';
 
 const closings: Readonly<Record<Closed, string>> = {
   overtaken: 'overtaken by a later job of the same ordering key, so a retry is refused',
@@ -34,143 +26,188 @@ const testNewBatch = 'then poll and test the new batch, because this one keeps i
 const notResent = 'This batch has not sent the duplicates of an earlier batch.';
 const maxMessageLength = 160;
 
-export function describeStep(step: Step, job: JobFacts, scope: Scope): string {
+export function describeStep(step: Step, job: JobFacts, scope: Scope): Words {
+  const requests = requestsOf(step, job, scope);
+  return say(
+    scope.isBehind && 'The oldest failure of an ordering key or FIFO lane comes first.',
+    scope.isBehind && scope.batchId !== job.batchId && `The advice of its batch ${job.batchId} may cover more jobs.`,
+    describeAction(step, job, scope, requests),
+    requests.giveUp && say('If you no longer want the call:', requests.giveUp),
+  );
+}
+
+function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Requests): Words {
   const { jobId, last } = job;
+  const { act } = requests;
   switch (step.is) {
     case 'none': {
       const doubt = job.isInDoubt && step.why !== 'deleted' && 'A call may have taken effect.';
       const who = scope.jobs > 1 ? `${numberOfJobs(scope.jobs)} were` : `Job ${last.jobId} was`;
-      return join(`${who} ${closings[step.why]}.`, doubt);
+      return say(`${who} ${closings[step.why]}.`, doubt);
     }
     case 'see_replacement':
-      return `Job ${jobId} was replaced, and its replacement has no clear success yet: GET /v1/batches/${last.batchId}`;
+      return say(
+        `Job ${jobId} was replaced, and its replacement has no clear success yet: GET /v1/batches/${last.batchId}`,
+      );
     case 'correction_unsent':
-      return `A receipt has ended job ${last.jobId} before its call, so the correction was not sent. Submit an update of the existing record as a new item, ${testNewBatch}.`;
+      return say(
+        `A receipt has ended job ${last.jobId} before its call, so the correction was not sent. Submit an update of the existing record as a new item, ${testNewBatch}.`,
+      );
     case 'dismiss':
-      return job.repeatedBy === null
-        ? `The key of job ${jobId} now belongs to job ${step.otherJob}, so a retry is refused. Check that job, and dismiss this one: POST /v1/jobs/${jobId}/dismiss`
-        : `Job ${step.otherJob} has taken over the call of job ${jobId}, so a retry could apply it twice. Dismiss ${scope.jobs > 1 ? `all ${numberOfJobs(scope.jobs)} of this kind` : 'it'}: ${request('dismiss', job, scope)}`;
+      return say(
+        job.repeatedBy === null
+          ? `The key of job ${jobId} now belongs to job ${step.otherJob}, so a retry is refused. Check that job, and dismiss this one:`
+          : `Job ${step.otherJob} has taken over the call of job ${jobId}, so a retry could apply it twice. Dismiss ${scope.jobs > 1 ? `all ${numberOfJobs(scope.jobs)} of this kind` : 'it'}:`,
+        act,
+      );
+    case 'judge':
+      return say(whatHappened(job, scope), describeJudgement(job), act);
     case 'poll_again':
-      return describePoll(job, scope);
+      return describePoll(job, scope, requests);
+    case 'look_only':
+      return say(whatHappened(job, scope), warnings(job), describeLookup(job, requests));
     case 'search':
-      return describeSearch(step, job, scope);
+      return describeSearch(step.ifAbsent, job, scope, requests);
+    case 'retry_pack':
+      return say(
+        `Job ${jobId} is held with its whole pack.`,
+        warnings(job),
+        safeUntil(step.proof),
+        'Any retry of fewer jobs can apply them twice. Once the API works again, send the same pack:',
+        act,
+      );
     default:
-      return join(
-        scope.isBehind && 'The first job of an ordering key comes first, unless you dismiss it.',
-        scope.isBehind &&
-          scope.batchId !== job.batchId &&
-          `The advice of its batch ${job.batchId} may cover more jobs.`,
+      return say(
         whatHappened(job, scope),
-        preparationFor(job),
-        describeSend(step, job, scope),
+        warnings(job),
+        safeUntil(step.proof),
+        leadToSend(step, job, requests),
+        howToSend(step, job, scope, requests),
       );
   }
 }
 
-/** One retry for several causes keeps the jobs of an ordering key in order. */
-export function describeRetryOfAll(batchId: string, jobs: number, causes: number): string {
-  return `This batch has not sent ${numberOfJobs(jobs)} successfully, for ${causes} causes that its /failures lists. None is in doubt. Once the causes are fixed, retry: POST /v1/batches/${batchId}/retry {"filter":{"in_doubt":false}}`;
-}
-
-function describePoll(job: JobFacts, scope: Scope): string {
-  // Under another reason, a group can mix jobs that poll with jobs that call.
-  const jobs = job.reason === 'operation_unknown' ? scope.jobs : 1;
-  return join(
-    `A retry polls again for the result of ${subject(job, jobs)}, which the API has accepted, and does not repeat the call: ${request('retry', job, { ...scope, jobs })}`,
-    job.hasFailedAgain &&
-      job.keyOwner !== null &&
-      `If the API has forgotten the operation, look for its record. If it is there: ${receipt(job)} If not: ${newItem(job, 'the item')}`,
+/** One retry for several causes keeps the jobs of an order in their order. */
+export function describeRetryOfAll(batchId: string, jobs: number, causes: number): Words {
+  return say(
+    `This batch has not sent ${numberOfJobs(jobs)} successfully, for ${causes} causes that its /failures lists. None is in doubt. Once the causes are fixed, retry:`,
+    post(`/v1/batches/${batchId}/retry`, 'cause_fixed', { filter: { in_doubt: false } }),
   );
 }
 
-function describeSearch({ ifFound, ifAbsent }: Extract<Step, { is: 'search' }>, job: JobFacts, scope: Scope): string {
-  const one = { ...scope, jobs: 1 };
+function describeJudgement({ succeedsIfJudged, status, upstream }: JobFacts): string {
+  return succeedsIfJudged === 'now'
+    ? `The definition of ${upstream} now counts that response as a success. Judge the stored responses again, which sends no call:`
+    : `A 2xx has probably taken effect, so do not retry. Add ${status} to success_statuses of ${upstream}. Then judge the stored responses again, which sends no call:`;
+}
+
+function describePoll(job: JobFacts, scope: Scope, { act, ifFound }: Requests): Words {
+  const jobs = act?.idempotency_key === undefined ? scope.jobs : 1;
+  return say(
+    warnings(job),
+    `A retry polls again for the result of ${subject(job, jobs)}, which the API has accepted, and does not repeat the call:`,
+    act,
+    ifFound &&
+      say(
+        'If the API has forgotten the operation, look for its record. If it is there:',
+        ifFound,
+        'If not:',
+        newItem(job, 'the item'),
+      ),
+  );
+}
+
+function describeLookup(job: JobFacts, { act }: Requests): Words {
+  const lead =
+    act?.when === null
+      ? 'Let'
+      : `${act?.when === 'cause_fixed' ? 'Once the cause is fixed' : 'If you still want that'}, let`;
+  return say(
+    `A call may have taken effect. ${lead} Sluice look for each record, and send a call${act?.body.fresh_key ? ' under a new key' : ''} only if its record is surely absent:`,
+    act,
+    // The replacement of a rejected job would be sent without a search.
+    act?.when === 'cause_fixed' &&
+      job.hasFailedAgain &&
+      job.reason !== 'rejected_by_upstream' &&
+      `If the item itself is wrong and has no record, ${newItem(job, 'a corrected one')}`,
+  );
+}
+
+function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: Requests): Words {
   const isCorrection = job.reason === 'replaced_outcome_unknown';
-  const others = !scope.isBehind && scope.inDoubt > 1;
-  return join(
-    scope.isBehind && 'An earlier job of the same ordering key comes first.',
-    others && `${numberOfJobs(scope.inDoubt)} are in doubt, so decide one at a time.`,
+  const { status } = job;
+  return say(
+    scope.inDoubt > 1 && `${numberOfJobs(scope.inDoubt)} are in doubt, so decide one at a time.`,
     isDuplicate(job, scope) && notResent,
     `Job ${job.jobId} (key ${JSON.stringify(job.key)}) ${isCorrection ? 'replaces a call that ' : ''}may have taken effect.`,
-    preparationFor(job),
+    status !== null && mayFollowEffect(status) && `The rule {"status":${status},"then":"success"} declares a success.`,
+    warnings(job),
     'Look for its record at the API, which may need ten minutes to finish.',
     isCorrection && 'A receipt does not send the correction.',
-    `If it is there: ${ifFound === 'receipt' ? receipt(job) : request('dismiss', job, one)}`,
-    `If not: ${sendRequest(ifAbsent, job, one)}`,
+    'If it is there:',
+    requests.ifFound,
+    requests.act?.when === 'record_absent_and_still_wanted' ? 'If not, and you still want the call:' : 'If not:',
+    howToSend(ifAbsent, job, { ...scope, jobs: 1 }, requests),
   );
 }
 
-function whatHappened(job: JobFacts, scope: Scope): string {
+function whatHappened(job: JobFacts, scope: Scope): Words {
   const { state, status, message, reason } = job;
-  const who = subject(job, scope.jobs).replace(/^j/, 'J');
+  const who =
+    subject(job, scope.jobs).replace(/^j/, 'J') +
+    (job.isPassed && scope.jobs === 1 ? ` (key ${JSON.stringify(job.key)})` : '');
   const notSent = isDuplicate(job, scope) && notResent;
   const isOne = scope.jobs === 1;
   if (state === 'cancelled')
-    return join(notSent, `${who} ${isOne ? 'was cancelled with its' : 'were cancelled with their'} batch.`);
-  if (state === 'expired') return join(notSent, `${who} expired.`);
-  if (state === 'held') return join(notSent, `${who} ${isOne ? 'is' : 'are'} held.`);
+    return say(notSent, `${who} ${isOne ? 'was cancelled with its' : 'were cancelled with their'} batch.`);
+  if (state === 'expired') return say(notSent, `${who} expired.`);
+  if (state === 'held') return say(notSent, `${who} ${isOne ? 'is' : 'are'} held.`);
   const said = message === null ? '' : `: ${JSON.stringify([...message].slice(0, maxMessageLength).join(''))}`;
-  return join(notSent, `${who} failed ${job.hasFailedAgain ? 'again ' : ''}with ${status ?? reason}${said}.`);
+  return say(notSent, `${who} failed ${job.hasFailedAgain ? 'again ' : ''}with ${status ?? reason}${said}.`);
+}
+
+/** What a person must know before any retry. */
+function warnings(job: JobFacts): Words {
+  return say(
+    job.isPassed &&
+      'A later job of its FIFO lane or ordering key may have taken effect, and a retry would arrive after it. If both change one record, the retry writes the older value.',
+    preparationFor(job),
+  );
 }
 
 function preparationFor({ isDefined, isUnreached, reason }: JobFacts): string | undefined {
-  if (!isDefined) return 'Define the deleted upstream or queue again first.';
+  if (!isDefined) return 'Define the deleted upstream or queue again before any retry.';
   return preparations[reason ?? ''] ?? (isUnreached ? 'No call has arrived, so base_url may be wrong.' : undefined);
 }
 
-function describeSend(send: Send, job: JobFacts, scope: Scope): string {
-  const how = sendRequest(send, job, scope);
-  if (send.is === 'correct') return `Once that is fixed, retry: ${how}`;
-  if (send.is !== 'retry')
-    return `The API ${job.hasStoredError ? 'replays' : 'may replay'} a stored error, so use a new key: ${how}`;
-  const lead = job.state === 'failed' ? 'Once that is fixed' : 'If you still want the calls';
-  const until =
-    send.until && `The API knows the keys until ${send.until.toISOString()}, so a retry is safe until then.`;
-  return join(until, `${lead}, retry: ${how}`);
+function safeUntil(proof: Proof): string | false {
+  return (
+    'until' in proof && `The API knows the keys until ${proof.until.toISOString()}, so a retry is safe until then.`
+  );
 }
 
-function sendRequest(send: Send, job: JobFacts, scope: Scope): string {
-  switch (send.is) {
-    case 'retry':
-      return request('retry', job, scope);
-    case 'fresh_key':
-      return freshKeyRequest(job, scope);
-    case 'correct': {
-      const retry = send.freshKey ? freshKeyRequest(job, scope) : request('retry', job, scope);
-      const isOne = scope.jobs === 1;
-      return `${retry} If ${isOne ? 'the' : 'an'} item itself is wrong, ${newItem(job, 'a corrected one', isOne)}`;
-    }
-    case 'replace':
-    case 'resubmit':
-      return newItem(job, 'the item');
-  }
+function leadToSend(send: Send, job: JobFacts, { act }: Requests): string {
+  const asks = act?.when === 'still_wanted';
+  if (send.is !== 'retry' && send.is !== 'correct')
+    return `The API ${job.hasStoredError ? 'replays' : 'may replay'} a stored error, so use a new key${asks ? ' if you still want the call' : ''}:`;
+  if (!asks) return 'Once that is fixed, retry:';
+  return job.state === 'failed'
+    ? 'If you still want the call, fix the cause and retry:'
+    : 'If you still want the calls, retry:';
 }
 
-/** `like_job` selects exactly the group whose jobs were checked. */
-function request(action: 'retry' | 'dismiss', { jobId }: JobFacts, { batchId, jobs, inDoubt }: Scope): string {
-  if (jobs === 1) return `POST /v1/jobs/${jobId}/${action}`;
-  const ofDeadLetters = `/admin/dead-letter/${action === 'retry' ? 'redrive' : action}`;
-  const filter = { like_job: jobId, ...(inDoubt === 0 && { in_doubt: false }) };
-  return `POST ${batchId === null ? ofDeadLetters : `/v1/batches/${batchId}/${action}`} ${JSON.stringify({ filter })}`;
-}
-
-/** The retry of a batch takes no `fresh_key`. */
-function freshKeyRequest({ jobId, batchId, state }: JobFacts, scope: Scope): string {
-  if (scope.jobs === 1 || state !== 'failed' || (scope.batchId ?? batchId) !== batchId)
-    return `POST /v1/jobs/${jobId}/retry {"fresh_key":true}`;
-  const filter = { ...(scope.batchId !== null && { batch_id: batchId }), like_job: jobId, in_doubt: false };
-  return `POST /admin/dead-letter/redrive ${JSON.stringify({ filter, fresh_key: true })}`;
+function howToSend(send: Send, job: JobFacts, { jobs }: Scope, { act }: Requests): Words {
+  const isOne = jobs === 1;
+  return say(
+    act ?? newItem(job, 'the item'),
+    send.is === 'correct' &&
+      `If ${isOne ? 'the' : 'an'} item itself is wrong, ${newItem(job, 'a corrected one', isOne)}`,
+  );
 }
 
 function newItem({ key, keyOwner }: JobFacts, item: string, isOne = true): string {
   if (keyOwner === null) return `submit ${item} under a new key, ${testNewBatch}.`;
   return `submit ${item} under a new key${isOne ? '' : ', in order, beginning'} with "replaces":${JSON.stringify(key)}`;
-}
-
-/** Also encodes the characters that a shell would read. */
-export function receipt({ key }: Pick<JobFacts, 'key'>): string {
-  const encoded = encodeURIComponent(key).replace(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16)}`);
-  return `PUT /v1/receipts?key=${encoded}`;
 }
 
 function isDuplicate(job: JobFacts, { batchId, isBehind }: Scope): boolean {
@@ -179,8 +216,4 @@ function isDuplicate(job: JobFacts, { batchId, isBehind }: Scope): boolean {
 
 function subject({ jobId }: JobFacts, jobs: number): string {
   return jobs === 1 ? `job ${jobId}` : numberOfJobs(jobs);
-}
-
-function join(...sentences: (string | false | null | undefined)[]): string {
-  return sentences.filter(Boolean).join(' ');
 }

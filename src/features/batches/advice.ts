@@ -1,15 +1,20 @@
 /** The advice of a poll: the next step for its jobs (src/features/advice), and what concerns the batch as a whole. Pure. */
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
 import { pollAgain } from '../advice/advise.ts';
+import { post } from '../advice/requests.ts';
+import { type Part, say, type Words } from '../advice/say.ts';
 import type { BatchProgress } from './get-batch.ts';
 
 /** undefined: the batch needs nothing. */
-export function adviceFor(batch: BatchProgress): string | undefined {
-  const { batchId, jobs, counts, suspects, condition, obstacles, waitsForPerson } = batch;
+export function adviceFor(batch: BatchProgress): Words | undefined {
+  const { batchId, jobs, counts, condition, obstacles, waitsForPerson } = batch;
   const path = `/v1/batches/${batchId}`;
-  const sentences: string[] = [];
+  const sentences: Part[] = [];
   if (batch.sendingBatch)
-    return `The jobs of its duplicates belong to another batch, and go on. To stop all jobs of that batch: POST /v1/batches/${batch.sendingBatch}/cancel`;
+    return say(
+      'The jobs of its duplicates belong to another batch, and go on. To stop all jobs of that batch:',
+      post(`/v1/batches/${batch.sendingBatch}/cancel`, 'not_wanted'),
+    );
   if (batch.status === 'cancelled' && jobs.scheduled + jobs.ready + jobs.running > 0)
     sentences.push('Some jobs of its duplicates have not ended yet.');
   if (waitsForPerson && condition.state === 'paused')
@@ -18,7 +23,8 @@ export function adviceFor(batch: BatchProgress): string | undefined {
     // A resume opens only the lanes of the batch's own jobs.
     const stopped = obstacles.some(({ is }) => is === 'stop') ? batchId : (batch.blockingBatch ?? batchId);
     sentences.push(
-      `A stopped lane may still heal by itself. Otherwise, correct the cause and POST /v1/batches/${stopped}/resume`,
+      'A stopped lane may still heal by itself. Otherwise, correct the cause and',
+      post(`/v1/batches/${stopped}/resume`, 'cause_fixed'),
     );
   } else if (waitsForPerson && jobs.held === 0) {
     const where = batch.blockingBatch ? `/v1/batches/${batch.blockingBatch}` : '/v1/jobs?state=held';
@@ -42,10 +48,6 @@ export function adviceFor(batch: BatchProgress): string | undefined {
     sentences.push(
       `Job ${batch.throttledAlone} gets only 429s, although other calls have succeeded. See "failing" in GET ${path}/failures`,
     );
-  if (suspects > 0) {
-    sentences.push(
-      `The API gave a 2xx that reads like an error to ${numberOfJobs(suspects)}. See "suspects" in GET ${path}/failures`,
-    );
-  }
-  return sentences.length === 0 ? undefined : sentences.join(' ');
+  if (batch.suspectAdvice) sentences.push(batch.suspectAdvice);
+  return sentences.length === 0 ? undefined : say(...sentences);
 }

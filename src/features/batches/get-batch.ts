@@ -16,6 +16,8 @@ import { readBlownFuse } from '../../engine/io/jobs/stopped-lanes.ts';
 import { type Obstacles, readBatchObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { adviseOnBatch, pollAgain } from '../advice/advise.ts';
+import type { Words } from '../advice/say.ts';
+import { adviseOnSuspectsOf } from '../advice/suspects.ts';
 import { type CountedBatch, withCounts } from './batch-status.ts';
 import {
   areJobsStuck,
@@ -51,7 +53,7 @@ export interface BatchProgress extends CountedBatch {
   readonly obstacles: readonly Obstacle[];
   /** The stopped lane in which jobs of the batch wait; null: none. */
   readonly heldBy: HeldBy;
-  /** POSTs and PATCHes that were sent again after an unknown outcome. */
+  /** POSTs and PATCHes that were sent again after a call in doubt. */
   readonly repeated: number;
   /** Cancelled jobs that a newer job has superseded. */
   readonly superseded: number;
@@ -62,7 +64,8 @@ export interface BatchProgress extends CountedBatch {
   /** A job that gets only 429s while other calls succeed. */
   readonly throttledAlone?: string | null;
   /** The next step for its held and unsuccessful jobs. */
-  readonly jobAdvice?: string | null;
+  readonly jobAdvice?: Words | null;
+  readonly suspectAdvice?: Words | null;
   /** Of a cancelled batch: the batch in which the jobs of its duplicates go on. */
   readonly sendingBatch?: string | null;
   /** If it waits for a person: the batch of an earlier job that is in its way. */
@@ -83,7 +86,7 @@ export async function getBatch(
   const batch = await requireBatch(database, tenant, batchId);
   const counts = await countBatchJobs(database, batchId);
   const counted = withCounts(batch, counts);
-  const { status, jobs } = counted;
+  const { status, jobs, suspects } = counted;
   const { obstacles, now } =
     jobs.scheduled + jobs.ready > 0 ? await readBatchObstacles(database, batchId) : noObstacles;
   const heldBy = heldByOf(obstacles) ?? (jobs.held > 0 ? await readBlownFuse(database, batchId) : null);
@@ -117,6 +120,7 @@ export async function getBatch(
     repeated: await countRepeatedJobs(database, batchId),
     superseded,
     jobAdvice: withAdvice ? await readJobAdvice(database, counted, counts, superseded) : null,
+    suspectAdvice: withAdvice && suspects > 0 ? await adviseOnSuspectsOf(database, tenant, batchId, suspects) : null,
     sendingBatch: batch.cancelledAt !== null && active > 0 ? await findSendingBatch(database, batchId) : null,
     blockingBatch: blocker ? await findBatchOfJob(database, tenant, blocker) : null,
     eta: canEstimate ? await estimateBatch(database, { tenant, batchId, items: batch.counts.total }, obstacles) : null,
@@ -129,11 +133,11 @@ async function readJobAdvice(
   batch: CountedBatch,
   counts: readonly JobCount[],
   superseded: number,
-): Promise<string | null> {
+): Promise<Words | null> {
   const { batchId, jobs } = batch;
   const unsuccessful = jobs.failed + jobs.held + jobs.expired + jobs.cancelled - superseded;
   if (unsuccessful === 0 && !counts.some(({ state, uncalled = 0 }) => state === null || uncalled > 0)) return null;
-  const advice = await adviseOnBatch(database, batchId);
+  const advice = await adviseOnBatch(database, batchId, jobs.scheduled + jobs.ready + jobs.running > 0);
   if (advice !== null || unsuccessful === 0 || batch.status !== 'completed') return advice;
   // A retry since the count must not look like a success.
   return withCounts(batch, await countBatchJobs(database, batchId)).status === 'completed' ? null : pollAgain(batchId);

@@ -6,6 +6,7 @@ import { ignorableFields } from '../../engine/model/jobs/placement.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { issueSchema, problemSchema } from '../../http/problem-details.ts';
 import { count, instant, jobMessage, jobState, jobsByState, keySource, sample } from '../../http/schemas.ts';
+import { advisedRequestsSchema } from '../advice/schemas.ts';
 import { jobSummarySchema } from '../jobs/schemas.ts';
 
 /** A batch can report `needs_action` every minute. */
@@ -159,6 +160,7 @@ export const batchProgressSchema = z
       .string()
       .optional()
       .describe('The next step, for people. All went well if it is absent and the condition is `completed`'),
+    advised_requests: advisedRequestsSchema.optional(),
     created_at: instant.describe('When it was stored'),
     completed_at: instant.nullable().describe('When the last of its jobs ended'),
     cancelled_at: instant.nullable().describe('When the batch was cancelled'),
@@ -207,7 +209,7 @@ export const batchProgressSchema = z
           'They have no job, and are not tried again. Absent: none',
       ),
     repeated: count.describe(
-      'POSTs and PATCHes that were sent again after an unknown outcome. ' +
+      'POSTs and PATCHes that were sent again after a call in doubt, such as a timeout, a 500 or a 504. ' +
         'If the API ignores idempotency keys, each may have taken effect twice',
     ),
     progress: z.number().min(0).max(1).describe('Ended jobs out of all; 1 where there is none'),

@@ -1,5 +1,6 @@
 /** Turns a batch into the fields of the API. */
 import type { z } from 'zod';
+import { showAdvice } from '../advice/say.ts';
 import { showSummary as showJob } from '../jobs/show-job.ts';
 import { adviceFor } from './advice.ts';
 import type { CountedBatch } from './batch-status.ts';
@@ -16,7 +17,7 @@ export function showProgress(batch: BatchProgress): z.output<typeof batchProgres
     upstreams: [...batch.upstreams],
     condition: batch.condition,
     waits_for_person: batch.waitsForPerson,
-    ...(advice !== undefined && { advice }),
+    ...(advice !== undefined && showAdvice(advice)),
     cancelled_at: batch.cancelledAt?.toISOString() ?? null,
     answers: batch.answers,
     suspects: batch.suspects,

@@ -100,7 +100,11 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: RetryDependenc
       },
     },
     async (request) => {
-      const action = retryAction({ strict: deps.strict, freshKey: request.body.fresh_key });
+      const action = retryAction({
+        strict: deps.strict,
+        freshKey: request.body.fresh_key,
+        lookOnly: request.body.look_only,
+      });
       const done = await act(deps, request, 'retry', action);
       return { redriven: done.changed, ...showCounts(done) };
     },

@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { httpStatusParameter } from '../../http/list-schemas.ts';
 import { retryNotes } from '../actions/schemas.ts';
 import { endFilters, inDoubtFilter, packIdFilter, toEndFilter } from '../jobs/filter-schemas.ts';
+import { lookOnlySchema } from '../jobs/schemas.ts';
 import type { FailureFilter } from './failures.ts';
 import type { RetryableState } from './retry-jobs.ts';
 import { byStateSchema, likeJob } from './schemas.ts';
@@ -30,7 +31,9 @@ const filterSchema = z.strictObject({
   safe_to_retry: z
     .literal(true)
     .optional()
-    .describe('Only jobs whose retry under the same key applies no call twice, and overtakes no other dead letter'),
+    .describe(
+      'Only jobs whose retry under the same key is proven to apply no call twice. It skips a job behind another dead letter of its ordering key, or behind an unsafe one of its FIFO lane',
+    ),
 });
 
 export type DeadLetterFilters = z.output<typeof filterSchema>;
@@ -84,6 +87,7 @@ export const dismissRequestSchema = z
 export const redriveRequestSchema = z
   .strictObject({
     ...selection,
+    look_only: lookOnlySchema,
     fresh_key: z
       .boolean()
       .default(false)

@@ -1,14 +1,13 @@
-/**
- * The unfinished jobs of a batch whose calls fail, in groups by cause (sql/reports/failing-groups.sql). Sluice still tries them,
- * so their advice has no retry. It names the way out of an error that stays.
- */
+/** The unfinished jobs of a batch whose calls fail, in groups by cause (sql/reports/failing-groups.sql). */
 
 import { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { lastingFailure } from '../../engine/model/jobs/connection-failure.ts';
+import { proveRepeats } from '../../engine/io/jobs/repeats.ts';
 import { instant, sample } from '../../http/schemas.ts';
-import { receipt } from '../advice/words.ts';
+import { adviseOnFailing, type FailingFacts } from '../advice/failing.ts';
+import { showAdvice } from '../advice/say.ts';
+import { advisedRequestsSchema } from '../advice/schemas.ts';
 
 /** More causes than a person would read. */
 const maxGroups = 100;
@@ -27,6 +26,7 @@ const failingGroupSchema = z
     job_id: z.uuid().describe('One of the jobs, as an example'),
     label: z.string().nullable().describe('The label of its item in this batch; null: none'),
     advice: z.string().describe('What to do, for people'),
+    advised_requests: advisedRequestsSchema,
   })
   .meta({
     id: 'FailingGroup',
@@ -43,6 +43,7 @@ const failingGroupSchema = z
         job_id: sample.jobId,
         label: null,
         advice: 'Sluice tries again by itself. …',
+        advised_requests: [],
       },
     ],
   });
@@ -62,18 +63,9 @@ export const failingSchema = z.object({
 
 export type Failing = z.output<typeof failingSchema>;
 
-interface Row extends Omit<z.output<typeof failingGroupSchema>, 'advice' | 'first_at' | 'gives_up_at'> {
+interface Row extends FailingFacts, Pick<z.output<typeof failingGroupSchema>, 'status' | 'jobs' | 'job_id' | 'label'> {
   readonly first_at: Date;
   readonly gives_up_at: Date | null;
-  /** This and the following fields describe the job `job_id`. */
-  readonly key: string;
-  readonly was_sent: boolean;
-  readonly waits_at_conflict: boolean;
-  /** It is a POST or PATCH, and has got a 504 more than once. */
-  readonly repeats_after_504: boolean;
-  /** It gets only 429s while other calls succeed. */
-  readonly is_throttled: boolean;
-  readonly holds_replacement: boolean;
 }
 
 export async function readFailing(database: Database, batchId: string): Promise<Failing> {
@@ -85,31 +77,17 @@ export async function readFailing(database: Database, batchId: string): Promise<
     `select g.*, ${fn}.label_in($1, g.job_id) as label from ${fn}.failing_groups($2, $3) g`,
     [batchId, found!.job_ids, maxGroups],
   );
+  const proofs = await proveRepeats(
+    database,
+    rows.map(({ job_id }) => job_id),
+  );
   const failing = rows.map((row) =>
     failingGroupSchema.parse({
       ...row,
       first_at: row.first_at.toISOString(),
       gives_up_at: row.gives_up_at?.toISOString() ?? null,
-      advice: adviceOf(row),
+      ...showAdvice(adviseOnFailing(row, proofs.get(row.job_id))),
     }),
   );
   return { failing, ...(found!.is_sample && { failing_sampled: true }) };
-}
-
-function adviceOf(row: Row): string {
-  const { upstream, message, in_doubt, key, was_sent, waits_at_conflict, repeats_after_504 } = row;
-  if (waits_at_conflict)
-    return 'The API is probably still working on an earlier call with the same key. Sluice waits for its result, so send nothing.';
-  if (repeats_after_504)
-    return `Each repeat after a 504 can store another record, so look for the record of ${JSON.stringify(key)} at the API now. To stop the repeats, put {"status":504,"then":"hold"} first in the rules of ${upstream}.`;
-  const goesOn = row.is_throttled
-    ? 'Other calls have succeeded between these 429s, so the API may replay a stored one. Sluice tries again until retry.max_throttles is spent.'
-    : 'Sluice tries again by itself.';
-  if (!was_sent)
-    return `${goesOn} ${lastingFailure(message ?? '')?.advice ?? `The calls do not reach the API, so check its status and the base_url of ${upstream}.`}`;
-  // A new key also escapes an error that the API has stored, and replays without saying so.
-  const replace = `submit the item under a new key with "replaces":${JSON.stringify(key)}`;
-  if (in_doubt === 0) return `${goesOn} If the error stays for five minutes while other calls succeed, ${replace}.`;
-  const held = row.holds_replacement ? ' The new job is held until you retry it, as the advice of its batch says.' : '';
-  return `${goesOn} If the error stays for five minutes, look for the record at the API. If it is missing, ${replace}.${held} If it exists, end the job: ${receipt({ key })}`;
 }

@@ -4,6 +4,8 @@ import type { Database } from '../../db/database.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type ActionResult, actOnJobs, idsOf, type JobAction, withIds } from '../actions/act-on-jobs.ts';
 import { type Advice, adviseOnGroups } from '../advice/advise.ts';
+import type { Words } from '../advice/say.ts';
+import { adviseOnSuspects } from '../advice/suspects.ts';
 import { requireBatch } from '../batches/get-batch.ts';
 import type { JobFilter } from '../jobs/job-filter.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
@@ -20,7 +22,8 @@ import {
 } from './queries.ts';
 import { type RefusedGroup, readRefusedGroups } from './refused-items.ts';
 import { notAllowed, retryable } from './retry.ts';
-import { keepSafeRetries, type Narrow } from './retry-action.ts';
+import type { Narrow } from './retry-action.ts';
+import { SafeRetries } from './safe-retries.ts';
 
 export interface FailuresDone {
   readonly done: number;
@@ -39,7 +42,7 @@ export interface Groups {
   readonly refused?: RefusedGroup[];
   readonly failing?: Failing;
   readonly failures: readonly (FailureGroup & { readonly advice: Advice })[];
-  readonly suspects: readonly SuspectGroup[];
+  readonly suspects: readonly (SuspectGroup & { readonly advice: Words })[];
 }
 
 /** The largest groups of a batch, or of all dead letters if it is null. Throws a ProblemError `not_found`. */
@@ -55,7 +58,7 @@ export async function groupFailures(
     ...(batch !== null && { failing: await readFailing(database, batch.batchId) }),
     ...(batch !== null && { refused: await readRefusedGroups(database, batch) }),
     failures: groups.flatMap((group, at) => (advice[at] ? { ...group, advice: advice[at] } : [])),
-    suspects: await readSuspectGroups(database, tenant, batchId),
+    suspects: await adviseOnSuspects(database, tenant, batchId, await readSuspectGroups(database, tenant, batchId)),
   };
 }
 
@@ -72,9 +75,9 @@ export async function actOnFailures(
   if (filter.withDuplicates) await requireBatch(database, tenant, filter.batchId!);
   const request = { tenant, filter: { ...filter, notDismissed: true }, dryRun };
   const alike = await narrowToGroup(database, tenant, likeJob);
-  const narrow: Narrow = async (jobs) =>
-    safeToRetry ? keepSafeRetries({ ...request, database }, await alike(jobs), alike) : alike(jobs);
-  return actOnJobs(deps, action, { ...request, narrow }, options);
+  if (!safeToRetry) return actOnJobs(deps, action, { ...request, narrow: alike }, options);
+  const safe = new SafeRetries({ ...request, database }, alike);
+  return safe.explain(await actOnJobs(deps, action, { ...request, narrow: safe.narrow }, options));
 }
 
 async function narrowToGroup(database: Database, tenant: string, likeJob: string | undefined): Promise<Narrow> {

@@ -8,21 +8,14 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { withFuseRules } from '../../engine/decisions/definitions/fuse.ts';
-import { forMethod } from '../../engine/decisions/outcome/rules.ts';
-import { readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
-import { unpackBody } from '../../engine/io/jobs/packed-body.ts';
 import { inDecision } from '../../engine/io/jobs/person-decision.ts';
-import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import type { TermsByUpstream } from '../../engine/model/definitions/run-terms.ts';
-import { isCallback } from '../../engine/model/jobs/callback.ts';
-import { LongWork } from '../../system/clock.ts';
 import { codeOf } from '../../system/error-code.ts';
 import { asAscii, storableJson, untranslatableCharacter } from '../../system/storable-text.ts';
 import { requireBatch } from '../batches/get-batch.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
-import { type JudgedState, judgeAnswer, type StoredResponse, type Verdict } from './judge-answer.ts';
-import { judgeInPack } from './judge-in-pack.ts';
+import type { JudgedState, Verdict } from '../judgement/judge-answer.ts';
+import { judgeResponses } from '../judgement/judge-responses.ts';
 import { lanesToReturnTo, type ReturningJob } from './retry-jobs.ts';
 
 /** How many jobs have changed to each state. `unclear`: how many responses are not stored well enough to be judged. */
@@ -39,8 +32,6 @@ export interface JudgeRequest {
 
 /** The number of jobs in one transaction. */
 const stepSize = 200;
-/** A longer packed body is read by itself, so that a step holds only one of them in memory. */
-const maxBytesInStep = 32_768;
 
 /** Throws a ProblemError `not_found`. */
 export async function judgeBatch(deps: JobDependencies, batchId: string, request: JudgeRequest): Promise<Judged> {
@@ -66,9 +57,10 @@ export async function judgeJobs(
   request: JudgeRequest,
 ): Promise<Judged> {
   const judged = { ...nothingJudged };
+  const termsOf = (upstream: string) => request.runTerms?.get(upstream);
   for await (const group of groups) {
     for (let at = 0; at < group.length; at += stepSize) {
-      const results = await judgeStep(database, group.slice(at, at + stepSize), request);
+      const results = await judgeResponses(database, request.tenant, group.slice(at, at + stepSize), termsOf);
       const verdicts = results.filter((each) => typeof each === 'object');
       const stored =
         request.dryRun || verdicts.length === 0 ? verdicts : await storeInAnyEncoding(database, request, verdicts);
@@ -79,46 +71,6 @@ export async function judgeJobs(
     }
   }
   return judged;
-}
-
-interface Row extends StoredResponse {
-  readonly excerpt: string | null;
-  readonly isPacked: boolean;
-  /** null: it is too long, or the excerpt is the body. */
-  readonly packed: Buffer | null;
-}
-
-async function judgeStep(database: Database, jobIds: readonly string[], { tenant, runTerms }: JudgeRequest) {
-  const rows = await database.query<Row>(`select * from ${fn}.last_responses($1, $2::uuid[], $3)`, [
-    tenant,
-    jobIds,
-    maxBytesInStep,
-  ]);
-  const definitions = await readDefinitions(database, 'upstreams', [...new Set(rows.map((row) => row.upstream))]);
-  const upstreams = new Map<string, Upstream>();
-  for (const [name, definition] of definitions)
-    upstreams.set(name, { ...withFuseRules(definition), ...runTerms?.get(name) });
-  return new LongWork().map(rows, async (row) => {
-    const upstream = upstreams.get(row.upstream);
-    // Rules do not apply to callbacks.
-    if (upstream === undefined || isCallback(row)) return 'unchanged';
-    return (row.inPack === null ? judgeAnswer : judgeInPack)(
-      row,
-      await bodyOf(database, row),
-      forMethod(upstream, row.method),
-    );
-  });
-}
-
-/** null: none is stored. */
-async function bodyOf(database: Database, { jobId, calls, excerpt, isPacked, packed }: Row): Promise<Buffer | null> {
-  if (!isPacked) return excerpt === null ? null : Buffer.from(excerpt);
-  if (packed !== null) return unpackBody(packed);
-  const [long] = await database.query<{ body: Buffer }>(
-    'select body from sluice.answers where job_id = $1 and number = $2',
-    [jobId, calls],
-  );
-  return long === undefined ? null : unpackBody(long.body);
 }
 
 /** The encoding of the database may lack a character of a message. */

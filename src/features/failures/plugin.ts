@@ -15,6 +15,7 @@ import { type RetryDependencies, retryAction } from './retry-action.ts';
 import {
   batchFailureRequestSchema,
   batchRetriedSchema,
+  batchRetryRequestSchema,
   dismissedSchema,
   failureGroupsSchema,
   showGroups,
@@ -56,12 +57,13 @@ export async function failuresPlugin(app: FastifyInstance, deps: RetryDependenci
           'Retries the failed, held, expired and cancelled jobs behind the items of the batch, as `POST /v1/jobs/{job_id}/retry` does. Jobs of duplicates are included. Dismissed jobs are not retried. `in_doubt` counts the jobs whose calls it could apply twice; strict mode skips them. If the request breaks off, repeat it: it continues with the rest.',
         tags,
         params: batchParameter,
-        body: batchFailureRequestSchema,
+        body: batchRetryRequestSchema,
         response: { 200: batchRetriedSchema.describe('The number of affected jobs') },
       },
     },
     async (request) => {
-      const done = await actOnBatch(deps, request, 'retry', retryAction({ strict: deps.strict }));
+      const action = retryAction({ strict: deps.strict, lookOnly: request.body?.look_only });
+      const done = await actOnBatch(deps, request, 'retry', action);
       return { retried: done.changed, ...showCounts(done) };
     },
   );

@@ -2,7 +2,6 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
 import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
 import type { Group } from '../advice/advise.ts';
@@ -48,7 +47,9 @@ export interface SuspectGroup extends Suspect {
   readonly first_at: Date;
   readonly last_at: Date;
   readonly job_id: string;
+  readonly batchId: string;
   readonly rules_at: string | null;
+  readonly hasRule: boolean;
   readonly label: string | null;
 }
 
@@ -66,7 +67,8 @@ export function readFailureGroups(database: Database, tenant: string, batchId: s
 /** The largest groups first, without those that were declared harmless. @param batchId null: of all batches of the tenant */
 export function readSuspectGroups(database: Database, tenant: string, batchId: string | null): Promise<SuspectGroup[]> {
   return database.query<SuspectGroup>(
-    `select upstream, status, pointer, message, jobs, first_at, last_at, job_id, rule, rules_at,
+    `select upstream, status, pointer, message, jobs, first_at, last_at, job_id, rule, rules_at, decided is not null as "hasRule",
+            (select j.batch_id from sluice.jobs j where j.id = job_id) as "batchId",
             ${fn}.label_in($2::uuid, job_id) as label
        from ${fn}.suspect_groups($1, $2, '-infinity', $3) where decided is distinct from 'success'`,
     [tenant, batchId, maxGroups],
@@ -99,23 +101,6 @@ export async function findFailures(
     'find-failures',
   );
   return rows.map(({ id }) => id);
-}
-
-/** The other failures that a retry of these jobs would overtake. */
-export async function findFailuresAhead(database: Database, jobIds: readonly string[]): Promise<string[]> {
-  const rows = await database.query<{ id: string }>(`select ${fn}.failures_ahead($1, null) as id`, [jobIds]);
-  return rows.map(({ id }) => id);
-}
-
-/** The jobs that have ended at a redirect which may follow an effect. They do not count as in doubt. */
-export async function findRedirected(database: Database, jobIds: readonly string[]): Promise<string[]> {
-  const rows = await database.query<{ id: string; status: number }>(
-    `select u.id, d.status from unnest($1::uuid[]) u (id)
-      cross join lateral (select x.status from sluice.done_jobs x where x.job_id = u.id offset 0) d
-      where d.status / 100 = 3`,
-    [jobIds],
-  );
-  return rows.flatMap(({ id, status }) => (mayFollowEffect(status) ? id : []));
 }
 
 /** The held jobs that are sealed in these packs. It leaves out packs of one job, and those that are safe to repeat. */

@@ -3,6 +3,7 @@ import { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { inDoubtOfRows, jobRows } from '../../engine/io/jobs/job-state.ts';
+import { advisedRequestsSchema } from '../advice/schemas.ts';
 import type { BatchProgress } from '../batches/get-batch.ts';
 
 /** More causes than a person would read. */
@@ -21,6 +22,7 @@ export const refusedGroupSchema = z
     idempotency_key: z.string().nullable().describe('The key of that item; null: it has no valid key'),
     label: z.string().nullable().describe('The label of that item; null: none'),
     advice: z.string().describe('What to do, for people'),
+    advised_requests: advisedRequestsSchema,
   })
   .meta({
     id: 'RefusedGroup',
@@ -36,6 +38,7 @@ export const refusedGroupSchema = z
         idempotency_key: null,
         label: null,
         advice: 'Nothing was sent for these items. Correct them, and submit only them in a new batch.',
+        advised_requests: [],
       },
     ],
   });
@@ -64,16 +67,18 @@ export async function readRefusedGroups(
     const list = `GET /v1/batches/${batchId}/items?verdict=${row.verdict} lists them.`;
     const repair = row.verdict === 'conflict' ? ofConflicts : adviseOnRejected(code);
     const advice = `Nothing was sent for these items. ${repair} ${list}`;
-    return { ...row, code, field: pointer.replace(/^\/items\/\d+/, ''), message, advice };
+    return { ...row, code, field: pointer.replace(/^\/items\/\d+/, ''), message, advice, advised_requests: [] };
   });
 }
 
 /** Items in conflict, by the present state of the job that has their key, or of its last replacement. */
 type FirstJobs = Readonly<Record<'items' | 'succeeded' | 'inDoubt', number>>;
 
+const mayHaveActed = `${inDoubtOfRows} or done.state <> 'succeeded' and ${fn}.has_unrefused_call(job.id)`;
+
 async function countFirstJobs(database: Database, batchId: string, conflicts: number): Promise<FirstJobs> {
   const [row] = await database.query<FirstJobs>(
-    `select count(*)::int as items, count(*) filter (where ${inDoubtOfRows})::int as "inDoubt",
+    `select count(*)::int as items, count(*) filter (where ${mayHaveActed})::int as "inDoubt",
             count(*) filter (where coalesce(done.state, (select r.state from sluice.receipts r where r.job_id = last.job_id))
                                    = 'succeeded')::int as succeeded
        from (select x.job_id from sluice.stored_items x where x.batch_id = $1 and x.verdict = 'conflict'

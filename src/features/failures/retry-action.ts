@@ -9,7 +9,7 @@ import type { JobFilter } from '../jobs/job-filter.ts';
 import type { JobDependencies } from '../jobs/jobs.ts';
 import { type SelectedJob, selectJobs } from '../jobs/lists.ts';
 import { blockLaterHeads, blockLaterJobs, releaseLaterJobs } from './keep-order.ts';
-import { findFailures, findFailuresAhead, findRedirected, readHeldInPacks } from './queries.ts';
+import { readHeldInPacks } from './queries.ts';
 import { retryable, retryableIn } from './retry.ts';
 import { type RetryOutcome, retryJobs } from './retry-jobs.ts';
 import { warnOfDoubts, warnOfSkips } from './retry-warnings.ts';
@@ -22,6 +22,7 @@ export interface RetryDependencies extends JobDependencies {
 interface RetryOptions {
   readonly strict?: boolean | undefined;
   readonly freshKey?: boolean;
+  readonly lookOnly?: boolean | undefined;
   /** Skips the held jobs of a sealed pack unless it retries them all, because they would go under a new key. */
   readonly keepsPacks?: boolean;
 }
@@ -34,7 +35,7 @@ interface Choice {
 }
 
 type Retry = Run & RetryOptions;
-type Selection = Pick<Run, 'database' | 'tenant' | 'filter'>;
+export type Selection = Pick<Run, 'database' | 'tenant' | 'filter'>;
 export type Narrow = NonNullable<Run['narrow']>;
 
 export function retryAction(options: RetryOptions): JobAction {
@@ -61,6 +62,7 @@ export function retryAction(options: RetryOptions): JobAction {
 }
 
 async function chooseJobs(retry: Retry, selected: readonly SelectedJob[]): Promise<Choice> {
+  if (retry.lookOnly) return { jobs: selected, doubts: [], partialPacks: [] };
   const { skippedPacks, partialPacks } = await checkPacks(retry, retry.keepsPacks ? selected : []);
   const jobs = selected.filter(({ sealedPack }) => sealedPack === null || !skippedPacks.includes(sealedPack));
   if (namesDoubts(retry.filter)) return { jobs, doubts: [], partialPacks };
@@ -75,10 +77,10 @@ function namesDoubts({ jobIds, packId, states, inDoubt }: JobFilter): boolean {
 }
 
 function retryEach(
-  { database, tenant, filter, freshKey = false, dryRun }: Retry,
+  { database, tenant, filter, freshKey = false, lookOnly, dryRun }: Retry,
   jobIds: readonly string[],
 ): Promise<RetryOutcome[]> {
-  const request = { tenant, jobIds, from: retryableIn(filter), freshKey, dismissed: false, dryRun };
+  const request = { tenant, jobIds, from: retryableIn(filter), freshKey, lookOnly, dismissed: false, dryRun };
   return retryJobs(database, { ...request, skipsRepeated: filter.jobIds == null });
 }
 
@@ -100,28 +102,7 @@ async function findJobsBehindDoubts(
   return findJobsAfter(retry.database, jobIds, [...doubts, ...others]);
 }
 
-/** The filter `safe_to_retry`. @param alike the part of the filter that `selection` lacks */
-export async function keepSafeRetries(
-  selection: Selection,
-  jobs: readonly SelectedJob[],
-  alike: Narrow,
-): Promise<SelectedJob[]> {
-  const { database } = selection;
-  const ids = idsOf(jobs);
-  const doubts = await findFailures(database, selection.tenant, await findLastDoubts(database, ids), retryable);
-  const ahead = await findFailuresAhead(database, ids);
-  const unsafe = [
-    ...(await findUnsafeRepeats(database, [...ids, ...doubts], false)),
-    ...(await findRedirected(database, [...ids, ...ahead])),
-  ];
-  // In a dry run, the jobs of earlier pages are still failures.
-  const going = new Set(idsOf(await alike(await selectAmong(selection, ahead))));
-  const staying = [...unsafe, ...ahead.filter((id) => !going.has(id))];
-  const skipped = new Set([...unsafe, ...(await findJobsAfter(database, ids, staying))]);
-  return jobs.filter(({ id }) => !skipped.has(id));
-}
-
-async function selectAmong(
+export async function selectAmong(
   { database, tenant, filter }: Selection,
   jobIds: readonly string[],
   more: JobFilter = {},

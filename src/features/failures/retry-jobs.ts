@@ -9,6 +9,7 @@
  * - The age of the key counts from now on, unless the job has ended in doubt (`fn.keeps_key_age`). The
  *   claim then holds a job whose key the upstream may have forgotten, and a person decides.
  * - A job in doubt makes its lookup first. If that proves nothing, the job goes on as it would have without that lookup.
+ *   With `lookOnly`, it is held instead, because no mark says that a person has asked for its call (`fn.last_call`).
  * - A job whose call was accepted polls again, unless its `base_url` is another, or the rules find no address for it.
  * - The job keeps the seal of its pack. The claim decides whether that can still be repeated (sql/claim/7-take/sealed-packs.sql).
  */
@@ -23,6 +24,7 @@ import type { TransactionClient } from '../../db/transaction.ts';
 import { fingerprint } from '../../engine/decisions/items/idempotency.ts';
 import { ensureLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
 import { lockOrMakeLanes } from '../../engine/io/definitions/lanes.ts';
+import { findSearchable } from '../../engine/io/jobs/look-only.ts';
 import { findLostOperations } from '../../engine/io/jobs/operation-addresses.ts';
 import { findOvertaken, lockOrdersOf } from '../../engine/io/jobs/ordering-keys.ts';
 import { inDecision } from '../../engine/io/jobs/person-decision.ts';
@@ -38,6 +40,8 @@ export type RetryOutcome =
   | { readonly kind: 'elsewhere' }
   /** A new key was asked for, but what a call under the old one did is not known. */
   | { readonly kind: 'outcome_unknown' }
+  /** `lookOnly` was asked for, but no lookup can decide it. */
+  | { readonly kind: 'no_lookup' }
   /** Its queue or its upstream is not defined any more. */
   | { readonly kind: 'undefined'; readonly queue: string; readonly upstream: string }
   /** Its key was forgotten, and is another job's now. */
@@ -56,6 +60,8 @@ export interface RetryRequest {
   readonly jobIds: readonly string[];
   readonly from: readonly RetryableState[];
   readonly freshKey: boolean;
+  /** Sends a call only after a lookup has proven that its record is absent. */
+  readonly lookOnly?: boolean | undefined;
   /** A stored error allows the fresh key despite an unknown outcome, because a person has decided about this one job. */
   readonly escapesStoredError?: boolean;
   /** Whether jobs that a person has dismissed are sent again too. */
@@ -80,10 +86,13 @@ export async function retryJobs(database: Database, request: RetryRequest): Prom
     // An erased job is dismissed. This reads after the lock, for which an erasure may have made the retry wait.
     const erased = request.dismissed ? await findErased(client, request.jobIds) : [];
     const repeated = await findRepeated(client, request.skipsRepeated ? jobs : []);
+    const { freshKey, lookOnly = false } = request;
+    const searchable = await findSearchable(client, lookOnly ? jobs.map(({ id }) => id) : []);
     const clear = jobs.filter(({ id, reason, isUnknown, hasStoredError, replacedBy }) => {
       const needsOwnKey =
         (isUnknown || reason === 'outcome_unknown') && !(request.escapesStoredError && hasStoredError);
-      if (request.freshKey && needsOwnKey) outcomes.set(id, { kind: 'outcome_unknown' });
+      if (freshKey && needsOwnKey) outcomes.set(id, { kind: 'outcome_unknown' });
+      if (lookOnly && !searchable.has(id)) outcomes.set(id, { kind: 'no_lookup' });
       if (repeated.has(id)) outcomes.set(id, { kind: 'repeated', by: repeated.get(id)! });
       if (overtaken?.has(id)) outcomes.set(id, { kind: 'overtaken' });
       if (replacedBy !== null) outcomes.set(id, { kind: 'replaced', by: replacedBy });
@@ -96,7 +105,7 @@ export async function retryJobs(database: Database, request: RetryRequest): Prom
     else if (lanes.size > 0) {
       const lost = Object.fromEntries(await findLostOperations(client, [...lanes.keys()]));
       if (Object.keys(lost).length > 0) await client.query(`select ${fn}.adopt_operations($1)`, [JSON.stringify(lost)]);
-      await client.query(moveText, [[...lanes.keys()], [...lanes.values()], request.freshKey], 'retry-jobs');
+      await client.query(moveText, [[...lanes.keys()], [...lanes.values()], freshKey, lookOnly], 'retry-jobs');
       if (isOrdered) await client.query(`select ${fn}.return_to_order($1::uuid[])`, [[...lanes.keys()]]);
     }
     for (const { id, state } of clear) if (lanes.has(id)) outcomes.set(id, { kind: 'retried', from: state });
@@ -246,6 +255,7 @@ function fingerprintOf(row: typeof jobsTable.$inferSelect): { readonly print: st
  * `resumes`: it was waiting for that lookup when it ended. No person has then decided about its call.
  * `is_noted`: such a job keeps its `outcome_unknown` as it was, because one search can end the doubt about a 503.
  * `is_unknown` is about the key that the job goes on with, so a fresh key ($3) has no such call.
+ * `look_only` ($4) also takes a job out of its sealed pack, and removes the marks of an earlier retry.
  */
 const moveText = `
   with clock as materialized (select ${fn}.at_us(${fn}.clock_us()) as now),
@@ -272,7 +282,7 @@ const moveText = `
          from (select coalesce(x.first_sent_at, ${fn}.last_doubt_at(x.job_id), known.inherited_at) as sent_at
                 where not known.polls and (known.was_asking or known.doubt is not null or known.inherited_at is not null)
                offset 0) s
-        where ${fn}.may_look_up(known.job, s.sent_at)) lookup on true
+        where $4 or ${fn}.may_look_up(known.job, s.sent_at)) lookup on true
      cross join lateral (
        select not $3 and known.doubt is not null and ${fn}.has_unknown_outcome(x.job_id, x.outcome_unknown) as is_unknown,
               not $3 and known.doubt is not null
@@ -281,12 +291,13 @@ const moveText = `
   job as (
     update sluice.jobs j
        set lane_id = g.lane_id, retried_at = c.now,
-           key_age_from = case when g.restarts_key_age then c.now else j.key_age_from end,
+           key_age_from = case when $4 then null when g.restarts_key_age then c.now else j.key_age_from end,
            fresh_keys = j.fresh_keys + case when $3 then 1 else 0 end,
            pack_cap = case when g.renewed and g.is_unknown then j.pack_cap end,
            operation = case when g.polls then j.operation end,
            asks_first = g.polls or g.sent_at is not null, inherited_doubt_at = g.inherited_at, last_lookup_since = null,
-           call_asked_at = case when g.sent_at is not null and not g.resumes and ${fn}.seal_without_pack(j.id, g.calls) is null
+           call_asked_at = case when $4 then null
+                                when g.sent_at is not null and not g.resumes and ${fn}.seal_without_pack(j.id, g.calls) is null
                                 then c.now else j.call_asked_at end,
            sealed_pack = case when not $3 and not g.polls and g.sent_at is null then coalesce(
              j.sealed_pack, case when not g.renewed then ${fn}.seal_without_pack(j.id, g.calls) end) end,

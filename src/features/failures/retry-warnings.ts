@@ -4,6 +4,18 @@ import type { RetryOutcome } from './retry-jobs.ts';
 
 const nextStep = (jobId: string): string => `For the first one, see GET /v1/jobs/${jobId}/explain.`;
 
+export const lookOnlyRule = 'look_only takes only a job in doubt whose own calls an entry of "lookups" can decide';
+
+/** @param unproven the first job that `safe_to_retry` has left out for its own calls, and `outOfOrder` for its order */
+export function warnOfUnsafe(unproven: string | undefined, outOfOrder: string | undefined): Warnings {
+  const warnings: Warnings = {};
+  if (unproven !== undefined)
+    warnings.unproven = `safe_to_retry leaves out the jobs whose calls may have taken effect. ${nextStep(unproven)}`;
+  if (outOfOrder !== undefined)
+    warnings.outOfOrder = `safe_to_retry skips the jobs whose retry would change the order of their ordering key or FIFO lane, because another failure there needs a step first. ${nextStep(outOfOrder)}`;
+  return warnings;
+}
+
 export function warnOfDoubts(
   { strict, dryRun }: { readonly strict?: boolean | undefined; readonly dryRun: boolean },
   [first]: readonly string[],
@@ -32,6 +44,8 @@ function describeSkip(jobId: string, outcome: RetryOutcome): string | null {
   switch (outcome.kind) {
     case 'outcome_unknown':
       return `With fresh_key, this retry skips the jobs whose outcome is unknown. ${nextStep(jobId)}`;
+    case 'no_lookup':
+      return `${lookOnlyRule}, and skips the others. ${nextStep(jobId)}`;
     case 'repeated':
       return `This retry skips each job whose call another job with the same key may have made since. For the first one, that is the job ${outcome.by}. Dismiss the skipped job with POST /v1/jobs/${jobId}/dismiss.`;
     default:

@@ -7,7 +7,8 @@ import type { JobState } from '../../engine/model/jobs/job.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { JobFilter } from '../jobs/job-filter.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
-import { type RetryableState, type RetryOutcome, retryJobs } from './retry-jobs.ts';
+import { type RetryableState, type RetryOutcome, type RetryRequest, retryJobs } from './retry-jobs.ts';
+import { lookOnlyRule } from './retry-warnings.ts';
 
 export const retryable: readonly RetryableState[] = ['failed', 'cancelled', 'expired', 'held'];
 
@@ -20,6 +21,7 @@ export function retryableIn({ states }: JobFilter): RetryableState[] {
  * impossible:
  * - The job has succeeded, is still active or was erased.
  * - A fresh key is requested, but the outcome of a call is unknown, and the API has not replayed a stored error.
+ * - `lookOnly` is requested, but no lookup can decide the job.
  * - The upstream is deleted.
  * - The key was forgotten, and another job has it now.
  *
@@ -29,10 +31,10 @@ export async function retryJob(
   deps: JobDependencies,
   tenant: string,
   jobId: string,
-  { freshKey }: { readonly freshKey: boolean },
+  options: Pick<RetryRequest, 'freshKey' | 'lookOnly'>,
 ): Promise<JobView> {
   await getJob(deps, tenant, jobId);
-  const request = { tenant, jobIds: [jobId], from: retryable, freshKey, escapesStoredError: true, dismissed: true };
+  const request = { tenant, jobIds: [jobId], from: retryable, ...options, escapesStoredError: true, dismissed: true };
   const [outcome] = await retryJobs(deps.database, request);
   deps.notifyWorkers?.();
   const job = await getJob(deps, tenant, jobId);
@@ -56,6 +58,8 @@ function whyNot(outcome: Exclude<RetryOutcome, { kind: 'retried' | 'overtaken' }
       return `only jobs that are ${retryable.join(', ')} can be retried`;
     case 'outcome_unknown':
       return 'the outcome of a call is unknown, so a fresh key could do its work twice. Look in the records of the API, then put a receipt or retry it with its own key. If the API marks its error as a replay, fresh_key is then allowed. If the error stays without that mark, submit the item under a new key with "replaces", and retry the new job if it is held';
+    case 'no_lookup':
+      return `${lookOnlyRule}. The explanation of the job has its next step`;
     case 'undefined':
       return `the queue "${outcome.queue}" or the upstream "${outcome.upstream}" is not defined any more`;
     case 'repeated':

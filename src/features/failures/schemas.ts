@@ -4,11 +4,11 @@ import { z } from 'zod';
 import { ruleSchema } from '../../engine/model/definitions/rule.ts';
 import { instant, sample, suspectSchema } from '../../http/schemas.ts';
 import { retryNotes } from '../actions/schemas.ts';
-import { stepJobSchema, stepSchema } from '../advice/schemas.ts';
+import { showAdvice } from '../advice/say.ts';
+import { advisedRequestsSchema, stepJobSchema, stepSchema } from '../advice/schemas.ts';
 import { endFilters, inDoubtFilter, packIdFilter } from '../jobs/filter-schemas.ts';
-import { jobExample, jobSchema } from '../jobs/schemas.ts';
+import { jobExample, jobSchema, lookOnlySchema } from '../jobs/schemas.ts';
 import { throttleRuleFor } from './disguised-refusal.ts';
-import { asElementRule } from './element-rule.ts';
 import { failingSchema } from './failing-jobs.ts';
 import type { Groups } from './failures.ts';
 import { longerRetryFor } from './longer-retry.ts';
@@ -28,6 +28,7 @@ const groupExample = {
   in_doubt: 0,
   step: 'correct' as const,
   advice: '30 jobs failed with 422: …',
+  advised_requests: [],
   overtaken: false,
   rule: null,
   retry: null,
@@ -45,6 +46,8 @@ const suspectExample = {
   label: null,
   rule: { status: 200, body: { '/status': 'OVER_QUERY_LIMIT' }, then: 'throttle' as const },
   rules_at: '/rules',
+  advice: 'If these responses are errors, …',
+  advised_requests: [],
 };
 
 const failureState = z.enum(['failed', 'cancelled', 'expired', 'held']);
@@ -75,6 +78,7 @@ const failureGroupSchema = z
     step: stepSchema,
     step_job_id: stepJobSchema,
     advice: z.string().describe('The next step, for people'),
+    advised_requests: advisedRequestsSchema,
     overtaken: z
       .boolean()
       .describe(
@@ -121,6 +125,8 @@ const suspectGroupSchema = z
     rule: ruleSchema.describe(
       'A rule that would decide these responses. With `"then": "success"`, it declares them harmless',
     ),
+    advice: z.string().describe('The next step, for people'),
+    advised_requests: advisedRequestsSchema,
     rules_at: z
       .string()
       .nullable()
@@ -168,7 +174,7 @@ export function showGroups({ failures, suspects, refused, failing }: Groups): z.
       in_doubt: group.inDoubt,
       step: group.advice.step.is,
       step_job_id: group.advice.stepJobId,
-      advice: group.advice.text,
+      ...showAdvice(group.advice),
       overtaken: group.isOvertaken,
       ...(group.isCancelledInDoubt && { cancelled_in_doubt: true }),
       ...(group.retryPolls && { retry_polls: true }),
@@ -176,9 +182,9 @@ export function showGroups({ failures, suspects, refused, failing }: Groups): z.
       rule: throttleRuleFor(group),
       retry: longerRetryFor(group),
     })),
-    suspects: suspects.map((group) => ({
+    suspects: suspects.map(({ batchId: _, hasRule: __, ...group }) => ({
       ...group,
-      rule: group.rules_at === '/rules' ? group.rule : asElementRule(group.rule),
+      ...showAdvice(group.advice),
       first_at: group.first_at.toISOString(),
       last_at: group.last_at.toISOString(),
     })),
@@ -222,6 +228,13 @@ export const batchFailureRequestSchema = z
       .describe('Which failures of the batch; empty: all'),
     dry_run: z.boolean().default(false).describe('Only count'),
   })
+  .nullish()
+  .meta({ examples: [{ filter: { state: 'failed', status: 422 }, dry_run: true }] });
+
+export const batchRetryRequestSchema = batchFailureRequestSchema
+  .unwrap()
+  .unwrap()
+  .extend({ look_only: lookOnlySchema })
   .nullish()
   .meta({ examples: [{ filter: { state: 'failed', status: 422 }, dry_run: true }] });
 

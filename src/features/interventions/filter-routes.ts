@@ -14,7 +14,7 @@ export function filterRoutes(app: FastifyInstance, deps: RetryDependencies & Act
     description:
       'Cancels the `scheduled`, `ready` and `held` jobs, newest first. A running job counts as skipped: its call finishes, but is not repeated.',
   });
-  actionRoute(app, deps, retryAction({ strict: deps.strict, keepsPacks: true }), {
+  actionRoute(app, deps, ({ lookOnly }) => retryAction({ lookOnly, strict: deps.strict, keepsPacks: true }), {
     name: 'retry',
     scope: 'submit',
     summary: 'Retry many jobs',

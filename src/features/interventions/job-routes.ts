@@ -55,7 +55,12 @@ export function jobRoutes(app: FastifyInstance, deps: JobDependencies): void {
       },
     },
     async ({ principal: { tenant }, params, body }) =>
-      showJob(await retryJob(forTenant(deps, tenant), tenant, params.job_id, { freshKey: body?.fresh_key ?? false })),
+      showJob(
+        await retryJob(forTenant(deps, tenant), tenant, params.job_id, {
+          freshKey: body?.fresh_key ?? false,
+          lookOnly: body?.look_only,
+        }),
+      ),
   );
 
   typed.post(

@@ -83,7 +83,8 @@ function aboutLookups({ method, seen, hasLookup, mayLookUp, operationEnded }: Do
   if (operationEnded && !hasLookup) return ['Its operation has ended, so a retry sends the call again'];
   const saw = seen === null ? [] : [`Its last search: ${seen}`];
   if (hasLookup && !mayLookUp) return saw;
-  if (hasLookup) return [...saw, 'A retry makes its lookup first, but sends the call if that proves nothing'];
+  if (hasLookup)
+    return [...saw, 'A retry without look_only makes its lookup first, but sends the call if that proves nothing'];
   if (method !== 'POST' && method !== 'PUT') return saw;
   return [...saw, 'No entry of "lookups" applies to it. For a create, such an entry lets Sluice find the record'];
 }

@@ -4,6 +4,7 @@ import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import type { z } from 'zod';
 import { jobParameter } from '../../http/schemas.ts';
+import { showAdvice } from '../advice/say.ts';
 import { explainJob, type JobExplanation } from './explain-job.ts';
 import { explanationSchema } from './explain-schemas.ts';
 import type { JobDependencies } from './jobs.ts';
@@ -45,7 +46,7 @@ function showExplanation({
     position,
     failing,
     pack,
-    ...(advice && { step: advice.step.is, step_job_id: advice.stepJobId, advice: advice.text }),
+    ...(advice && { step: advice.step.is, step_job_id: advice.stepJobId, ...showAdvice(advice) }),
     ...(isCancelledInDoubt && { cancelled_in_doubt: true }),
     waiting_on: waitingOn.map(({ kind, name, partitionKey, untilUs, detail }) => ({
       kind,

@@ -2,7 +2,7 @@
 
 import { z } from 'zod';
 import { instant, jobState, sample } from '../../http/schemas.ts';
-import { stepJobSchema, stepSchema } from '../advice/schemas.ts';
+import { advisedRequestsSchema, stepJobSchema, stepSchema } from '../advice/schemas.ts';
 import { waitKinds } from './explain.ts';
 
 export const explanationSchema = z
@@ -27,11 +27,12 @@ export const explanationSchema = z
       .string()
       .nullable()
       .describe(
-        'For people: the job is sealed in a pack, was split, or is held because of its pack, and what to do. null: none of these',
+        'For people: the job is sealed in a pack, was split, or is held because of its pack. null: none of these',
       ),
     step: stepSchema.optional(),
     step_job_id: stepJobSchema,
     advice: z.string().optional().describe('The next step for a held or unsuccessful job, for people'),
+    advised_requests: advisedRequestsSchema.optional(),
     cancelled_in_doubt: z
       .boolean()
       .optional()

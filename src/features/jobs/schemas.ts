@@ -351,8 +351,16 @@ export const jobSummarySchema = jobSchema
   .meta({ id: 'JobSummary', description: 'A job, without headers, body and attempts', examples: [jobSummaryExample] });
 
 /** The optional body of `/retry`. */
+export const lookOnlySchema = z
+  .boolean()
+  .optional()
+  .describe(
+    "Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup, also in strict mode",
+  );
+
 export const retryRequestSchema = z
   .strictObject({
+    look_only: lookOnlySchema,
     fresh_key: z
       .boolean()
       .default(false)

@@ -1,8 +1,10 @@
 /**
- * Gives the problems `failed` and `held` the step that src/features/advice has chosen for their dead letters. It reads them once
- * for each snapshot and tenant. If that is too expensive or fails, the `fix` itself selects the jobs that are safe to retry.
+ * Gives the problems `failed`, `held` and `suspect_successes` the step that src/features/advice has chosen. It reads it once
+ * for each snapshot and tenant. That may be stale, too expensive or fail, so the `fix` itself selects the jobs that are safe to retry.
  */
 import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
+import { post } from '../advice/requests.ts';
+import { say, showAdvice, type Words } from '../advice/say.ts';
 import { type Groups, groupFailures } from '../failures/failures.ts';
 import { problem } from './problem-of.ts';
 import { seeGroups } from './problems.ts';
@@ -10,7 +12,6 @@ import type { ProblemDependencies } from './read-problems.ts';
 import type { Snapshot } from './read-snapshot.ts';
 import type { Problem } from './schemas.ts';
 
-type Causes = Groups['failures'];
 type Failure = Snapshot['failures'][number];
 
 /** These bound the work for one snapshot. The groups of each tenant cost a read of all dead letters. */
@@ -21,7 +22,7 @@ const maxWaitMs = 5_000;
 
 export class NextSteps {
   readonly #deps: ProblemDependencies;
-  readonly #byTenant = new Map<string, Promise<Causes | undefined>>();
+  readonly #byTenant = new Map<string, Promise<Groups | undefined>>();
   #version = '';
   #reading: Promise<unknown> = Promise.resolve();
 
@@ -34,17 +35,15 @@ export class NextSteps {
     const advised = problems.map(async (each) => {
       if (!each.advice.endsWith(seeGroups)) return each;
       const failure = snapshot.failures.find(({ job_id }) => job_id === each.job_id);
-      const causes = ((await this.#causesOf(each.tenant!, snapshot)) ?? []).filter(
-        ({ state, upstream, isOvertaken }) => state === each.kind && upstream === each.upstream && !isOvertaken,
-      );
-      const withStep = addStep(each, causes, failure);
+      const groups = await this.#causesOf(each.tenant!, snapshot);
+      const withStep = each.kind === 'suspect_successes' ? addRule(each, groups) : addStep(each, groups, failure);
       if (each.tenant === reader) return withStep;
       return { ...withStep, advice: `Requests need the header "Sluice-Tenant: ${each.tenant}". ${withStep.advice}` };
     });
     return Promise.all(advised);
   }
 
-  #causesOf(tenant: string, { takenAt, jobs, failures }: Snapshot): Promise<Causes | undefined> | undefined {
+  #causesOf(tenant: string, { takenAt, jobs, failures }: Snapshot): Promise<Groups | undefined> | undefined {
     const version = JSON.stringify([takenAt, jobs, failures]);
     if (version !== this.#version) this.#byTenant.clear();
     this.#version = version;
@@ -53,7 +52,6 @@ export class NextSteps {
       // One read at a time, so that a slow database costs one connection.
       const read = this.#reading
         .then(() => (version === this.#version ? groupFailures(this.#deps, tenant, null) : undefined))
-        .then((groups) => groups?.failures)
         .catch(() => undefined);
       this.#reading = read;
       this.#byTenant.set(tenant, this.#deps.snapshots.within(maxWaitMs, read));
@@ -62,33 +60,52 @@ export class NextSteps {
   }
 }
 
+function addRule(found: Problem, groups: Groups | undefined): Problem {
+  const ofUpstream = groups?.suspects.filter(({ upstream }) => upstream === found.upstream) ?? [];
+  const group = ofUpstream.length === 1 ? ofUpstream[0] : ofUpstream.find(({ job_id }) => job_id === found.job_id);
+  return group === undefined ? found : withAdvice(found, group.advice);
+}
+
 /** A problem can cover several causes, whose messages differ. A search comes before the other steps. */
-function addStep(found: Problem, ofUpstream: Causes, failure: Failure | undefined): Problem {
+function addStep(found: Problem, groups: Groups | undefined, failure: Failure | undefined): Problem {
+  const ofUpstream = (groups?.failures ?? []).filter(
+    ({ state, upstream, isOvertaken }) => state === found.kind && upstream === found.upstream && !isOvertaken,
+  );
   // The same jobs as the filter of the fix selects.
   const causes = ofUpstream.filter(
     ({ reason, status }) => reason === (failure?.reason ?? reason) && status === (failure?.status ?? status),
   );
-  const first = causes.find(({ advice }) => advice.step.is === 'search') ?? causes[0];
-  if (first === undefined) {
-    if (failure === undefined || mayFollowEffect(failure.status ?? 0)) return found;
-    const advice = `Correct the cause, then retry them. The retry leaves out the jobs for which it is unsafe. ${found.advice}`;
-    return withRetry({ ...found, advice }, failure, { safe_to_retry: true });
-  }
-  const which = causes.length > 1 ? `This is one of ${causes.length} causes in /admin/dead-letter/groups. ` : '';
-  const advice = found.advice.slice(0, -seeGroups.length) + which + first.advice.text;
-  const advised = { ...found, advice, step: first.advice.step.is };
-  // The retry of one cause would overtake a failure of another cause in the same ordering key.
+  const withStep = (name: string) => causes.find(({ advice }) => advice.step.is === name);
+  const first =
+    withStep('look_only') ?? withStep('search') ?? causes.find(({ passed }) => passed !== null) ?? causes[0];
+  if (first === undefined) return failure === undefined ? found : withoutGroups(found, failure);
+  const which = causes.length > 1 && `This is one of ${causes.length} causes in /admin/dead-letter/groups.`;
+  const advised = { ...withAdvice(found, say(which, first.advice)), step: first.advice.step.is };
+  // The retry of one cause would overtake a failure of another cause in the same order.
   const hasAllCauses = causes.length === ofUpstream.length;
   const canRetryAll = causes.every(
     ({ head, advice: { step } }) =>
       (head === null || hasAllCauses) && (step.is === 'retry' || (step.is === 'correct' && !step.freshKey)),
   );
-  if (failure === undefined || !canRetryAll) return { ...advised, cure: found.cure && { ...found.cure, advice } };
-  return withRetry(advised, failure, {
-    ...(causes.every(({ inDoubt }) => inDoubt === 0) && { in_doubt: false }),
-    // The job ahead may be held, or have another upstream.
-    ...(causes.some(({ advice }) => advice.stepJobId !== undefined) && { safe_to_retry: true }),
-  });
+  if (failure === undefined || !canRetryAll)
+    return { ...advised, cure: found.cure && { ...found.cure, advice: advised.advice } };
+  return withRetry(advised, failure, causes.every(({ inDoubt }) => inDoubt === 0) ? { in_doubt: false } : {});
+}
+
+function withoutGroups(found: Problem, failure: Failure): Problem {
+  const { status } = failure;
+  // The retry would leave out nearly all of these.
+  if (status !== null && (status < 300 || mayFollowEffect(status))) return found;
+  const advice = `Correct the cause, then retry them. The retry leaves out the jobs for which it is unsafe. In a FIFO queue, a retry would arrive after the later jobs that were sent. ${found.advice}`;
+  const advised = withRetry({ ...found, advice }, failure, {});
+  const { path, body, headers } = advised.fix!;
+  return { ...advised, advised_requests: [{ ...post(path, 'still_wanted', body), headers }] };
+}
+
+function withAdvice(found: Problem, { text, requests }: Words): Problem {
+  const headers = { 'Sluice-Tenant': found.tenant! };
+  const ofTenant = { text, requests: requests.map((request) => ({ ...request, headers })) };
+  return { ...found, ...showAdvice(say(found.advice.slice(0, -seeGroups.length).trimEnd(), ofTenant)) };
 }
 
 function withRetry(
@@ -96,7 +113,8 @@ function withRetry(
   { tenant, upstream, reason, status }: Failure,
   only: object,
 ): Problem {
-  const filter = { state: 'failed', upstream, reason: reason ?? undefined, status: status ?? undefined, ...only };
+  const cause = { upstream, reason: reason ?? undefined, status: status ?? undefined };
+  const filter = { state: 'failed', ...cause, ...only, safe_to_retry: true };
   const request = { method: 'POST', path: '/admin/dead-letter/redrive', headers: { 'Sluice-Tenant': tenant } } as const;
   return problem({ ...fields, fix: { label: 'Retry failed jobs', ...request, body: { filter } } });
 }

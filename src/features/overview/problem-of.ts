@@ -5,6 +5,7 @@ import { accountsOf, because, causeOf, giveUpOf, nextTryOf, timeOfDay } from '..
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
 import { endpointRemedy } from '../../engine/decisions/reports/remedies.ts';
 import { lastingFailure } from '../../engine/model/jobs/connection-failure.ts';
+import { post } from '../advice/requests.ts';
 import { instant } from './glance.ts';
 import type { Problem } from './schemas.ts';
 
@@ -27,9 +28,11 @@ export const idleOutageMs = 10 * 60_000;
 
 export function problem({ cure, ...fields }: Fields & Pick<Problem, 'title'>): Problem {
   const { advice, fix = null, since, until } = fields;
+  const asksForResume = fields.kind === 'stopped' || fields.kind === 'paused';
   const offer = cure ?? (fix && { action: 'request' as const, label: fix.label });
   return {
     ...{ jobs: null, tenant: null, upstream: null, queue: null, limit: null, partition_key: null, job_id: null },
+    advised_requests: asksForResume && fix !== null ? [post(fix.path, 'cause_fixed', fix.body)] : [],
     ...fields,
     since: instant(since),
     until: instant(until),

@@ -218,7 +218,7 @@ function held(snapshot: Snapshot): Problem[] {
       : `${numberOfJobs(jobs)} for ${upstream} ${jobs === 1 ? 'needs' : 'need'} your decision.`;
     const advice = is_overtaken
       ? `${whyNoRetry} They block their keys until you dismiss them.`
-      : `${all_accepted ? '' : 'For creates, "lookups" of the upstream can decide later jobs. '}${seeGroups}`;
+      : `${all_accepted ? '' : 'For creates, an entry of "lookups" lets Sluice search for the records. '}${seeGroups}`;
     return problem({ kind: 'held', needs_action: true, title, advice, jobs, tenant, upstream, cure: showHeld });
   });
 }
@@ -243,8 +243,12 @@ function failed({
 
 function suspect({ tenant, upstream, status, message, jobs, job_id, first_at: since }: EndedJobs): Problem {
   const title = `${numberOfJobs(jobs)} for ${upstream} succeeded with a response that looks like an error${because(status, message)}.`;
-  const advice = 'Look at the response. Then add the proposed rule to the upstream, or declare the response harmless.';
-  const cure = { action: 'suspects', label: 'Show the responses' } as const;
+  const advice = `Look at the response. ${seeGroups}`;
+  const cure = {
+    action: 'suspects',
+    label: 'Show the responses',
+    advice: 'Look at the response, and decide what it means.',
+  } as const;
   return problem({
     kind: 'suspect_successes',
     needs_action: true,

@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { count, instant, jobsByState, sample } from '../../http/schemas.ts';
-import { stepSchema } from '../advice/schemas.ts';
+import { advisedRequestsSchema, stepSchema } from '../advice/schemas.ts';
 
 const age = z.number().min(0).nullable();
 
@@ -61,6 +61,7 @@ const problemSchema = z
     needs_action: z.boolean().describe('A person has to do something. false: the service copes by itself'),
     title: z.string().describe('What is wrong, in one sentence'),
     advice: z.string().describe('What to do, for people'),
+    advised_requests: advisedRequestsSchema,
     step: stepSchema.optional(),
     since: instant.nullable().describe('Since when; null: unknown'),
     until: instant.nullable().describe('When it ends by itself; null: it does not'),
@@ -181,6 +182,7 @@ export const overviewSchema = z
             needs_action: false,
             title: 'practice is cooling until 00:05 UTC (429, Retry-After 300).',
             advice: 'No action is needed.',
+            advised_requests: [],
             since: sample.at,
             until: '2026-12-01T00:05:00.000Z',
             jobs: null,

@@ -1,75 +1,83 @@
-/** Finds the jobs in doubt whose retry could apply a call twice, by the worker's rule (`repeatRisk`), and the jobs behind them. */
+/** Reads the earlier calls of jobs for `repeat-proof.ts`, and finds the jobs behind one whose repeat is unsafe. */
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
-import { repeatRisk } from '../../decisions/outcome/effect.ts';
+import { allowsRepeat, type EarlierCalls, type Proof, proveRepeat } from '../../decisions/outcome/repeat-proof.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import type { ClaimedJob } from '../../model/jobs/job.ts';
 import { readDefinitions } from '../definitions/stored-definitions.ts';
 import { hasUnknownOutcomeOfRows, inDoubtOfRows, inheritsDoubtOfRows, jobRows, retryPollsOfRows } from './job-state.ts';
 import { findLostOperations } from './operation-addresses.ts';
 
-interface Doubt
-  extends Pick<ClaimedJob, 'jobId' | 'upstream' | 'method' | 'supersede' | 'maxAttempts' | 'firstSentAgeMs'> {
-  /** Sluice or a rule has refused to repeat the call. */
-  readonly wasHeld: boolean;
-  /** The API has surely begun the work, so no setting for lost responses applies. */
-  readonly wasAccepted: boolean;
-  /** The API does not know the key of the retry: the job replaces another, or its address or header has changed. */
-  readonly hasOtherKey: boolean;
-  /** null: no call in doubt was a pack. */
-  readonly isPackRepeatable: boolean | null;
-  /** Each 5xx in doubt that no `retry` rule has matched. null: the doubt is inherited, or an outcome is unknown. */
-  readonly statuses: readonly number[] | null;
+/** By the job's id. A job without a proof is left out. */
+export async function proveRepeats(database: Database, jobIds: readonly string[]): Promise<Map<string, Proof>> {
+  const proofs = new Map<string, Proof>();
+  for (const { job, upstream } of await readEarlierCalls(database, jobIds, unrefusedText)) {
+    const proof = proveRepeat(job, upstream);
+    if (proof !== null) proofs.set(job.jobId, proof);
+  }
+  return proofs;
 }
 
-const doubtsText = `
-  select job.id as "jobId", job.upstream, job.method, job.supersede, job.max_attempts as "maxAttempts",
-         ${fn}.age_ms(call.first_at, ${fn}.at_us(${fn}.clock_us())) as "firstSentAgeMs",
-         (parked.reason in ('outcome_unknown', 'operation_unknown') or call.is_held) is true as "wasHeld",
-         job.operation is not null or call.is_accepted is true as "wasAccepted",
-         own.replaces or ${fn}.has_moved(job.upstream, job.lane_id, call.first_at) as "hasOtherKey",
-         call.is_repeatable as "isPackRepeatable",
-         case when not own.replaces and not ${hasUnknownOutcomeOfRows} then coalesce(call.statuses, '{}') end as statuses
-    from unnest($1::uuid[]) asked (id) ${jobRows('asked.id')}
-   cross join lateral (select ${inheritsDoubtOfRows} as replaces offset 0) own
-   cross join lateral (
-     select coalesce(min(a.started_at), done.first_sent_at, parked.first_sent_at) as first_at,
-            array_agg(a.status) filter (where a.status >= 500 and a.rule is null) as statuses,
-            bool_or(a.outcome = 'unknown' and a.rule is not null) as is_held,
-            bool_or(a.code = 'accepted') as is_accepted,
-            bool_and((select p.is_repeatable from sluice.packs p where p.id = a.pack_id)) as is_repeatable
-       from ${fn}.undecided_calls(job.id) a) call
-   where ${inDoubtOfRows} and not (${retryPollsOfRows})`;
-
-/** @param freshKey the retry sends new keys */
+/** The jobs in doubt that a person's retry counts, and that strict mode skips. @param freshKey the retry sends new keys */
 export async function findUnsafeRepeats(
   database: Database,
   jobIds: readonly string[],
   freshKey: boolean,
 ): Promise<string[]> {
-  const doubts = await database.query<Doubt>(doubtsText, [jobIds]);
-  const upstreams = await readDefinitions(database, 'upstreams', [...new Set(doubts.map(({ upstream }) => upstream))]);
-  const polling = await findLostOperations(
-    database,
-    doubts.map(({ jobId }) => jobId),
-  );
-  return doubts.flatMap((doubt) => {
-    if (polling.has(doubt.jobId)) return [];
-    const upstream = upstreams.get(doubt.upstream);
-    return upstream !== undefined && isUnsafe(doubt, upstream, freshKey) ? doubt.jobId : [];
-  });
+  return (await readEarlierCalls(database, jobIds, undecidedText))
+    .filter(({ job, upstream }) => upstream !== undefined && !job.retryPolls && !allowsRepeat(job, upstream, freshKey))
+    .map(({ job }) => job.jobId);
 }
 
-function isUnsafe(doubt: Doubt, upstream: Upstream, freshKey: boolean): boolean {
-  // Only a retry of the whole pack can keep its key.
-  if (doubt.wasHeld || doubt.wasAccepted || doubt.isPackRepeatable === false) return true;
-  // The definition declares these calls safe to repeat. If the API has keys, that may rest on the same key.
-  const isDeclared = doubt.statuses?.every((status) => upstream.retry_statuses?.includes(status)) === true;
-  const isListed = isDeclared && doubt.statuses.length > 0;
-  if (isListed && upstream.idempotency_header === null) return false;
-  const on_unknown = isDeclared && upstream.on_unknown === 'hold' ? null : upstream.on_unknown;
-  const call = { ...doubt, supersede: doubt.supersede === true || doubt.isPackRepeatable === true };
-  return repeatRisk(call, { ...upstream, on_unknown, mayIgnoreKeys: freshKey || doubt.hasOtherKey }) !== null;
+type Row = EarlierCalls & { readonly jobId: string; readonly upstream: string };
+
+async function readEarlierCalls(
+  database: Database,
+  jobIds: readonly string[],
+  { text, name }: Statement,
+): Promise<Array<{ job: Row; upstream: Upstream | undefined }>> {
+  const rows = jobIds.length === 0 ? [] : await database.query<Row>(text, [jobIds], name);
+  const upstreams = await readDefinitions(database, 'upstreams', [...new Set(rows.map(({ upstream }) => upstream))]);
+  const doubts = rows.flatMap(({ jobId, isInDoubt }) => (isInDoubt ? jobId : []));
+  const polling = doubts.length === 0 ? new Map() : await findLostOperations(database, doubts);
+  return rows.map((row) => ({
+    job: { ...row, retryPolls: row.retryPolls || polling.has(row.jobId) },
+    upstream: upstreams.get(row.upstream),
+  }));
+}
+
+interface Statement {
+  readonly text: string;
+  readonly name: string;
+}
+
+const unrefusedText = selectEarlierCalls('unrefused_calls', 'job.id is not null');
+const undecidedText = selectEarlierCalls('undecided_calls', 'own.is_in_doubt');
+
+function selectEarlierCalls(calls: string, condition: string): Statement {
+  const text = `
+    select job.id as "jobId", job.upstream, job.method, job.supersede, job.max_attempts as "maxAttempts",
+           own.is_in_doubt as "isInDoubt", call.count > 0 as "hasCalls", ${retryPollsOfRows} as "retryPolls",
+           call.first_at as "firstSentAt", ${fn}.age_ms(call.first_at, ${fn}.at_us(${fn}.clock_us())) as "firstSentAgeMs",
+           case when parked.state = 'held' then coalesce(parked.reason, '') end as "heldFor",
+           call.is_held is true as "wasHeldByRule", job.operation is not null or call.is_accepted is true as "wasAccepted",
+           own.replaces or (own.is_in_doubt and ${fn}.has_moved(job.upstream, job.lane_id, call.first_at)) as "hasOtherKey",
+           call.count > 0 and not own.replaces and (job.fresh_keys = 0 or call.first_at >= job.retried_at)
+             and ${fn}.has_same_target(job.id, call.first_at) as "isUnchanged",
+           call.is_repeatable as "isPackRepeatable", coalesce(call.unexplained, '{}') as unexplained,
+           case when call.is_sealed then job.sealed_pack end as "sealedPack",
+           case when not own.replaces and not ${hasUnknownOutcomeOfRows} then coalesce(call.statuses, '{}') end as statuses
+      from unnest((select $1::uuid[])) asked (id) ${jobRows('asked.id')}
+     cross join lateral (select ${inheritsDoubtOfRows} as replaces, ${inDoubtOfRows} as is_in_doubt offset 0) own
+     cross join lateral (
+       select count(*), coalesce(min(a.started_at), done.first_sent_at, parked.first_sent_at) as first_at,
+              array_agg(a.status) filter (where a.status >= 500 and a.rule is null) as statuses,
+              array_agg(a.status) filter (where a.status < 400 and not ${fn}.leaves_doubt(a)) as unexplained,
+              bool_or(a.outcome = 'unknown' and a.rule is not null) as is_held,
+              bool_or(a.code = 'accepted') as is_accepted, bool_and((a.pack_id = job.sealed_pack) is true) as is_sealed,
+              bool_and((select p.is_repeatable from sluice.packs p where p.id = a.pack_id)) as is_repeatable
+         from ${fn}.${calls}(job.id) a where ${condition}) call
+     where ${condition}`;
+  return { text, name: `read-${calls}` };
 }
 
 /** The jobs that can be in doubt without being overtaken, in the ordering keys of these jobs. */

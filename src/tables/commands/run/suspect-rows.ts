@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Answer, SuspectGroup } from '../../../client/index.ts';
 import { findSuspect } from '../../../engine/decisions/outcome/suspect.ts';
-import { asElementRule } from '../../../features/failures/element-rule.ts';
+import { asElementRule } from '../../../features/advice/element-rule.ts';
 import type { Run } from './send-calls.ts';
 
 /** The number of rows to name in one list. */

@@ -7,7 +7,10 @@ const withoutKeys = { idempotency_header: null, pace: 'off' };
 const existsAlready = { ...withoutKeys, rules: [{ status: 409, then: 'success' }] };
 const refusing = (bad: string, refusal) => (call) => (call.names.includes(bad) ? refusal : accepting(call));
 const ofBatch = async (store, action: string) => store.send(`/v1/batches/${(await store.job('a')).batch_id}/${action}`);
-const advice = async (store) => (await store.job('a', '/explain')).pack;
+async function advice(store) {
+  const { pack, advice } = await store.job('a', '/explain');
+  return `${pack} ${advice}`;
+}
 
 t.test('a "success" outside 2xx is true only of a job that is alone', async (t) => {
   for (const [entry, calls, states] of [
@@ -71,7 +74,7 @@ t.test('the refusal of a sealed pack holds it, and its retry is called safe only
   t.strictSame(await store.states(), { held: 'ab' });
   t.match(await advice(store), /redrive/);
   await passTime(store, 3_601_000);
-  t.match(await advice(store), /key has expired/);
+  t.match(await advice(store), /Look for its record/);
   t.notMatch(await advice(store), /redrive/);
 });
 
@@ -121,14 +124,14 @@ t.test('a repeatable pack splits if a 409 outlasts the wait for its lost call', 
   t.strictSame(await store.states(), { succeeded: 'a', failed: 'b' });
 });
 
-t.test('if the retry of a pack fails too, the advice is to retry one job at a time', async (t) => {
+t.test('if the retry of a pack fails too, the advice is to decide one job at a time', async (t) => {
   const store = await usePackedJobs(t, { ...withoutKeys, outage: null });
   await store.add(...elements('ab'));
   await store.work(response(500));
-  t.notMatch(await advice(store), /one at a time/);
+  t.notMatch(await advice(store), /one job may be the cause/);
   await store.send('/admin/dead-letter/redrive', { filter: { state: 'held' } });
   t.strictSame(await store.names(response(500)), ['ab']);
-  t.match(await advice(store), /one at a time/);
+  t.match(await advice(store), /one job may be the cause.*Look for its record/);
 });
 
 t.test('a job with one attempt is not sent again after a lost response', async (t) => {

@@ -53,7 +53,8 @@ t.test('a batch counts its jobs by state, those of its duplicates too, each once
   for (const state of states) if (state !== 'ready') await move(intake, state, state);
   const { status, body: batch } = await intake.get<Record<string, unknown>>(`/v1/batches/${body.batch_id}`);
   t.equal(status, 200);
-  const { advice, ...figures } = batch;
+  const { advice, advised_requests, ...figures } = batch;
+  t.has(advised_requests, [{ when: 'cause_fixed', idempotency_key: 'failed' }]);
   t.match(advice, /^This is one of 3 causes in \/failures\./);
   t.same(figures, {
     batch_id: body.batch_id,

@@ -12,7 +12,7 @@ async function failInOrder(t: Test, statuses: number[]) {
     "select id, batch_id from sluice.jobs where idempotency_key = 'item-0'",
   );
   const groups: { advice: string }[] = (await get(`/v1/batches/${first!.batch_id}/failures`)).body.items;
-  return { get, first: first!, groups, ofPoll: await adviseOnBatch(database, first!.batch_id) };
+  return { get, first: first!, groups, ofPoll: (await adviseOnBatch(database, first!.batch_id))?.text };
 }
 
 t.test('the poll advises one retry for all causes, and each group begins with the first job', async (t) => {
@@ -44,7 +44,7 @@ t.test('a failure of another batch comes first in each view, until it is dismiss
   const groups = (await get(`/v1/batches/${batch_id}/failures`)).body.items;
   for (const view of [await job('c', '/explain'), ...groups])
     t.match(view, strictly({ advice: containing(retry('a')), step_job_id: ids.get('a') }));
-  t.match(await adviseOnBatch(database, batch_id), containing(retry('a')));
+  t.match((await adviseOnBatch(database, batch_id))?.text, containing(retry('a')));
   await send(`/v1/jobs/${ids.get('a')}/dismiss`);
   for (const name of 'bc') t.match((await job(name, '/explain')).advice, containing(retry('b')));
 });

@@ -1,6 +1,7 @@
 /** The next step for each kind of unsuccessful job, and the request in its words. */
 import t from 'tap';
-import { type JobFacts, nextStep } from '../../../../src/features/advice/next-step.ts';
+import type { JobFacts } from '../../../../src/features/advice/job-facts.ts';
+import { nextStep } from '../../../../src/features/advice/next-step.ts';
 import { describeStep } from '../../../../src/features/advice/words.ts';
 
 const failed: JobFacts = {
@@ -16,19 +17,23 @@ const failed: JobFacts = {
   keyOwner: 'J',
   repeatedBy: null,
   isInDoubt: false,
-  isRepeatUnsafe: false,
+  upstream: 'api',
+  proof: { is: 'no_effect' },
+  isSearchable: false,
+  hasFailedAfterAbsence: false,
+  succeedsIfJudged: null,
+  isPassed: false,
+  wasRetried: false,
   hasUnknownOutcome: false,
   hasStoredError: false,
   hasFailedAgain: false,
   hadFreshKey: false,
-  retryPolls: false,
   isDefined: true,
   apiHasKeys: true,
-  keyKnownUntil: null,
 };
 const refused = { reason: 'rejected_by_upstream', status: 422 };
-const doubt = { isInDoubt: true, keyKnownUntil: new Date(0) };
-const unsafe = { ...doubt, isRepeatUnsafe: true };
+const doubt = { isInDoubt: true, proof: { is: 'same_key', until: new Date(0) } } as const;
+const unsafe = { ...doubt, proof: null };
 const again = { hasFailedAgain: true };
 const held = (reason: string) => ({ state: 'held' as const, reason });
 const replaced = (result: JobFacts['last']['result']) => ({ last: { jobId: 'N', batchId: 'C', result } });
@@ -38,11 +43,14 @@ const cases: [name: string, facts: Partial<JobFacts>, jobs: number, step: string
   ['refused', refused, 30, 'correct', /batches\/B\/retry \{"filter":\{"like_job":"J","in_doubt":false\}\} /],
   ['refused, key expired', { ...refused, keyOwner: null }, 1, 'correct', /new key, then poll and test the new batch/],
   ['refused in doubt', { ...refused, ...doubt }, 1, 'search', /If not: .*"replaces"/],
-  ['redirected', { ...refused, status: 303 }, 1, 'search', /there: POST \S+dismiss/],
+  ['redirected', { ...refused, status: 303, proof: null }, 1, 'search', /there: POST \S+dismiss/],
   ['duplicates', { batchId: 'A', state: 'cancelled' }, 5, 'retry', /has not sent.*batches\/B\/retry/],
   ['young keys', doubt, 30, 'retry', /until 1970.*\{"like_job":"J"\}\}$/],
   ['unsafe', unsafe, 30, 'search', /key=a%2Fb%26c%27 If not: POST \/v1\/jobs\/J\/retry$/],
   ['unsafe, key expired', { ...unsafe, keyOwner: null }, 1, 'search', /there: POST \S+dismiss/],
+  ['unsafe, with a lookup', { ...unsafe, isSearchable: true }, 30, 'look_only', /"J"\},"look_only":true\}$/],
+  ['young keys, with a lookup', { ...doubt, isSearchable: true }, 1, 'retry', /retry$/],
+  ['omitted 2xx', { ...refused, status: 201, proof: null, succeedsIfJudged: 'once_listed' }, 3, 'judge', /B\/judge$/],
   ['stored error', { hasStoredError: true }, 3, 'fresh_key', /"in_doubt":false\},"fresh_key":true\}$/],
   ['same error again', again, 1, 'fresh_key', /retry \{"fresh_key":true\}$/],
   ['again in doubt', { ...again, ...doubt }, 1, 'search', /If not: .*"fresh_key"/],
@@ -54,8 +62,8 @@ const cases: [name: string, facts: Partial<JobFacts>, jobs: number, step: string
   ['502 again', { ...again, ...doubt, status: 502 }, 20, 'search', /fresh_key/],
   ['502 again', { ...again, ...doubt, status: 502 }, 21, 'retry', /until/],
   ['no secret', held('missing_secret'), 1, 'retry', /secret first/],
-  ['held correction', held('replaced_outcome_unknown'), 1, 'search', /does not send the correction/],
-  ['operation', { ...held('operation_unknown'), retryPolls: true }, 1, 'poll_again', /retry$/],
+  ['held correction', { ...held('replaced_outcome_unknown'), ...unsafe }, 1, 'search', /does not send the correction/],
+  ['operation', { ...held('operation_unknown'), proof: { is: 'only_polls' } }, 1, 'poll_again', /retry$/],
   ['repeated', { repeatedBy: 'N' }, 3, 'dismiss', /^Job N .*batches\/B\/dismiss/],
   ['key taken', { keyOwner: 'N' }, 3, 'dismiss', /job N.*jobs\/J\/dismiss$/],
   ['overtaken', { ...unsafe, closed: 'overtaken' }, 2, 'none', /^2 jobs were overtaken[^/]*$/],
@@ -69,7 +77,7 @@ for (const [name, facts, jobs, expected, words] of cases) {
     const job = { ...failed, ...facts };
     const step = nextStep(job, jobs)!;
     t.equal(step.is, expected);
-    const text = describeStep(step, job, { batchId: 'B', jobs, inDoubt: job.isInDoubt ? jobs : 0 });
+    const { text } = describeStep(step, job, { batchId: 'B', jobs, inDoubt: job.isInDoubt ? jobs : 0 });
     t.ok(words.test(text), text);
     t.ok(text.split(' ').length <= 50, text);
   });

@@ -1,0 +1,60 @@
+-- The facts from which Sluice proves that a person may send a call again (repeat-proof.ts). Advice needs more than the
+-- absence of a doubt (doubts.sql). For example, a 201 that `success_statuses` omits fails its job without a doubt.
+
+-- The calls of a job, except for those that the API has surely refused or never got.
+create function fn.unrefused_calls(p_job uuid) returns setof sluice.attempts language sql stable as $$
+  select a.* from fn.calls_without_evidence(p_job) a where not fn.is_refused(a)
+$$;
+
+create function fn.is_refused(a sluice.attempts) returns boolean language plpgsql stable as $$
+begin
+  if fn.leaves_doubt(a) then return false; end if;
+  if not fn.may_be_handled(a) then return true; end if;
+  -- A pack's list or a poll has said so.
+  if a.pack_list is not null or a.code = 'listed' or a.accepted_status is not null then return true; end if;
+  if a.rule is not null then
+    -- A `retry` rule declares a 5xx harmless only for a call without a key. Only the call's definition tells that.
+    return a.status < 500 or fn.effect_of(a) = 'refused' or fn.has_same_target(a.job_id, a.started_at);
+  end if;
+  -- After an unsafe 5xx to a pack, the worker notes a doubt.
+  if a.status >= 500 then return a.status = 503 or a.pack_id is not null; end if;
+  -- Many servers redirect after they have applied a call, as in `mayFollowEffect`.
+  return (a.status >= 300 and a.status not in (302, 303)) is true;
+end $$;
+
+-- Whether a job's address, key header and key format are known to be the same as at p_since. Unlike fn.has_moved, it
+-- needs no lane, which an ended job may have lost.
+create function fn.has_same_target(p_job uuid, p_since timestamptz) returns boolean language plpgsql stable as $$
+declare
+  job sluice.jobs := (select j from sluice.jobs j where j.id = p_job);
+begin
+  return fn.is_defined_since(job, p_since) and not exists (
+    select from sluice.upstreams u
+      left join lateral fn.account(job.upstream, nullif(job.partition_key, '')) a on true
+     where u.name = job.upstream collate "C" and fn.moved_at(u, a) > p_since);
+end $$;
+
+-- Whether neither the job's upstream nor its account has been deleted since then. A deletion forgets all moves.
+create function fn.is_defined_since(j sluice.jobs, p_since timestamptz) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from sluice.upstreams u
+                  where u.name = j.upstream collate "C" and (u.created_at > p_since) is not true)
+     and not exists (select from sluice.deleted_accounts d
+                      where d.upstream = j.upstream collate "C" and d.partition_key = j.partition_key collate "C"
+                        and d.deleted_at > p_since);
+end $$;
+
+-- Whether an entry of `lookups` matches a job, and would ask the server that got its unrefused calls.
+create function fn.can_ask_about_calls(p_job uuid) returns boolean language plpgsql stable as $$
+declare
+  job sluice.jobs := (select j from sluice.jobs j where j.id = p_job);
+begin
+  return (select fn.has_lookup(job, min(a.started_at))
+                 and bool_and(fn.is_defined_since(job, a.started_at) and not fn.has_other_address(job, a.started_at))
+            from fn.unrefused_calls(p_job) a) is true;
+end $$;
+
+create function fn.has_unrefused_call(p_job uuid) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from fn.unrefused_calls(p_job));
+end $$;

@@ -1,0 +1,131 @@
+-- Finds what an advised retry would put out of order. An *order* is an ordering key or a FIFO lane, and no job has
+-- both. A retry must not overtake an earlier failure of its order, or arrive after a later job without saying so.
+
+-- The order of a job, and its position there. No row: it has none. The id of a lane would not outlast its removal.
+create function fn.order_of_job(p_job uuid) returns table (order_id uuid, "position" bigint, is_fifo boolean)
+language sql stable as $$
+  select o.order_id, o.position, false from fn.ordered_job(p_job) o
+   union all
+  select encode(substr(sha256(convert_to(row(j.tenant, j.queue, j.upstream, j.partition_key)::text, 'UTF8')), 1, 16),
+                'hex')::uuid, j.seq, true
+    from fn.fifo_job(p_job) j
+   limit 1
+$$;
+
+create function fn.fifo_job(p_job uuid) returns setof sluice.jobs language sql stable as $$
+  select * from sluice.jobs j
+   where j.id = p_job and exists (select from fn.fifo_queues()) and j.queue = any (array(select fn.fifo_queues()))
+  offset 0
+$$;
+
+create function fn.fifo_queues() returns setof text language sql stable as $$
+  select q.name from sluice.queues q where q.definition ->> 'ordering' = 'fifo'
+$$;
+
+-- The failures that may be in doubt, and that a retry of these jobs would overtake.
+create function fn.earlier_doubts(p_jobs uuid[]) returns uuid[] language plpgsql stable strict
+set sluice.plan = 'lookups' as $$
+begin
+  return array(
+    select e.job_id
+      from (select o.order_id, max(o.position) as position
+              from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
+             group by o.order_id) k
+     cross join lateral (select true from sluice.ordered_jobs x
+                          where x.order_id = k.order_id and x.position < k.position limit 1) has_earlier
+     cross join lateral unnest(fn.last_doubts_of(array[k.order_id])) d (id)
+     cross join lateral fn.ordered_job(d.id) e
+     where e.position < k.position and (select true from fn.failures() f where f.job_id = e.job_id));
+end $$;
+
+-- What the order means for each group of failures. p_groups has the first job of each job's group.
+-- `head`: the group's retry would overtake another failure, and this is the first failure of that order.
+-- An *outsider* is a failure that is not among p_jobs.
+-- `passed`: the first failure of an order in which a job of the group is passed (passed-jobs.sql).
+create function fn.order_of_groups(p_jobs uuid[], p_groups uuid[])
+returns table (first_id uuid, head uuid, follows_outsider boolean, passed uuid) language plpgsql stable strict as $$
+begin
+  return query
+    with failure as (
+      select x.id, x.first_id, false as is_outsider from unnest(p_jobs, p_groups) x (id, first_id)
+       union all
+      select a.id, a.id, true from fn.failures_ahead(p_jobs, 1) a (id)
+       union all
+      select a.id, a.id, true from fn.fifo_failures_before(p_jobs) a (id)),
+    in_order as (
+      select f.*, first_value(f.id) over w as head, bool_or(f.is_outsider) over w as follows_outsider,
+             lag(f.first_id) over w <> f.first_id as follows_other_group,
+             f.id in (select fn.passed_jobs(p_jobs)) as is_passed
+        from failure f cross join lateral fn.order_of_job(f.id) o
+      window w as (partition by o.order_id order by o.position))
+    select o.first_id, (min(array[o.head]) filter (where o.follows_other_group))[1], bool_or(o.follows_outsider),
+           (min(array[o.head]) filter (where o.is_passed))[1]
+      from in_order o where not o.is_outsider group by 1;
+end $$;
+
+-- Other failures that a retry of these jobs would overtake: the first p_max of each ordering key, or all (null).
+-- Cancelled and expired jobs are rarely wanted again, so they count only ahead of a job in the same state and batch.
+-- p_from: for some keys, by their ids, the position before which the caller knows the failures already.
+create function fn.failures_ahead(p_jobs uuid[], p_max int, p_from jsonb default '{}') returns setof uuid
+language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps' as $$
+begin
+  return query
+    select ahead.job_id
+      from (select distinct on (o.order_id) o.order_id, o.position, o.job_id
+              from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
+             order by o.order_id, o.position desc) last
+     cross join lateral (select true from sluice.ordered_jobs x
+                          where x.order_id = last.order_id and x.position < last.position limit 1) has_earlier
+     cross join lateral (
+       select o.job_id
+         from (select x.job_id from sluice.ordered_jobs x
+                where x.order_id = last.order_id and x.position < last.position
+                  and x.position >= (select e.at from sluice.ordering_keys k cross join lateral fn.overtaking_job(k) e
+                                      where k.id = last.order_id)
+                  and x.position >= coalesce((p_from ->> last.order_id::text)::bigint, 0)
+                  and x.job_id not in (select unnest(p_jobs))
+                order by x.position offset 0) o
+        cross join lateral (select * from fn.failures() x where x.job_id = o.job_id offset 0) f
+        cross join lateral (select * from sluice.jobs x where x.id = o.job_id offset 0) j
+        cross join lateral fn.failure_marks(j.id, j.batch_id, j.retried_at, f.state, f.at) m
+        where not m.is_cancelled_alone and m.repeated_by is null
+          and (f.state in ('failed', 'held')
+               or f.state = (select d.state from sluice.done_jobs d where d.job_id = last.job_id)
+                  and j.batch_id = (select x.batch_id from sluice.jobs x where x.id = last.job_id))
+        limit p_max) ahead;
+end $$;
+
+-- Other failures of FIFO queues from before the last of these jobs. Cancelled and expired ones count as above, or if a
+-- call may have taken effect. No index has the failures of a lane, so this reads only the nearest ones. If a retry
+-- overtakes an older one, the advice for that job says so.
+create function fn.fifo_failures_before(p_jobs uuid[]) returns setof uuid language plpgsql stable
+set sluice.plan = 'lookups generic no_bitmaps' as $$
+declare
+  k_max_others constant int := 1000;
+  asked record;
+begin
+  select (max(array[j.id]))[1] as last_id, array_agg(distinct d.state || j.batch_id) as ends into asked
+    from unnest(p_jobs) u (id) cross join lateral fn.fifo_job(u.id) j
+    left join lateral (select x.state from sluice.done_jobs x where x.job_id = j.id offset 0) d on true;
+  if asked.last_id is null then return; end if;
+  return query
+    select j.id
+      from unnest('{failed,held,cancelled,expired}'::text[]) s (state)
+     cross join lateral fn.failures_before(s.state, asked.last_id, cardinality(p_jobs) + k_max_others) f
+     cross join lateral fn.fifo_job(f.job_id) j
+     cross join lateral fn.failure_marks(j.id, j.batch_id, j.retried_at, s.state, f.at) m
+     where f.job_id not in (select unnest(p_jobs)) and not m.is_cancelled_alone and m.repeated_by is null
+       and (s.state in ('failed', 'held') or s.state || j.batch_id = any (asked.ends) or fn.has_unrefused_call(j.id));
+end $$;
+
+-- The failures among the last p_max jobs in this state before p_job.
+create function fn.failures_before(p_state text, p_job uuid, p_max int) returns table (job_id uuid, at timestamptz)
+language sql stable as $$
+  select f.job_id, f.at
+    from ((select d.job_id, d.ended_at as at, d.dismissed_at from sluice.done_jobs d
+            where d.state = p_state and d.state <> 'succeeded' and d.job_id < p_job order by d.job_id desc limit p_max)
+          union all
+          (select p.job_id, p.parked_at, p.dismissed_at from sluice.parked_jobs p
+            where p_state = 'held' and p.state = 'held' and p.job_id < p_job order by p.job_id desc limit p_max)) f
+   where f.dismissed_at is null
+$$;

@@ -1,0 +1,85 @@
+-- A failure is *passed* if Sluice would allow its retry, although a later job of its order may take effect first. Only
+-- the user knows whether the retry would then write an old value, so the advice asks (src/features/advice).
+
+create function fn.passed_jobs(p_jobs uuid[]) returns setof uuid language sql stable as $$
+  select fn.passed_in_keys(p_jobs) union all select fn.passed_in_lanes(p_jobs)
+$$;
+
+-- A success or a doubt overtakes the earlier jobs of its key, whose retry is then refused. This finds the other
+-- unrefused calls, such as a 201 that has failed its job. Only the next jobs of a key are read.
+create function fn.passed_in_keys(p_jobs uuid[]) returns setof uuid language plpgsql stable strict
+set sluice.plan = 'lookups generic no_bitmaps' as $$
+declare
+  k_max_others constant int := 200;
+begin
+  return query
+    select job.job_id
+      from (select o.order_id, array_agg(o) as jobs, min(o.position) as first
+              from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
+             group by o.order_id) k
+     cross join lateral (
+       select max(later.position) as position
+         from (select * from sluice.ordered_jobs x
+                where x.order_id = k.order_id and x.position > k.first
+                order by x.position limit cardinality(k.jobs) + k_max_others) later
+        where not later.is_open and fn.has_unrefused_call(later.job_id)) last
+     cross join lateral unnest(k.jobs) job
+     where job.position < last.position;
+end $$;
+
+-- No index has the ended jobs of a lane, so this reads the next jobs of the same queue and upstream. If there are too
+-- many, an ended job counts as passed. A held job does not, because it blocks its lane.
+create function fn.passed_in_lanes(p_jobs uuid[]) returns setof uuid language plpgsql stable strict
+set sluice.plan = 'lookups generic no_bitmaps' as $$
+declare
+  k_max_after_ended constant int := 5000;
+  k_max_after_held constant int := 200;
+  flow record;
+  v_max int;
+begin
+  for flow in
+    select j.tenant, j.queue, j.upstream, (min(array[j.id]))[1] as first_id, array_agg(j.id) as jobs,
+           array_agg(j.id) filter (where not fn.is_held(j.id)) as ended
+      from unnest(p_jobs) u (id) cross join lateral fn.fifo_job(u.id) j
+     group by 1, 2, 3
+  loop
+    v_max := cardinality(flow.jobs) + case when flow.ended is null then k_max_after_held else k_max_after_ended end;
+    return query
+      with later as materialized (
+        select j.id, j.partition_key, j.seq, j.id in (select unnest(flow.jobs)) as is_asked
+          from sluice.jobs j
+         where fn.jobs_kind(j.tenant, j.queue, j.upstream) = fn.jobs_kind(flow.tenant, flow.queue, flow.upstream)
+           and j.id >= flow.first_id
+         order by j.id limit v_max),
+      lane as (
+        select array_agg(l.id order by l.seq desc) as jobs, array_agg(l.is_asked order by l.seq desc) as are_asked
+          from later l group by l.partition_key having bool_or(l.is_asked))
+      select job.id
+        from lane
+       cross join lateral (select x.nth from unnest(lane.jobs) with ordinality x (id, nth)
+                            where fn.may_act_first(x.id) limit 1) newest
+       cross join lateral unnest(lane.jobs, lane.are_asked) with ordinality job (id, is_asked, nth)
+       where job.is_asked and job.nth > newest.nth
+      union
+      select unnest(flow.ended) where (select count(*) from later) = v_max;
+  end loop;
+end $$;
+
+-- The expression of the index jobs_newest, as in src/db/jobs-kind.ts.
+create function fn.jobs_kind(p_tenant text, p_queue text, p_upstream text) returns bigint language sql immutable as $$
+  select hashtextextended(p_tenant, hashtextextended(p_queue, hashtextextended(p_upstream, 0)))
+$$;
+
+-- Whether a FIFO job may have taken effect, or may do so before a person has read the advice.
+create function fn.may_act_first(p_job uuid) returns boolean language plpgsql stable as $$
+declare
+  v_end text := (select d.state from sluice.done_jobs d where d.job_id = p_job);
+begin
+  if v_end = 'succeeded' or fn.has_unrefused_call(p_job) then return true; end if;
+  if v_end is not null then return false; end if;
+  return (select first.state = 'held' and first.seq <= j.seq
+            from sluice.jobs j
+           cross join lateral (select * from sluice.parked_jobs p
+                                where p.lane_id = j.lane_id order by p.seq limit 1) first
+           where j.id = p_job) is not true;
+end $$;

@@ -1,0 +1,32 @@
+/** Finds the jobs that a retry with `look_only` takes. The retry and the advice both ask here. */
+import type { Queryable } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import { findLookup, type JobRequest } from '../../decisions/outcome/lookup.ts';
+import { readDefinitions } from '../definitions/stored-definitions.ts';
+import { inDoubtOfRows, inheritsDoubtOfRows, jobRows, retryPollsOfRows } from './job-state.ts';
+import { findLostOperations } from './operation-addresses.ts';
+
+type Row = JobRequest & { readonly jobId: string; readonly upstream: string; readonly isUnconfirmed: boolean };
+
+/** A replacement may have another reference than the job whose doubt it inherits, so its lookup proves nothing. */
+const candidatesText = `
+  select job.id as "jobId", job.upstream, job.method, job.path, job.body, job.body_is_text as "bodyIsText",
+         (${fn}.last_call(job.id, null, now()) ->> 'isUnconfirmed')::boolean as "isUnconfirmed"
+    from unnest($1::uuid[]) asked (id) ${jobRows('asked.id')}
+   where ${inDoubtOfRows} and not ${inheritsDoubtOfRows} and not (${retryPollsOfRows})
+     and ${fn}.can_ask_about_calls(job.id)`;
+
+/** Picks the jobs in doubt that get a lookup, after which a worker sends them only if their record is surely absent. */
+export async function findSearchable(database: Queryable, jobIds: readonly string[]): Promise<Set<string>> {
+  const jobs = jobIds.length === 0 ? [] : await database.query<Row>(candidatesText, [jobIds]);
+  if (jobs.length === 0) return new Set();
+  const upstreams = await readDefinitions(database, 'upstreams', [...new Set(jobs.map(({ upstream }) => upstream))]);
+  const polling = await findLostOperations(database, jobIds);
+  const searchable = jobs.filter((job) => {
+    const lookup = findLookup(job, upstreams.get(job.upstream) ?? {});
+    if (lookup === null || polling.has(job.jobId)) return false;
+    // After a 503, any search without the record would let the call go (`afterAbsence`).
+    return !job.isUnconfirmed || lookup.entry.absent_after_s !== undefined;
+  });
+  return new Set(searchable.map(({ jobId }) => jobId));
+}

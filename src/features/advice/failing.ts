@@ -1,0 +1,68 @@
+/** The advice for jobs that Sluice still tries. It has no retry, and names the way out of an error that stays. Pure. */
+import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
+import { lastingFailure } from '../../engine/model/jobs/connection-failure.ts';
+import { receipt } from './requests.ts';
+import { say, type Words } from './say.ts';
+
+/** A row of `fn.failing_groups`. All fields but `in_doubt` describe its example. */
+export interface FailingFacts {
+  readonly in_doubt: number;
+  readonly upstream: string;
+  readonly key: string;
+  readonly method: string;
+  readonly message: string | null;
+  readonly was_sent: boolean;
+  readonly waits_at_conflict: boolean;
+  /** `fn.risky_status`. */
+  readonly repeated_status: number | null;
+  /** It gets only 429s while other calls succeed. */
+  readonly is_throttled: boolean;
+  readonly holds_replacement: boolean;
+  readonly is_fifo: boolean;
+}
+
+export function adviseOnFailing(job: FailingFacts, proof: Proof | undefined): Words {
+  const { upstream, key, method, repeated_status: status } = job;
+  if (job.waits_at_conflict)
+    return say(
+      'The API is probably still working on an earlier call with the same key. Sluice waits for its result, so send nothing.',
+    );
+  if (status !== null) {
+    const rule = JSON.stringify({ ...(status !== 504 && { method }), status, then: 'hold' });
+    return say(
+      `Each repeat after a ${status} can store another record, so look for the record of ${JSON.stringify(key)} at the API now.`,
+      `${status === 504 ? 'To stop the repeats' : 'If there are several'}, put ${rule} first in the rules of ${upstream}.`,
+      afterSearch(job),
+    );
+  }
+  const goesOn = job.is_throttled
+    ? 'Other calls have succeeded between these 429s, so the API may replay a stored one. Sluice tries again until retry.max_throttles is spent.'
+    : 'Sluice tries again by itself.';
+  if (!job.was_sent)
+    return say(
+      goesOn,
+      lastingFailure(job.message ?? '')?.advice ??
+        `The calls do not reach the API, so check its status and the base_url of ${upstream}.`,
+    );
+  if (proof?.is === 'no_effect' && job.in_doubt === 0)
+    return say(goesOn, 'If the error stays for five minutes while other calls succeed,', replace(job));
+  return say(goesOn, 'If the error stays for five minutes, look for the record at the API.', afterSearch(job));
+}
+
+function afterSearch(job: FailingFacts): Words {
+  return say(
+    job.repeated_status === null ? 'If it is missing,' : 'If it is missing, and the error stays for five minutes,',
+    replace(job),
+    job.holds_replacement && 'The new job is held until you retry it, as the advice of its batch says.',
+    'If it exists, end the job:',
+    receipt(job),
+  );
+}
+
+/** A new key also escapes an error that the API has stored, and replays without saying so. */
+function replace({ key, is_fifo }: FailingFacts): Words {
+  return say(
+    `submit the item under a new key with "replaces":${JSON.stringify(key)}.`,
+    is_fifo && 'It arrives after the later jobs of its FIFO lane, so give it the current value.',
+  );
+}

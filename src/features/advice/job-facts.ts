@@ -1,0 +1,54 @@
+/** All that the choice of a next step may know about a job. `read-facts.ts` reads it. */
+import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
+
+export interface JobFacts {
+  readonly jobId: string;
+  readonly batchId: string;
+  readonly key: string;
+  readonly upstream: string;
+  readonly state: JobState;
+  readonly reason: string | null;
+  /** Of its last call. */
+  readonly status: number | null;
+  readonly message: string | null;
+  /** Why it gets no further call. `cancelled`: by itself, and not with its batch. */
+  readonly closed: Closed | null;
+  /** The end of its chain of replacements, which may be the job itself (`fn.last_replacement`). */
+  readonly last: {
+    readonly jobId: string;
+    readonly batchId: string | null;
+    readonly result: 'passed' | 'unsent' | 'deleted' | 'open';
+  };
+  /** The job that has its key now. null: the key has expired. */
+  readonly keyOwner: string | null;
+  /** A job that has made the same call since the key expired. */
+  readonly repeatedBy: string | null;
+  readonly isInDoubt: boolean;
+  /** Why a retry under the same key cannot apply its call twice. */
+  readonly proof: Proof | null;
+  /** `look_only` takes it, and the present lookup has not yet searched for it in vain. */
+  readonly isSearchable: boolean;
+  /** Since a person's last retry, a lookup has proven an absence, and the next call has not succeeded either. */
+  readonly hasFailedAfterAbsence: boolean;
+  /** When a new judgement would make it succeed. `once_listed`: its 2xx must be in `success_statuses` first. */
+  readonly succeedsIfJudged: 'now' | 'once_listed' | null;
+  /** A later job of its order may take effect before its retry (sql/reports/passed-jobs.sql). */
+  readonly isPassed: boolean;
+  readonly wasRetried: boolean;
+  /** This forbids a fresh key, except after a stored error. */
+  readonly hasUnknownOutcome: boolean;
+  readonly hasStoredError: boolean;
+  /** A person has retried it, and its last call has the same status as before. */
+  readonly hasFailedAgain: boolean;
+  /** It got only 429s while other calls succeeded (`fn.throttled_alone_since`). */
+  readonly isThrottledAlone?: boolean;
+  readonly hadFreshKey: boolean;
+  /** Its upstream and its queue still exist. */
+  readonly isDefined: boolean;
+  /** No call has ever reached its address. */
+  readonly isUnreached?: boolean;
+  readonly apiHasKeys: boolean;
+}
+
+export type Closed = 'overtaken' | 'dismissed' | 'erased' | 'cancelled' | 'deleted';

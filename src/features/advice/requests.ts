@@ -1,0 +1,135 @@
+/** The requests that carry out a next step, each with the condition under which it is right. Pure. */
+import type { JobFacts } from './job-facts.ts';
+import { isNewItem, type Send, type Step } from './next-step.ts';
+import type { AdvisedRequest } from './schemas.ts';
+
+/** The jobs that the advice is for. */
+export interface Scope {
+  /** The batch that the reader has asked about. null: dead letters, or one job. */
+  readonly batchId: string | null;
+  readonly jobs: number;
+  readonly inDoubt: number;
+  /** The step is for one job, which comes before the others in an order. */
+  readonly isBehind?: boolean;
+}
+
+/** They are alternatives. */
+export interface Requests {
+  /** Absent: the step is a read or a new item. */
+  readonly act?: AdvisedRequest | undefined;
+  readonly ifFound?: AdvisedRequest | undefined;
+  readonly giveUp?: AdvisedRequest | undefined;
+}
+
+type When = AdvisedRequest['when'];
+
+const redrive = '/admin/dead-letter/redrive';
+
+export function requestsOf(step: Step, job: JobFacts, scope: Scope): Requests {
+  const one = { ...scope, jobs: 1 };
+  const mayBeUnwanted = job.state === 'cancelled' || job.state === 'expired' || job.isPassed;
+  const unlessUnwanted = (when: When): When => (mayBeUnwanted ? 'still_wanted' : when);
+  // An unwanted job needs no request, unless its step would hide that of other jobs.
+  const isInTheWay = scope.isBehind || job.isPassed || (mayBeUnwanted && step.is === 'search');
+  const giveUp = (jobs: Scope) => (isInTheWay ? abandon(job, jobs) : undefined);
+  switch (step.is) {
+    case 'retry':
+    case 'correct':
+    case 'fresh_key':
+    case 'replace':
+    case 'resubmit': {
+      const when = unlessUnwanted(step.is === 'fresh_key' && job.isDefined ? null : 'cause_fixed');
+      return { act: isNewItem(step) ? undefined : retry(step, job, scope, when), giveUp: giveUp(scope) };
+    }
+    case 'retry_pack': {
+      const act = post(redrive, unlessUnwanted('cause_fixed'), { filter: { pack_id: step.proof.packId } });
+      return { act, giveUp: giveUp(one) };
+    }
+    case 'look_only': {
+      const when = unlessUnwanted(needsFixBeforeLookup(step.ifAbsent, job) ? 'cause_fixed' : null);
+      const plain = retry(step.ifAbsent, job, scope, when);
+      return { act: { ...plain, body: { ...plain.body, look_only: true } }, giveUp: giveUp(scope) };
+    }
+    case 'search': {
+      const when = mayBeUnwanted ? 'record_absent_and_still_wanted' : 'record_absent';
+      return {
+        ifFound: step.ifFound === 'receipt' ? receipt(job) : onJobs('dismiss', job, one, 'record_exists'),
+        act: isNewItem(step.ifAbsent) ? undefined : retry(step.ifAbsent, job, one, when),
+        giveUp: giveUp(one),
+      };
+    }
+    case 'poll_again': {
+      // Under another reason, a group can mix jobs that poll with jobs that call.
+      const jobs = job.reason === 'operation_unknown' ? scope : one;
+      return {
+        act: onJobs('retry', job, jobs, unlessUnwanted(job.wasRetried || !job.isDefined ? 'cause_fixed' : null)),
+        ifFound: job.hasFailedAgain && job.keyOwner !== null ? receipt(job) : undefined,
+        giveUp: giveUp(jobs),
+      };
+    }
+    case 'judge':
+      return {
+        act: judge(
+          scope.isBehind ? job.batchId : (scope.batchId ?? job.batchId),
+          job.succeedsIfJudged === 'now' ? null : 'cause_fixed',
+        ),
+      };
+    case 'dismiss':
+      return { act: onJobs('dismiss', job, job.repeatedBy === null ? one : scope, null) };
+    case 'see_replacement':
+    case 'correction_unsent':
+    case 'none':
+      return {};
+  }
+}
+
+/** Whether the lookup cannot leave, or would only lead to the same failure again. */
+function needsFixBeforeLookup(ifAbsent: Send, { isDefined, reason, hasFailedAfterAbsence }: JobFacts): boolean {
+  if (!isDefined || reason === 'missing_secret' || reason === 'unknown_account') return true;
+  return hasFailedAfterAbsence && ifAbsent.is !== 'fresh_key';
+}
+
+function retry(send: Send, job: JobFacts, scope: Scope, when: When): AdvisedRequest {
+  if (send.is !== 'fresh_key' && !(send.is === 'correct' && send.freshKey)) return onJobs('retry', job, scope, when);
+  // Only a redrive takes `fresh_key` for many jobs. It skips an unknown outcome, and knows no duplicates.
+  const { batchId, state, hasUnknownOutcome } = job;
+  if (scope.jobs === 1 || state !== 'failed' || hasUnknownOutcome || (scope.batchId ?? batchId) !== batchId)
+    return { ...onJob('retry', job, when), body: { fresh_key: true } };
+  const filter = { ...(scope.batchId !== null && { batch_id: batchId }), ...filterOf(job, scope) };
+  return post(redrive, when, { filter, fresh_key: true });
+}
+
+/** A held job that is only dismissed would keep its batch and its FIFO lane waiting. */
+function abandon(job: JobFacts, scope: Scope): AdvisedRequest {
+  return job.state === 'held' ? onJob('cancel', job, 'not_wanted') : onJobs('dismiss', job, scope, 'not_wanted');
+}
+
+function onJobs(action: 'retry' | 'dismiss', job: JobFacts, scope: Scope, when: When): AdvisedRequest {
+  if (scope.jobs === 1) return onJob(action, job, when);
+  const ofDeadLetters = action === 'retry' ? redrive : '/admin/dead-letter/dismiss';
+  const path = scope.batchId === null ? ofDeadLetters : `/v1/batches/${scope.batchId}/${action}`;
+  return post(path, when, { filter: filterOf(job, scope) });
+}
+
+/** `like_job` selects exactly the group whose jobs were checked. */
+function filterOf({ jobId }: JobFacts, { inDoubt }: Scope): object {
+  return { like_job: jobId, ...(inDoubt === 0 && { in_doubt: false }) };
+}
+
+function onJob(action: 'retry' | 'dismiss' | 'cancel', { jobId, key }: JobFacts, when: When): AdvisedRequest {
+  return { ...post(`/v1/jobs/${jobId}/${action}`, when), idempotency_key: key };
+}
+
+/** Also encodes the characters that a shell would read. */
+export function receipt({ key }: Pick<JobFacts, 'key'>): AdvisedRequest {
+  const encoded = encodeURIComponent(key).replace(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16)}`);
+  return { method: 'PUT', path: `/v1/receipts?key=${encoded}`, body: {}, when: 'record_exists', idempotency_key: key };
+}
+
+export function judge(batchId: string, when: When): AdvisedRequest {
+  return post(`/v1/batches/${batchId}/judge`, when);
+}
+
+export function post(path: string, when: When, body: AdvisedRequest['body'] = {}): AdvisedRequest {
+  return { method: 'POST', path, body, when };
+}

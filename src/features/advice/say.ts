@@ -1,0 +1,26 @@
+/** Builds a text of advice from sentences and requests, so that the text and `advised_requests` cannot disagree. Pure. */
+import type { AdvisedRequest } from './schemas.ts';
+
+export interface Words {
+  readonly text: string;
+  readonly requests: readonly AdvisedRequest[];
+}
+
+export type Part = string | AdvisedRequest | Words | false | null | undefined;
+
+/** Joins the parts by spaces. Put no full stop after a request, because a reader would copy it too. */
+export function say(...parts: readonly Part[]): Words {
+  const all = parts.flatMap((part) => (part ? toWords(part) : [])).filter(({ text }) => text !== '');
+  return { text: all.map(({ text }) => text).join(' '), requests: all.flatMap(({ requests }) => requests) };
+}
+
+function toWords(part: string | AdvisedRequest | Words): Words {
+  if (typeof part === 'string') return { text: part, requests: [] };
+  if ('text' in part) return part;
+  const body = Object.keys(part.body).length === 0 ? '' : ` ${JSON.stringify(part.body)}`;
+  return { text: `${part.method} ${part.path}${body}`, requests: [part] };
+}
+
+export function showAdvice({ text, requests }: Words): { advice: string; advised_requests: AdvisedRequest[] } {
+  return { advice: text, advised_requests: [...requests] };
+}

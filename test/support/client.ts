@@ -4,7 +4,7 @@
 import { SluiceClient } from '../../src/client/index.ts';
 import { wantsLongDeadlines } from '../../src/config.ts';
 import { systemClock } from '../../src/system/clock.ts';
-import { hangMs } from './eventually.ts';
+import { hangMs, pauseAfterProbe } from './eventually.ts';
 
 export interface VerdictItem {
   readonly index: number;
@@ -73,8 +73,6 @@ export interface Job {
 /** An item as a test writes it; `defaults` of the batch fill in the rest. */
 export type Item = Readonly<Record<string, unknown>>;
 
-const pollMs = 50;
-
 export class TestClient extends SluiceClient {
   /** Makes no call again by itself: what the service says is what the test sees. */
   constructor(baseUrl: string, apiKey?: string) {
@@ -134,12 +132,13 @@ export class TestClient extends SluiceClient {
 export async function waitFor<T>(read: () => Promise<T>, until: (value: T) => boolean, timeoutMs: number): Promise<T> {
   const endMs = systemClock.monotonicMs() + timeoutMs;
   for (;;) {
+    const readMs = systemClock.monotonicMs();
     const value = await read();
     if (until(value)) return value;
     if (systemClock.monotonicMs() > endMs) {
       throw new Error(`the condition did not hold within ${timeoutMs} ms; at the end: ${JSON.stringify(value)}`);
     }
-    await systemClock.sleep(pollMs);
+    await pauseAfterProbe(endMs - timeoutMs, readMs);
   }
 }
 

@@ -5,6 +5,15 @@ import { builtFile } from './built.ts';
 import { checkLogLine } from './log.ts';
 import type { Scope } from './scope.ts';
 
+/** In a process that lives for seconds, the optimising compilers and early garbage collections cost more than they save. */
+export const shortLifeFlags = [
+  '--no-opt',
+  '--liftoff-only',
+  '--min-semi-space-size=32',
+  '--max-semi-space-size=32',
+  '--initial-old-space-size=256',
+];
+
 export interface Ended {
   readonly code: number | null;
   readonly stdout: string;
@@ -33,7 +42,7 @@ export function startNode(
   args: readonly string[],
   { cwd, env }: { readonly cwd?: string; readonly env?: Readonly<Record<string, string>> } = {},
 ): RunningProgram {
-  const child = spawn(process.execPath, args, { cwd, env: { ...inherited(), ...env } });
+  const child = spawn(process.execPath, [...shortLifeFlags, ...args], { cwd, env: { ...inherited(), ...env } });
   let [stdout, stderr] = ['', ''];
   child.stdout.on('data', (piece: Buffer) => {
     stdout += piece;

@@ -14,7 +14,7 @@ import { TestClient } from './client.ts';
 import { hangMs } from './eventually.ts';
 import { serviceUrl } from './given-server.ts';
 import { checkLogLine } from './log.ts';
-import { inherited } from './program.ts';
+import { inherited, shortLifeFlags } from './program.ts';
 import type { Scope } from './scope.ts';
 
 /** The default of tests: a busy machine must not cost a service its lease, and its calls with it. */
@@ -59,8 +59,7 @@ export class Stage {
 
   async add({ dist = builtFile('.'), env, ...options }: StartOptions = {}): Promise<Member> {
     const environment = { ...this.#env, ...env };
-    // The optimising compiler costs more than it saves in a process that lives for seconds.
-    const defaults = { cwd: this.#cwd, nodeFlags: ['--no-opt'], readyWithinMs: hangMs, onLine: checkLogLine };
+    const defaults = { cwd: this.#cwd, nodeFlags: shortLifeFlags, readyWithinMs: hangMs, onLine: checkLogLine };
     const starter = import(pathToFileURL(join(dist, 'cli/demo/replica.js')).href);
     const start = starter.then(({ startReplica }) => startReplica({ ...defaults, environment, ...options }));
     this.#starts.push(start);

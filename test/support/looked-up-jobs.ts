@@ -22,8 +22,8 @@ export const listing = (...refs: string[]) => response(200, { orders: refs.map((
 export const findsAll = ({ names }: SentCall) => listing(names);
 export const created = response(201, { id: 'new' });
 
-export async function useLookedUpJobs(t: Test, upstream = {}, ofPack = {}) {
-  const store = await usePackedJobs(t, { idempotency_header: null, lookups: [lookup], ...upstream }, ofPack);
+export async function useLookedUpJobs(t: Test, upstream = {}, ofPack = {}, options = {}) {
+  const store = await usePackedJobs(t, { idempotency_header: null, lookups: [lookup], ...upstream }, ofPack, options);
   /** Lets time pass, and returns the requests of one claim. */
   async function after(seconds: number, respond: Respond, slots = 20) {
     await passTime(store, seconds * 1000);

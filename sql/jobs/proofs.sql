@@ -8,18 +8,36 @@ $$;
 
 create function fn.is_refused(a sluice.attempts) returns boolean language plpgsql stable as $$
 begin
-  if fn.leaves_doubt(a) then return false; end if;
+  if fn.leaves_doubt(a) or a.code = 'judged_refusal' then return false; end if;
   if not fn.may_be_handled(a) then return true; end if;
   -- A pack's list or a poll has said so.
   if a.pack_list is not null or a.code = 'listed' or a.accepted_status is not null then return true; end if;
   if a.rule is not null then
-    -- A `retry` rule declares a 5xx harmless only for a call without a key. Only the call's definition tells that.
-    return a.status < 500 or fn.effect_of(a) = 'refused' or fn.has_same_target(a.job_id, a.started_at);
+    return a.status < 500 or fn.effect_of(a) = 'refused' or fn.is_still_declared(a);
   end if;
   -- After an unsafe 5xx to a pack, the worker notes a doubt.
   if a.status >= 500 then return a.status = 503 or a.pack_id is not null; end if;
   -- Many servers redirect after they have applied a call, as in `mayFollowEffect`.
   return (a.status >= 300 and a.status not in (302, 303)) is true;
+end $$;
+
+-- A `retry` rule declares a 5xx harmless for a call without a key. That holds while the rule and the target stay.
+create function fn.is_still_declared(a sluice.attempts) returns boolean language plpgsql stable as $$
+begin
+  return fn.has_same_target(a.job_id, a.started_at)
+     and (fn.upstream_of_job(a.job_id) -> 'rules' -> a.rule::int ->> 'then' = 'retry') is true;
+end $$;
+
+create function fn.has_repeatable_entry(p_job uuid) returns boolean language plpgsql stable as $$
+begin
+  return (select fn.pack_entry_of(j, fn.upstream_of_job(p_job) -> 'packs') -> 'repeatable' = 'true'
+            from sluice.jobs j where j.id = p_job);
+end $$;
+
+create function fn.upstream_of_job(p_job uuid) returns jsonb language plpgsql stable as $$
+begin
+  return (select u.definition from sluice.upstreams u
+           where u.name = (select j.upstream from sluice.jobs j where j.id = p_job) collate "C");
 end $$;
 
 -- Whether a job's address, key header and key format are known to be the same as at p_since. Unlike fn.has_moved, it

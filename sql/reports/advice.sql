@@ -90,9 +90,13 @@ end $$;
 -- Whether the upstream's present `lookups` have searched for a job in vain since its last call.
 create function fn.is_left_undecided(p_job uuid, p_lookups_since timestamptz) returns boolean
 language plpgsql stable as $$
+declare
+  -- As maxUnclearLookups. A job that has ended after fewer searches was interrupted.
+  k_max_unclear constant int := 10;
 begin
-  return exists (
-    select from sluice.reconciliations q
+  return (
+    select count(*) > 0 and fn.is_held(p_job) or count(*) >= k_max_unclear
+      from sluice.reconciliations q
      where q.job_id = p_job and q.verdict in ('unclear', 'throttled', 'held', 'unfinished')
        and q.started_at > coalesce(p_lookups_since, '-infinity')
        and q.epoch > (select max(a.epoch) from fn.unrefused_calls(p_job) a));

@@ -27,7 +27,7 @@ set sluice.plan = 'lookups' as $$
 declare
   job sluice.jobs := (select j from sluice.jobs j where j.id = p_job);
   pack sluice.packs := (select p from sluice.packs p where p.id = job.sealed_pack);
-  v_entries jsonb := (select u.definition -> 'packs' from sluice.upstreams u where u.name = job.upstream collate "C");
+  v_entries jsonb := fn.upstream_of_job(p_job) -> 'packs';
 begin
   return (fn.hash_of_entry(fn.pack_entry_of(job, v_entries)) = pack.entry_hash) is true and not exists (
     select from unnest(pack.job_ids) m (id)

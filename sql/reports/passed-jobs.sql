@@ -34,11 +34,14 @@ set sluice.plan = 'lookups generic no_bitmaps' as $$
 declare
   k_max_after_ended constant int := 5000;
   k_max_after_held constant int := 200;
+  -- After this time, retention may have deleted a later job with its batch.
+  k_surely_kept constant interval := '7 days';
   flow record;
   v_max int;
 begin
   for flow in
     select j.tenant, j.queue, j.upstream, (min(array[j.id]))[1] as first_id, array_agg(j.id) as jobs,
+           min(j.created_at) < fn.at_us(fn.clock_us()) - k_surely_kept as is_old,
            array_agg(j.id) filter (where not fn.is_held(j.id)) as ended
       from unnest(p_jobs) u (id) cross join lateral fn.fifo_job(u.id) j
      group by 1, 2, 3
@@ -61,7 +64,7 @@ begin
        cross join lateral unnest(lane.jobs, lane.are_asked) with ordinality job (id, is_asked, nth)
        where job.is_asked and job.nth > newest.nth
       union
-      select unnest(flow.ended) where (select count(*) from later) = v_max;
+      select unnest(flow.ended) where flow.is_old or (select count(*) from later) = v_max;
   end loop;
 end $$;
 

@@ -116,7 +116,9 @@ export async function adviseOnBatch(database: Database, batchId: string, mayFail
   const advice = await adviseOnGroups(database, batchId, groups);
   if (groups.length > 1 && !mayFailMore && advice.every((each) => each?.suitsRetryOfAll))
     return describeRetryOfAll(batchId, failures.length, groups.length);
-  const open = advice.filter((each) => each !== null).filter(({ step }) => step.is !== 'none');
+  const open = advice
+    .filter((each) => each !== null)
+    .filter(({ step, requests }) => step.is !== 'none' || requests.length > 0);
   const [first] = open.toSorted((a, b) => effortOf(a) - effortOf(b));
   if (first !== undefined) return say(open.length > 1 && `This is one of ${open.length} causes in /failures.`, first);
   const closedJob = await findClosedJob(database, batchId);

@@ -29,6 +29,8 @@ export interface JobFacts {
   readonly proof: Proof | null;
   /** `look_only` takes it, and the present lookup has not yet searched for it in vain. */
   readonly isSearchable: boolean;
+  /** It may be a create, and its upstream has no `lookups`. */
+  readonly lacksLookups?: boolean;
   /** Since a person's last retry, a lookup has proven an absence, and the next call has not succeeded either. */
   readonly hasFailedAfterAbsence: boolean;
   /** When a new judgement would make it succeed. `once_listed`: its 2xx must be in `success_statuses` first. */

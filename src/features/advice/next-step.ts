@@ -39,8 +39,8 @@ export function nextStep(job: JobFacts, jobs = 1): Step | null {
   if (last.result === 'unsent') return { is: 'correction_unsent' };
   if (last.jobId !== jobId) return { is: 'see_replacement' };
   if (job.state === 'succeeded') return null;
-  if (job.closed !== null) return { is: 'none', why: job.closed };
   if (job.succeedsIfJudged !== null) return { is: 'judge' };
+  if (job.closed !== null) return { is: 'none', why: job.closed };
   const otherJob = job.repeatedBy ?? (keyOwner === jobId ? null : keyOwner);
   if (otherJob !== null) return { is: 'dismiss', otherJob };
   if (job.proof?.is === 'only_polls') return { is: 'poll_again' };

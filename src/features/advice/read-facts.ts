@@ -55,17 +55,19 @@ const factsText = `
            is not null as "isThrottledAlone",
          ${fn}.unreached_detail(job.id) ? 'is_unreached' as "isUnreached",
          job.fresh_keys > 0 as "hadFreshKey", job.retried_at is not null as "wasRetried", job.tenant, job.upstream,
-         api.name is not null and exists (select from sluice.queues q where q.name = job.queue) as "isDefined",
+         api.name is not null and queue.name is not null as "isDefined",
          api.definition ->> 'idempotency_header' is not null as "apiHasKeys",
-         api.definition ? 'lookups'
-           and not (parked.job_id is not null and ${fn}.is_left_undecided(job.id, api.lookups_changed_at)) as "mayLookUp",
+         api.definition ? 'lookups' and not ${fn}.is_left_undecided(job.id, api.lookups_changed_at) as "mayLookUp",
          exists (select from sluice.reconciliations q
                   where q.job_id = job.id and q.verdict = 'absent' and q.at > job.retried_at) as "hasFailedAfterAbsence",
          call.status is not null and api.updated_at > call.started_at as "hasNewDefinition",
          job.sealed_pack is not null and ${fn}.is_pack_held_whole(job.id) as "isPackWhole",
-         asked.id in (select ${fn}.passed_jobs($2)) as "isPassed"
+         job.method = 'POST' and not api.definition ? 'lookups' as "lacksLookups",
+         -- A deleted queue may have been a FIFO queue.
+         queue.name is null and job.ordering_key is null or asked.id in (select ${fn}.passed_jobs($2)) as "isPassed"
     from unnest((select $1::uuid[])) asked (id) ${jobRows('asked.id')}
     left join sluice.upstreams api on api.name = job.upstream
+    left join sluice.queues queue on queue.name = job.queue
     left join lateral ${fn}.failure_marks(job.id, job.batch_id, job.retried_at, done.state, done.ended_at) mark on true
     left join lateral (select * from sluice.attempts a where a.job_id = job.id order by a.number desc limit 1) call on true`;
 
@@ -146,4 +148,9 @@ export async function findFailuresOfBatch(database: Database, batchId: string, m
 
 export async function findClosedJob(database: Database, batchId: string): Promise<string | null> {
   return (await database.query<{ id: string | null }>(`select ${fn}.closed_job($1) as id`, [batchId]))[0]!.id;
+}
+
+export async function findSuspectExamples(database: Database, batchId: string, max: number): Promise<string[]> {
+  const text = `select ${fn}.suspect_examples($1, $2) as ids`;
+  return (await database.query<{ ids: string[] }>(text, [batchId, max]))[0]!.ids;
 }

@@ -76,9 +76,10 @@ export function requestsOf(step: Step, job: JobFacts, scope: Scope): Requests {
       };
     case 'dismiss':
       return { act: onJobs('dismiss', job, job.repeatedBy === null ? one : scope, null) };
+    case 'none':
+      return step.why === 'overtaken' && job.state === 'held' ? { act: onJob('cancel', job, null) } : {};
     case 'see_replacement':
     case 'correction_unsent':
-    case 'none':
       return {};
   }
 }

@@ -1,10 +1,10 @@
 /** The advice for successes that read like errors: first a rule, and then the judgement that applies it. Only reads. */
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
 import type { Rule } from '../../engine/model/definitions/rule.ts';
 import { findChangedByJudgement } from '../judgement/judge-responses.ts';
 import { asElementRule } from './element-rule.ts';
+import { findSuspectExamples } from './read-facts.ts';
 import { judge } from './requests.ts';
 import { say, type Words } from './say.ts';
 
@@ -48,9 +48,11 @@ export async function adviseOnSuspectsOf(
   batchId: string,
   suspects: number,
 ): Promise<Words> {
-  const text = `select ${fn}.suspect_examples($1, $2) as ids`;
-  const [examples] = await database.query<{ ids: string[] }>(text, [batchId, maxExamples]);
-  const changed = await findChangedByJudgement(database, tenant, examples!.ids);
+  const changed = await findChangedByJudgement(
+    database,
+    tenant,
+    await findSuspectExamples(database, batchId, maxExamples),
+  );
   return say(
     `The API gave a 2xx that reads like an error to ${numberOfJobs(suspects)}.`,
     changed.size > 0 ? judgeAgain(batchId) : `See "suspects" in GET /v1/batches/${batchId}/failures`,

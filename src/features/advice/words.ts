@@ -43,7 +43,11 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
     case 'none': {
       const doubt = job.isInDoubt && step.why !== 'deleted' && 'A call may have taken effect.';
       const who = scope.jobs > 1 ? `${numberOfJobs(scope.jobs)} were` : `Job ${last.jobId} was`;
-      return say(`${who} ${closings[step.why]}.`, doubt);
+      return say(
+        `${who} ${closings[step.why]}.`,
+        doubt,
+        act && say('A held job blocks its key until you end it:', act),
+      );
     }
     case 'see_replacement':
       return say(
@@ -136,18 +140,23 @@ function describeLookup(job: JobFacts, { act }: Requests): Words {
 function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: Requests): Words {
   const isCorrection = job.reason === 'replaced_outcome_unknown';
   const { status } = job;
+  const isRedirect = mayFollowEffect(status ?? 0);
   return say(
     scope.inDoubt > 1 && `${numberOfJobs(scope.inDoubt)} are in doubt, so decide one at a time.`,
+    scope.inDoubt > 1 &&
+      job.lacksLookups &&
+      `If these are creates, Sluice can search instead: give ${job.upstream} an entry of "lookups", and poll again.`,
     isDuplicate(job, scope) && notResent,
     `Job ${job.jobId} (key ${JSON.stringify(job.key)}) ${isCorrection ? 'replaces a call that ' : ''}may have taken effect.`,
-    status !== null && mayFollowEffect(status) && `The rule {"status":${status},"then":"success"} declares a success.`,
+    isRedirect && `The rule {"status":${status},"then":"success"} declares a success.`,
     warnings(job),
     'Look for its record at the API, which may need ten minutes to finish.',
     isCorrection && 'A receipt does not send the correction.',
     'If it is there:',
     requests.ifFound,
     requests.act?.when === 'record_absent_and_still_wanted' ? 'If not, and you still want the call:' : 'If not:',
-    howToSend(ifAbsent, job, { ...scope, jobs: 1 }, requests),
+    // A redirect does not say that the item is wrong.
+    (isRedirect && requests.act) || howToSend(ifAbsent, job, { ...scope, jobs: 1 }, requests),
   );
 }
 
@@ -182,7 +191,8 @@ function preparationFor({ isDefined, isUnreached, reason }: JobFacts): string | 
 
 function safeUntil(proof: Proof): string | false {
   return (
-    'until' in proof && `The API knows the keys until ${proof.until.toISOString()}, so a retry is safe until then.`
+    'untilMs' in proof &&
+    `The API knows the keys until ${new Date(proof.untilMs).toISOString()}, so a retry is safe until then.`
   );
 }
 
@@ -190,6 +200,8 @@ function leadToSend(send: Send, job: JobFacts, { act }: Requests): string {
   const asks = act?.when === 'still_wanted';
   if (send.is !== 'retry' && send.is !== 'correct')
     return `The API ${job.hasStoredError ? 'replays' : 'may replay'} a stored error, so use a new key${asks ? ' if you still want the call' : ''}:`;
+  if (!asks && send.is === 'correct' && send.freshKey)
+    return 'The old key may be spent. Once any other cause is fixed, use a new one:';
   if (!asks) return 'Once that is fixed, retry:';
   return job.state === 'failed'
     ? 'If you still want the call, fix the cause and retry:'

@@ -6,13 +6,13 @@ const nextStep = (jobId: string): string => `For the first one, see GET /v1/jobs
 
 export const lookOnlyRule = 'look_only takes only a job in doubt whose own calls an entry of "lookups" can decide';
 
-/** @param unproven the first job that `safe_to_retry` has left out for its own calls, and `outOfOrder` for its order */
+/** @param unproven the first job that `safe_to_retry` has left out for its own calls. @param outOfOrder one that keeps others back */
 export function warnOfUnsafe(unproven: string | undefined, outOfOrder: string | undefined): Warnings {
   const warnings: Warnings = {};
   if (unproven !== undefined)
     warnings.unproven = `safe_to_retry leaves out the jobs whose calls may have taken effect. ${nextStep(unproven)}`;
   if (outOfOrder !== undefined)
-    warnings.outOfOrder = `safe_to_retry skips the jobs whose retry would change the order of their ordering key or FIFO lane, because another failure there needs a step first. ${nextStep(outOfOrder)}`;
+    warnings.outOfOrder = `safe_to_retry skips the jobs whose retry would change the order of their ordering key or FIFO lane. First decide or dismiss the job in their way: GET /v1/jobs/${outOfOrder}/explain`;
   return warnings;
 }
 

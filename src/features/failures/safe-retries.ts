@@ -25,12 +25,13 @@ const chunkSize = 2_000;
 export class SafeRetries {
   readonly #selection: Selection;
   readonly #alike: Narrow;
-  /** For each order, the position of its first failure that stays. */
-  readonly #blockedAfter = new Map<string, number>();
+  /** For each order, its first failure that stays. */
+  readonly #blockers = new Map<string, OrderedJob>();
   /** For each ordering key, the position up to which its failures are examined. */
   readonly #examinedTo = new Map<string, number>();
   #hasExaminedLanes = false;
-  readonly #outOfOrder = new Set<string>();
+  /** For each such job, the job that needs a person first. */
+  readonly #outOfOrder = new Map<string, string>();
   #firstUnproven: string | undefined;
 
   /** @param alike the part of the filter that `selection` lacks */
@@ -46,13 +47,14 @@ export class SafeRetries {
     const ordered = await this.#readOrders(idsOf(jobs).filter((id) => !unproven.has(id)));
     if (ordered.some(({ isFifo }) => isFifo)) await this.#examineLanes();
     await this.#examineKeys(ordered.filter((job) => !job.isFifo && !this.#isBlocked(job)));
-    for (const job of ordered) if (this.#isBlocked(job)) this.#outOfOrder.add(job.id);
+    for (const job of ordered)
+      if (this.#isBlocked(job)) this.#outOfOrder.set(job.id, this.#blockers.get(job.order)!.id);
     return jobs.filter(({ id }) => !unproven.has(id) && !this.#outOfOrder.has(id));
   };
 
   /** Counts the jobs that only their order has kept back as skipped, and gives the reasons. */
   explain(result: ActionResult): ActionResult {
-    const [first] = this.#outOfOrder;
+    const [first] = this.#outOfOrder.values();
     const warnings = { ...result.warnings, ...warnOfUnsafe(this.#firstUnproven, first) };
     return { ...result, skipped: result.skipped + this.#outOfOrder.size, warnings };
   }
@@ -71,7 +73,7 @@ export class SafeRetries {
     const { database, tenant } = this.#selection;
     const ids = jobs.map(({ id }) => id);
     if (ids.length === 0) return;
-    for (const id of await this.#readIds(`select ${fn}.passed_in_keys($1) as id`, [ids])) this.#outOfOrder.add(id);
+    for (const id of await this.#readIds(`select ${fn}.passed_in_keys($1) as id`, [ids])) this.#outOfOrder.set(id, id);
     if (fresh.length === 0) return;
     await this.#blockUnproven(await findFailures(database, tenant, await findLastDoubts(database, ids), retryable));
     const from = Object.fromEntries(jobs.map(({ order }) => [order, this.#examinedTo.get(order)]));
@@ -96,12 +98,12 @@ export class SafeRetries {
 
   async #block(ids: readonly string[]): Promise<void> {
     for (const job of await this.#readOrders(ids)) {
-      if (!this.#isBlocked(job)) this.#blockedAfter.set(job.order, job.position);
+      if (!this.#isBlocked(job)) this.#blockers.set(job.order, job);
     }
   }
 
   #isBlocked({ order, position }: OrderedJob): boolean {
-    return position > (this.#blockedAfter.get(order) ?? Infinity);
+    return position > (this.#blockers.get(order)?.position ?? Infinity);
   }
 
   async #readOrders(ids: readonly string[]): Promise<OrderedJob[]> {

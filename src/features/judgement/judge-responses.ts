@@ -1,29 +1,18 @@
 /** Says what the present definitions make of the stored responses of jobs. Only reads, so the advice can ask too. */
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
 import { withFuseRules } from '../../engine/decisions/definitions/fuse.ts';
 import { forMethod } from '../../engine/decisions/outcome/rules.ts';
 import { readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
-import { unpackBody } from '../../engine/io/jobs/packed-body.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import type { RunTerms } from '../../engine/model/definitions/run-terms.ts';
 import { isCallback } from '../../engine/model/jobs/callback.ts';
 import { LongWork } from '../../system/clock.ts';
-import { type Judgement, judgeAnswer, type StoredResponse } from './judge-answer.ts';
+import { type Judgement, judgeAnswer } from './judge-answer.ts';
 import { judgeInPack } from './judge-in-pack.ts';
-
-/** A longer packed body is read by itself, so that only one of them is in memory. */
-const maxBytesInStep = 32_768;
+import { bodyOf, readLastResponses } from './queries.ts';
 
 /** Fields that take the place of the stored ones, for the upstream with this name. */
 type TermsOf = (upstream: string) => Partial<Upstream & RunTerms> | undefined;
-
-interface Row extends StoredResponse {
-  readonly excerpt: string | null;
-  readonly isPacked: boolean;
-  /** null: it is too long, or the excerpt is the body. */
-  readonly packed: Buffer | null;
-}
 
 /** The jobs that a new judgement would change. */
 export async function findChangedByJudgement(
@@ -43,11 +32,7 @@ export async function judgeResponses(
   jobIds: readonly string[],
   termsOf?: TermsOf,
 ): Promise<Judgement[]> {
-  const rows = await database.query<Row>(`select * from ${fn}.last_responses($1, $2::uuid[], $3)`, [
-    tenant,
-    jobIds,
-    maxBytesInStep,
-  ]);
+  const rows = await readLastResponses(database, tenant, jobIds);
   const definitions = await readDefinitions(database, 'upstreams', [...new Set(rows.map((row) => row.upstream))]);
   const upstreams = new Map<string, Upstream>();
   for (const [name, definition] of definitions)
@@ -62,15 +47,4 @@ export async function judgeResponses(
       forMethod(upstream, row.method),
     );
   });
-}
-
-/** null: none is stored. */
-async function bodyOf(database: Database, { jobId, calls, excerpt, isPacked, packed }: Row): Promise<Buffer | null> {
-  if (!isPacked) return excerpt === null ? null : Buffer.from(excerpt);
-  if (packed !== null) return unpackBody(packed);
-  const [long] = await database.query<{ body: Buffer }>(
-    'select body from sluice.answers where job_id = $1 and number = $2',
-    [jobId, calls],
-  );
-  return long === undefined ? null : unpackBody(long.body);
 }

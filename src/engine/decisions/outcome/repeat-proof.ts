@@ -15,9 +15,9 @@ export type Proof =
   | { readonly is: 'only_polls' }
   /** Its method, `supersede` or the definition says that a second call does no harm. */
   | { readonly is: 'repeatable' }
-  | { readonly is: 'same_key'; readonly until: Date }
+  | { readonly is: 'same_key'; readonly untilMs: number }
   /** This holds only for one retry of all jobs of the pack, while `fn.is_pack_held_whole`. */
-  | { readonly is: 'same_pack'; readonly until: Date; readonly packId: string };
+  | { readonly is: 'same_pack'; readonly untilMs: number; readonly packId: string };
 
 /** A job, and its calls that may have taken effect. */
 export interface EarlierCalls extends Pick<ClaimedJob, 'method' | 'supersede' | 'maxAttempts' | 'firstSentAgeMs'> {
@@ -36,6 +36,8 @@ export interface EarlierCalls extends Pick<ClaimedJob, 'method' | 'supersede' | 
   readonly isUnchanged: boolean;
   /** null: none of the calls was a pack. */
   readonly isPackRepeatable: boolean | null;
+  /** The present entry of `packs` says so too. */
+  readonly isEntryRepeatable: boolean | null;
   /** All the calls were this pack, in which the job is still sealed. */
   readonly sealedPack: string | null;
   /** Each 5xx that no `retry` rule has matched. null: the doubt is inherited, or an outcome is unknown. */
@@ -55,10 +57,11 @@ export function proveRepeat(job: EarlierCalls, upstream: Upstream | undefined): 
   if (upstream === undefined) return null;
   if (awaitsDecision) return proveSamePack(job, upstream);
   if (job.unexplained.some(mayFollowEffect) || !allowsRepeat(job, upstream, false)) return null;
+  if (job.isPackRepeatable && !job.supersede && !job.isEntryRepeatable) return null;
   if (!isUnsafeMethod(job.method) || job.supersede || job.isPackRepeatable) return { is: 'repeatable' };
   if (!job.isUnchanged || job.unexplained.length > 0) return null;
   if (upstream.idempotency_header === null) return { is: 'repeatable' };
-  return job.firstSentAt && { is: 'same_key', until: keyKnownUntil(job.firstSentAt, upstream) };
+  return job.firstSentAt && { is: 'same_key', untilMs: keyKnownUntil(job.firstSentAt, upstream) };
 }
 
 /** Whether this proof holds for any retry that selects the job. */
@@ -70,12 +73,14 @@ function proveSamePack(job: EarlierCalls, upstream: Upstream): Proof | null {
   const { sealedPack, firstSentAt, firstSentAgeMs } = job;
   if (sealedPack === null || firstSentAt === null || upstream.idempotency_header === null) return null;
   if (!job.isUnchanged || job.wasHeldByRule || job.wasAccepted) return null;
-  if (repeatRisk({ method: 'POST', firstSentAgeMs }, upstream) !== null) return null;
-  return { is: 'same_pack', until: keyKnownUntil(firstSentAt, upstream), packId: sealedPack };
+  // The retry of a held job restarts the age of its key, so its repeats need the other half.
+  const terms = { ...upstream, key_ttl_s: upstream.key_ttl_s / 2 };
+  if (repeatRisk({ method: 'POST', firstSentAgeMs }, terms) !== null) return null;
+  return { is: 'same_pack', untilMs: keyKnownUntil(firstSentAt, terms), packId: sealedPack };
 }
 
-function keyKnownUntil(firstSentAt: Date, { key_ttl_s }: Upstream): Date {
-  return new Date(firstSentAt.getTime() + key_ttl_s * 1000);
+function keyKnownUntil(firstSentAt: Date, { key_ttl_s }: Upstream): number {
+  return firstSentAt.getTime() + key_ttl_s * 1000;
 }
 
 /** Whether the worker's rule would repeat these calls under the present definition. @param freshKey the retry sends a new key */

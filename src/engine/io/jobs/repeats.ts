@@ -50,6 +50,9 @@ interface Statement {
   readonly name: string;
 }
 
+/** `look_only` takes its fresh key before any absence is proven. Unlike a person's decision, it leaves no `key_age_from`. */
+const tookKeyBeforeLookup = '(job.fresh_keys > 0 and job.key_age_from is null and call.first_at < job.retried_at)';
+
 const unrefusedText = selectEarlierCalls('unrefused_calls', 'job.id is not null');
 const undecidedText = selectEarlierCalls('undecided_calls', 'own.is_in_doubt');
 
@@ -60,7 +63,9 @@ function selectEarlierCalls(calls: string, condition: string): Statement {
            call.first_at as "firstSentAt", ${fn}.age_ms(call.first_at, ${fn}.at_us(${fn}.clock_us())) as "firstSentAgeMs",
            case when parked.state = 'held' then coalesce(parked.reason, '') end as "heldFor",
            call.is_held is true as "wasHeldByRule", job.operation is not null or call.is_accepted is true as "wasAccepted",
-           own.replaces or (own.is_in_doubt and ${fn}.has_moved(job.upstream, job.lane_id, call.first_at)) as "hasOtherKey",
+           own.replaces or (own.is_in_doubt and ${fn}.has_moved(job.upstream, job.lane_id, call.first_at))
+             or ${tookKeyBeforeLookup} as "hasOtherKey",
+           case when call.is_repeatable then ${fn}.has_repeatable_entry(job.id) end as "isEntryRepeatable",
            call.count > 0 and not own.replaces and (job.fresh_keys = 0 or call.first_at >= job.retried_at)
              and ${fn}.has_same_target(job.id, call.first_at) as "isUnchanged",
            call.is_repeatable as "isPackRepeatable", coalesce(call.unexplained, '{}') as unexplained,

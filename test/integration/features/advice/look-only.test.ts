@@ -63,3 +63,12 @@ t.test(
     t.strictSame([records, await s.advised('a')], [['a', 'b'], undefined]);
   },
 );
+
+t.test('its fresh key does not count as a key that the API knows', async (t) => {
+  const s = await useAdvisedJobs(t, { idempotency_header: 'Idempotency-Key', lookups: [lookup] });
+  await s.add(order('a'));
+  await s.work(response(504));
+  await s.send(`/v1/jobs/${s.ids.get('a')}/retry`, { look_only: true, fresh_key: true });
+  const { batch_id } = await s.act('a', 'cancel');
+  t.has(await s.send(`/v1/batches/${batch_id}/retry`), { retried: 0, in_doubt: 1 });
+});

@@ -1,8 +1,8 @@
 /** Advice sends a call again only with proof, and keeps the order or says that it cannot. */
 import t from 'tap';
 import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
-import { created, order } from '../../../support/looked-up-jobs.ts';
-import { response } from '../../../support/packed-jobs.ts';
+import { created, lookup, order } from '../../../support/looked-up-jobs.ts';
+import { element, entry, response } from '../../../support/packed-jobs.ts';
 import { containing } from '../../../support/patterns.ts';
 
 const keyed = { idempotency_header: 'Idempotency-Key' };
@@ -90,4 +90,29 @@ t.test('repeats after a doubt are counted, and three 500s ask for the search', a
   }
   t.strictSame(warnings, [false, true]);
   t.equal((await s.poll('500')).repeated, 2);
+});
+
+t.test('a withdrawn declaration proves nothing', async (t) => {
+  const s = await useAdvisedJobs(t, {
+    rules: [{ status: 500, then: 'retry' }],
+    packs: [{ ...entry, repeatable: true }],
+  });
+  await s.lose(element('packed'));
+  await s.add(order('ruled'));
+  await s.after(60, response(500));
+  t.equal((await s.trySafeRetry()).redriven, 2);
+  await s.define({ rules: [{ status: 500, then: 'hold' }], packs: [entry] });
+  t.equal((await s.trySafeRetry()).redriven, 0);
+});
+
+t.test('a judgement leads on: to the lookup, or to the end of an overtaken job', async (t) => {
+  const s = await useAdvisedJobs(t, { lookups: [lookup] });
+  await s.add(...[...'ab'].map((name) => order(name, { ordering_key: 'record' })), order('c'));
+  await s.work(response(200, { ok: false }));
+  await s.work(created);
+  await s.define({ rules: [{ body: { '/ok': false }, then: 'fail' }] });
+  for (const step of ['judge all', 'cancel a', 'retry c look_only']) {
+    t.strictSame(await s.advised('a'), [`null: ${step}`]);
+    await s.follow('a', null);
+  }
 });

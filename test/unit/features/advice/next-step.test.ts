@@ -32,7 +32,7 @@ const failed: JobFacts = {
   apiHasKeys: true,
 };
 const refused = { reason: 'rejected_by_upstream', status: 422 };
-const doubt = { isInDoubt: true, proof: { is: 'same_key', until: new Date(0) } } as const;
+const doubt = { isInDoubt: true, proof: { is: 'same_key', untilMs: 0 } } as const;
 const unsafe = { ...doubt, proof: null };
 const again = { hasFailedAgain: true };
 const held = (reason: string) => ({ state: 'held' as const, reason });

@@ -1,0 +1,37 @@
+/** Reads the stored responses that a new judgement can change (sql/actions/judge.sql). */
+import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
+import { unpackBody } from '../../engine/io/jobs/packed-body.ts';
+import type { StoredResponse } from './judge-answer.ts';
+
+/** A longer packed body is read by itself, so that only one of them is in memory. */
+const maxBytesInStep = 32_768;
+
+interface Row extends StoredResponse {
+  readonly excerpt: string | null;
+  readonly isPacked: boolean;
+  /** null: it is too long, or the excerpt is the body. */
+  readonly packed: Buffer | null;
+}
+
+export function readLastResponses(database: Database, tenant: string, jobIds: readonly string[]): Promise<Row[]> {
+  return database.query<Row>(`select * from ${fn}.last_responses($1, $2::uuid[], $3)`, [
+    tenant,
+    jobIds,
+    maxBytesInStep,
+  ]);
+}
+
+/** null: none is stored. */
+export async function bodyOf(
+  database: Database,
+  { jobId, calls, excerpt, isPacked, packed }: Row,
+): Promise<Buffer | null> {
+  if (!isPacked) return excerpt === null ? null : Buffer.from(excerpt);
+  if (packed !== null) return unpackBody(packed);
+  const [long] = await database.query<{ body: Buffer }>(
+    'select body from sluice.answers where job_id = $1 and number = $2',
+    [jobId, calls],
+  );
+  return long === undefined ? null : unpackBody(long.body);
+}

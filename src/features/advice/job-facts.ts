@@ -7,6 +7,7 @@ export interface JobFacts {
   readonly batchId: string;
   readonly key: string;
   readonly upstream: string;
+  readonly queue: string;
   readonly state: JobState;
   readonly reason: string | null;
   /** Of its last call. */

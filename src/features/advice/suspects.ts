@@ -70,6 +70,6 @@ function proposeRule({ upstream, rule, rules_at, hasRule }: Suspects): Words {
   if (rules_at === null || hasRule)
     return say('A new judgement cannot change these jobs, so check their records at the API.');
   return say(
-    `If these responses are errors, add ${JSON.stringify(rule)} to ${rules_at} of the upstream ${upstream}. If they are harmless, add that rule with "then":"success". Then poll again.`,
+    `If these responses are errors, add ${JSON.stringify(rule)} to the field ${rules_at.slice(1)} with a PATCH of /admin/upstreams/${upstream}. If they are harmless, add that rule with "then":"success". Then poll again.`,
   );
 }

@@ -9,7 +9,7 @@ import { say, type Words } from './say.ts';
 
 const closings: Readonly<Record<Closed, string>> = {
   overtaken: 'overtaken by a later job of the same ordering key, so a retry is refused',
-  dismissed: 'dismissed without a success',
+  dismissed: 'dismissed without a success, so no step is left',
   erased: 'erased without a success',
   cancelled: 'cancelled on request',
   deleted: 'deleted without a receipt of a success, and is no longer kept',
@@ -23,13 +23,13 @@ const preparations: Readonly<Record<string, string>> = {
 };
 
 const testNewBatch = 'then poll and test the new batch, because this one keeps its advice';
-const notResent = 'This batch has not sent the duplicates of an earlier batch.';
+const notResent = 'This batch has not sent these items, because an earlier batch has their jobs.';
 const maxMessageLength = 160;
 
 export function describeStep(step: Step, job: JobFacts, scope: Scope): Words {
   const requests = requestsOf(step, job, scope);
   return say(
-    scope.isBehind && 'The oldest failure of an ordering key or FIFO lane comes first.',
+    scope.isBehind && 'The oldest failure of an ordering key or FIFO queue comes first.',
     scope.isBehind && scope.batchId !== job.batchId && `The advice of its batch ${job.batchId} may cover more jobs.`,
     describeAction(step, job, scope, requests),
     requests.giveUp && say('If you no longer want the call:', requests.giveUp),
@@ -69,7 +69,7 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
     case 'poll_again':
       return describePoll(job, scope, requests);
     case 'look_only':
-      return say(whatHappened(job, scope), warnings(job), describeLookup(job, requests));
+      return say(whatHappened(job, scope), warnings(job), forSomeOnly(scope, requests), describeLookup(job, requests));
     case 'search':
       return describeSearch(step.ifAbsent, job, scope, requests);
     case 'retry_pack':
@@ -85,6 +85,7 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
         whatHappened(job, scope),
         warnings(job),
         safeUntil(step.proof),
+        forSomeOnly(scope, requests),
         leadToSend(step, job, requests),
         howToSend(step, job, scope, requests),
       );
@@ -102,7 +103,7 @@ export function describeRetryOfAll(batchId: string, jobs: number, causes: number
 function describeJudgement({ succeedsIfJudged, status, upstream }: JobFacts): string {
   return succeedsIfJudged === 'now'
     ? `The definition of ${upstream} now counts that response as a success. Judge the stored responses again, which sends no call:`
-    : `A 2xx has probably taken effect, so do not retry. Add ${status} to success_statuses of ${upstream}. Then judge the stored responses again, which sends no call:`;
+    : `A 2xx has probably taken effect, so do not retry. Add ${status} to success_statuses with a PATCH of /admin/upstreams/${upstream}. Then judge the stored responses again, which sends no call:`;
 }
 
 function describePoll(job: JobFacts, scope: Scope, { act, ifFound }: Requests): Words {
@@ -125,9 +126,9 @@ function describeLookup(job: JobFacts, { act }: Requests): Words {
   const lead =
     act?.when === null
       ? 'Let'
-      : `${act?.when === 'cause_fixed' ? 'Once the cause is fixed' : 'If you still want that'}, let`;
+      : `${act?.when === 'cause_fixed' ? 'Once the cause is fixed' : 'If you still want the work done'}, let`;
   return say(
-    `A call may have taken effect. ${lead} Sluice look for each record, and send a call${act?.body.fresh_key ? ' under a new key' : ''} only if its record is surely absent:`,
+    `A call may have taken effect. ${lead} Sluice look for ${act?.idempotency_key === undefined ? 'each record' : `the record of ${JSON.stringify(job.key)}`}, and send a call${act?.body.fresh_key ? ' under a new key' : ''} only if its record is surely absent:`,
     act,
     // The replacement of a rejected job would be sent without a search.
     act?.when === 'cause_fixed' &&
@@ -145,12 +146,14 @@ function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: R
     scope.inDoubt > 1 && `${numberOfJobs(scope.inDoubt)} are in doubt, so decide one at a time.`,
     scope.inDoubt > 1 &&
       job.lacksLookups &&
-      `If these are creates, Sluice can search instead: give ${job.upstream} an entry of "lookups", and poll again.`,
+      `If these are creates, Sluice can search instead. Add "lookups" with "absent_after_s" to the upstream ${job.upstream}, as /docs/json describes, and poll again.`,
     isDuplicate(job, scope) && notResent,
     `Job ${job.jobId} (key ${JSON.stringify(job.key)}) ${isCorrection ? 'replaces a call that ' : ''}may have taken effect.`,
     isRedirect && `The rule {"status":${status},"then":"success"} declares a success.`,
     warnings(job),
     'Look for its record at the API, which may need ten minutes to finish.',
+    job.hasStoredError && 'The API replays a stored error for its key.',
+    job.state === 'held' && status !== null && status < 300 && `Its ${status} does not prove that nothing was stored.`,
     isCorrection && 'A receipt does not send the correction.',
     'If it is there:',
     requests.ifFound,
@@ -179,7 +182,7 @@ function whatHappened(job: JobFacts, scope: Scope): Words {
 function warnings(job: JobFacts): Words {
   return say(
     job.isPassed &&
-      'A later job of its FIFO lane or ordering key may have taken effect, and a retry would arrive after it. If both change one record, the retry writes the older value.',
+      `A later job of its FIFO queue or ordering key may have taken effect, and a retry would arrive after it. If both change one record, the retry writes the older value. /v1/jobs?queue=${job.queue}&upstream=${job.upstream} lists the newest jobs first.`,
     preparationFor(job),
   );
 }
@@ -187,6 +190,14 @@ function warnings(job: JobFacts): Words {
 function preparationFor({ isDefined, isUnreached, reason }: JobFacts): string | undefined {
   if (!isDefined) return 'Define the deleted upstream or queue again before any retry.';
   return preparations[reason ?? ''] ?? (isUnreached ? 'No call has arrived, so base_url may be wrong.' : undefined);
+}
+
+function forSomeOnly({ jobs }: Scope, { act }: Requests): string | false {
+  return (
+    jobs > 1 &&
+    act?.when === 'still_wanted' &&
+    'First dismiss each unwanted job at /v1/jobs/{job_id}/dismiss, and poll again.'
+  );
 }
 
 function safeUntil(proof: Proof): string | false {

@@ -52,10 +52,10 @@ const holdsBeforeCall: readonly string[] = ['missing_secret', 'unknown_account']
 /** null: there is no proof. @param upstream undefined: it is deleted */
 export function proveRepeat(job: EarlierCalls, upstream: Upstream | undefined): Proof | null {
   if (job.retryPolls) return { is: 'only_polls' };
-  const awaitsDecision = job.heldFor !== null && !holdsBeforeCall.includes(job.heldFor);
-  if (!job.isInDoubt && !job.hasCalls && !awaitsDecision) return { is: 'no_effect' };
+  const needsDecision = job.heldFor !== null && !holdsBeforeCall.includes(job.heldFor);
+  if (!job.isInDoubt && !job.hasCalls && !needsDecision) return { is: 'no_effect' };
   if (upstream === undefined) return null;
-  if (awaitsDecision) return proveSamePack(job, upstream);
+  if (needsDecision) return proveSamePack(job, upstream);
   if (job.unexplained.some(mayFollowEffect) || !allowsRepeat(job, upstream, false)) return null;
   if (job.isPackRepeatable && !job.supersede && !job.isEntryRepeatable) return null;
   if (!isUnsafeMethod(job.method) || job.supersede || job.isPackRepeatable) return { is: 'repeatable' };

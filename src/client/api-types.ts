@@ -5356,7 +5356,7 @@ export interface Upstream {
     probe_path?: string | null;
   } | null;
   /**
-   * For an API without idempotency keys. If a create may have taken effect, Sluice searches for its record instead of holding the job. The first entry that matches applies
+   * If a create may have taken effect, Sluice searches for its record instead of holding the job, and at a retry. The first entry that matches applies
    * @maxItems 50
    */
   lookups?: {
@@ -6063,7 +6063,7 @@ export interface UpstreamDefinitionInput {
     probe_path?: string | null;
   } | null;
   /**
-   * For an API without idempotency keys. If a create may have taken effect, Sluice searches for its record instead of holding the job. The first entry that matches applies
+   * If a create may have taken effect, Sluice searches for its record instead of holding the job, and at a retry. The first entry that matches applies
    * @maxItems 50
    */
   lookups?: {
@@ -6658,7 +6658,7 @@ export interface UpstreamPatchInput {
     /** In an outage, Sluice tests the API with a GET of this path, and so risks no job. Default: a job is the test */
     probe_path?: string | null;
   } | null;
-  /** For an API without idempotency keys. If a create may have taken effect, Sluice searches for its record instead of holding the job. The first entry that matches applies */
+  /** If a create may have taken effect, Sluice searches for its record instead of holding the job, and at a retry. The first entry that matches applies */
   lookups?:
     | {
         /** The method of the calls that create a record */

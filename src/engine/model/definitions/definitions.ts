@@ -271,7 +271,7 @@ export const upstreamSchema = z.strictObject({
     .overwrite(unlessUnused)
     .optional()
     .describe(
-      'For an API without idempotency keys. If a create may have taken effect, Sluice searches for its record instead of holding the job. The first entry that matches applies',
+      'If a create may have taken effect, Sluice searches for its record instead of holding the job, and at a retry. The first entry that matches applies',
     ),
   reconcile: reconcileSchema
     .nullable()

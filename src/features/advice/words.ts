@@ -24,6 +24,11 @@ const preparations: Readonly<Record<string, string>> = {
 
 const testNewBatch = 'then poll and test the new batch, because this one keeps its advice';
 const notResent = 'This batch has not sent these items, because an earlier batch has their jobs.';
+const exampleLookup = JSON.stringify({
+  lookups: [
+    { method: 'POST', path: '/orders', key: '/ref', get: '/orders?ref={key}', list: '/orders', absent_after_s: 600 },
+  ],
+});
 const maxMessageLength = 160;
 
 export function describeStep(step: Step, job: JobFacts, scope: Scope): Words {
@@ -146,14 +151,14 @@ function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: R
     scope.inDoubt > 1 && `${numberOfJobs(scope.inDoubt)} are in doubt, so decide one at a time.`,
     scope.inDoubt > 1 &&
       job.lacksLookups &&
-      `If these are creates, Sluice can search instead. Add "lookups" with "absent_after_s" to the upstream ${job.upstream}, as /docs/json describes, and poll again.`,
+      `If these are creates, Sluice can search instead. Adapt ${exampleLookup} for a PATCH of /admin/upstreams/${job.upstream}, which sends nothing, and poll again.`,
     isDuplicate(job, scope) && notResent,
     `Job ${job.jobId} (key ${JSON.stringify(job.key)}) ${isCorrection ? 'replaces a call that ' : ''}may have taken effect.`,
     isRedirect && `The rule {"status":${status},"then":"success"} declares a success.`,
     warnings(job),
-    'Look for its record at the API, which may need ten minutes to finish.',
     job.hasStoredError && 'The API replays a stored error for its key.',
     job.state === 'held' && status !== null && status < 300 && `Its ${status} does not prove that nothing was stored.`,
+    'Look for its record at the API, which may need ten minutes to finish.',
     isCorrection && 'A receipt does not send the correction.',
     'If it is there:',
     requests.ifFound,
@@ -182,7 +187,7 @@ function whatHappened(job: JobFacts, scope: Scope): Words {
 function warnings(job: JobFacts): Words {
   return say(
     job.isPassed &&
-      `A later job of its FIFO queue or ordering key may have taken effect, and a retry would arrive after it. If both change one record, the retry writes the older value. /v1/jobs?queue=${job.queue}&upstream=${job.upstream} lists the newest jobs first.`,
+      `A later job of its FIFO queue or ordering key may have taken effect, and a retry would arrive after it. If both change one record, the retry writes the older value. /v1/jobs?queue=${job.queue}&upstream=${job.upstream} lists the jobs, and /v1/jobs/{job_id} has the body of each.`,
     preparationFor(job),
   );
 }

@@ -10,12 +10,10 @@ const { connectionString } = await createTestDatabase(thisFile);
 const { url } = await startService(thisFile, { databaseUrl: connectionString, env: { SLUICE_ROLES: 'api' } });
 const viewport = { width: 1280, height: 800 };
 
-async function openReference(t) {
-  const visitor = await openBrowser(t, viewport);
-  await visitor.page.goto(`${url}/docs`);
-  await visitor.page.locator('.opblock').first().waitFor();
-  return visitor;
-}
+// Swagger UI takes seconds to read the document, so the tests share the page.
+const { page, errors, sees } = await openBrowser(thisFile, viewport);
+await page.goto(`${url}/docs`);
+await page.locator('.opblock').first().waitFor();
 
 /** The operations whose heading ends above `bottom`. */
 function listed(page, bottom = Number.MAX_SAFE_INTEGER) {
@@ -34,7 +32,6 @@ function listed(page, bottom = Number.MAX_SAFE_INTEGER) {
 }
 
 t.test('the first screen has the five requests and the body of a submission', async (t) => {
-  const { page, errors } = await openReference(t);
   t.same((await listed(page, viewport.height)).slice(0, 5), [
     'PUT /admin/upstreams/{name}',
     'PUT /admin/rate-limits/{name}',
@@ -50,10 +47,10 @@ t.test('the first screen has the five requests and the body of a submission', as
   const example = await submit.locator('.opblock-section-request-body pre').first().boundingBox();
   t.ok(example.y + example.height - (await submit.boundingBox()).y <= viewport.height, 'so does the operation');
   t.same(errors, []);
+  await submit.locator('.opblock-summary-control').click();
 });
 
 t.test('the search finds operations by method, path and summary', async (t) => {
-  const { page, sees } = await openReference(t);
   const all = await listed(page);
   const search = async (phrase) => {
     await page.getByRole('searchbox').fill(phrase);
@@ -68,7 +65,6 @@ t.test('the search finds operations by method, path and summary', async (t) => {
 });
 
 t.test('the examples declare an upstream and a limit, and submit a batch to them', async (t) => {
-  const { page } = await openReference(t);
   const tryOut = async (method, path) => {
     const operation = page.locator(`.opblock-${method}`, { has: page.locator(`[data-path="${path}"]`) }).first();
     await operation.locator('.opblock-summary-control').click();

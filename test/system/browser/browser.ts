@@ -41,7 +41,7 @@ export interface Visitor {
 export async function openBrowser(t: Test, viewport: { width: number; height: number }): Promise<Visitor> {
   const executablePath = findChromium();
   const sandbox = process.getuid?.() === 0 ? ['--no-sandbox'] : [];
-  const browser = await chromium.launch({ executablePath, args: [...quiet, ...sandbox] });
+  const browser = await chromium.launch({ executablePath, args: [...quiet, ...sandbox, '--disable-gpu'] });
   t.teardown(() => browser.close());
   const page = await browser.newPage({ viewport, timezoneId: timeZone });
   page.setDefaultTimeout(90_000);
@@ -100,9 +100,13 @@ const hasFocus = `([name, within]) => {
   return focused.textContent.trim() === name && place.textContent.includes(within);
 }`;
 
+/** The headless shell renders pages like Chromium, but starts no user interface. */
 function findChromium(): string {
   const folders = (process.env.PATH ?? '').split(delimiter);
-  const found = folders.map((folder) => `${folder}/chromium`).find((path) => existsSync(path));
-  if (found === undefined) throw new Error('there is no chromium on the PATH; on Debian: apt-get install chromium');
+  const found = ['chromium-headless-shell', 'chromium']
+    .flatMap((name) => folders.map((folder) => `${folder}/${name}`))
+    .find((path) => existsSync(path));
+  if (found === undefined)
+    throw new Error('there is no chromium on the PATH; on Debian: apt-get install chromium-headless-shell');
   return found;
 }

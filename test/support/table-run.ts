@@ -1,14 +1,15 @@
 /** `sluice run` without a service, in a folder of its own, against an API in this process. */
 import type { ChildProcess } from 'node:child_process';
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { findAccount } from '../../src/db/embedded/embedded-account.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { databaseProcessesIn } from './database-processes.ts';
 import { type Ended, startNode } from './program.ts';
 import { type SeenRequest, startRecordingApi } from './recording-api.ts';
 import type { Scope } from './scope.ts';
+import { makeServerHome } from './server-home.ts';
 
 export interface Call {
   /** The id of the row, from the path. */
@@ -32,6 +33,8 @@ export interface TableRun {
     args?: readonly string[],
     env?: Readonly<Record<string, string>>,
   ): { child: ChildProcess; ended: Promise<Ended> };
+  /** The arguments of that command after `run`, with full paths. */
+  readonly args: readonly string[];
   /** The lines of the output, without its header. */
   result(): string[];
   /** The pids of PostgreSQL servers and of initdb that work in the folder. */
@@ -40,9 +43,7 @@ export interface TableRun {
 
 /** @param program the path of `main.js` */
 export async function tableRun(t: Scope, program: string, respond = respondWithId): Promise<TableRun> {
-  const folder = mkdtempSync(join(tmpdir(), 'sluice-run-'));
-  // Under root, PostgreSQL runs as another user.
-  chmodSync(folder, 0o755);
+  const folder = await makeServerHome(await findAccount('/nowhere'));
   const calls: Call[] = [];
   const { url: origin } = await startRecordingApi(t, (response, request) => {
     const id = Number(request.url.split('/').at(-1));
@@ -54,7 +55,9 @@ export async function tableRun(t: Scope, program: string, respond = respondWithI
     for (const pid of databaseProcesses()) process.kill(pid, 'SIGQUIT');
     rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
   });
+  const target = ['--to', `PATCH ${origin}/customers/{id}`, '--add', 'new_id=/id'];
   return {
+    args: [join(folder, 'rows.csv'), ...target, '--out', join(folder, 'result.csv')],
     folder,
     origin,
     calls,
@@ -64,16 +67,7 @@ export async function tableRun(t: Scope, program: string, respond = respondWithI
       writeFileSync(join(folder, 'rows.csv'), `id,name\n${rows.join('')}`);
     },
     start(args = [], env = {}) {
-      const command = [
-        'run',
-        'rows.csv',
-        '--to',
-        `PATCH ${origin}/customers/{id}`,
-        '--add',
-        'new_id=/id',
-        '--out',
-        'result.csv',
-      ];
+      const command = ['run', 'rows.csv', ...target, '--out', 'result.csv'];
       return startIn(t, folder, [program, ...command, ...args], env);
     },
     result: () => readFileSync(join(folder, 'result.csv'), 'utf8').trimEnd().split('\n').slice(1),

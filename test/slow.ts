@@ -8,8 +8,8 @@ import t from 'tap';
 
 /** By the times that a run prints. A suite that is not listed starts first. */
 const longestFirst = [
-  'test/system/upgrade',
   'test/e2e/cli',
+  'test/system/upgrade',
   'test/system/real',
   'test/system/browser',
   'test/e2e/service',

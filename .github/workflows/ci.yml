@@ -14,7 +14,7 @@ permissions:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 120
     # As root on Debian, .ci/run installs the programs that it needs. Tests kill processes, and `--init` reaps their children.
     container:
       image: node:20-bookworm
@@ -30,19 +30,9 @@ jobs:
         with:
           init-shell: none
       - run: .ci/run
-
-  # Weekly, and for a release. `check` runs only the small size.
-  simulations:
-    if: github.event_name == 'schedule' || github.ref_type == 'tag'
-    runs-on: ubuntu-latest
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-      - uses: actions/setup-node@v7
-        with:
-          node-version: 20
-      - run: npm ci --no-audit --no-fund
-      - run: npm run test:simulations
+        env:
+          # The slow tests have their full size weekly, and for a release.
+          FULL_SIZE: ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && '1' || '0' }}
 
   # The upgrades and the tests with a database, on the newest minor version of each supported PostgreSQL and Node.
   versions:
@@ -128,7 +118,7 @@ jobs:
 
   tarball:
     if: github.ref_type == 'tag'
-    needs: [check, simulations, versions, audit, image]
+    needs: [check, versions, audit, image]
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:

@@ -1,11 +1,19 @@
 /**
- * The simulations have two sizes. CI runs the small one: a few fixed seeds, each seed that has found a fault, and short stories.
- * `npm run test:simulations` runs the full one.
+ * The slow tests have two sizes. CI runs the small one: a few fixed seeds, each seed that has found a fault, less data, and only
+ * some variants of a story. `npm run test:full` runs the full one.
  */
 const isFullSize = process.env.FULL_SIZE === '1';
 
 export function bySize<T>({ small, full }: { readonly small: T; readonly full: T }): T {
   return isFullSize ? full : small;
+}
+
+/** The options of a test that varies the story of another test. */
+export const inFullSize = bySize({ small: { skip: 'only in the full size' }, full: {} });
+
+/** The small size has only the first `count` cases. */
+export function sample<T>(count: number, cases: readonly T[]): readonly T[] {
+  return bySize({ small: cases.slice(0, count), full: cases });
 }
 
 export function seedsUpTo(last: number): number[] {

@@ -1,10 +1,12 @@
 /** A command's output is whole, however slowly it is read. Only a signal or a closed pipe cuts it. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import { builtFile } from '../../support/built.ts';
 import { inherited, startProgram } from '../../support/program.ts';
+import { sample } from '../../support/size.ts';
 
 const backlog = 2_000_000;
 
@@ -26,13 +28,13 @@ async function startBlocked(t: Test, args: readonly string[]) {
   return { child, code };
 }
 
-for (const [line, expectedCode] of [
+for (const [line, expectedCode] of sample(3, [
   ['presets stripe', 0],
   ['presets unknown', 1],
   ['--help', 0],
   ['serve --port many', 1],
   ['jobs retry --unknown', 2],
-] as const) {
+] as const)) {
   t.test(`a slow reader gets all output of \`sluice ${line}\``, async (t) => {
     const { child, code } = await startBlocked(t, line.split(' '));
     const [stdout, stderr] = await Promise.all([text(child.stdout!), text(child.stderr!)]);

@@ -6,6 +6,7 @@
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { type Claims, useClaims } from '../../support/claims.ts';
+import { bySize } from '../../support/size.ts';
 
 function claimText({ workerId }: Claims, slots: number): string {
   const request = { workerId, slots, bytes: 1_000_000, permitMs: 40, used: {}, prefetch: {}, memory: {} };
@@ -55,21 +56,20 @@ async function addClosed(store: Claims, tag: string, lanes: number, jobsEach: nu
   await store.database.query('analyze sluice.ready_jobs, sluice.lanes');
 }
 
-t.test(
-  'the claim touches about as many buffers with 200,000 jobs in 2,000 closed lanes as with 1,000 in 10',
-  async (t) => {
-    const store = await storeWithClosedLanes(t);
-    await addClosed(store, 'few', 10, 100);
-    const little = await buffersOfClaim(store, 32);
-    await addClosed(store, 'many', 1_990, 100);
-    const much = await buffersOfClaim(store, 32);
-    t.equal(little.rows, 29, '28 jobs, since a slot in eight is for other upstreams, and the summary');
-    t.equal(much.rows, 29);
-    const [waiting] = await store.database.query<{ n: number }>('select count(*)::int as n from sluice.ready_jobs');
-    t.ok(waiting!.n > 190_000, `${waiting!.n} jobs wait`);
-    t.ok(much.buffers <= 1.5 * little.buffers, `${little.buffers} buffers, then ${much.buffers}`);
-  },
-);
+const manyLanes = bySize({ small: 500, full: 2_000 });
+
+t.test(`the claim touches about as many buffers with ${manyLanes} closed lanes of 100 jobs as with 10`, async (t) => {
+  const store = await storeWithClosedLanes(t);
+  await addClosed(store, 'few', 10, 100);
+  const little = await buffersOfClaim(store, 32);
+  await addClosed(store, 'many', manyLanes - 10, 100);
+  const much = await buffersOfClaim(store, 32);
+  t.equal(little.rows, 29, '28 jobs, since a slot in eight is for other upstreams, and the summary');
+  t.equal(much.rows, 29);
+  const [waiting] = await store.database.query<{ n: number }>('select count(*)::int as n from sluice.ready_jobs');
+  t.ok(waiting!.n > 95 * manyLanes, `${waiting!.n} jobs wait`);
+  t.ok(much.buffers <= 1.5 * little.buffers, `${little.buffers} buffers, then ${much.buffers}`);
+});
 
 t.test('an idle claim that meets only closed lanes reads a bounded number of buffers', async (t) => {
   const store = await storeWithClosedLanes(t);

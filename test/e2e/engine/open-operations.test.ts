@@ -2,6 +2,7 @@
  * An open operation holds neither a slot of a worker nor a place under `max_in_flight`, and its polls get only the share of
  * their lane. Counted, not timed.
  */
+
 import t from 'tap';
 import { runAttempt } from '../../../src/engine/io/attempt/run-attempt.ts';
 import { settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
@@ -10,9 +11,10 @@ import { KnownUpstreams } from '../../../src/engine/worker/known-upstreams.ts';
 import { type Claims, coverAllBy, useClaims } from '../../support/claims.ts';
 import { testLogger } from '../../support/log.ts';
 import { accepted, following, task } from '../../support/operations.ts';
+import { bySize } from '../../support/size.ts';
 import { SteppedClock } from '../../support/stepped-clock.ts';
 
-const count = 10_000;
+const count = bySize({ small: 2_500, full: 10_000 });
 const slots = 250;
 const known = new KnownUpstreams();
 
@@ -34,7 +36,7 @@ async function drain(store: Claims): Promise<ClaimedJob[]> {
   return all;
 }
 
-t.test('beside 10,000 open operations', async (t) => {
+t.test(`beside ${count} open operations`, async (t) => {
   const store = await useClaims(t, { fresh: true, max: 1 });
   await store.putUpstream('api', following({ every_s: 3600, for_s: 86_400 }));
   await store.putLimit('calls', { limit: 2 * count, per: 3600, max_in_flight: slots, upstreams: ['api'] });

@@ -1,7 +1,8 @@
 /**
- * `node test/e2e/package/check.js [--git] [TARBALL]`: installs the package into an empty folder, as a user does, and runs it on each
+ * `node test/e2e/package/check.js [--git] [--quick] [TARBALL]`: installs the package into an empty folder, as a user does, and runs it on each
  * supported version of Node. The npm package `node` has these versions. Without a tarball it runs `npm pack`.
- * `--git` also installs the last commit from a git URL, for which npm installs all development packages.
+ * `--quick` uses only the running version. `--git` also installs the last commit from a git URL, for which npm installs
+ * all development packages.
  */
 import assert from 'node:assert/strict';
 import { execFile, execFileSync } from 'node:child_process';
@@ -23,10 +24,13 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
 import { runSluice, runTable } from './run-table.js';
 
-const versions = [20, 22, 24];
 const maxBytes = 2_500_000;
 
-const { values, positionals } = parseArgs({ options: { git: { type: 'boolean' } }, allowPositionals: true });
+const { values, positionals } = parseArgs({
+  options: { git: { type: 'boolean' }, quick: { type: 'boolean' } },
+  allowPositionals: true,
+});
+const versions = values.quick ? [Number.parseInt(process.versions.node, 10)] : [20, 22, 24];
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 /** Each install has a folder of its own in here. None is inside another, because Node looks for packages in parent folders. */
 const home = mkdtempSync(join(tmpdir(), 'sluice-package-'));
@@ -45,10 +49,9 @@ try {
   await run(programIn(folder), ['presets', 'stripe'], { cwd: folder });
   await compileUser(folder);
   const nodes = await Promise.all(versions.map(findNode));
-  const [node20, node22] = nodes;
   await Promise.all([
     runUser(folder, nodes),
-    checkInstall(folder, [node20, node22]),
+    checkInstall(folder, nodes.slice(0, 2)),
     installOnServer(),
     packWithoutCompiler(),
   ]);

@@ -2,8 +2,13 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
+import { bySize } from '../../support/size.ts';
 
-t.test('the packed package installs, and runs on each supported version of Node', async (t) => {
-  const { stdout } = await promisify(execFile)(process.execPath, [fileURLToPath(new URL('check.js', import.meta.url))]);
+t.test('the packed package installs and runs', async (t) => {
+  const script = fileURLToPath(new URL('check.js', import.meta.url));
+  const { stdout } = await promisify(execFile)(
+    process.execPath,
+    bySize({ small: [script, '--quick'], full: [script] }),
+  );
   t.match(stdout, /^The package has \d+ kB$/m);
 });

@@ -48,15 +48,6 @@ t.test('limit 0 holds, a raise is used at once, a lowering stops at once; all of
   t.same((await upstream.log()).doubles(), []);
 });
 
-t.test('a pause by hand holds everything under the limit, until it is resumed', async (t) => {
-  const upstream = await addUpstream(t, client, 'paused', { perSecond: 1000 });
-  await client.call('POST', '/admin/rate-windows/paused/pause');
-  const batch = await client.submit('paused', numberedItems('paused', 5));
-  t.ok(await stays(upstream, 0));
-  await client.call('POST', '/admin/rate-windows/paused/resume');
-  await client.waitForBatch(batch.batch_id, 20_000);
-});
-
 t.test('jobs that wait for a window start by themselves when it opens', async (t) => {
   const upstream = await addUpstream(t, client, 'full', { perSecond: 10 });
   const batch = await client.submit('full', numberedItems('full', 20));

@@ -2,6 +2,7 @@
  * No request and no answer of an upstream stops the service or takes much of its memory, however it is made. What counts is the
  * time that the main thread computes without a break: on a busy machine it stays the same.
  */
+
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -10,10 +11,11 @@ import t from 'tap';
 import { systemClock } from '../../../src/system/clock.ts';
 import type { PeerMessage } from '../../support/hostile-peer.ts';
 import { useIntake } from '../../support/intake.ts';
+import { bySize } from '../../support/size.ts';
 import { startWorker } from '../../support/worker.ts';
 
 const long = process.env.FUZZ_RUNS !== undefined;
-const runs = long ? Number(process.env.FUZZ_RUNS) * 4 : 100;
+const runs = long ? Number(process.env.FUZZ_RUNS) * 4 : bySize({ small: 40, full: 100 });
 const seed = Number(process.env.FUZZ_SEED ?? 1);
 const largestBytes = long ? 16 * 1_048_576 : 1_048_576;
 /** A short run has no time to warm up the code, and runs beside other tests. */

@@ -3,6 +3,7 @@
  * docs/guides/following.md, its index must agree with the state of each job, also if replicas are killed between and during polls.
  * A proxy records the calls and delays some responses, but changes none.
  */
+
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
@@ -15,6 +16,7 @@ import { eventually, hangMs } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
 import { startProgram } from '../../support/program.ts';
 import { curlRequest, shellCommands } from '../../support/shell-commands.ts';
+import { bySize } from '../../support/size.ts';
 import { Stage } from '../../support/stage.ts';
 import { tableRun } from '../../support/table-run.ts';
 import { startRealServer } from './real-server.ts';
@@ -25,6 +27,7 @@ const headers = { 'content-type': 'application/json' };
 const isGood = (id) => !id.includes(' ');
 const makeIds = (count, bad) =>
   Array.from({ length: count }, (_, at) => `p${at % (count / bad) === 7 ? ' ' : '-'}${at}`);
+const singleIds = bySize({ small: makeIds(60, 6), full: makeIds(200, 20) });
 
 function commandUnder(heading, searchUrl) {
   const [{ words }] = shellCommands(fences(section(guide, heading))[0].text);
@@ -74,7 +77,7 @@ async function startProxy(t, searchUrl) {
 async function setup(t, headings) {
   // The first use of follow takes the database over.
   const stage = new Stage(t, await createTestDatabase(t, { fresh: true }));
-  const [search] = await Promise.all([startMeilisearch(t), stage.scaleTo(3)]);
+  const [search] = await Promise.all([startMeilisearch(t), stage.scaleTo(bySize({ small: 2, full: 3 }))]);
   const proxy = await startProxy(t, search.url);
   const requests = headings.map((heading) => curlRequest(commandUnder(heading, proxy.url), new Map()));
   const patience = { ...requests[0], method: 'PATCH', body: JSON.stringify({ timeout_ms: hangMs }) };
@@ -130,7 +133,7 @@ async function runWithKills(t, { stage, proxy }, ids) {
 }
 
 for (const [title, ids, headings, largestCall] of [
-  ['of 200 documents, the 20 bad ones fail', makeIds(200, 20), [], 1],
+  ['of single documents, each tenth is bad and fails', singleIds, [], 1],
   [
     'of 1,000 documents in packs, only the 5 bad ones fail',
     makeIds(1000, 5),
@@ -173,9 +176,9 @@ for (const [title, ids, headings, largestCall] of [
   });
 }
 
-t.test('`sluice run` with 20 bad rows exits with 1, and its table agrees with the index', async (t) => {
+t.test('`sluice run` with bad rows exits with 1, and its table agrees with the index', async (t) => {
   const [search, run] = await Promise.all([startMeilisearch(t), tableRun(t, builtFile('main.js'))]);
-  const ids = makeIds(200, 20);
+  const ids = singleIds;
   writeFileSync(join(run.folder, 'products.csv'), `id,name\n${ids.map((id) => `${id},Kettle\n`).join('')}`);
   const args = commandUnder('## Send a table', search.url).slice(2);
   const { code, stderr } = await startProgram(t, args, { cwd: run.folder }).ended;

@@ -2,10 +2,12 @@
  * Sluice at real middlewares for idempotency keys, behind a gateway that gives up before a slow call ends. The API's writes are the
  * judge. On a busy machine any call can outlast the gateway, so no test expects a certain number of 504s.
  */
+
 import t from 'tap';
 import { waitFor } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { hangMs } from '../../support/eventually.ts';
+import { bySize } from '../../support/size.ts';
 import { Stage } from '../../support/stage.ts';
 import { thisFile } from '../../support/this-file.ts';
 import { type Contact, type Fault, moments, startContactsApi } from './contacts-api.ts';
@@ -114,7 +116,7 @@ for (const [name, middleware, storesErrors] of [
     await checkConflicts(t, api);
   });
 
-  for (const supersede of [false, true]) {
+  for (const supersede of bySize({ small: [storesErrors], full: [false, true] })) {
     t.test(`${name}: with supersede ${supersede}, 50 records end with the last of four updates`, async (t) => {
       const plans = ['lead', 'free', 'trial', 'paid'];
       // Three of ten contacts have a slow update: the first, the second or the third.

@@ -2,6 +2,7 @@
  * CouchDB has no idempotency keys: each POST stores a document under a new id. A proxy loses requests and responses, and replicas
  * are killed during their calls. With a view as the lookup, CouchDB must end with each order once, and no person is needed.
  */
+
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
@@ -9,9 +10,10 @@ import { startCouchDb } from '../../support/couchdb.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually, hangMs } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
+import { bySize } from '../../support/size.ts';
 import { Stage } from '../../support/stage.ts';
 
-const kills = 3;
+const kills = bySize({ small: 1, full: 3 });
 const ordersPerKill = 60;
 const lookup = {
   method: 'POST',
@@ -72,7 +74,7 @@ async function startProxy(t, couchUrl) {
 
 async function setup(t) {
   const stage = new Stage(t, await createTestDatabase(t));
-  const [couch] = await Promise.all([startCouchDb(t), stage.scaleTo(3)]);
+  const [couch] = await Promise.all([startCouchDb(t), stage.scaleTo(bySize({ small: 2, full: 3 }))]);
   await couch.createDatabase('orders');
   const views = { by_reference: { map: 'function (doc) { emit(doc.reference, null); }' } };
   await couch.send('PUT', '/orders/_design/orders', { views });

@@ -2,6 +2,7 @@
  * Sixty jobs change one record, which the API locks while it handles a call. It refuses the other calls with a response from the
  * preset's cases. Claims, decisions and settles are real, and the test moves the clock of the database.
  */
+
 import t, { type Test } from 'tap';
 import { decideSettlement } from '../../../src/engine/decisions/outcome/settle.ts';
 import { toRow } from '../../../src/engine/io/attempt/attempt-row.ts';
@@ -10,6 +11,7 @@ import type { ClaimedJob, JobAt } from '../../../src/engine/model/jobs/job.ts';
 import { definitionsOf } from '../../support/api-presets.ts';
 import { useClaims } from '../../support/claims.ts';
 import { answerOf, type PresetCase, presetCases } from '../../support/preset-cases.ts';
+import { sample } from '../../support/size.ts';
 
 const count = 60;
 const slots = 32;
@@ -41,13 +43,13 @@ const otherConflicts = [
 const cases = presetCases();
 const caseOf = (preset: string, when: string) => cases.find((each) => each.preset === preset && each.when === when)!;
 
-for (const [preset, when] of shortLocks) {
+for (const [preset, when] of sample(2, shortLocks)) {
   t.test(`${preset}: after ${when}, every change arrives`, async (t) => {
     t.equal(await countChanges(t, caseOf(preset, when), { usesPreset: true }), count);
   });
 }
 
-for (const [preset, when] of otherConflicts) {
+for (const [preset, when] of sample(1, otherConflicts)) {
   t.test(`${preset}: after ${when}, no fewer changes arrive than without the preset`, async (t) => {
     const plain = await countChanges(t, caseOf(preset, when), { usesPreset: false });
     const changes = await countChanges(t, caseOf(preset, when), { usesPreset: true });

@@ -2,6 +2,7 @@
  * Migrations run beside two busy replicas of the previous release, whose transactions lock the tables in different orders.
  * `MIGRATIONS=20` runs more of them. The output has their times.
  */
+
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -15,10 +16,11 @@ import { eventually, hangMs } from '../../support/eventually.ts';
 import { useInstalledPostgres } from '../../support/installed-postgres.ts';
 import { testLogger } from '../../support/log.ts';
 import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
+import { bySize } from '../../support/size.ts';
 import { Stage } from '../../support/stage.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
-const migrations = Number(process.env.MIGRATIONS ?? 4);
+const migrations = Number(process.env.MIGRATIONS ?? bySize({ small: 2, full: 4 }));
 
 t.test(
   'migrations beside busy replicas cause no deadlock, and no request fails',

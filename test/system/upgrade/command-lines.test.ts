@@ -1,4 +1,5 @@
 /** The command line of each release works with this service. */
+
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
@@ -7,14 +8,15 @@ import { numberedItems } from '../../support/client.ts';
 import { startFleet } from '../../support/fleet.ts';
 import { expectError } from '../../support/log.ts';
 import { startNode } from '../../support/program.ts';
-import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
+import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
 import { releases } from '../../support/releases/recordings.ts';
+import { bySize } from '../../support/size.ts';
 
 t.test('`submit --wait` ends with 0 after successes, and with 5 after a stop', async (t) => {
   expectError(t, /their lane stops/);
   const rules = [{ path: '/refused', answer: { status: 401 } }];
   const { client, upstream } = await startFleet(t, { upstream: { rules } });
-  for (const release of releases) {
+  for (const release of bySize({ small: [releases[0], previousVersion], full: [...releases] })) {
     await t.test(release, needsCommit(release), async (t) => {
       const main = releaseFile(release, 'dist/main.js');
       // A build blocks this process. Within two turns, it sees that the service has closed its idle connection.

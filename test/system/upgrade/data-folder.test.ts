@@ -1,4 +1,5 @@
 /** `sluice run` without a service continues in the data folder of the previous release, and reads its results. */
+
 import { join } from 'node:path';
 import t from 'tap';
 import { builtFile } from '../../support/built.ts';
@@ -7,6 +8,7 @@ import { pathOf } from '../../support/player/play.ts';
 import { kinds } from '../../support/player/scenario.ts';
 import { readSheet, writeSheet } from '../../support/player/sheet.ts';
 import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
+import { sample } from '../../support/size.ts';
 import { startIn, tableRun } from '../../support/table-run.ts';
 
 t.test('after an upgrade, a table sends only its corrected row', needsCommit(previousVersion), async (t) => {
@@ -24,7 +26,8 @@ t.test('after an upgrade, a table sends only its corrected row', needsCommit(pre
 
   const tables = [];
   // A PUT with an unknown outcome is repeated, so it leaves no held row.
-  for (const [name, kind] of Object.entries(kinds).filter(([, { method }]) => method !== 'PUT')) {
+  const holdingKinds = Object.entries(kinds).filter(([, { method }]) => method !== 'PUT');
+  for (const [name, kind] of sample(1, holdingKinds)) {
     const [input, result] = ['contacts', 'result'].map((file) => join(folder, `${file}${tables.length}.csv`));
     const table = { name, kind, input, result, api: await startModelApi(t) };
     await writeSheet(input, { columns: ['id', 'name', 'tier'], rows });

@@ -5,6 +5,7 @@
  * are used. From the previous release, all replicas also go back, before a second upgrade.
  * The logs of the upstreams show what became of each job.
  */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
@@ -22,6 +23,7 @@ import { expectError } from '../../support/log.ts';
 import { all, openScene, useClient, useCommandLine } from '../../support/releases/old-programs.ts';
 import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
 import { hasQuestions } from '../../support/releases/recordings.ts';
+import { inFullSize, sample } from '../../support/size.ts';
 import { type Member, Stage } from '../../support/stage.ts';
 import { type RequestLog, type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
 import { type Rollout, readVersion, startTroubledWork } from './troubled-work.ts';
@@ -34,7 +36,7 @@ const earlierVersion = 'b7740265';
 const newestFeatures = [{ key_format: 'uuid' }, { rules: [{ method: 'DELETE', status: 404, then: 'success' }] }];
 const takenOver = /a newer version of Sluice has taken over the database/;
 
-for (const release of [previousVersion, earlierVersion]) {
+for (const release of sample(1, [previousVersion, earlierVersion])) {
   const goesBack = release === previousVersion;
   const name = `a rolling upgrade from ${release}${goesBack ? ' and back' : ''} loses no job and repeats no effect`;
   t.test(name, needsCommit(release), async (t) => {
@@ -110,7 +112,7 @@ for (const release of [previousVersion, earlierVersion]) {
 
 t.test(
   `a takeover from ${refusedVersion} loses no job and repeats no effect`,
-  needsCommit(refusedVersion),
+  { ...needsCommit(refusedVersion), ...inFullSize },
   async (t) => {
     const { old, stage, first, others, logs, isTakenOver, stop } = await setup(t, refusedVersion);
     const work = await startWork(t, stage);

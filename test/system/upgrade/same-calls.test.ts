@@ -1,4 +1,5 @@
 /** Without strict mode, a script and a config file with every fault that strict mode refuses do what they did before. */
+
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t, { type Test } from 'tap';
@@ -8,6 +9,7 @@ import { eventually } from '../../support/eventually.ts';
 import { startNode } from '../../support/program.ts';
 import { sendJson, startRecordingApi } from '../../support/recording-api.ts';
 import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
+import { inFullSize } from '../../support/size.ts';
 import { Stage } from '../../support/stage.ts';
 
 const statuses = { '/good': 201, '/invalid': 422, '/lost': 502 };
@@ -78,5 +80,7 @@ t.test('released programs send the same calls and get the same exit codes', need
   await t.test('with the programs of this version', async (t) =>
     t.strictSame(await runScript(t, [now], now), expected),
   );
-  await t.test('at both versions', async (t) => t.strictSame(await runScript(t, [now, old], old), expected));
+  await t.test('at both versions', inFullSize, async (t) =>
+    t.strictSame(await runScript(t, [now, old], old), expected),
+  );
 });

@@ -2,6 +2,7 @@
  * This version opens what each release has stored, recognises its items, and finishes its work. Servers differ in the changes that
  * they allow, so it runs on the embedded PostgreSQL and on Debian's, or else on the server in TEST_DATABASE_URL.
  */
+
 import t, { type Test } from 'tap';
 import { type BatchAnswer, type Job, numberedItems, TestClient } from '../../support/client.ts';
 import { createEmptyDatabase } from '../../support/database.ts';
@@ -18,6 +19,7 @@ import { needsCommit, releaseFile } from '../../support/releases/previous-versio
 import { adminKey, hasFormat3, hasQuestions, releases } from '../../support/releases/recordings.ts';
 import { restore } from '../../support/releases/restore.ts';
 import { startService } from '../../support/service.ts';
+import { bySize } from '../../support/size.ts';
 import { thisFile } from '../../support/this-file.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
@@ -47,8 +49,8 @@ for (const release of releases) {
   t.test(`a database of ${release}`, needsCommit(release), async (t) => {
     const main = releaseFile(release, 'dist/main.js');
     const urls = new Map<string, string>();
-    // The upgrade from 1.0.0 runs all later migrations on both servers, so one is enough for later releases.
-    if (!debian || releases.indexOf(release) <= releases.indexOf('eb8b65f')) {
+    // The upgrade from one release runs all later migrations on both servers, so one server is enough for later releases.
+    if (!debian || releases.indexOf(release) <= bySize({ small: 0, full: releases.indexOf('eb8b65f') })) {
       urls.set('the server of the tests', (await createEmptyDatabase(t)).connectionString);
     }
     if (debian) {

@@ -3,6 +3,7 @@
  * may allow only what docs/reference/live-calls.md and docs/internals/gateway.md list.
  * `FUZZ_SEED=2 FUZZ_RUNS=1000` draws other and more calls.
  */
+
 import { once } from 'node:events';
 import { Agent, type IncomingMessage, type OutgoingMessage, type ServerResponse, request as send } from 'node:http';
 import fc from 'fast-check';
@@ -11,10 +12,11 @@ import { systemClock } from '../../../../src/system/clock.ts';
 import { sha256 } from '../../../../src/system/sha256.ts';
 import { useComposedService } from '../../../support/composed-service.ts';
 import { startRecordingApi } from '../../../support/recording-api.ts';
+import { bySize } from '../../../support/size.ts';
 import { type DrawnCall, drawnCall, encoders } from './drawn-calls.ts';
 
 const seed = Number(process.env.FUZZ_SEED ?? 1);
-const numRuns = Number(process.env.FUZZ_RUNS ?? 150);
+const numRuns = Number(process.env.FUZZ_RUNS ?? bySize({ small: 60, full: 150 }));
 const secret = 'a-secret-of-the-api';
 const hopByHop = ['connection', 'keep-alive', 'transfer-encoding'];
 

@@ -2,6 +2,7 @@
  * What a request to the API costs does not grow with the store, even if its plan was made while the store was new. A session keeps
  * the plan of a prepared statement until the next statistics arrive. Judged by the rows that are read of each table.
  */
+
 import { deflateRawSync } from 'node:zlib';
 import t, { type Test } from 'tap';
 import { createTestApp } from '../../../support/app.ts';
@@ -9,6 +10,7 @@ import { heldUnknown, useClaims } from '../../../support/claims.ts';
 import type { BatchAnswer } from '../../../support/client.ts';
 import { defaults } from '../../../support/intake.ts';
 import { forgetDeadRows, readsOver } from '../../../support/rows-read.ts';
+import { sample } from '../../../support/size.ts';
 
 /** Items of the batch that is read. */
 const some = 20;
@@ -97,7 +99,7 @@ async function newStore(t: Test) {
   };
 }
 
-for (const statistics of ['none', 'of empty tables', 'of a few rows']) {
+for (const statistics of sample(2, ['of empty tables', 'of a few rows', 'none'])) {
   t.test(`reads that were planned in a new store read few rows of a full one; statistics: ${statistics}`, async (t) => {
     const store = await newStore(t);
     if (statistics === 'of empty tables') await store.database.query('analyze');

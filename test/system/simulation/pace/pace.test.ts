@@ -1,5 +1,7 @@
 /** The pace against models of rate limiters, through the SQL and in simulated time. `pace-rule.test.ts` has more limiters. */
+
 import t from 'tap';
+import { sample } from '../../../support/size.ts';
 import { concurrencyLimit, fixedWindow, type Limiter, leakyBucket } from '../limiters.ts';
 import { holds, runPaced } from './paced-run.ts';
 
@@ -11,7 +13,7 @@ const limiters = {
   'a limit on concurrency': () => concurrencyLimit(0.25),
 };
 
-for (const [name, make] of Object.entries(limiters)) {
+for (const [name, make] of sample(1, Object.entries(limiters))) {
   t.test(`without a limit, the pace finds the quota of ${name}`, async (t) => {
     holds(t, (await runPaced(t, { limiter: make(), quota, seconds: 35 }))(15, 35), 16.5, 0.05);
   });

@@ -1,7 +1,8 @@
 /** With `for_s`, bad jobs live for a day. They must cost the good jobs nothing, and still get their own chances. */
+
 import t from 'tap';
 import { useClaims } from '../../../support/claims.ts';
-import { bySize, seedsUpTo } from '../../../support/size.ts';
+import { bySize, inFullSize, sample, seedsUpTo } from '../../../support/size.ts';
 import { thisFile } from '../../../support/this-file.ts';
 import { countJobs, findComplaints } from './judge.ts';
 import * as cases from './patience-cases.ts';
@@ -28,21 +29,23 @@ t.test('the judge finds a late good job, a long wait, an early end and a straggl
   t.match(findNeglect({ ...healed, jobs: [{ ...first!, state: 'failed' }] }).join(), /^bad job 0 has its last call/);
 });
 
-for (const [name, scenario] of Object.entries({
+const badJobs = {
+  'bad records in packs delay no good job': cases.badRecordsInPacks,
+  'the bad jobs of one shop arrive all day, and delay no job of the nine others': cases.brokenShop(1430),
   'six bad records under 1,000 calls a day delay none of 300 good jobs': cases.sixBadRecords,
   'a bad record in each of ten accounts leaves their shared quota to the good jobs': cases.badRecordInEachAccount,
   'three dead endpoints leave the shared quota to the healthy ones': cases.dyingEndpoints,
-  'the bad jobs of one shop arrive all day, and delay no job of the nine others': cases.brokenShop(1430),
-  'bad records in packs delay no good job': cases.badRecordsInPacks,
   'bad records with calls of 20 s delay only their own ordering keys': cases.slowOrderedRecords,
-})) {
+};
+for (const [name, scenario] of sample(2, Object.entries(badJobs))) {
   t.test(name, async (t) => t.strictSame(await judgePatience(store, await run(scenario)), []));
 }
 
-for (const [name, scenario] of Object.entries({
+const healing = {
   'if one of four bad records succeeds after ten hours, the others follow quickly': cases.healingRecords,
   'records that heal half an hour before their time is up succeed': cases.healingInLastHour,
-})) {
+};
+for (const [name, scenario] of sample(1, Object.entries(healing))) {
   t.test(name, async (t) => {
     const result = await run(scenario);
     t.strictSame(await judgePatience(store, result), []);
@@ -55,7 +58,7 @@ t.test('in drawn stories, bad jobs delay no good one', async (t) => {
     t.strictSame(await judgePatience(store, await run(drawPatience(seed))), [], `seed ${seed}`);
 });
 
-t.test('beside a broken path, 95 % of the good jobs leave within 5 s', async (t) => {
+t.test('beside a broken path, 95 % of the good jobs leave within 5 s', inFullSize, async (t) => {
   // The whole hour takes thousands of calls.
   const scenario = {
     ...cases.brokenPath,
@@ -135,7 +138,7 @@ t.test('after 22 hours of 503 under 1,000 calls a day, all jobs end within 20 mi
   t.ok(lateS < 1200, `${lateS} s`);
 });
 
-for (const method of ['GET', 'PUT'] as const) {
+for (const method of sample(1, ['PUT', 'GET'] as const)) {
   t.test(`with for_s of three days, a ${method} without keys outlasts 30 hours of 500`, async (t) => {
     t.equal((await run(cases.thirtyHoursWithoutKeys(method))).jobs[0]!.state, 'succeeded');
   });

@@ -34,6 +34,8 @@ export interface JobFacts {
   readonly lacksLookups?: boolean;
   /** Since a person's last retry, a lookup has proven an absence, and the next call has not succeeded either. */
   readonly hasFailedAfterAbsence: boolean;
+  /** Since a person's last retry, the present lookup has had an unclear result. */
+  readonly hasFailedAfterUnclear?: boolean;
   /** When a new judgement would make it succeed. `once_listed`: its 2xx must be in `success_statuses` first. */
   readonly succeedsIfJudged: 'now' | 'once_listed' | null;
   /** A later job of its order may take effect before its retry (sql/reports/passed-jobs.sql). */

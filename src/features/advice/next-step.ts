@@ -66,7 +66,8 @@ function withProof({ proof, isInDoubt }: JobFacts, send: Send): Step | null {
 
 function searchFirst(job: JobFacts, ifAbsent: Send): Step {
   // No lookup can submit a new item. But the first absence may allow a fresh key instead.
-  const needsNewItem = isNewItem(ifAbsent) && job.hasFailedAfterAbsence;
+  // Another unclear lookup would only hold the job, whose next step would be the retry that has just failed.
+  const needsNewItem = isNewItem(ifAbsent) && (job.hasFailedAfterAbsence || job.hasFailedAfterUnclear);
   if (job.isSearchable && !needsNewItem) return { is: 'look_only', ifAbsent };
   const takesReceipt = job.keyOwner === job.jobId && (job.isInDoubt || job.state === 'held');
   return { is: 'search', ifFound: takesReceipt ? 'receipt' : 'dismiss', ifAbsent };

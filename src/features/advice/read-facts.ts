@@ -60,6 +60,9 @@ const factsText = `
          api.definition ? 'lookups' and not ${fn}.is_left_undecided(job.id, api.lookups_changed_at) as "mayLookUp",
          exists (select from sluice.reconciliations q
                   where q.job_id = job.id and q.verdict = 'absent' and q.at > job.retried_at) as "hasFailedAfterAbsence",
+         exists (select from sluice.reconciliations q
+                  where q.job_id = job.id and q.verdict = 'unclear' and job.retried_at is not null
+                    and q.started_at > greatest(job.retried_at, api.lookups_changed_at)) as "hasFailedAfterUnclear",
          call.status is not null and api.updated_at > call.started_at as "hasNewDefinition",
          job.sealed_pack is not null and ${fn}.is_pack_held_whole(job.id) as "isPackWhole",
          job.method = 'POST' and not api.definition ? 'lookups' as "lacksLookups",

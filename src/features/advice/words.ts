@@ -48,10 +48,11 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
     case 'none': {
       const doubt = job.isInDoubt && step.why !== 'deleted' && 'A call may have taken effect.';
       const who = scope.jobs > 1 ? `${numberOfJobs(scope.jobs)} were` : `Job ${last.jobId} was`;
+      const blocks = job.state === 'held' && 'A held job blocks its batch and a FIFO lane until you cancel it.';
       return say(
         `${who} ${closings[step.why]}.`,
         doubt,
-        act && say('A held job blocks its key until you end it:', act),
+        act ? say('A held job blocks its key until you end it:', act) : blocks,
       );
     }
     case 'see_replacement':

@@ -70,12 +70,12 @@ async function repair(t, api, batchId: string, count: number) {
   for (const { job_id, number, state } of await finalAnswers(batchId)) {
     if (state === 'succeeded') continue;
     const job = await client.getJob(job_id);
-    const { advice } = groups.find(({ reason, status }) => reason === job.reason && status === job.response?.status);
+    const group = groups.find(({ reason, status }) => reason === job.reason && status === job.response?.status);
     const record = job.in_doubt && (await api.writes()).find((written) => written.number === number);
     if (record) await client.putReceipt(job.idempotency_key, { status: 200, body: record });
     else if (job.response?.status === 422) {
       batches.push(await api.submit([{ number, plan: 'trial' }], { replaces: job.idempotency_key }));
-    } else await client.retryJob(job.job_id, { freshKey: advice.includes('fresh_key') });
+    } else await client.retryJob(job.job_id, { freshKey: group.advised_requests.some(({ body }) => body.fresh_key) });
   }
   const conditions = await Promise.all(batches.map(finalCondition));
   t.strictSame([...new Set(conditions)], ['completed'], 'the repair completes the batch and its replacements');

@@ -116,30 +116,33 @@ export class Person {
     if (this.#scenario.repairs) await this.#repair(atS, note);
     for (const seen of await this.list(atS, undefined, '&state=held')) {
       const { tenant, job, job_id, reason } = seen;
-      const { state, pack, waiting_on } = await send(tenant, 'GET', `/v1/jobs/${job_id}/explain`);
+      const explained = await send(tenant, 'GET', `/v1/jobs/${job_id}/explain`);
+      const { state, pack, step, advice, step_job_id = job_id } = explained;
       if (state !== 'held') continue;
-      const advice = pack ?? waiting_on[0].detail;
+      // If the step is for an earlier job, the records decide about this one.
+      const requests = step_job_id === job_id ? (explained.advised_requests ?? []) : [];
+      const retry = requests.find(({ path }) => /(retry|redrive)$/.test(path));
       const retries = this.#retries.get(job_id) ?? 0;
-      const [, path, redrive] = /POST (\S+) with (\{.*\})/.exec(advice) ?? [];
-      const looks = redrive || retries > 0 || (/record/.test(advice) && !/does not repeat the call/.test(advice));
+      const redrive = retry?.body.filter?.pack_id;
+      const looks = redrive || retries > 0 || retry === undefined || step === 'search';
       const hasRecord = looks && this.#hasRecord(job);
       const givesUp = retries >= (reason === 'operation_unknown' ? 1 : maxRetries);
       const does =
         redrive && !this.#redrives.has(redrive) ? 'redrive' : hasRecord ? 'receipt' : givesUp ? 'cancel' : 'retry';
       note(`${describe(seen)}: ${does}, after the advice: ${advice}`);
       if (does === 'redrive') {
-        this.#redrives.add(redrive!);
-        await send(tenant, 'POST', path!, JSON.parse(redrive!));
+        this.#redrives.add(redrive);
+        await send(tenant, 'POST', retry.path, retry.body);
       } else if (does === 'receipt') {
         await this.#putReceipt(seen);
       } else {
-        await this.#correctPacks(advice, atS);
+        await this.#correctPacks(pack ?? '', atS);
         this.#retries.set(job_id, retries + 1);
-        const by = does === 'retry' && /fresh_key/.test(advice) ? 'fresh_key' : undefined;
+        const body = does === 'retry' && !redrive ? (retry?.body ?? {}) : {};
+        const by = body.fresh_key ? 'fresh_key' : undefined;
         this.deeds.push({ does, by, seen, isNamed: false });
-        const body = by ? { fresh_key: true } : {};
         const { job_id: isDone } = await send(tenant, 'POST', `/v1/jobs/${job_id}/${does}`, body, [409]);
-        if (!isDone || /one at a time/.test(advice)) return true;
+        if (!isDone || /one job may be the cause/.test(pack ?? '')) return true;
       }
     }
     return false;
@@ -160,7 +163,8 @@ export class Person {
       const retries = this.#retries.get(job_id) ?? 0;
       if (state !== 'failed' || retries >= maxRetries) continue;
       const { items } = await send(tenant, 'GET', `/v1/batches/${seen.batch_id}/failures`);
-      if (!items.some((group) => group.reason === reason && /fresh_key/.test(group.advice))) continue;
+      const requests = items.filter((group) => group.reason === reason).flatMap((group) => group.advised_requests);
+      if (!requests.some(({ body }) => body.fresh_key)) continue;
       this.#retries.set(job_id, retries + 1);
       this.deeds.push({ does: 'retry', by: 'fresh_key', seen, isNamed: false });
       const { detail = '' } = await send(tenant, 'POST', `/v1/jobs/${job_id}/retry`, { fresh_key: true }, [409]);
@@ -183,7 +187,7 @@ export class Person {
     await refreshSnapshot(store.database, null);
     for (const { kind, step, needs_action, title, advice, fix } of (await send(null, 'GET', '/admin/overview'))
       .problems) {
-      if (kind === 'failed' && step === 'search') await this.#repair(atS, note);
+      if (kind === 'failed' && (step === 'search' || step === 'look_only')) await this.#repair(atS, note);
       if (!needs_action || fix === null) continue;
       note(`${title} ${advice} ${JSON.stringify(fix)}`);
       for (const seen of await this.list(atS)) this.deeds.push({ does: 'retry', seen, isNamed: false });

@@ -1,35 +1,28 @@
-/** After each mishap, a person does what the poll advises. The API's ledger judges the result (advice/recovery.ts). */
+/** A seed draws a mishap, a program follows the advice, and the API's ledger judges. `SEEDS=7,12` runs only these seeds. */
 import t from 'tap';
-import { following } from '../../support/operations.ts';
-import { usePackedJobs } from '../../support/packed-jobs.ts';
-import { mishaps } from './mishaps.ts';
-import { findComplaint } from './recovery.ts';
-import { Script, type Shape } from './script.ts';
+import { bySize, seedsUpTo } from '../../support/size.ts';
+import { drawCase } from './draw-case.ts';
+import { Follower } from './follower.ts';
+import { playMishap } from './mishap.ts';
+import { Script, useService } from './script.ts';
 
-const upstream = { retry: { max_attempts: 2, max_throttles: 1 }, outage: null, ...following({ for_s: 90 }) };
+/** Each seed fails if the advice makes this mistake. After a change of the draw, find new seeds. */
+const guards = {
+  'it retries after a 201 that the definition omits': [8, 74],
+  'it drops the search once the upstream is deleted': [149, 188],
+  'it ignores the order of a FIFO lane': [220, 258],
+  'it alternates between an unclear lookup and a retry that fails': [162],
+};
+const small = [...new Set([...seedsUpTo(20), ...Object.values(guards).flat()])];
+const seeds = process.env.SEEDS?.split(',').map(Number) ?? bySize({ small, full: seedsUpTo(300) });
 
-/** A single job meets each combination. Two jobs cost more, so they meet each mishap once at each kind of API. */
-const variants: ReadonlyArray<{ shape: Shape; isRunAgain: boolean; modes: boolean[] }> = [
-  { shape: 'single', isRunAgain: false, modes: [false, true] },
-  { shape: 'single', isRunAgain: true, modes: [false, true] },
-  { shape: 'pair', isRunAgain: true, modes: [true] },
-  { shape: 'ordered', isRunAgain: false, modes: [false] },
-  { shape: 'packed', isRunAgain: false, modes: [false] },
-];
-
-for (const idempotency_header of ['Idempotency-Key', null]) {
-  for (const strict of [false, true]) {
-    t.test(`advice works at an API ${idempotency_header ? 'with' : 'without'} keys, strict ${strict}`, async (t) => {
-      const options = { fresh: true, max: 1, countsClock: true, app: { strict } };
-      const store = await usePackedJobs(t, { ...upstream, idempotency_header }, {}, options);
-      let scripts = 0;
-      for (const { shape, isRunAgain } of variants.filter(({ modes }) => modes.includes(strict))) {
-        for (const [name, mishap] of mishaps) {
-          const title = `${shape}, ${isRunAgain ? 'second' : 'first'} run: ${name}`;
-          const complaint = await findComplaint(new Script(store, shape, `order${scripts++}`), mishap, isRunAgain);
-          t.same(complaint, null, title);
-        }
-      }
-    });
+t.test('a program that follows the advice gets each wanted effect once, and in order', async (t) => {
+  const service = await useService(t);
+  for (const seed of seeds) {
+    const script = new Script(service, drawCase(seed));
+    const complaint = await playMishap(script)
+      .then(() => new Follower(script).recover())
+      .catch(({ message }) => [message, JSON.stringify(script.case), ...script.log].join('\n'));
+    t.equal(complaint, undefined, `seed ${seed}`);
   }
-}
+});

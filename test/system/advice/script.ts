@@ -1,87 +1,147 @@
-/** A user's script that creates a few records at a `LedgerApi`, with a worker that runs only when the script polls. */
+/** A user's script that sends the items of a case to a `LedgerApi`, with a worker that runs only when the script waits. */
+import assert from 'node:assert/strict';
+import type { Test } from 'tap';
+import { registerWorker } from '../../../src/engine/io/claim/leases.ts';
+import { createTestApp } from '../../support/app.ts';
 import { databaseNowMs, passTime } from '../../support/counted-clock.ts';
-import { retain } from '../../support/old-rows.ts';
-import type { usePackedJobs } from '../../support/packed-jobs.ts';
+import { emptyTables } from '../../support/empty-tables.ts';
+import { following } from '../../support/operations.ts';
+import { usePackedJobs } from '../../support/packed-jobs.ts';
+import type { Case, Item } from './draw-case.ts';
 import { LedgerApi } from './ledger-api.ts';
 
-export type Shape = 'single' | 'pair' | 'ordered' | 'packed';
-type Store = Awaited<ReturnType<typeof usePackedJobs>>;
+export type Service = Awaited<ReturnType<typeof useService>>;
+
+/** Longer than nearly every pause, so that each claim finds work. */
+const roundMs = 900_000;
+
+/** All cases share one database and one connection, whose plans stay warm. */
+export async function useService(t: Test) {
+  const store = await usePackedJobs(t, {}, {}, { fresh: true, max: 1, countsClock: true });
+  return { ...store, strictApp: await createTestApp(t, store.database, { strict: true }) };
+}
 
 export class Script {
-  readonly api = new LedgerApi();
-  readonly store: Store;
-  readonly shape: Shape;
-  /** Each id is also the record's first idempotency key. */
-  readonly records: readonly string[];
-  /** The records of each batch, by its id. */
-  readonly batches = new Map<string, readonly string[]>();
-  /** The batches that have all items under their first keys. */
-  readonly runs: string[] = [];
-  readonly jobs: Array<{ id: string; key: string; record: string }> = [];
-  /** The records whose data the API would refuse. */
-  readonly wrong = new Set<string>();
+  readonly service: Service;
+  readonly case: Case;
+  readonly api: LedgerApi;
+  /** What has happened, for the report of a failure. */
+  readonly log: string[] = [];
+  readonly batches = new Map<string, readonly Item[]>();
+  readonly jobs: Array<{ id: string; key: string; item: Item }> = [];
+  /** The user no longer wants these. */
+  readonly givenUp = new Set<Item>();
+  #upstream: object = {};
+  #deadline: string | undefined;
 
-  constructor(store: Store, shape: Shape, name: string) {
-    this.store = store;
-    this.shape = shape;
-    this.records = shape === 'single' ? [`${name}a`] : [`${name}a`, `${name}b`];
+  constructor(service: Service, drawn: Case) {
+    this.service = service;
+    this.case = drawn;
+    this.api = new LedgerApi(drawn);
   }
 
-  /** Throws if Sluice refuses the request. */
-  async send(method: string, url: string, payload?: object) {
-    const response = await this.store.app.app.inject({ method, url, payload });
-    if (response.statusCode >= 300) throw new Error(`${method} ${url}: ${response.body}`);
-    return response.json();
+  async setUp(): Promise<void> {
+    const { database, workerId } = this.service;
+    const { order, hasKeys, omitsStatus, lookups, hasDeadline } = this.case;
+    await emptyTables(database);
+    await registerWorker(database, { workerId, host: 'test', pid: process.pid, concurrency: 32 }, 2_000_000_000);
+    await this.send('PUT', '/admin/queues/line', order === 'fifo' ? { ordering: 'fifo' } : {});
+    await this.define({
+      retry: { max_attempts: 2, max_throttles: 1 },
+      outage: null,
+      ...following({ for_s: 1_000 }),
+      idempotency_header: hasKeys ? 'Idempotency-Key' : null,
+      success_statuses: omitsStatus ? [200] : null,
+      ...(lookups !== 'none' && lookups !== 'come later' && this.lookups),
+    });
+    if (hasDeadline) this.#deadline = new Date((await databaseNowMs(this.service)) + 1.5 * roundMs).toISOString();
   }
 
-  /** Returns the batch's id. */
-  async run(fields: object = {}, records = this.records): Promise<string> {
-    const items = records.map((id) => ({
-      idempotency_key: id,
-      upstream: 'api',
-      path: this.shape === 'packed' ? '/bulk/orders' : '/orders',
-      ordering_key: this.shape === 'ordered' ? this.records[0] : undefined,
-      body: { inputs: [{ id, isWrong: this.wrong.has(id) }] },
+  get lookups() {
+    const entry = { ...this.#route, key: '/inputs/0/ref', get: '/search/{key}', list: '/orders', record_key: '/ref' };
+    return { lookups: [this.case.lookups === 'prove no absence' ? entry : { ...entry, absent_after_s: 60 }] };
+  }
+
+  get #route() {
+    return { method: this.case.method, path: this.case.isPacked ? '/bulk/orders' : '/orders' };
+  }
+
+  /** Also brings back a deleted upstream. */
+  async define(changes: object = {}): Promise<void> {
+    this.#upstream = { ...this.#upstream, ...changes };
+    await this.service.define(this.#upstream);
+    const { hasAccount, tenant } = this.case;
+    if (hasAccount) await this.send('PUT', '/admin/upstreams/api/accounts/one', { tenant });
+  }
+
+  /** Throws if Sluice refuses the request with another status than these. */
+  async send(method: string, url: string, payload?: object, refusals: readonly number[] = []) {
+    const { app } = this.case.isStrict ? this.service.strictApp : this.service.app;
+    const headers = { 'sluice-tenant': this.case.tenant };
+    const { statusCode, body } = await app.inject({ method, url, payload, headers });
+    assert(statusCode < 300 || refusals.includes(statusCode), `Sluice refuses ${method} ${url}: ${body}`);
+    return JSON.parse(body || '{}');
+  }
+
+  /** false: an item has got no job. */
+  async submit(items: readonly Item[], fields: object = {}): Promise<boolean> {
+    const { order, hasAccount } = this.case;
+    const defaults = { ...this.#route, upstream: 'api', queue: 'line', partition_key: hasAccount ? 'one' : undefined };
+    const calls = items.map((item) => ({
+      idempotency_key: item.name,
+      ordering_key: order === 'key' ? item.record : undefined,
+      expires_at: this.#deadline,
+      body: bodyOf(item),
       ...fields,
     }));
-    const batch = await this.send('POST', '/v1/batches', { items });
-    for (const { job_id, idempotency_key, index } of batch.items) {
-      if (job_id) this.jobs.push({ id: job_id, key: idempotency_key, record: records[index]! });
+    const batch = await this.send('POST', '/v1/batches', { defaults, items: calls }, [422]);
+    if (batch.batch_id === undefined || batch.counts.accepted + batch.counts.duplicate === 0) return false;
+    for (const { job_id, idempotency_key, index, verdict } of batch.items) {
+      if (verdict === 'accepted') this.jobs.push({ id: job_id, key: idempotency_key, item: items[index]! });
     }
-    this.batches.set(batch.batch_id, records);
-    if (records === this.records) this.runs.push(batch.batch_id);
-    return batch.batch_id;
+    this.batches.set(batch.batch_id, items);
+    return true;
   }
 
-  runUnderNewKey(record: string, replaces?: string): Promise<string> {
-    return this.run({ idempotency_key: `${record}-${this.batches.size}`, replaces }, [record]);
+  /** Submits the item with the right data, under a new key. */
+  submitCorrected(item: Item, replaces?: string): Promise<boolean> {
+    const idempotency_key = `${item.name}${this.jobs.length}`;
+    this.log.push(`submit ${idempotency_key}, which replaces ${replaces}`);
+    const body = bodyOf({ ...item, alwaysGets: undefined });
+    return this.submit([item], { idempotency_key, replaces, body, expires_at: undefined });
   }
 
-  async runWithDeadline(): Promise<void> {
-    await this.run({ expires_at: new Date((await databaseNowMs(this.store)) + 90_000).toISOString() });
+  jobOf(item: Item) {
+    return this.jobs.findLast((job) => job.item === item)!;
   }
 
-  /** A minute passes, and the calls that are due leave. */
-  async work(): Promise<void> {
-    await passTime(this.store, 60_000);
-    await this.store.work(this.api.respond);
+  /** Claims until no call leaves. A stopped lane would try for ever, so a 401 ends it too. */
+  async work(rounds = 60): Promise<void> {
+    for (let round = 0, goesOn = true; round < rounds && goesOn; round++) {
+      goesOn = false;
+      await passTime(this.service, roundMs);
+      await this.service.work((call, { path }) => {
+        const result = this.api.respond(call, path);
+        const status = result.kind === 'answered' ? result.answer.status : result.kind;
+        this.log.push(`${call.method} ${call.names}: ${status}, ledger ${this.api.ledger}`);
+        goesOn ||= status !== 401;
+        return result;
+      });
+    }
   }
 
-  /** The polling loop of the README. */
-  async poll(batchId = [...this.batches.keys()].at(-1)) {
-    for (let minute = 0; minute < 40; minute++) {
-      const batch = await this.send('GET', `/v1/batches/${batchId}`);
-      const { ready, scheduled } = batch.jobs;
-      if (batch.waits_for_person || (batch.status !== 'processing' && !ready && !scheduled)) return batch;
+  /** The polling loop of the README, for all batches. */
+  async poll() {
+    for (let nth = 0; nth < 20; nth++) {
       await this.work();
+      const polls = [];
+      for (const id of this.batches.keys()) polls.push(await this.send('GET', `/v1/batches/${id}`));
+      if (polls.every((poll) => poll.status !== 'processing' || poll.waits_for_person)) return polls;
     }
     throw new Error('The polling loop does not end.');
   }
+}
 
-  /** The API keeps its keys for a day, and Sluice for seven. */
-  async passDays(days: number): Promise<void> {
-    await passTime(this.store, days * 86_400_000);
-    this.api.keys.clear();
-    if (days > 7) await retain(this.store.database, { retentionDays: 30, keyRetentionDays: 7 });
-  }
+function bodyOf({ name, hasReference, alwaysGets }: Item) {
+  return { inputs: [{ id: name, ref: hasReference ? name : undefined, alwaysGets }] };
 }

@@ -1,0 +1,114 @@
+/** Draws a user's items and definitions, the faults of the API, and what happens before the user reads the advice. */
+import { Dice } from '../simulation/dice.ts';
+
+export interface Fault {
+  /** What the caller gets. A 200 has an error in its body, and a 202 names an operation. */
+  readonly gives: number | 'no response' | 'no connection';
+  /** The call takes effect all the same. */
+  readonly acts?: boolean;
+  /** The API keeps this response under the key. A `silent` replay looks like a first response. */
+  readonly stores?: 'marked' | 'silent';
+  /** In place of the true result of the operation. */
+  readonly pollSays?: string;
+}
+
+export interface Item {
+  /** Also its first idempotency key. Later items have later letters. */
+  readonly name: string;
+  /** Items share a record only if they have an order. */
+  readonly record: string;
+  readonly hasReference: boolean;
+  /** One for each call. The last one stays until the cause is removed. */
+  readonly faults: readonly Fault[];
+  /** The status that its data always gets. */
+  readonly alwaysGets?: number | undefined;
+}
+
+const events = [
+  'cancel the batches',
+  'delete the upstream',
+  'create the upstream anew',
+  'move the API',
+  'change the keys',
+  'wait two days',
+  'wait eight days',
+  'cancel a job',
+  'dismiss a job',
+  'erase a job',
+  'replace a job',
+] as const;
+
+export type Event = (typeof events)[number];
+export type Case = ReturnType<typeof drawCase>;
+
+export function drawCase(seed: number) {
+  const dice = new Dice(seed);
+  const chance = (share: number) => dice.next() < share;
+  const order = dice.pick(['none', 'key', 'fifo']);
+  const isPacked = chance(0.2);
+  const drawn = {
+    order,
+    isPacked,
+    items: drawItems(dice, order, isPacked),
+    method: !isPacked && chance(0.15) ? 'PUT' : 'POST',
+    hasKeys: chance(0.5),
+    lookups: dice.pick(['none', 'none', 'none', 'work', 'come later', 'come later', 'prove no absence', 'are unclear']),
+    /** The API answers 201, and `success_statuses` has only 200. */
+    omitsStatus: chance(0.15),
+    isStrict: chance(0.5),
+    tenant: dice.pick(['default', 'shop']),
+    hasAccount: chance(0.3),
+    hasDeadline: chance(0.1),
+    /** The first item has a batch of its own. */
+    isSplit: chance(0.25),
+    /** How often the worker claims before the events. null: until it has no more work. */
+    rounds: dice.pick([0, 1, 1, null, null, null, null, null, null, null]),
+    isRunAgain: chance(0.3),
+    events: dice.several(0, 2, () => dice.pick(events)),
+    reads: dice.pick(['poll', 'poll', 'failures', 'dead letters', 'explain']),
+    readsBackwards: chance(0.5),
+    /** So often, the user believes in vain that the API works again. */
+    falseFixes: dice.pick([0, 0, 1, 2]),
+  };
+  // Without keys and strict mode, only the advice prevents a double after a deletion. So these cases get more of them.
+  if (!drawn.hasKeys && !drawn.isStrict && chance(0.4)) drawn.events.push('delete the upstream');
+  return drawn;
+}
+
+function drawItems(dice: Dice, order: string, isPacked: boolean): Item[] {
+  const hasOrder = order !== 'none';
+  const drawFaults = () => dice.several(1, 2, () => drawFault(dice, order, isPacked));
+  const shared = drawFaults();
+  const wrongAt = dice.int(0, 14);
+  return dice.several(hasOrder || isPacked ? 2 : 1, 3, (nth) => ({
+    name: 'abc'[nth]!,
+    record: hasOrder ? dice.pick(['x', 'x', 'x', 'y']) : `r${nth}`,
+    hasReference: dice.next() < 0.8,
+    faults: dice.pick([shared, shared, drawFaults(), nth === 0 ? shared : []]),
+    alwaysGets: nth === wrongAt ? dice.pick([422, 500]) : undefined,
+  }));
+}
+
+/** It draws no exception to the guarantees, such as an effect behind a 503, or a key that the API forgets early. */
+function drawFault(dice: Dice, order: string, isPacked: boolean): Fault {
+  const acts = dice.next() < 0.5;
+  const stores = dice.pick(['marked', 'silent']);
+  const operation: Fault = {
+    gives: 202,
+    acts,
+    stores: 'silent',
+    ...dice.maybe(0.6, { pollSays: dice.pick(['running', 'odd']) }),
+  };
+  return dice.pick<Fault>([
+    { gives: 'no response', acts },
+    { gives: 'no response', acts },
+    { gives: 504, acts },
+    { gives: dice.pick([303, 500, 502]), acts },
+    { gives: 500, acts, stores },
+    { gives: dice.pick([200, 400]), stores },
+    { gives: dice.pick([400, 403, 404, 409]) },
+    // After a 401, Sluice tries another job, even in a FIFO lane.
+    { gives: dice.pick([301, order === 'fifo' ? 403 : 401, 429, 503, 503, 'no connection']) },
+    ...(isPacked ? [] : [operation]),
+  ]);
+}

@@ -2,6 +2,8 @@
  * The message in a JSON response: its headline, and the errors that it lists. A headline such as "Validation Failed" is the same
  * for every cause, so only the list tells causes apart.
  */
+import { messageNames } from './message-names.ts';
+
 type Members = Readonly<Record<string, unknown>>;
 
 // cspell:ignore errormessage errormessages errordescription errorsummary errormsg errmsg errorcauses fielderrors validationerrors invalidparams fieldviolations
@@ -20,7 +22,6 @@ const headlineNames = [
 ];
 /** In other places than an error, these are data. */
 const errorTextNames = [...headlineNames, 'description', 'reason', 'issue', 'code', 'type'];
-const explanationNames = [...headlineNames, 'details', 'description', 'explanation'];
 /** One word or code, or the name of a status. Neither says what is wrong. */
 const mereCode =
   /^(?:[\w.:/-]+|bad request|not found|access denied|unprocessable (?:entity|content)|internal server error)$/i;
@@ -59,7 +60,8 @@ export function explained(headline: string, explanation: string): string {
 }
 
 function explanationIn(members: Members): string {
-  const texts = ['reason', ...explanationNames].map((name) => members[name]).filter(isText);
+  const others = messageNames.flatMap((names) => Object.keys(members).filter((name) => names.test(name)));
+  const texts = ['reason', ...headlineNames, ...others].map((name) => members[name]).filter(isText);
   return texts.find((text) => !mereCode.test(text)) ?? textIn(members, ['reason']);
 }
 
@@ -77,7 +79,7 @@ function errorsIn(value: unknown, field: string, depth: number): string[] {
   if (Array.isArray(value)) return value.flatMap((each) => errorsIn(each, field, depth - 1));
   const members = membersOf(value);
   const text = textIn(members, errorTextNames);
-  if (text !== '') return errorsIn(text, fieldOf(members) || field, depth);
+  if (text !== '') return errorsIn(explained(text, explanationIn(members)), fieldOf(members) || field, depth);
   return Object.entries(value).flatMap(([name, each]) =>
     errorsIn(each, field === '' ? name : `${field}.${name}`, depth - 1),
   );

@@ -11,6 +11,8 @@ import type { SettledJob, Settlement } from './settlement.ts';
 const replayMarkers: readonly { readonly name: RegExp; readonly value: RegExp }[] = [
   // Stripe and Mollie; with a prefix, SparkPost, Chargebee and fiskaly.
   { name: /(?:^|-)idempoten(?:t|cy)-replay(?:ed)?$/, value: /^true$/i },
+  // Common in middleware that an application has written itself.
+  { name: /^x-idempotency-cached$/, value: /^true$/i },
   // infinitypaul/idempotency-laravel.
   { name: /^idempotency-status$/, value: /^repeated$/i },
   // square1/laravel-idempotency spells it so. The value is the key.

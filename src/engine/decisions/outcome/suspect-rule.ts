@@ -8,8 +8,9 @@ import { jsonPointer } from '../../../system/json/schema-issues.ts';
 import { storable } from '../../../system/storable-text.ts';
 import type { Rule } from '../../model/definitions/rule.ts';
 import { isEmpty } from './conditions.ts';
+import { messageNames } from './message-names.ts';
 import { credentialWords, isWhole, names, rateWords, textOf } from './suspect-forms.ts';
-import { messageNames, type Path, type Sign } from './suspect-signs.ts';
+import type { Path, Sign } from './suspect-signs.ts';
 
 type Conditions = NonNullable<Rule['body']>;
 

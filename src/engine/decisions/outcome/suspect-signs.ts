@@ -4,6 +4,7 @@
  * and reports its own history. An object without an id is an envelope or a result, and reports on the call.
  */
 // cspell:ignore creat succe
+import { messageNames } from './message-names.ts';
 import { isWhole, type Kind, kindOf, kinds, names, textOf, troubleWords } from './suspect-forms.ts';
 
 /** A number is an index in a list. */
@@ -38,12 +39,6 @@ const callIdName = /^(?:x.?)?(?:req|trace|correlation|log|error|fb.?trace)/i;
 const dateName = names(
   '(?:date_|time_)?(?:creat(?:ed?|ion)|started)(?:_(?:on|date|time|date_time))?|[a-z]+ed_at|timestamp',
 );
-/** The best first. */
-export const messageNames = [
-  'message|msg|err(?:or)?_(?:message|msg|text)s?|fault_string',
-  '(?:error_)?(?:description|desc|details?|reason)|(?:status|result|response|ret|return)_(?:message|msg|text|description)|reject_reason',
-  'errors?|err|title|info|note|information',
-].map(names);
 const successWords = /succe|\bok\b|\b(?:done|created|accepted|queued|sent|completed?|updated|deleted|saved)\b|成功/i;
 
 interface AnswerLocation {

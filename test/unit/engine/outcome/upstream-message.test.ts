@@ -72,3 +72,11 @@ t.test('a mere code or word is followed by the explanation beside it', async (t)
   t.equal(express('Cannot POST /orders'), 'Error: Cannot POST /orders');
   t.equal(express('Error: no such plan<br> &nbsp;at app.js:3'), 'Error: no such plan');
 });
+
+t.test('a code gets its explanation from each member that explains a suspect success', async (t) => {
+  for (const name of ['info', 'error_text', 'statusMessage', 'reject_reason']) {
+    const error = { code: 'locked', [name]: 'The page is protected.' };
+    for (const body of [{ error }, { errors: [error] }])
+      t.equal(upstreamMessage(JSON.stringify(body)), 'locked: The page is protected.');
+  }
+});

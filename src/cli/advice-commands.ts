@@ -1,33 +1,62 @@
-/** Words the advice of the service for a terminal: each request becomes its command, and ends a line. Other requests stay. Pure. */
+/** The advice of the service for a terminal: its text as it is, and then a command for each advised request. Pure. */
+import type { Advised } from '../client/advice/advised-retry.ts';
+import type { AdvisedRequest } from '../client/index.ts';
+import { visible } from '../system/terminal.ts';
 import { batchArguments } from './batch-arguments.ts';
-
-const request = /\b((?:GET|POST|PUT) \/(?:v1|admin)\/\S+(?: \{\S*\})?) ?/g;
-
-/** These accept only characters that a shell does not read, because advice also quotes keys and the API's messages. */
-const commands: ReadonlyArray<readonly [request: RegExp, command: string]> = [
-  [/^POST \/v1\/jobs\/([\w-]+)\/(retry|dismiss)$/, 'job $2 $1'],
-  [/^POST \/v1\/jobs\/([\w-]+)\/retry \{"fresh_key":true\}$/, 'job retry $1 --fresh-key'],
-  [/^PUT \/v1\/receipts\?key=(\w[\w.-]*)$/, 'job receipt $1'],
-  [/^POST \/v1\/batches\/([\w-]+)\/(retry|dismiss) \{"filter":\{"like_job":"([\w-]+)"\}\}$/, '$2 $1 --like $3'],
-  [
-    /^POST \/v1\/batches\/([\w-]+)\/(retry|dismiss) \{"filter":\{"like_job":"([\w-]+)","in_doubt":false\}\}$/,
-    '$2 $1 --like $3 --in-doubt false',
-  ],
-];
 
 export interface Caller {
   readonly tenant?: string | undefined;
 }
 
-/** Indented. Empty: a service of an earlier release gives no advice. */
-export function adviceLines(advice: string | null | undefined, caller: Caller): string[] {
-  const text = (advice ?? '')
-    .replace(/\s/g, ' ')
-    .replace(request, (_, found: string) => `${toCommand(found, caller)}\n`);
-  return text.split('\n').flatMap((line) => (line === '' ? [] : `  ${line}`));
+const conditions: Readonly<Record<NonNullable<AdvisedRequest['when']>, string>> = {
+  record_exists: 'If the record exists',
+  record_absent: 'If the record is missing',
+  cause_fixed: 'Once the cause is fixed',
+  still_wanted: 'If still wanted',
+  record_absent_and_still_wanted: 'If the record is missing, and still wanted',
+  not_wanted: 'If no longer wanted',
+};
+
+/** Indented. A service of an earlier release gives no requests, or no advice at all. */
+export function adviceLines({ advice, advised_requests = [] }: Advised, caller: Caller): string[] {
+  if (!advice) return [];
+  const commands = advised_requests.flatMap((request) => {
+    const condition = request.when === null ? 'Now' : conditions[request.when];
+    return condition === undefined ? [] : `    ${condition}: ${toCommand(request, caller)}`;
+  });
+  return [`  ${advice}`, ...commands];
 }
 
-function toCommand(found: string, caller: Caller): string {
-  const known = commands.find(([pattern]) => pattern.test(found));
-  return known === undefined ? found : `sluice ${batchArguments(found.replace(...known), caller)}`;
+/** A request stays a request unless a command does exactly the same. */
+function toCommand(request: AdvisedRequest, caller: Caller): string {
+  const words = toArguments(request);
+  if (words !== undefined) return `sluice ${batchArguments(words.map(quoteForShell).join(' '), caller)}`;
+  const { method, path, body } = request;
+  return `${method} ${path}${Object.keys(body).length === 0 ? '' : ` ${JSON.stringify(body)}`}`;
+}
+
+function toArguments({ path, body, idempotency_key: key }: AdvisedRequest): string[] | undefined {
+  const { filter = {}, fresh_key, look_only, ...otherMembers } = body;
+  const { like_job, in_doubt, ...otherFilters } = filter as Record<string, unknown>;
+  if (Object.keys({ ...otherMembers, ...otherFilters }).length > 0) return undefined;
+  if (path.startsWith('/v1/receipts?')) return isArgument(key) ? ['job', 'receipt', key] : undefined;
+  const [, , collection, id = '', action] = path.split('/');
+  if (action !== 'retry' && action !== 'dismiss') return undefined;
+  const flags = [
+    ...(like_job === undefined ? [] : ['--like', String(like_job)]),
+    ...(in_doubt === undefined ? [] : ['--in-doubt', String(in_doubt)]),
+    ...(fresh_key ? ['--fresh-key'] : []),
+    ...(look_only ? ['--look-only'] : []),
+  ];
+  if (collection === 'jobs') return ['job', action, id, ...flags];
+  return collection === 'batches' && !fresh_key ? [action, id, ...flags] : undefined;
+}
+
+/** False if the key would be read as an option, or be printed as another key. */
+function isArgument(key: string | undefined): key is string {
+  return key !== undefined && !key.startsWith('-') && visible(key) === key;
+}
+
+function quoteForShell(word: string): string {
+  return /^[\w.-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }

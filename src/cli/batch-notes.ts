@@ -6,7 +6,7 @@
 import { refusedWords } from '../client/advice/refused-words.ts';
 import { cancelledInDoubtNote, inDoubtNote } from '../client/held-jobs.ts';
 import { type BatchProgress, type Job, type SluiceClient, SluiceError, type SuspectGroup } from '../client/index.ts';
-import { isRedirected, labelNote, needsSearch, shortMessage } from './failure-lines.ts';
+import { isRedirected, labelNote, shortMessage } from './failure-lines.ts';
 import { type AdviceContext, longerRetryAdvice, lookupAdvice, suspectAdvice, throttleAdvice } from './rule-advice.ts';
 
 export interface NoteOptions {
@@ -35,7 +35,8 @@ export async function notesOf(client: SluiceClient, batch: BatchProgress, option
     ...(failures.some(isRedirected) ? [redirectNote] : []),
     ...(failures.some((group) => group.cancelled_in_doubt) ? [cancelledInDoubtNote] : []),
     ...new Set(failures.flatMap((group) => lookupAdvice(group, context))),
-    ...(options.isRun && failures.some((group) => needsSearch(group) && group.state !== 'cancelled')
+    ...(options.isRun &&
+    failures.some(({ step, state }) => step === 'search' && state !== 'held' && state !== 'cancelled')
       ? [inDoubtNote]
       : []),
     ...(repeated > 0 ? [repeatedNote(repeated)] : []),
@@ -56,7 +57,7 @@ const redirectNote =
 
 function repeatedNote(calls: number): string {
   const were = calls === 1 ? 'call (POST or PATCH) was' : 'calls (POST or PATCH) were';
-  return `${calls} ${were} sent again after an unknown outcome. If the API ignores idempotency keys, each may have taken effect twice.`;
+  return `${calls} ${were} sent again after a lost response or a 5xx. If the API ignores idempotency keys, each may have taken effect twice.`;
 }
 
 async function suspectLines(client: SluiceClient, context: AdviceContext, { signal, localApi, rowsOf }: NoteOptions) {

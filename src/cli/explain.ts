@@ -48,11 +48,8 @@ export function explainCommand(): Command {
     );
 }
 
-export function explanationLines(
-  job: Job,
-  { waiting_on, failing, pack, cancelled_in_doubt, advice }: Explanation,
-  caller: Caller = {},
-): string[] {
+export function explanationLines(job: Job, explanation: Explanation, caller: Caller = {}): string[] {
+  const { waiting_on, failing, pack, cancelled_in_doubt, advice } = explanation;
   const { job_id, idempotency_key, label, state, reason, upstream, method, path, attempts } = job;
   const lines = [
     `${label || idempotency_key}: ${state}${reason === null ? '' : `, ${reason}`}`,
@@ -85,5 +82,5 @@ export function explanationLines(
     const why = detail.replace(advice ?? '', '').trimEnd();
     if (kind !== 'ended') lines.push(`waits: ${why}${until === null ? '' : `, until ${until}`}`);
   }
-  return [...lines, ...adviceLines(advice, caller)];
+  return [...lines, ...adviceLines(explanation, caller)];
 }

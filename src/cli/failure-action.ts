@@ -9,6 +9,7 @@ import { batchCommand } from './batch-command.ts';
 import { overtakenAdvice } from './failure-lines.ts';
 import { beforeRetry } from './held-notes.ts';
 import { filterOption, inDoubtOption } from './job-filter-options.ts';
+import { lookOnlyOption } from './look-only-option.ts';
 import { exitCodes } from './run-client-command.ts';
 import { fullJobId } from './short-ids.ts';
 
@@ -47,6 +48,7 @@ interface ActionOptions extends Filter {
   readonly endedSince?: string;
   readonly endedUntil?: string;
   readonly dryRun?: boolean;
+  readonly lookOnly?: boolean;
 }
 
 export function failureActionCommand(action: Action): Command {
@@ -65,8 +67,9 @@ export function failureActionCommand(action: Action): Command {
     .addOption(filterOption('ended_since'))
     .addOption(filterOption('ended_until'))
     .option('--dry-run', 'only print the number of jobs');
+  if (action === 'retry') command.addOption(lookOnlyOption());
   return batchCommand(command, helpOf(action), async ({ client, batchId, signal }, options: ActionOptions) => {
-    const { dryRun = false, like, pack, inDoubt, endedSince, endedUntil, ...plain } = options;
+    const { dryRun = false, lookOnly, like, pack, inDoubt, endedSince, endedUntil, ...plain } = options;
     const others = {
       ...plain,
       ...(pack !== undefined && { pack_id: pack }),
@@ -75,9 +78,9 @@ export function failureActionCommand(action: Action): Command {
       ...(endedUntil !== undefined && { ended_until: endedUntil }),
     };
     const filter = like === undefined ? others : { ...others, like_job: await fullJobId(client, like, signal) };
-    if (action === 'retry') print(await beforeRetry(client, batchId, { filter, signal }), 'stderr');
-    const result = await client[`${action}Batch`](batchId, { filter, dryRun, signal });
-    if ('retried' in result && filter.state === undefined) print(unnamedStates(result), 'stderr');
+    if (action === 'retry' && !lookOnly) print(await beforeRetry(client, batchId, { filter, signal }), 'stderr');
+    const result = await client[`${action}Batch`](batchId, { filter, dryRun, signal, ...(lookOnly && { lookOnly }) });
+    if ('retried' in result && filter.state === undefined && !lookOnly) print(unnamedStates(result), 'stderr');
     const { skipped } = result;
     const jobs = 'retried' in result ? result.retried : result.dismissed;
     const left = skipped === 0 ? '' : `, ${skipped} cannot be ${done}`;

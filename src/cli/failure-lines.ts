@@ -1,4 +1,5 @@
 /** Formats the failures of a batch for all commands, with the upstream's own messages. */
+import { allowsPlainRetry } from '../client/advice/advised-retry.ts';
 import type { FailureGroups, RefusedGroup } from '../client/api-types.ts';
 import { mayHaveTakenEffect } from '../client/held-jobs.ts';
 import type { BatchProgress, FailureGroup, SluiceClient } from '../client/index.ts';
@@ -21,7 +22,10 @@ export async function failuresOf(
   if (jobs.failed + jobs.held + jobs.expired + jobs.cancelled === 0) return [];
   const groups = await client.batchFailures(batchId, { signal });
   if (groups.length === 0) return [];
-  if (advice !== undefined) return [...failureLines(groups, maxPrinted), ...overtakenNote(groups), ...advice];
+  if (advice !== undefined) {
+    const caller = groups.some(needsOtherCommand) ? client : undefined;
+    return [...failureLines(groups, maxPrinted, caller), ...overtakenNote(groups), ...advice];
+  }
   const list = `To list them: sluice answers ${batchArguments(batchId, client)} --state failed --csv`;
   return [...failureLines(groups, maxPrinted, client), ...(jobs.failed > 0 ? [list] : [])];
 }
@@ -32,12 +36,6 @@ export const overtakenAdvice =
 /** Empty: no job is overtaken. */
 function overtakenNote(groups: readonly FailureGroup[]): string[] {
   return groups.some(({ overtaken }) => overtaken) ? [overtakenAdvice] : [];
-}
-
-/** Whether a retry of the ended jobs would skip them all. */
-export function areAllOvertaken(groups: readonly FailureGroup[]): boolean {
-  const ended = groups.filter(({ state }) => state !== 'held');
-  return ended.length > 0 && ended.every(({ overtaken }) => overtaken);
 }
 
 /** Whether a retry of the held jobs would skip them all. */
@@ -67,14 +65,10 @@ export function isRedirected({ reason, status }: FailureGroup): boolean {
   return reason === 'rejected_by_upstream' && status !== null && mayFollowEffect(status);
 }
 
-export function needsSearch({ state, step }: FailureGroup): boolean {
-  return state !== 'held' && step === 'search';
-}
-
-/** Whether a retry of these ended jobs can repeat an effect. Then no command is proposed, and `batch-notes.ts` says why. */
-export function isUnsafeToRetry(group: FailureGroup): boolean {
-  // A service of an earlier release names no step.
-  return needsSearch(group) || group.cancelled_in_doubt === true || isRedirected(group);
+/** Whether the options of `run` cannot carry out the step of this group. */
+export function needsOtherCommand(group: FailureGroup): boolean {
+  if (group.overtaken || allowsPlainRetry(group)) return false;
+  return group.state !== 'held' || group.step !== 'search';
 }
 
 /**
@@ -91,7 +85,7 @@ export function failureLines(groups: readonly FailureGroup[], max = groups.lengt
     ];
     const example = jobs > 1 ? ', for example' : '';
     const cause = `${jobs} × ${overtaken ? 'overtaken, ' : ''}${whatHappened(group)}${example}: ${why.filter((part) => part !== null).join(': ')} (job ${job_id})${labelNote(label)}`;
-    return caller === undefined ? cause : [cause, ...adviceLines(group.advice, caller)];
+    return caller === undefined ? cause : [cause, ...adviceLines(group, caller)];
   });
   const rest = groups.slice(max).reduce((sum, { jobs }) => sum + jobs, 0);
   return rest === 0 ? lines : [...lines, `${rest} for other reasons`];
@@ -99,13 +93,11 @@ export function failureLines(groups: readonly FailureGroup[], max = groups.lengt
 
 /** `2 × still failing, crm answered 500, for example: boom (job 01a2…)`, each with what to do. */
 export function failingLines({ failing = [], failing_sampled }: FailureGroups, caller: Caller = {}): string[] {
-  const lines = failing.flatMap(({ jobs, upstream, status, message, job_id, label, advice }) => {
+  const lines = failing.flatMap((group) => {
+    const { jobs, upstream, status, message, job_id, label } = group;
     const what = status === null ? upstream : `${upstream} answered ${status}`;
     const why = message === null ? '' : `${jobs > 1 ? ', for example' : ''}: ${shortMessage(message)}`;
-    return [
-      `${jobs} × still failing, ${what}${why} (job ${job_id})${labelNote(label)}`,
-      ...adviceLines(advice, caller),
-    ];
+    return [`${jobs} × still failing, ${what}${why} (job ${job_id})${labelNote(label)}`, ...adviceLines(group, caller)];
   });
   return failing_sampled ? [...lines, 'Sluice has read only a sample, so more jobs may be failing.'] : lines;
 }

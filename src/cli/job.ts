@@ -2,6 +2,7 @@
 import { Command } from 'commander';
 import { type SluiceClient, SluiceError } from '../client/index.ts';
 import { print } from '../system/terminal.ts';
+import { lookOnlyOption } from './look-only-option.ts';
 import {
   clientCommand,
   clientHelp,
@@ -17,6 +18,7 @@ import { tenantAdvice } from './tenant-advice.ts';
 interface StepOptions extends ServiceOptions {
   readonly answer?: string;
   readonly freshKey?: boolean;
+  readonly lookOnly?: boolean;
 }
 
 /** Resolves with the line to print. */
@@ -45,7 +47,8 @@ export function jobCommand(): Command {
       stepCommand('retry', retry)
         .description('send the job again; if it is in doubt, look for its record at the API first')
         .argument('<key>', keyOrId)
-        .option('--fresh-key', 'send a new idempotency key, if the API replays an error under the old one'),
+        .option('--fresh-key', 'send a new idempotency key, if the API replays an error under the old one')
+        .addOption(lookOnlyOption()),
     )
     .addCommand(
       stepCommand('dismiss', dismiss).description('mark the job as no longer needed').argument('<key>', keyOrId),
@@ -76,9 +79,9 @@ const putReceipt: Step = async (client, key, { answer }, signal) => {
   return `job ${job_id} has succeeded, and is not sent again`;
 };
 
-const retry: Step = async (client, key, { freshKey = false }, signal) => {
-  const { job_id } = await client.retryJob(await findJob(client, key, signal), { freshKey, signal });
-  return `job ${job_id} retried${freshKey ? ' with a fresh key' : ''}`;
+const retry: Step = async (client, key, { freshKey = false, lookOnly }, signal) => {
+  const { job_id } = await client.retryJob(await findJob(client, key, signal), { freshKey, lookOnly, signal });
+  return `job ${job_id} retried${freshKey ? ' with a fresh key' : ''}${lookOnly ? '; its call is sent only if its record is absent' : ''}`;
 };
 
 const dismiss: Step = async (client, key, _options, signal) => {

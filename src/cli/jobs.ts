@@ -7,6 +7,7 @@ import { counted } from '../system/counted.ts';
 import { print } from '../system/terminal.ts';
 import { overtakenAdvice } from './failure-lines.ts';
 import { filterOptions, toFilter } from './job-filter-options.ts';
+import { lookOnlyOption } from './look-only-option.ts';
 import { openProgressView } from './progress-view.ts';
 import {
   clientCommand,
@@ -51,6 +52,7 @@ type ActionOptions = ServiceOptions & Record<string, unknown> & { readonly dryRu
 interface Selection {
   readonly client: SluiceClient;
   readonly filter: JobsFilter;
+  readonly lookOnly: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -76,6 +78,7 @@ function actionCommand(action: Action): Command {
   const command = new Command(action).description(actions[action].about);
   for (const option of filterOptions()) command.addOption(option);
   command.option('--dry-run', 'only print the number of jobs');
+  if (action === 'retry') command.addOption(lookOnlyOption());
   if (action === 'erase') command.option('--yes', 'do not ask; required without a terminal');
   return clientCommand(command)
     .addHelpText('after', help)
@@ -103,7 +106,7 @@ async function runAction(action: Action, options: ActionOptions, signal: AbortSi
       return exitCodes.notAll;
     }
   }
-  if (action === 'retry') print(repeatWarning(selection.filter) ?? [], 'stderr');
+  if (action === 'retry' && !selection.lookOnly) print(repeatWarning(selection.filter) ?? [], 'stderr');
   return report(await send(action, selection, dryRun));
 }
 
@@ -117,10 +120,14 @@ async function readSelection(action: Action, options: ActionOptions, signal: Abo
   if (Object.keys(filter).length === 0) throw new UsageError('give at least one filter, such as --upstream NAME');
   const client = openClient(options);
   const batch = filter.batch_id === undefined ? {} : { batch_id: await fullBatchId(client, filter.batch_id, signal) };
-  return { client, filter: { ...filter, ...batch }, signal };
+  return { client, filter: { ...filter, ...batch }, lookOnly: options.lookOnly === true, signal };
 }
 
-async function send(action: Action, { client, filter, signal }: Selection, dryRun: boolean): Promise<JobsTotal> {
+async function send(
+  action: Action,
+  { client, filter, lookOnly, signal }: Selection,
+  dryRun: boolean,
+): Promise<JobsTotal> {
   const view = openProgressView();
   const done = dryRun ? 'counted' : actions[action].done;
   let changedSoFar = 0;
@@ -130,7 +137,12 @@ async function send(action: Action, { client, filter, signal }: Selection, dryRu
   };
   try {
     // The service checks the state.
-    return await client[`${action}Jobs`](filter as JobsRetryInput['filter'], { dryRun, onProgress, signal });
+    return await client[`${action}Jobs`](filter as JobsRetryInput['filter'], {
+      dryRun,
+      onProgress,
+      signal,
+      ...(lookOnly && { lookOnly }),
+    });
   } catch (error) {
     if (!dryRun && changedSoFar > 0)
       view.say(`At least ${counted(changedSoFar, 'job')} ${done}. Repeat the command for the rest.`);

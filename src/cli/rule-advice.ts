@@ -4,6 +4,7 @@ import { harmless, type Rule } from '../client/advice/harmless-rule.ts';
 import { ruleEffect } from '../client/advice/rule-effect.ts';
 import type { FailureGroup, Job, SuspectGroup } from '../client/index.ts';
 import { isUnsafeMethod } from '../engine/decisions/outcome/effect.ts';
+import { adviceLines } from './advice-commands.ts';
 import { batchArguments } from './batch-arguments.ts';
 
 /** Where a rule goes. */
@@ -16,11 +17,13 @@ export interface AdviceContext {
 
 /** @param method that of one job of the group. undefined: unknown */
 export function suspectAdvice(
-  // An earlier release has no `rules_at`.
-  { rule, upstream, rules_at: rulesAt = '/rules' }: SuspectGroup,
+  group: SuspectGroup,
   method: Job['method'] | undefined,
   { batchId, tenant, isLocal }: AdviceContext,
 ): string[] {
+  // An earlier release has neither `rules_at` nor requests.
+  const { rule, upstream, rules_at: rulesAt = '/rules', advised_requests = [] } = group;
+  if (!isLocal && advised_requests.length > 0) return adviceLines(group, { tenant });
   if (rulesAt === null) {
     return [
       `No rule can judge these answers again: lookups have found them, or ${upstream} no longer has exactly one list for these elements.`,
@@ -39,26 +42,21 @@ export function suspectAdvice(
       ...(rule.then === 'unavailable' ? [ruleEffect(rule)] : []),
       `If it is harmless, add instead: ${JSON.stringify(harmless(rule))}`,
       `Add it in the dashboard or the config file, or PUT the whole definition to /admin/upstreams/${upstream}.`,
-      `Then apply the rule to the stored answers: POST /v1/batches/${batchId}/judge`,
-      `To send the jobs that fail by it again: sluice retry ${batchArguments(batchId, { tenant })} --state failed. ${rulesAt === '/rules' ? 'A POST or PATCH' : 'A job of a pack'} is held instead, and an overtaken job is skipped.`,
+      `Then see the next step: sluice failures ${batchArguments(batchId, { tenant })}`,
     ];
   }
   const isHeld = rule.then === 'hold' || method === undefined || isUnsafeMethod(method);
   return [
-    `If such an answer is an error, run the command again with: ${ruleOption(rule)}${isHeld ? '' : ' --retry'}`,
+    `If such an answer is an error, run the command again with: ${ruleOption(rule)}`,
     ...(rule.then === 'unavailable' ? [ruleEffect(rule)] : []),
-    ...(isHeld
-      ? [
-          'The rows are then held, because their calls may have taken effect. Correct the rows that the API has refused. To send them again, also add --retry-held.',
-        ]
-      : []),
+    ...(isHeld ? ['The rows are then held, because their calls may have taken effect.'] : []),
     `If it is harmless, add instead: ${ruleOption(harmless(rule))}`,
   ];
 }
 
 /** For failures that may be refusals in disguise. Empty: the group proposes no rule. */
 export function throttleAdvice(
-  { rule, jobs, status, state, upstream, overtaken }: FailureGroup,
+  { rule, jobs, status, state, upstream }: FailureGroup,
   { isLocal }: AdviceContext,
 ): string[] {
   // A service of release 1.0.0 also proposes rules for calls that may have taken effect.
@@ -66,7 +64,7 @@ export function throttleAdvice(
   return [
     `${jobs} calls got the status ${status} while others succeeded. That may be how the API refuses calls that come too soon.`,
     isLocal
-      ? `  If so, run the command again with ${ruleOption(rule)} to slow down.${overtaken ? '' : ' With --retry, the failed rows are sent again.'}`
+      ? `  If so, run the command again with ${ruleOption(rule)} to slow down.`
       : `  If so, add to the rules of ${upstream}: ${JSON.stringify(rule)}`,
   ];
 }
@@ -81,13 +79,11 @@ export function longerRetryAdvice({ retry, upstream }: FailureGroup, { isLocal }
 
 /** For jobs that are held for an unknown outcome. A run without a service has no lookups. */
 export function lookupAdvice(
-  { state, reason, upstream, operation_ended }: FailureGroup,
+  { state, reason, upstream, operation_ended, step }: FailureGroup,
   { isLocal }: AdviceContext,
 ): string[] {
-  if (state !== 'held' || reason !== 'outcome_unknown' || operation_ended || isLocal) return [];
-  return [
-    `If the held calls create records, "lookups" in the definition of ${upstream} lets Sluice decide later ones by itself.`,
-  ];
+  if (step !== 'search' || state !== 'held' || reason !== 'outcome_unknown' || operation_ended || isLocal) return [];
+  return [`If the held calls create records, "lookups" in the definition of ${upstream} lets Sluice search for them.`];
 }
 
 /** JSON has an escape for the only character that ends a single quotation in a shell. */

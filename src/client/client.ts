@@ -44,7 +44,15 @@ import type {
 } from './api-types.ts';
 import { SluiceError } from './errors.ts';
 import { type FollowOptions, followEvents } from './events.ts';
-import { actOnJobs, eraseJobs, type JobActionOptions, type JobsFilter, type JobsTotal } from './job-actions.ts';
+import {
+  actOnJobs,
+  eraseJobs,
+  type JobActionOptions,
+  type JobsFilter,
+  type JobsTotal,
+  lookOnlyMember,
+  type RetryOptions,
+} from './job-actions.ts';
 import { jsonText } from './json-text.ts';
 import { checkNames } from './known-options.ts';
 import { type LiveFetchOptions, liveFetch } from './live-fetch.ts';
@@ -342,14 +350,14 @@ export class SluiceClient {
   }
 
   /** Retries failed, held, expired and cancelled jobs of the batch, unless `filter.state` names one state. */
-  retryBatch(batchId: string, options: FailureOptions = {}): Promise<BatchRetried> {
+  retryBatch(batchId: string, options: FailureOptions & RetryOptions = {}): Promise<BatchRetried> {
     return this.#actOnFailures(batchId, 'retry', options);
   }
 
   /** Retries only the failed jobs of the batch. */
   retryFailed(
     batchId: string,
-    options: FailureOptions & { readonly filter?: { readonly state?: 'failed' } } = {},
+    options: FailureOptions & RetryOptions & { readonly filter?: { readonly state?: 'failed' } } = {},
   ): Promise<BatchRetried> {
     return this.retryBatch(batchId, { ...options, filter: { ...options.filter, state: 'failed' } });
   }
@@ -366,10 +374,16 @@ export class SluiceClient {
     return this.call('POST', `${batchPath(batchId)}/judge`, { body: { dry_run: dryRun }, signal });
   }
 
-  #actOnFailures<T>(batchId: string, action: string, options: FailureOptions): Promise<T> {
-    checkNames(`${action}Batch`, options, { filter: true, dryRun: true, signal: true });
+  #actOnFailures<T>(batchId: string, action: string, options: FailureOptions & RetryOptions): Promise<T> {
+    checkNames<FailureOptions>(`${action}Batch`, options, {
+      filter: true,
+      dryRun: true,
+      signal: true,
+      ...(action === 'retry' && { lookOnly: true }),
+    });
     const { filter, dryRun, signal } = options;
-    return this.call('POST', `${batchPath(batchId)}/${action}`, { body: { filter, dry_run: dryRun }, signal });
+    const body = { filter, dry_run: dryRun, ...lookOnlyMember(options.lookOnly) };
+    return this.call('POST', `${batchPath(batchId)}/${action}`, { body, signal });
   }
 
   /** A job with all its attempts. */
@@ -427,7 +441,7 @@ export class SluiceClient {
   }
 
   /** Retries the jobs that match, in their old order. */
-  retryJobs(filter: JobsRetryInput['filter'], options: JobActionOptions = {}): Promise<JobsTotal> {
+  retryJobs(filter: JobsRetryInput['filter'], options: JobActionOptions & RetryOptions = {}): Promise<JobsTotal> {
     return actOnJobs(this.#transport, 'retry', filter, options);
   }
 
@@ -445,8 +459,14 @@ export class SluiceClient {
   }
 
   /** Retries an ended or held job. `freshKey` sends a new idempotency key. */
-  retryJob(jobId: string, { freshKey = false, ...options }: CallOptions & { freshKey?: boolean } = {}): Promise<Job> {
-    return this.call('POST', `${jobPath(jobId)}/retry`, { ...options, body: { fresh_key: freshKey } });
+  retryJob(
+    jobId: string,
+    { freshKey = false, lookOnly, ...options }: CallOptions & RetryOptions & { freshKey?: boolean } = {},
+  ): Promise<Job> {
+    return this.call('POST', `${jobPath(jobId)}/retry`, {
+      ...options,
+      body: { fresh_key: freshKey, ...lookOnlyMember(lookOnly) },
+    });
   }
 
   /** The tenant and scopes of your API key. */

@@ -18,9 +18,9 @@ export const inDoubtNote =
 export const retryPollsNote =
   'The API has accepted these calls. A retry polls for their results again, and repeats no call.';
 
-/** What the response to a retry of many jobs says about jobs in doubt. Empty: nothing. */
+/** What the response to a retry of many jobs says about jobs in doubt, and about jobs that it skips. Empty: nothing. */
 export function doubtNotes({ in_doubt = 0, warnings = [] }: Pick<BatchRetried, 'in_doubt' | 'warnings'>): string[] {
-  return in_doubt === 0 ? [] : [`In doubt: ${in_doubt}. ${warnings.join(' ')}`];
+  return in_doubt === 0 ? warnings : [`In doubt: ${in_doubt}. ${warnings.join(' ')}`];
 }
 
 interface Selection {

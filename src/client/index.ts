@@ -23,7 +23,7 @@ export {
 } from './client.ts';
 export { SluiceConnectionError, SluiceError } from './errors.ts';
 export type { FollowOptions } from './events.ts';
-export type { JobActionOptions, JobsFilter, JobsTotal } from './job-actions.ts';
+export type { JobActionOptions, JobsFilter, JobsTotal, RetryOptions } from './job-actions.ts';
 export type { LiveFetchOptions } from './live-fetch.ts';
 export type { Line, LineSource } from './ndjson.ts';
 export type { Outage, PatienceOptions } from './patience.ts';

@@ -16,6 +16,16 @@ export interface JobActionOptions extends CallOptions {
   readonly onProgress?: ((total: JobsTotal) => void) | undefined;
 }
 
+export interface RetryOptions {
+  /** Takes only jobs in doubt that have a lookup, and sends a call only if its record is surely absent. */
+  readonly lookOnly?: boolean | undefined;
+}
+
+/** A service of an earlier release refuses the member, even if it is false. */
+export function lookOnlyMember(lookOnly: boolean | undefined): { look_only?: true } {
+  return lookOnly ? { look_only: true } : {};
+}
+
 const nothing = (): JobsTotal => ({
   changed: 0,
   skipped: 0,
@@ -47,10 +57,15 @@ export async function actOnJobs(
   transport: Pick<Transport, 'call'>,
   action: string,
   filter: JobsFilter,
-  options: JobActionOptions,
+  options: JobActionOptions & RetryOptions,
   earlier = nothing(),
 ): Promise<JobsTotal> {
-  checkNames(`${action}Jobs`, options, { dryRun: true, onProgress: true, signal: true });
+  checkNames<JobActionOptions>(`${action}Jobs`, options, {
+    dryRun: true,
+    onProgress: true,
+    signal: true,
+    ...(action === 'retry' && { lookOnly: true }),
+  });
   refuseUndefined(filter);
   const { dryRun = false, onProgress, signal } = options;
   let total = earlier;
@@ -58,7 +73,11 @@ export async function actOnJobs(
   do {
     // Without a cursor, the repeat of a retry would also take the jobs that have failed again.
     const repeatable = action !== 'retry' || dryRun || cursor !== null;
-    const request = { body: { filter, dry_run: dryRun, cursor }, repeatable, signal };
+    const request = {
+      body: { filter, dry_run: dryRun, cursor, ...lookOnlyMember(options.lookOnly) },
+      repeatable,
+      signal,
+    };
     const body: JobsChanged = await transport.call('POST', `/v1/jobs/${action}`, request);
     total = sumOf(total, body);
     onProgress?.(total);

@@ -1,4 +1,5 @@
 /** The step that the service has chosen, in words for a page with buttons. Its advice has the request, and is folded away. */
+import { type Advised, advisedRetry } from '../client/advice/advised-retry.ts';
 import type { FailureGroup } from '../client/api-types.ts';
 import { retryPollsNote } from '../client/held-jobs.ts';
 import { link } from './route.ts';
@@ -14,7 +15,7 @@ const stepWords: Record<FailureGroup['step'], string | null> = {
   dismiss: 'Another job has used the same key since, so dismiss instead of retrying.',
   retry_pack: null,
   judge: null,
-  look_only: null,
+  look_only: 'The API may have applied a call. Sluice can search for its record.',
   replace: null,
   resubmit: null,
   see_replacement: null,
@@ -22,22 +23,35 @@ const stepWords: Record<FailureGroup['step'], string | null> = {
   none: null,
 };
 
-export function NextStep({
-  step,
-  advice,
-  forJob,
-}: Pick<FailureGroup, 'step' | 'advice'> & { readonly forJob?: string | undefined }) {
+export const ifStillWanted =
+  'Retry only if you still want the calls. They arrive after the calls that were sent since, and can overwrite a newer value.';
+
+export function asksIfWanted({ advised_requests = [] }: Advised): boolean {
+  return advised_requests.some(({ when }) => when === 'still_wanted' || when === 'record_absent_and_still_wanted');
+}
+
+export function NextStep({ advised }: { readonly advised: Advised }) {
+  const { advice, step_job_id: forJob } = advised;
   if (forJob !== undefined)
     return (
       <p>
-        To keep the order, begin with <a href={link('jobs', forJob)}>the first unsuccessful job of the record</a>.
+        To keep the order, begin with <a href={link('jobs', forJob)}>the first unsuccessful job</a>.
       </p>
     );
-  if (!stepWords[step]) return <p>{advice}</p>;
+  const summary = summarise(advised);
+  if (!summary) return <p>{advice}</p>;
   return (
     <details>
-      <summary>{stepWords[step]}</summary>
+      <summary>{summary}</summary>
       <p>{advice}</p>
     </details>
   );
+}
+
+function summarise(advised: Advised): string | null {
+  const { step = 'none' } = advised;
+  const isRetry = step === 'retry' || step === 'correct';
+  if (isRetry && advisedRetry(advised) === undefined) return null;
+  if (!stepWords[step] || !asksIfWanted(advised)) return stepWords[step];
+  return isRetry ? ifStillWanted : `${stepWords[step]} ${ifStillWanted}`;
 }

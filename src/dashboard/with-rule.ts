@@ -16,6 +16,6 @@ export function withRule(rules: readonly Rule[], rule: Rule): Insertion {
   return rules[at]!.then === rule.then ? { is: 'present' } : { is: 'replaced', rules: rules.with(at, rule) };
 }
 
-export function conditionsOf({ method, status, header = {}, body = {}, contains = '' }: Rule): string {
+function conditionsOf({ method, status, header = {}, body = {}, contains = '' }: Rule): string {
   return canonicalJson([[method ?? []].flat(), [status ?? []].flat(), header, body, contains]);
 }

@@ -1,9 +1,9 @@
 /**
- * Decides many held calls at once. A person gives the API's answer for each call that went through, and retries the rest.
+ * Decides many calls in doubt at once. A person gives the API's answer for each call that went through, and retries the rest.
  * The answers stay in the page until they are recorded.
  */
 import { useRef, useState } from 'preact/hooks';
-import type { Explanation, Job, JobSummary } from '../../client/api-types.ts';
+import type { Explanation, JobSummary } from '../../client/api-types.ts';
 import { mayHaveTakenEffect } from '../../client/held-jobs.ts';
 import { may } from '../access.ts';
 import { Action } from '../action.tsx';
@@ -12,7 +12,7 @@ import { Filters, useNames } from '../filters.tsx';
 import { count, counted } from '../format.ts';
 import { Loaded } from '../notice.tsx';
 import { applyToEach, JobsAction, readMatching } from '../pages/bulk-actions.tsx';
-import { putReceipt } from '../pages/held-calls.tsx';
+import { putReceipt, requireOwnKey } from '../pages/held-calls.tsx';
 import { canRetry } from '../pages/job-actions.ts';
 import { callOf } from '../pages/label.tsx';
 import { usePolled } from '../poll.ts';
@@ -35,12 +35,13 @@ interface Row {
 }
 
 export function Held({ filter }: { readonly filter: Route['query'] }) {
-  const polled = usePolled('/v1/jobs', { ...filter, state: 'held' }, () => readHeld(filter));
+  const { state = 'held' } = filter;
+  const polled = usePolled('/v1/jobs', { ...filter, state }, () => readHeld(filter));
   const answers = useAnswers();
   return (
     <>
       <div class="headline">
-        <h1>Decide held calls</h1>
+        <h1>Decide {state} calls</h1>
         <p>
           Sluice cannot tell whether the API has applied these calls. The API’s own records can. With{' '}
           <code>lookups</code> in the API’s definition, Sluice finds the record of a create by itself, and needs no
@@ -56,7 +57,7 @@ export function Held({ filter }: { readonly filter: Route['query'] }) {
       <Loaded from={polled}>
         {(jobs) =>
           jobs.length === 0 ? (
-            <p class="empty">No held call is left to decide here.</p>
+            <p class="empty">No {state} call is left to decide here.</p>
           ) : (
             <Calls jobs={jobs} answers={answers} />
           )
@@ -67,14 +68,19 @@ export function Held({ filter }: { readonly filter: Route['query'] }) {
 }
 
 /** Oldest first. The items of a batch include duplicates, which have their own label and the job of another batch. */
-async function readHeld({ batch_id: batchId, reason, ...filter }: Route['query']): Promise<JobSummary[]> {
-  const jobs = (await readMatching({ ...filter, state: 'held' }))
+async function readHeld({
+  batch_id: batchId,
+  reason,
+  state = 'held',
+  ...filter
+}: Route['query']): Promise<JobSummary[]> {
+  const jobs = (await readMatching({ ...filter, state, ...(state !== 'held' && { in_doubt: 'true' }) }))
     .filter((job) => mayHaveTakenEffect(job.reason) && (reason === undefined || job.reason === reason))
     .reverse();
   if (batchId === undefined) return jobs;
   const labels = new Map<string, string | null>();
   const path = `/v1/batches/${encodeURIComponent(batchId)}/items`;
-  for await (const item of readAll<JobSummary>(path, { state: 'held' })) labels.set(item.job_id, item.label);
+  for await (const item of readAll<JobSummary>(path, { state })) labels.set(item.job_id, item.label);
   return jobs.filter((job) => labels.has(job.job_id)).map((job) => ({ ...job, label: labels.get(job.job_id)! }));
 }
 
@@ -98,7 +104,7 @@ function Calls({ jobs, answers: { evidence, change, fill, textFor } }: CallsProp
   return (
     <>
       {[...examples].map(([upstream, id]) => (
-        <PackNote key={upstream} id={id} />
+        <PackNote key={upstream} id={id} upstream={upstream} />
       ))}
       {polled > 0 && (
         <p class="lead">
@@ -124,7 +130,7 @@ function Calls({ jobs, answers: { evidence, change, fill, textFor } }: CallsProp
         <h2>2. Check the list, and decide</h2>
         <Decisions rows={rows} fill={fill} />
         <Table
-          caption="Held calls, oldest first"
+          caption="Calls in doubt, oldest first"
           columns={columnsFor(fill)}
           items={rows.slice(0, shown)}
           keyOf={({ job }) => job.job_id}
@@ -142,17 +148,14 @@ function Calls({ jobs, answers: { evidence, change, fill, textFor } }: CallsProp
   );
 }
 
-/** The explanation of a job names its pack only if a retry of the whole pack keeps the key. */
-function PackNote({ id }: { readonly id: string }) {
-  const { data: job } = usePolled<Job>(`/v1/jobs/${id}`, { last_attempts: 1 });
-  const packId = job?.attempts.at(-1)?.pack_id;
-  const { data } = usePolled<Explanation>(packId ? `/v1/jobs/${id}/explain` : undefined);
-  if (!packId || !data?.pack?.includes(packId)) return null;
+function PackNote({ id, upstream }: { readonly id: string; readonly upstream: string }) {
+  const { data } = usePolled<Explanation>(`/v1/jobs/${id}/explain`);
+  if (data?.step !== 'retry_pack') return null;
   return (
     <p class="lead">
-      <strong>A pack of calls to {job!.upstream} was sent with an idempotency key.</strong> If you retry all its jobs at
-      once and record none first, the pack keeps that key. That prevents a second effect only if the API honours the key
-      and still knows it, and only for this pack. <a href={link('jobs', null, { pack_id: packId })}>Jobs of the pack</a>
+      <strong>A pack of calls to {upstream} was sent with an idempotency key.</strong> If you retry all its jobs at once
+      and record none first, the pack keeps that key. That prevents a second effect only if the API honours the key and
+      still knows it, and only for this pack. <a href={link('jobs', id)}>A job of the pack</a>
     </p>
   );
 }
@@ -169,8 +172,8 @@ function Decisions({ rows, fill }: { readonly rows: readonly Row[]; readonly fil
       <p class="soft" aria-live="polite">
         {counted(rows.length, 'call')}: {count(given.length)} with an answer, {count(empty.length)} without
         {open > 0 && `, ${count(open)} undecided`}. The application gets an id as {'{"id":"…"}'}, and JSON as it is.
-        Write {'{}'} if it needs no answer, or {undecided} to leave a call held. Leave an answer empty only if the call
-        did not go through.
+        Write {'{}'} if it needs no answer, or {undecided} to leave a call undecided. Leave an answer empty only if the
+        call did not go through.
       </p>
       <div class="buttons">
         {given.length > 0 && may('receipts') && <RecordAll rows={given} />}
@@ -211,7 +214,11 @@ function RecordAll({ rows }: { readonly rows: readonly Row[] }) {
       </>
     );
   };
-  const record = (job: JobSummary) => putReceipt(job, planned.current.get(job));
+  const record = async (job: JobSummary) => {
+    // Only the key of an ended job can expire.
+    if (job.state !== 'held') await requireOwnKey(job);
+    await putReceipt(job, planned.current.get(job));
+  };
   return (
     <Action main ask={ask} run={() => applyToEach('Recorded', [...planned.current.keys()], record)}>
       {`Record that ${counted(rows.length, 'call')} went through`}
@@ -247,7 +254,7 @@ function columnsFor(fill: Fill): Column<Row>[] {
             onInput={({ currentTarget }) => fill({ [job.job_id]: currentTarget.value })}
           />
           {answer.is === 'wrong' && <span class="under">{answer.why}</span>}
-          {answer.is === 'undecided' && <span class="under">Undecided, so it stays held.</span>}
+          {answer.is === 'undecided' && <span class="under">Undecided, so it stays {job.state}.</span>}
           {job.overtaken && <span class="under">Overtaken by a later job, so it cannot be retried.</span>}
         </>
       ),

@@ -132,8 +132,8 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
         {refused !== '' && <p>Items that were not accepted, and have no job: {refused}.</p>}
         {batch.repeated > 0 && (
           <p>
-            {counted(batch.repeated, 'call')} (POST or PATCH) {batch.repeated === 1 ? 'was' : 'were'} sent again after
-            an unknown outcome.
+            {counted(batch.repeated, 'call')} (POST or PATCH) {batch.repeated === 1 ? 'was' : 'were'} sent again after a
+            lost response or a 5xx.
             <span class="under">If the API ignores idempotency keys, each may have taken effect twice.</span>
           </p>
         )}

@@ -12,7 +12,7 @@ import { readAll } from '../read-page.ts';
 import type { Route } from '../route.ts';
 import { unsuccessful } from '../state.tsx';
 import { hasSeveralTenants } from '../tenants.tsx';
-import { overtakenNote } from './failure-groups.tsx';
+import { overtakenNote } from './group-action.tsx';
 import { MayRepeat } from './held-calls.tsx';
 import { canRetry, isActionable, maxJobs } from './job-actions.ts';
 

@@ -12,8 +12,9 @@ import { link } from '../route.ts';
 import { JobState, State, StateOf, unsuccessful } from '../state.tsx';
 import { At, Sentence, Until } from '../time.tsx';
 import { Callbacks } from './callbacks.tsx';
-import { MayRepeat, WentThrough } from './held-calls.tsx';
+import { WentThrough } from './held-calls.tsx';
 import { canRetry, isActionable } from './job-actions.ts';
+import { Retry } from './job-retry.tsx';
 import { callOf, nameOf } from './label.tsx';
 import { NewKeyActions } from './new-key.tsx';
 import { isSingleCall } from './single-call.ts';
@@ -163,9 +164,7 @@ function Why({ path, job }: { readonly path: string; readonly job: JobData }) {
           </span>
         </p>
       ))}
-      {canRetry(job) && data?.step && data.advice && (
-        <NextStep step={data.step} advice={data.advice} forJob={data.step_job_id} />
-      )}
+      {canRetry(job) && data?.step && data.advice && <NextStep advised={data} />}
     </div>
   );
 }
@@ -224,48 +223,18 @@ const reasons: Record<Explanation['waiting_on'][number]['kind'], string> = {
   ended: 'It is',
 };
 
-function RetryInDoubt({ state, isOfPack }: { readonly state: JobData['state']; readonly isOfPack: boolean }) {
-  return (
-    <>
-      <MayRepeat jobs={1} state={state} />
-      {isOfPack && (
-        <p>
-          A retry of this job alone does not keep the key of its pack. To retry all its jobs at once, choose{' '}
-          <strong>Jobs of its pack</strong>.
-        </p>
-      )}
-    </>
-  );
-}
-
 function Controls({ path, job }: { readonly path: string; readonly job: JobData }) {
   const { state, reason, dismissed_at } = job;
   const pack_id = packOf(job);
   const isInDoubt = state === 'held' && mayHaveTakenEffect(reason);
-  const { data: cancelled } = usePolled<Explanation>(state === 'cancelled' ? `${path}/explain` : undefined);
-  const mayRepeat =
-    ((isInDoubt || (job.in_doubt && state !== 'cancelled')) && !job.retry_polls) ||
-    (state === 'cancelled' && cancelled?.cancelled_in_doubt === true);
+  const { data: advised } = usePolled<Explanation>(canRetry(job) ? `${path}/explain` : undefined);
   const act = (verb: string, done: string) => async () => {
     await call('POST', `${path}/${verb}`);
     return done;
   };
   return (
     <div class="buttons">
-      {may('submit') && canRetry(job) && (state !== 'cancelled' || cancelled !== undefined) && (
-        <Action
-          main={!mayRepeat}
-          ask={mayRepeat ? async () => <RetryInDoubt state={state} isOfPack={pack_id !== null} /> : undefined}
-          run={act(
-            'retry',
-            job.retry_polls
-              ? 'Sluice polls again.'
-              : `The job will run again${pack_id === null ? ', with the same idempotency key' : ''}.`,
-          )}
-        >
-          Retry
-        </Action>
-      )}
+      {may('submit') && canRetry(job) && advised !== undefined && <Retry path={path} job={job} advised={advised} />}
       {isInDoubt && pack_id !== null && (
         <a class="button" href={link('jobs', null, { pack_id })}>
           Jobs of its pack

@@ -11,6 +11,7 @@ import { link } from '../route.ts';
 import { State, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { Ago, Sentence } from '../time.tsx';
+import { BucketRate } from './bucket-rate.tsx';
 
 export function Limits() {
   return (
@@ -45,11 +46,15 @@ export function Limits() {
 }
 
 /** How much of a window is used. */
-export function Usage({ window: { used, capacity, per } }: { readonly window: RateWindow }) {
+export function Usage({ window }: { readonly window: RateWindow }) {
+  const { used, capacity, per, algorithm } = window;
   if (capacity === null) return <>no limit on starts</>;
   return (
     <>
-      {count(used)} of {count(capacity)} <span class="note">per {duration(per * 1000)}</span>
+      {count(used)} of {count(capacity)}{' '}
+      <span class="note">
+        {algorithm === 'token_bucket' ? <BucketRate window={window} /> : `per ${duration(per * 1000)}`}
+      </span>
       <progress value={used} max={Math.max(1, capacity)} aria-label="Used" />
     </>
   );

@@ -10,7 +10,7 @@ import { problemText, said } from '../notice.tsx';
 import { link, type Route } from '../route.ts';
 import { hasSeveralTenants } from '../tenants.tsx';
 import { type Verb, verbs, warnBeforeLeaving } from './bulk-actions.tsx';
-import { overtakenNote } from './failure-groups.tsx';
+import { overtakenNote } from './group-action.tsx';
 
 /** One request changes thousands of jobs. */
 const timeoutMs = 120_000;

@@ -4,7 +4,7 @@ import { may } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
 import { count, counted } from '../format.ts';
-import { NextStep } from '../next-step.tsx';
+import { asksIfWanted, ifStillWanted, NextStep } from '../next-step.tsx';
 import { Loaded } from '../notice.tsx';
 import { type Polled, usePolled } from '../poll.ts';
 import { Problem } from '../problem.tsx';
@@ -12,7 +12,7 @@ import { link } from '../route.ts';
 import type { StateName } from '../state.tsx';
 import { forTenant, hasSeveralTenants, isOtherTenant } from '../tenants.tsx';
 import { Ago, Sentence } from '../time.tsx';
-import { GroupAction } from './failure-groups.tsx';
+import { GroupAction, runsAgain } from './group-action.tsx';
 import { askIfCooling } from './limits.tsx';
 import { SuspectGroup } from './suspect-group.tsx';
 
@@ -88,7 +88,7 @@ function Found({ problem, condition }: FoundProps) {
   const more = details(problem);
   return (
     <Problem state={stateOf(problem)} title={title} action={<Cure problem={problem} condition={condition} />}>
-      {step !== undefined && <NextStep step={step} advice={advice} />}
+      {step !== undefined && <NextStep advised={problem} />}
       <p>
         {tenant != null && hasSeveralTenants.value && <strong>Tenant {tenant}. </strong>}
         {stateOf(problem) === 'outage' &&
@@ -154,7 +154,8 @@ function curePage({ cure, upstream, partition_key, limit }: OverviewProblem): st
   }
 }
 
-function Request({ problem: { kind, fix }, condition, main }: FoundProps & { readonly main: boolean }) {
+function Request({ problem, condition, main }: FoundProps & { readonly main: boolean }) {
+  const { kind, fix } = problem;
   if (fix === null) return null;
   const { method, path, body } = fix;
   const headers = { ...fix.headers } as Record<string, string>;
@@ -162,11 +163,12 @@ function Request({ problem: { kind, fix }, condition, main }: FoundProps & { rea
     return (
       <GroupAction
         main={main}
-        label="Retry"
-        path={path}
-        headers={headers}
-        filter={body.filter as Record<string, unknown>}
-      />
+        request={fix}
+        effect={runsAgain}
+        note={asksIfWanted(problem) ? ifStillWanted : undefined}
+      >
+        {fix.label}
+      </GroupAction>
     );
   return (
     <Action

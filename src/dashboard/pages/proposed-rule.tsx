@@ -2,7 +2,6 @@
  * A rule that the service proposes: its text to copy, the buttons that say what it will do and add it to the upstream, and then the
  * button that applies it to stored answers. All else in the definition stays as it is.
  */
-import { signal } from '@preact/signals';
 import type { Rule } from '../../client/advice/harmless-rule.ts';
 import { ruleEffect } from '../../client/advice/rule-effect.ts';
 import type { Upstream } from '../../client/api-types.ts';
@@ -11,10 +10,7 @@ import { may } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
 import { counted, shortId } from '../format.ts';
-import { conditionsOf, maxRules, withRule } from '../with-rule.ts';
-
-/** The proposals that the visitor has decided. A group stays until its answers are judged again, and its example can change. */
-const decided = signal<ReadonlySet<string>>(new Set());
+import { maxRules, withRule } from '../with-rule.ts';
 
 interface Proposal {
   readonly upstream: string;
@@ -24,14 +20,6 @@ interface Proposal {
 }
 
 const ownRules = '/rules';
-
-function nameOf({ upstream, rule, rulesAt = ownRules }: Proposal): string {
-  return `${upstream} ${rulesAt} ${conditionsOf(rule)}`;
-}
-
-export function isDecided(proposal: Proposal): boolean {
-  return decided.value.has(nameOf(proposal));
-}
 
 export function RuleText({ rule }: { readonly rule: Rule }) {
   return (
@@ -54,11 +42,7 @@ export function AddRule({ next, children, ...proposal }: AddRuleProps) {
   const { upstream, rule, rulesAt = ownRules } = proposal;
   const isForList = rulesAt !== ownRules;
   if (!may('admin')) return null;
-  const run = async () => {
-    const done = await addRule(proposal);
-    decided.value = new Set([...decided.value, nameOf(proposal)]);
-    return `${done} ${next}`;
-  };
+  const run = async () => `${await addRule(proposal)} ${next}`;
   const ask = async () => (
     <>
       <p>

@@ -5,8 +5,9 @@ import type { SuspectGroup as Group, Job } from '../../client/api-types.ts';
 import { call } from '../api.ts';
 import { count } from '../format.ts';
 import { Problem } from '../problem.tsx';
+import { AdvisedAction } from './advised-action.tsx';
 import { Example } from './label.tsx';
-import { AddRule, isDecided, JudgeAgain, RuleText } from './proposed-rule.tsx';
+import { AddRule, RuleText } from './proposed-rule.tsx';
 
 /** The page of the job shows more. */
 const maxCharacters = 400;
@@ -14,14 +15,12 @@ const next = 'Judge the answers again to apply it to the stored ones.';
 /** The service no longer lists a harmless group. */
 const afterHarmless = 'To clear the marks of stored answers, judge them again on the page of their batch.';
 
-/** @param batchId the batch to judge again. Default: that of the example */
-export function SuspectGroup({ group, batchId }: { readonly group: Group; readonly batchId?: string | undefined }) {
+export function SuspectGroup({ group }: { readonly group: Group }) {
   const { upstream, status, pointer, message, jobs, job_id, rule, rules_at: rulesAt } = group;
   const [example, setExample] = useState<Job>();
   // An answer does not change, so it is read once. Without it, the link still leads to the job.
   useEffect(() => void call<Job>('GET', `/v1/jobs/${job_id}`).then(setExample, () => undefined), [job_id]);
   const answer = example?.response?.excerpt;
-  const batch = batchId ?? example?.batch_id;
   return (
     <Problem
       state="held"
@@ -58,7 +57,7 @@ export function SuspectGroup({ group, batchId }: { readonly group: Group; readon
               <AddRule upstream={upstream} rulesAt={rulesAt} rule={harmless(rule)} next={afterHarmless}>
                 It is harmless
               </AddRule>
-              {isDecided({ upstream, rule, rulesAt }) && batch !== undefined && <JudgeAgain main batchId={batch} />}
+              <AdvisedAction advised={group} state="succeeded" />
             </div>
           </>
         )}

@@ -27,7 +27,7 @@ const description = [
   '     "items": [ { "idempotency_key": "order-1", "body": { "amount": 5 } } ] }',
   '   ```',
   '4. **Poll** `GET /v1/batches/{batch_id}` until `status` is not `processing` or `waits_for_person` is true. ' +
-    'Unless `condition.state` is `completed`, read `GET /v1/batches/{batch_id}/failures`.',
+    'All went well if `condition.state` is `completed` and there is no `advice`.',
   '5. **Inspect** how much of the limit is used: `GET /admin/rate-windows/{limit}`.',
   '',
   'Send bodies with `Content-Type: application/json`. If the service has API keys, send `Authorization: Bearer …`.',

@@ -4,6 +4,7 @@
  */
 
 import { Command } from 'commander';
+import { adviceLines } from '../../cli/advice-commands.ts';
 import { batchArguments } from '../../cli/batch-arguments.ts';
 import { notesOf } from '../../cli/batch-notes.ts';
 import { endOf, exitCodeOf, followBatch } from '../../cli/follow-batch.ts';
@@ -19,7 +20,7 @@ import {
   tell,
   UsageError,
 } from '../../cli/run-client-command.ts';
-import type { BatchProgress, LineDefaults, LineSubmission, LineVerdict } from '../../client/index.ts';
+import type { BatchProgress, LineDefaults, LineSubmission, LineVerdict, SluiceClient } from '../../client/index.ts';
 import { SluiceConnectionError, SluiceError } from '../../client/index.ts';
 import { print, printData } from '../../system/terminal.ts';
 import type { Calls } from '../calls/calls.ts';
@@ -126,12 +127,12 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
       const end = batch === undefined ? undefined : { batch, words: await endOf(client, batch, signal) };
       const summary = submission.summary as BatchProgress;
       const notes = await notesOf(client, batch ?? summary, { signal }).catch((error: unknown) => {
-        // The lines are stored, and a key that may only submit cannot read more.
-        if (!(error instanceof SluiceError || error instanceof SluiceConnectionError)) throw error;
+        unlessUnreadable(error);
         return summary.suspects > 0
           ? [`Suspect successes: ${summary.suspects}. See: sluice failures ${batchArguments(batchId, client)}`]
           : [];
       });
+      if (end === undefined) await run.readAdvice(client, batchId, signal);
       const exitCode = run.finish(summary, end);
       print(notes, 'stderr');
       return exitCode;
@@ -142,6 +143,11 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
       else run.fail(failure);
     },
   );
+}
+
+/** The lines are stored, and a key that may only submit cannot read more. */
+function unlessUnreadable(error: unknown): undefined {
+  if (!(error instanceof SluiceError || error instanceof SluiceConnectionError)) throw error;
 }
 
 /** Only `run` obeys the states of a result. */
@@ -190,8 +196,7 @@ class Run {
   readonly #counts = { total: 0, accepted: 0, duplicate: 0, conflict: 0, rejected: 0 };
   readonly #notTaken: NotTaken[] = [];
   #needRetry = 0;
-  #inDoubt = 0;
-  readonly #statesToRetry = new Set<string | null | undefined>();
+  #advice: readonly string[] = [];
   #replayed = 0;
 
   constructor(file: string, options: SubmitOptions, input: Input, submission: LineSubmission, view: ProgressView) {
@@ -215,15 +220,20 @@ class Run {
     }
   }
 
+  /** The step for duplicates that have not succeeded. Only the poll knows what their retry would repeat or overtake. */
+  async readAdvice(client: SluiceClient, batchId: string, signal: AbortSignal): Promise<void> {
+    if (this.#needRetry === 0 || this.#options.json) return;
+    const poll = await client.getBatch(batchId, { signal }).catch(unlessUnreadable);
+    this.#advice = poll?.advice
+      ? adviceLines(poll, client)
+      : [`For the next step, see: sluice failures ${batchArguments(batchId, client)}`];
+  }
+
   #count(verdict: LineVerdict): void {
     this.#counts.total += 1;
     this.#counts[verdict.verdict] += 1;
     if (verdict.replayed) this.#replayed += 1;
-    if (verdict.needs_retry) {
-      this.#needRetry += 1;
-      if (verdict.in_doubt) this.#inDoubt += 1;
-      if (!verdict.dismissed) this.#statesToRetry.add(verdict.job_state);
-    }
+    if (verdict.needs_retry) this.#needRetry += 1;
     if (verdict.verdict === 'accepted') return;
     const { index, idempotency_key, errors = [] } = verdict;
     const line = this.#input.numberOf(index);
@@ -254,23 +264,13 @@ class Run {
     if (this.#needRetry > 0) {
       lines.push(
         `${this.#needRetry} of the duplicates ended as failed, cancelled or expired, and do not run again by themselves`,
-        ...this.#retryAdvice(batchArguments(batchId, this.#options)),
+        ...this.#advice,
       );
     }
     print([
       ...lines,
       ...(end ?? [`batch ${batchId}; follow it: sluice watch ${batchArguments(batchId, this.#options)}`]),
     ]);
-  }
-
-  #retryAdvice(batch: string): string[] {
-    if (this.#inDoubt > 0)
-      return [`${this.#inDoubt} of them may have taken effect. Before you retry, see: sluice failures ${batch}`];
-    const [state, other] = this.#statesToRetry;
-    if (state == null) return [];
-    // The retry of one state could overtake a job in another state.
-    if (other !== undefined || state === 'held') return [`For the next step, see: sluice failures ${batch}`];
-    return [`To retry the ${state} jobs: sluice retry ${batch} --state ${state}`];
   }
 
   fail(failure: Failure): void {

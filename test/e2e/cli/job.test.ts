@@ -28,3 +28,19 @@ t.test('a person records, retries and dismisses single jobs', async (t) => {
   t.strictSame([sentKeys.length, new Set(sentKeys).size], [6, 5], 'two more calls, and one more key');
   t.match(await job('receipt same'), strictly({ code: 4, stderr: /has ended already/ }));
 });
+
+t.test('no retry with --look-only sends a job that has no lookup', async (t) => {
+  t.setTimeout(120_000);
+  const { url, client } = await useComposedService(t);
+  const api = await useUpstream(t, { rules: [{ path: '/lost', answer: { status: 500 } }] });
+  await client.putUpstream('api', api.url, { idempotency_header: 'Idempotency-Key' });
+  const { batch_id } = await client.submit('api', [{ idempotency_key: 'a', path: '/lost', max_attempts: 1 }]);
+  await client.waitForBatch(batch_id, 60_000);
+  const env = { SLUICE_URL: url, SLUICE_API_KEY: adminKey };
+  const codes = { 'job retry a': 4, [`retry ${batch_id}`]: 1, 'jobs retry --state failed': 1 };
+  for (const [line, code] of Object.entries(codes)) {
+    const ended = await startProgram(t, [...line.split(' '), '--look-only'], { env }).ended;
+    t.match(ended, strictly({ code, stderr: /look_only takes only/ }), line);
+  }
+  t.equal(api.log.requests.length, 1);
+});

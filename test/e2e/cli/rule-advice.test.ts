@@ -16,15 +16,15 @@ function argumentsIn(line: string): string[] {
 
 t.test('a shell reads the proposed options as the rule, and as the rule for a harmless answer', async (t) => {
   const [asError, asHarmless] = suspectAdvice(group, 'GET', local).map(argumentsIn);
-  t.strictSame([asError![0], JSON.parse(asError![1]!), asError![2]], ['--rule', rule, '--retry']);
+  t.strictSame([asError![0], JSON.parse(asError![1]!), asError![2]], ['--rule', rule, undefined]);
   t.strictSame(JSON.parse(asHarmless![1]!), { body: rule.body, then: 'success' });
 });
 
 t.test('rows with a POST or PATCH are said to become held', async (t) => {
   for (const method of ['POST', 'PATCH'] as const) {
     const text = suspectAdvice(group, method, local).join('\n');
-    t.match(text, /held.*--retry-held/);
-    t.notMatch(text, /--retry(?!-held)/);
+    t.match(text, /are then held/);
+    t.notMatch(text, /--retry/);
   }
 });
 
@@ -36,12 +36,4 @@ t.test('a failure group shows its proposed rule, if it has one', async (t) => {
     containing('rules of api: {"status":403,"then":"throttle"}'),
   );
   t.same(throttleAdvice({ ...failures, rule: null }, local), []);
-});
-
-t.test('the advice for a throttle proposes no retry of overtaken jobs', async (t) => {
-  const group = { rule, jobs: 5, status: 403, state: 'failed', upstream: 'api' };
-  const adviceFor = (overtaken: boolean) =>
-    throttleAdvice({ ...group, overtaken } as never, { batchId: 'B', isLocal: true }).join(' ');
-  t.match(adviceFor(false), /--retry/);
-  t.notMatch(adviceFor(true), /--retry/);
 });

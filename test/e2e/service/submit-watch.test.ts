@@ -97,7 +97,7 @@ t.test('failures are shown in the words of the upstream, explained, and retried;
     /completed: 1 succeeded, 1 failed\n1 × api answered 422: VAT id\\u001b\[2J BAD3 is not valid \(job \S+\)\n/,
   );
   const [, batchId = ''] =
-    /: sluice job retry \S+\n.*"replaces":"k-1"\nTo list them: sluice answers (\S+)/.exec(stdout) ?? [];
+    /"replaces":"k-1"\n.*: sluice job retry \S+\nTo list them: sluice answers (\S+)/.exec(stdout) ?? [];
   const [failures, explained, counted] = await Promise.all([
     run('failures', batchId).ended,
     run('explain', 'k-1').ended,
@@ -313,7 +313,7 @@ t.test("run reads and writes the lines of OpenAI's batches; answers prints a tab
   t.match(table, strictly({ code: 0, stdout: /^state,status,\/effect\nsucceeded,200,\d\nsucceeded,200,\d\n$/ }));
 });
 
-t.test('a second submission gets a retry command only if its duplicates have ended in one state', async (t) => {
+t.test('a second submission gets the step of the poll', async (t) => {
   const { intake, run, file } = await useService(t, { rules: [{ path: '/bad', answer: { status: 422 } }] });
   const submit = async (text, ...flags) =>
     (await run('submit', await file('calls.ndjson', text), '--upstream', 'api', ...flags).ended).stdout;
@@ -321,11 +321,8 @@ t.test('a second submission gets a retry command only if its duplicates have end
   await intake.app.app.inject({ method: 'POST', url: `/v1/batches/${batch_id}/cancel` });
   await startWorker(t, { ...intake, awake: true });
   const both = lineOf(0) + lineOf(1, '/bad');
-  t.match(
-    await submit(both, '--wait', '--key', 'failed'),
-    /To retry the cancelled jobs: sluice retry \S+ --state cancelled/,
-  );
+  t.match(await submit(both, '--wait', '--key', 'failed'), /If still wanted: sluice job retry \S+\n/);
   const again = await submit(both, '--key', 'again');
-  t.match(again, /For the next step, see: sluice failures/);
+  t.match(again, /one of 2 causes.*\n +Once the cause is fixed: sluice job retry \S+\n/);
   t.notMatch(again, /sluice retry/);
 });

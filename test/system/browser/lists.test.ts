@@ -139,7 +139,7 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
 
     await page.goto(`${url}/#/jobs/${items[0]!.job_id}`);
     await page.getByRole('button', { name: /^Retry/ }).click();
-    await dialog.getByText('may have taken effect').waitFor();
+    await dialog.getByText('may have taken effect already').waitFor();
     await check('held-job');
     await page.keyboard.press('Escape');
     await page.getByRole('button', { name: 'It went through…' }).click();
@@ -284,7 +284,7 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
     const { batch_id: id } = await client.submit('apache', items);
     await client.waitForBatch(id, 20_000);
     await page.goto(`${url}/#/batches/${id}`);
-    await sees('1 call (POST or PATCH) was sent again after an unknown outcome.');
+    await sees('1 call (POST or PATCH) was sent again after a lost response or a 5xx.');
     await sees('{"status":403,"then":"throttle"}');
     await check('disguise');
     await press('Add the rule…');

@@ -2,26 +2,65 @@ import t from 'tap';
 import { failuresOf } from '../../../src/cli/failure-lines.ts';
 import { nextSteps } from '../../../src/tables/commands/run/next-steps.ts';
 
-t.test('each cause has the advice of the service, with commands in place of its requests', async (t) => {
+async function linesOf(advice?: string, advised_requests?: object[]): Promise<string[]> {
   const group = { jobs: 2, upstream: 'api', state: 'held', reason: 'x', status: 504, message: null, job_id: 'J' };
-  const linesOf = async (advice?: string) => {
-    const client = { tenant: 'acme', batchFailures: async () => [{ ...group, advice }] };
-    const batch = { batch_id: 'B', jobs: { failed: 0, held: 2, expired: 0, cancelled: 0 } };
-    return (await failuresOf(client as never, batch as never, new AbortController().signal)).slice(1);
-  };
-  t.same(await linesOf('If so: PUT /v1/receipts?key=k-1 If not: POST /v1/jobs/J/retry {"fresh_key":true}'), [
-    '  If so: sluice job receipt k-1 --tenant acme',
-    '  If not: sluice job retry J --fresh-key --tenant acme',
-  ]);
-  t.same(await linesOf('POST /v1/batches/B/retry {"filter":{"like_job":"J","in_doubt":false}}'), [
-    '  sluice retry B --like J --in-doubt false --tenant acme',
-  ]);
-  for (const kept of [
-    'PUT /v1/receipts?key=a%231',
-    'POST /v1/batches/B/retry {"filter":{"like_job":"J","status":500}}',
-  ])
-    t.same(await linesOf(kept), [`  ${kept}`]);
+  const client = { tenant: 'acme', batchFailures: async () => [{ ...group, advice, advised_requests }] };
+  const batch = { batch_id: 'B', jobs: { failed: 0, held: 2, expired: 0, cancelled: 0 } };
+  return (await failuresOf(client as never, batch as never, new AbortController().signal)).slice(1);
+}
+
+const post = (path: string, when: string | null, body = {}) => ({ method: 'POST', path, body, when });
+
+t.test('advice stays text, also where it quotes a request', async (t) => {
+  const advice = 'Job J (key "POST /v1/orders 17") failed with 400: "use POST /v1/jobs/17/retry instead".';
+  t.same(await linesOf(advice), [`  ${advice}`]);
   t.same(await linesOf(), []);
+});
+
+t.test('an advised request becomes a command if its condition is known, and a command does the same', async (t) => {
+  const receipt = (key: string) => ({
+    ...post(`/v1/receipts?key=${encodeURIComponent(key)}`, 'record_exists'),
+    method: 'PUT',
+    idempotency_key: key,
+  });
+  const requests = [
+    ...["it's $5", '-1', 'a\nb'].map(receipt),
+    post('/v1/jobs/J/retry', 'record_absent', { fresh_key: true }),
+    post('/v1/batches/B/retry', null, { filter: { like_job: 'J' }, look_only: true }),
+    post('/v1/batches/B/dismiss', 'not_wanted', { filter: { in_doubt: false } }),
+    post('/v1/batches/B/retry', null, { filter: { status: 500 } }),
+    post('/v1/jobs/J/retry', null, { future: true }),
+    post('/v1/jobs/J/retry', 'future'),
+  ];
+  t.same(await linesOf('Decide.', requests), [
+    '  Decide.',
+    "    If the record exists: sluice job receipt 'it'\\''s $5' --tenant acme",
+    '    If the record exists: PUT /v1/receipts?key=-1',
+    '    If the record exists: PUT /v1/receipts?key=a%0Ab',
+    '    If the record is missing: sluice job retry J --fresh-key --tenant acme',
+    '    Now: sluice retry B --like J --look-only --tenant acme',
+    '    If no longer wanted: sluice dismiss B --in-doubt false --tenant acme',
+    '    Now: POST /v1/batches/B/retry {"filter":{"status":500}}',
+    '    Now: POST /v1/jobs/J/retry {"future":true}',
+  ]);
+});
+
+t.test('run proposes --retry only if the service advises a plain retry', async (t) => {
+  const run = { calls: { unit: 'row', numberOf: (index: number) => index + 2 }, options: {} };
+  const rows = { first: (_: number, state: string) => (state === 'failed' ? [0] : []), count: () => 0 };
+  const hintFor = (fields: object, ofPoll: object[] = []) => {
+    const batch = { batch_id: 'B', jobs: { held: 0, expired: 0, cancelled: 0 }, advised_requests: ofPoll };
+    const group = { state: 'failed', status: 503, step: 'retry', ...asking('cause_fixed'), ...fields };
+    return nextSteps(run as never, { rows, batch } as never, [group as never]).retry.join();
+  };
+  const asking = (when: string) => ({ advised_requests: [post('/v1/jobs/J/retry', when)] });
+  t.match(hintFor({}), /^To send .* --retry/);
+  t.match(hintFor(asking('still_wanted')), /^If you still want .* --retry/);
+  for (const step of ['search', 'look_only', 'judge', 'future']) t.equal(hintFor({ step }), '', step);
+  for (const fields of [asking('future'), { advised_requests: undefined }, { step_job_id: 'K' }])
+    t.equal(hintFor(fields), '');
+  const retryOfAll = post('/v1/batches/B/retry', 'cause_fixed', { filter: { in_doubt: false } });
+  t.match(hintFor({ step_job_id: 'K' }, [retryOfAll]), /--retry/);
 });
 
 t.test('held rows that are all overtaken get no advice to retry', async (t) => {
@@ -29,7 +68,14 @@ t.test('held rows that are all overtaken get no advice to retry', async (t) => {
   const rows = { first: (_: number, state: string) => (state === 'held' ? [0] : []), count: () => 1 };
   const outcome = { rows, batch: { jobs: { held: 1, expired: 0, cancelled: 0 } } };
   const adviceFor = (overtaken: boolean) => {
-    const group = { state: 'held', reason: 'outcome_unknown', status: 504, jobs: 1, overtaken };
+    const group = {
+      state: 'held',
+      reason: 'outcome_unknown',
+      status: 504,
+      jobs: 1,
+      step: overtaken ? 'none' : 'search',
+      overtaken,
+    };
     return JSON.stringify(nextSteps(run as never, outcome as never, [group as never]));
   };
   t.match(adviceFor(false), /--retry-held/);

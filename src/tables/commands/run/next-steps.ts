@@ -1,13 +1,9 @@
 /** What the user of a table can do about its failed and held rows. Advice must neither repeat an effect nor repeat a refusal. */
 
-import {
-  areAllOvertaken,
-  areHeldForPolls,
-  areHeldOvertaken,
-  heldInDoubt,
-  isUnsafeToRetry,
-} from '../../../cli/failure-lines.ts';
-import type { FailureGroup } from '../../../client/index.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { areHeldForPolls, areHeldOvertaken, needsOtherCommand } from '../../../cli/failure-lines.ts';
+import { advisedRetry, allowsPlainRetry } from '../../../client/advice/advised-retry.ts';
+import type { BatchProgress, FailureGroup } from '../../../client/index.ts';
 import { hasRows } from '../../submission/submission.ts';
 import { errorAdvice } from '../local/error-advice.ts';
 import type { FirstFailures } from '../local/first-calls.ts';
@@ -48,14 +44,18 @@ export function nextSteps(
     batch.jobs.expired +
     batch.jobs.cancelled -
     (batch.superseded ?? 0);
+  const heldGroups = groups.filter(({ state }) => state === 'held');
   // An edited row is held without a job of its own.
   const mayRepeat =
-    rows.count('held') > batch.jobs.held || (heldInDoubt(groups, batch) !== 'none' && !areHeldForPolls(groups));
+    rows.count('held') > batch.jobs.held || heldGroups.length === 0 || !heldGroups.every(allowsPlainRetry);
+  // Without a service, a search by hand is the only other way.
+  const hasOtherStep = !local && heldGroups.some(needsOtherCommand);
   const isInDoubt = held.length > 0 && mayRepeat;
   const isOvertaken = rows.count('held') <= batch.jobs.held && areHeldOvertaken(groups);
   const heldAdvice = isInDoubt
     ? 'A held call may have taken effect. Check that at the API; --retry-held sends it again.'
     : `Correct the cause, and then add --retry-held${areHeldForPolls(groups) ? ', which only polls again' : ''}.`;
+  const heldStep = hasOtherStep ? '' : ` ${isOvertaken ? overtakenHeld : heldAdvice}`;
   const correct = `Correct ${listOf(refused)} and run again. The API refused ${refused.length === 1 ? 'it' : 'them'}, and ${options.out} says why.`;
   const decide = `Add --held-done if the held calls took effect, or --retry-held if they did not. Both take a list of ${calls.unit}s, like 20,47 or 3-9.`;
   const causes = local ? [...groups, local.gaveUp.reason as FirstFailures | undefined] : [];
@@ -63,18 +63,31 @@ export function nextSteps(
     hints: [
       ...errorAdvice(causes.flatMap((cause) => cause?.message ?? [])),
       ...(refused.length > 0 ? [correct] : []),
-      ...(isInDoubt && !isOvertaken ? [decide] : []),
+      ...(isInDoubt && !isOvertaken && !hasOtherStep ? [decide] : []),
     ],
-    // --retry would also send the rows that may have taken effect.
-    retry:
-      others > 0 && !groups.some(isUnsafeToRetry) && !areAllOvertaken(groups)
-        ? ['To send the failed rows again, add --retry.']
-        : [],
-    held:
-      held.length > 0
-        ? [`Held: ${listOf(held)}. ${isOvertaken ? overtakenHeld : heldAdvice}`, ...vanishedAdvice(groups)]
-        : [],
+    retry: others > 0 ? retryAdvice(groups, batch) : [],
+    held: held.length > 0 ? [`Held: ${listOf(held)}.${heldStep}`, ...vanishedAdvice(groups)] : [],
   };
+}
+
+/** `--retry` sends all ended rows that are not overtaken, so the step of each cause must allow it. */
+function retryAdvice(groups: readonly FailureGroup[], batch: BatchProgress): string[] {
+  const sent = groups.filter(({ state, overtaken }) => state !== 'held' && !overtaken);
+  if (sent.length === 0 || !(sent.every(allowsPlainRetry) || advisesRetryOfAll(batch))) return [];
+  if (sent.every((group) => advisedRetry(group)?.when !== 'still_wanted'))
+    return ['To send the failed rows again, add --retry.'];
+  return ['If you still want the unsuccessful rows, add --retry. They arrive after the rows that were sent since.'];
+}
+
+/** Where several causes share an order, only the poll can advise one retry of them all. */
+function advisesRetryOfAll({ batch_id, advised_requests = [] }: BatchProgress): boolean {
+  const retry = {
+    method: 'POST',
+    path: `/v1/batches/${batch_id}/retry`,
+    body: { filter: { in_doubt: false } },
+    when: 'cause_fixed',
+  };
+  return advised_requests.some((request) => isDeepStrictEqual(request, retry));
 }
 
 /** Further polls of a forgotten operation would only hold its row again. */
@@ -89,7 +102,9 @@ function vanishedAdvice(groups: readonly FailureGroup[]): string[] {
   ];
 }
 
-function isRefusal({ status, reason, rule, operation_ended }: FailureGroup): boolean {
+function isRefusal({ status, reason, rule, operation_ended, step, in_doubt }: FailureGroup): boolean {
+  // A corrected row is a new call, which needs the search first.
+  if (in_doubt > 0 && step !== 'correct') return false;
   // Such a poll has not found the operation, which says nothing about the row.
   if (operation_ended && (status === 404 || status === 410)) return false;
   const isAboutTheRow = status !== null && status >= 400 && status < 500 && !notAboutTheRow.includes(status);

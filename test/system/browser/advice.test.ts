@@ -1,0 +1,57 @@
+/** The buttons of the dashboard follow the step of the service, in Chromium. `SCREENSHOTS=folder` keeps a picture. */
+import { join } from 'node:path';
+import t from 'tap';
+import { createTestDatabase } from '../../support/database.ts';
+import { eventually } from '../../support/eventually.ts';
+import { startService } from '../../support/service.ts';
+import { useUpstream } from '../../support/upstream.ts';
+import { openBrowser } from './browser.ts';
+
+t.test('a person decides failed jobs in doubt, lets Sluice search, and reads the rate of a bucket', async (t) => {
+  t.setTimeout(180_000);
+  const api = await useUpstream(t, {
+    rules: [
+      { path: '/orders', answer: { status: 500 } },
+      { path: '/found*', answer: { body: '[{"ref":"b"},{"ref":"c"}]' } },
+    ],
+  });
+  const { connectionString } = await createTestDatabase(t);
+  const { url, client } = await startService(t, { databaseUrl: connectionString });
+  await client.putUpstream('shop', api.url, { idempotency_header: 'Idempotency-Key', retry: { max_attempts: 1 } });
+  await client.putRateLimit('bucket', { algorithm: 'token_bucket', limit: 10, per: 1, burst: 18, upstreams: ['shop'] });
+  const items = ['a', 'b', 'c'].map((ref) => ({ idempotency_key: ref, path: '/orders', body: { ref } }));
+  const { batch_id: id } = await client.submit('shop', items);
+  await client.waitForBatch(id, 60_000);
+  const lookups = [{ method: 'POST', path: '/orders', key: '/ref', get: '/found?ref={key}', list: '' }];
+  await client.putUpstream('shop', api.url, { idempotency_header: null, lookups });
+  const cancelled = await client.submit('shop', [
+    { idempotency_key: 'd', path: '/later', run_at: new Date(Date.now() + 3_600_000).toISOString() },
+  ]);
+  await client.call('POST', `/v1/batches/${cancelled.batch_id}/cancel`);
+
+  const { page, errors, sees } = await openBrowser(t, { width: 1280, height: 800 });
+  const confirm = async (name: string) => {
+    await page.getByRole('button', { name: `${name}…` }).click();
+    await page.getByRole('dialog').getByRole('button', { name }).click();
+  };
+  await page.goto(`${url}/#/batches/${id}`);
+  await sees('Sluice can search');
+  t.equal(await page.getByRole('button', { name: /^Retry/ }).count(), 0);
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, 'advice.png') });
+  await page.getByRole('link', { name: 'Decide these calls' }).click();
+  await page.getByLabel('Answer for a').fill('{}');
+  await confirm('Record that 1 call went through');
+  await sees('Recorded 1 of 1 job.');
+
+  await page.goto(`${url}/#/batches/${id}`);
+  await sees('2 jobs in doubt');
+  await confirm('Let Sluice search');
+  await eventually('all have succeeded', async () => (await client.batch(id)).jobs.succeeded === 3, 40_000);
+  t.equal(api.log.requests.filter(({ path }) => path === '/orders').length, 3);
+
+  await page.goto(`${url}/#/jobs/${cancelled.items[0]!.job_id}`);
+  await sees('Retry only if you still want the calls.');
+  await page.goto(`${url}/#/limits`);
+  await sees('of 18 at once, then 10 per 1 s');
+  t.same(errors, []);
+});

@@ -77,7 +77,7 @@ export function requestsOf(step: Step, job: JobFacts, scope: Scope): Requests {
     case 'dismiss':
       return { act: onJobs('dismiss', job, job.repeatedBy === null ? one : scope, null) };
     case 'none':
-      return step.why === 'overtaken' && job.state === 'held' ? { act: onJob('cancel', job, null) } : {};
+      return job.state === 'held' ? { act: onJob('cancel', job, step.why === 'overtaken' ? null : 'not_wanted') } : {};
     case 'see_replacement':
     case 'correction_unsent':
       return {};

@@ -9,7 +9,7 @@ import { say, type Words } from './say.ts';
 
 const closings: Readonly<Record<Closed, string>> = {
   overtaken: 'overtaken by a later job of the same ordering key, so a retry is refused',
-  dismissed: 'dismissed without a success, so no step is left',
+  dismissed: 'dismissed without a success, so no retry is advised',
   erased: 'erased without a success',
   cancelled: 'cancelled on request',
   deleted: 'deleted without a receipt of a success, and is no longer kept',
@@ -48,11 +48,10 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
     case 'none': {
       const doubt = job.isInDoubt && step.why !== 'deleted' && 'A call may have taken effect.';
       const who = scope.jobs > 1 ? `${numberOfJobs(scope.jobs)} were` : `Job ${last.jobId} was`;
-      const blocks = job.state === 'held' && 'A held job blocks its batch and a FIFO lane until you cancel it.';
       return say(
         `${who} ${closings[step.why]}.`,
         doubt,
-        act ? say('A held job blocks its key until you end it:', act) : blocks,
+        act && say('While it is held, it blocks its batch, and may block later jobs. To end it:', act),
       );
     }
     case 'see_replacement':

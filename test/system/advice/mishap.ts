@@ -35,12 +35,7 @@ const plays: Record<Event, (script: Script) => Promise<unknown>> = {
   'wait two days': (script) => passDays(script, 2),
   'wait eight days': (script) => passDays(script, 8),
   'cancel a job': (script) => giveUpFirst(script, `/v1/jobs/${script.jobs[0]!.id}/cancel`),
-  async 'dismiss a job'(script) {
-    const path = `/v1/jobs/${script.jobs[0]!.id}`;
-    await giveUpFirst(script, `${path}/dismiss`);
-    // A held job would still block its lane. The advice says so, but lists no request for a dismissed job.
-    if (script.case.order === 'fifo') await giveUpFirst(script, `${path}/cancel`);
-  },
+  'dismiss a job': (script) => giveUpFirst(script, `/v1/jobs/${script.jobs[0]!.id}/dismiss`),
   async 'erase a job'(script) {
     // An erasure also removes the mark of a suspect, whose batch then passes.
     const { suspect } = await script.send('GET', `/v1/jobs/${script.jobs[0]!.id}`);

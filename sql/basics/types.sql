@@ -433,7 +433,15 @@ create type fn.done_job as (
 );
 
 -- An unsuccessful job that is not dismissed.
-create type fn.failure as (job_id uuid, state text, reason text, status smallint, cause bigint, at timestamptz);
+create type fn.failure as (
+  job_id uuid, state text, reason text, status smallint, cause bigint, at timestamptz, outcome_unknown boolean,
+  first_sent_at timestamptz, may_have_unrefused_call boolean);
+
+-- The columns of `jobs` by which failures are grouped (sql/reports/failures.sql).
+create type fn.job_traits as (
+  id uuid, tenant text, batch_id uuid, queue text, has_ordering_key boolean, has_account boolean, method text,
+  supersede boolean, max_attempts int, has_operation boolean, fresh_keys int, retried_at timestamptz,
+  inherited_doubt_at timestamptz);
 
 -- A lane for which a report asks why it waits (obstacles.sql). It need not exist, and a null field is not judged.
 create type fn.lane_ref as (

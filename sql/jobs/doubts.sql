@@ -49,6 +49,7 @@ create function fn.calls_without_evidence(p_job uuid) returns setof sluice.attem
      -- So does a repeat of the same pack, if its response lists the job.
      and (select true from sluice.attempts b
            where b.job_id = a.job_id and b.number > a.number and b.pack_id = a.pack_id and b.pack_list is not null
+             and a.pack_id is not null  -- spares other calls the read
            limit 1) is null
 $$;
 

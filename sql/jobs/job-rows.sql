@@ -40,11 +40,22 @@ end $$;
 
 -- The jobs that are held or ended without success, and are not dismissed.
 create function fn.failures() returns setof fn.failure language sql stable as $$
-  select d.job_id, d.state, d.reason, d.status, d.cause, d.ended_at from sluice.done_jobs d
+  select d.job_id, d.state, d.reason, d.status, d.cause, d.ended_at, d.outcome_unknown, d.first_sent_at,
+         d.calls > 0 and not fn.is_plain_refusal(d)
+    from sluice.done_jobs d
    where d.state <> 'succeeded' and d.dismissed_at is null
   union all
-  select p.job_id, p.state, p.reason, null::smallint, p.cause, p.parked_at from sluice.parked_jobs p
+  select p.job_id, p.state, p.reason, null::smallint, p.cause, p.parked_at, p.outcome_unknown, p.first_sent_at,
+         p.calls > 0
+    from sluice.parked_jobs p
    where p.state = 'held' and p.dismissed_at is null
+$$;
+
+-- Whether a job's only call got a 4xx that ended it. Then the call had no effect, and readers can skip `attempts`.
+-- The index done_jobs_unclear repeats this expression.
+create function fn.is_plain_refusal(d sluice.done_jobs) returns boolean language sql immutable as $$
+  select (d.reason = 'rejected_by_upstream' and d.evidence = 'response' and d.calls = 1 and d.status / 100 = 4
+          and not d.outcome_unknown and d.ended_again_at is null) is true
 $$;
 
 -- As `isCallback` in src/engine/model/jobs/callback.ts.
@@ -63,11 +74,39 @@ begin
          least(min(x.seq), (select b.inherited_seq from sluice.batches b where b.id = p_batch)),
          case when bool_or(x.supersede) and count(distinct x.id) > 1 then pg_sequence_last_value('sluice.job_seq') else max(x.seq) end
     into first_id, last_id, first_seq, last_seq from (
-    (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index = -1 order by j.id limit 1) union all
-    (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index = -1 order by j.id desc limit 1) union all
+    -- With `= -1`, the primary key has the order too. It wins if the statistics know only one batch.
+    (select j.id, j.seq, j.supersede from sluice.jobs j
+      where j.batch_id = p_batch and j.item_index < 0 order by j.item_index, j.id limit 1) union all
+    (select j.id, j.seq, j.supersede from sluice.jobs j
+      where j.batch_id = p_batch and j.item_index < 0 order by j.item_index desc, j.id desc limit 1) union all
     (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index >= 0 order by j.item_index limit 1) union all
     (select j.id, j.seq, j.supersede from sluice.jobs j where j.batch_id = p_batch and j.item_index >= 0 order by j.item_index desc limit 1)) x;
 end $$;
+
+-- Whether one pass between the ends of a batch costs less than a read of each job by key. A slow stream can have many
+-- jobs of other batches between its own.
+create function fn.is_dense(p_batch uuid) returns boolean language plpgsql stable as $$
+declare
+  k_small constant int := 500;
+  k_large constant int := 20000;
+  k_max_spread constant int := 10;
+  v_jobs int := (select b.accepted from sluice.batches b where b.id = p_batch);
+begin
+  if v_jobs < k_small then return false; end if;
+  if v_jobs >= k_large then return true; end if;
+  return (select e.last_seq - e.first_seq < v_jobs * k_max_spread from fn.ends_of_batch(p_batch) e) is true;
+end $$;
+
+-- The jobs that a batch created, for a merge by id. The index jobs_batch has the jobs of a stream in that order.
+create function fn.jobs_between(p_batch uuid, p_first uuid, p_last uuid) returns table (id uuid)
+language sql stable as $$
+  (select j.id from sluice.jobs j
+    where j.batch_id = p_batch and j.item_index = -1 and j.id between p_first and p_last order by j.id)
+  union all
+  (select x.id from (select j.id from sluice.jobs j where j.batch_id = p_batch and j.item_index >= 0 offset 0) x
+    order by x.id)
+  order by id
+$$;
 
 -- Which of these jobs have had their data erased, also if only a receipt is left; null: none.
 create function fn.erased_among(p_jobs uuid[]) returns uuid[] language plpgsql stable

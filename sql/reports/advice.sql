@@ -7,9 +7,8 @@ declare
   ends record := fn.ends_of_batch(p_batch);
 begin
   return array(
-    select f.job_id from fn.failures() f
-     where f.state in ('failed', 'cancelled', 'expired', 'held') and f.job_id between ends.first_id and ends.last_id
-       and (select j.batch_id from sluice.jobs j where j.id = f.job_id) = p_batch
+    select f.job_id from fn.failures_between(ends.first_id, ends.last_id) f
+     where (select j.batch_id from sluice.jobs j where j.id = f.job_id) = p_batch
     union all
     select f.job_id from fn.duplicate_failures(p_batch) f
      limit p_max);
@@ -20,19 +19,32 @@ end $$;
 create function fn.closed_job(p_batch uuid) returns uuid language plpgsql stable set sluice.plan = 'lookups' as $$
 declare
   k_sample constant int := 1000;
+  ends record := fn.ends_of_batch(p_batch);
 begin
   return (
     with candidate as (
       select x.id
-        from (select j.id from sluice.jobs j where j.batch_id = p_batch
+        from (select d.job_id, d.dismissed_at is not null from sluice.done_jobs d
+               where d.job_id between ends.first_id and ends.last_id and fn.is_closed(d)
+                 -- Most replacements succeed at once.
+                 and (select r.state = 'succeeded' and r.suspect is null and r.calls > 0 and r.replaced_by is null
+                        from sluice.done_jobs r where r.job_id = d.replaced_by) is not true
               union all
-              select i.job_id from fn.duplicated_jobs(p_batch) i) x
-        left join lateral (select * from sluice.done_jobs y where y.job_id = x.id offset 0) d on true
-       where case when d.job_id is not null
-                  then d.dismissed_at is not null and d.reason is distinct from 'superseded'
-                    or d.evidence = 'receipt' and d.calls = 0
-                  else (select p.dismissed_at from sluice.parked_jobs p where p.job_id = x.id) is not null
-                    or (select true from sluice.jobs j where j.id = x.id) is null end
+              select p.job_id, true from sluice.parked_jobs p
+               where p.job_id between ends.first_id and ends.last_id and p.state = 'held' and p.dismissed_at is not null
+              offset 0) x (id, is_dismissed)
+       where (select j.batch_id = p_batch
+                 -- A receipt matters only for a replacement.
+                 and (x.is_dismissed or j.inherited_doubt_at is not null or fn.is_replacement(j.id))
+                from sluice.jobs j where j.id = x.id)
+      union all
+      select i.job_id
+        from fn.duplicated_jobs(p_batch) i
+        left join lateral (select fn.is_closed(y) is true as is_closed from sluice.done_jobs y
+                            where y.job_id = i.job_id offset 0) d on true
+       where coalesce(d.is_closed,
+                      (select p.dismissed_at is not null from sluice.parked_jobs p where p.job_id = i.job_id),
+                      (select false from sluice.jobs j where j.id = i.job_id), true)
       offset 0)
     select s.id
       from (select c.id, l.job_id <> c.id as is_replaced
@@ -43,6 +55,12 @@ begin
      order by s.is_replaced desc, s.id
      limit 1);
 end $$;
+
+-- The condition of the index done_jobs_closed. The cast hides the statistics.
+create function fn.is_closed(d sluice.done_jobs) returns boolean language sql immutable as $$
+  select (d.dismissed_at is not null and d.reason is distinct from 'superseded'
+          or d.evidence = 'receipt' and d.calls = 0)::int = 1
+$$;
 
 -- The last job in a chain of replacements, or p_job itself. `passed`: it has succeeded without being suspect, or was
 -- superseded. `unsent`: a receipt has ended a replacement before its call. `deleted`: without a receipt of a success.
@@ -65,14 +83,18 @@ begin
     result := case (select r.state from sluice.receipts r where r.job_id = v_job)
                 when 'succeeded' then 'passed' else 'deleted' end;
   elsif done.evidence = 'receipt' and done.calls = 0 then
-    result := case when fn.inherited_doubt_at(v_job) is not null
-                     or exists (select from sluice.done_jobs d where d.replaced_by = v_job and d.reason <> 'superseded')
+    result := case when fn.inherited_doubt_at(v_job) is not null or fn.is_replacement(v_job)
                    then 'unsent' else 'passed' end;
   elsif done.reason = 'superseded' or done.state = 'succeeded' and done.suspect is null then
     result := 'passed';
   else
     result := 'open';
   end if;
+end $$;
+
+create function fn.is_replacement(p_job uuid) returns boolean language plpgsql stable as $$
+begin
+  return exists (select from sluice.done_jobs d where d.replaced_by = p_job and d.reason <> 'superseded');
 end $$;
 
 -- Another batch, not cancelled, that has an unfinished job of which this batch has a duplicate; null: none.

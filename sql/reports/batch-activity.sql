@@ -8,13 +8,18 @@ returns table (id uuid, unfinished boolean, own_active boolean) language plpgsql
 set sluice.plan = 'lookups' as $$
 #variable_conflict use_column
 declare
-  v_listed bigint := (select sum(b.accepted + b.duplicate) from sluice.batches b where b.id = any (p_ids));
+  -- The count of a large batch is one pass, which costs about as much as this many reads by key.
+  k_pass constant int := 500;
+  v_listed bigint;
+  v_reads bigint;
   v_unfinished int;
   v_items bigint := 0;
   v_batch record;
 begin
-  -- Starts from the unfinished jobs of the service if they are few, and no more than the items of these batches.
-  if v_listed <= p_max_items then p_max_unfinished := least(p_max_unfinished, v_listed); end if;
+  -- Starts from the unfinished jobs of the service if they are few, and no more than the reads for these batches.
+  select sum(b.accepted + b.duplicate), sum(least(b.accepted, k_pass) + b.duplicate) into v_listed, v_reads
+    from sluice.batches b where b.id = any (p_ids);
+  if v_listed <= p_max_items then p_max_unfinished := least(p_max_unfinished, v_reads); end if;
   select count(*) into v_unfinished from (
     select 1 from (select 1 from sluice.ready_jobs union all select 1 from sluice.running_jobs
                    union all select 1 from sluice.parked_jobs) x limit p_max_unfinished + 1) y;
@@ -50,16 +55,8 @@ begin
     end if;
     exit when v_items > 0 and v_items + v_batch.items > p_max_items;
     v_items := v_items + v_batch.items;
-    -- A job without a row has ended, because retention removes only such jobs. Index -1 of the view is no item.
-    unfinished := exists (
-      select 1 from sluice.batch_items i
-       where i.batch_id = v_batch.id and i.index >= 0 and i.verdict in ('accepted', 'duplicate')
-         and not exists (select 1 from sluice.done_jobs d where d.job_id = i.job_id)
-         and exists (select 1 from sluice.jobs j where j.id = i.job_id));
-    own_active := unfinished and exists (
-      select 1 from sluice.jobs j
-       where j.batch_id = v_batch.id and not exists (select 1 from sluice.done_jobs d where d.job_id = j.id)
-         and not exists (select 1 from sluice.parked_jobs p where p.job_id = j.id and p.state = 'held'));
+    select count(*) > 0, bool_or(c.own and c.state <> 'held') is true into unfinished, own_active
+      from fn.count_batch_jobs(v_batch.id) c where c.state in ('scheduled', 'ready', 'running', 'held');
     return next;
   end loop;
 end $$;

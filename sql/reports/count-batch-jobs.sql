@@ -6,23 +6,23 @@
 -- suspects: successes that look like errors. uncalled: jobs that a receipt has ended before their first call.
 create function fn.count_batch_jobs(p_batch uuid)
 returns table (state text, job_count bigint, own boolean, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint,
-               uncalled bigint)
+               uncalled bigint, superseded bigint)
 language plpgsql stable
 set sluice.plan = 'lookups' as $$
 #variable_conflict use_column
 declare
-  k_large constant int := 20000;
+  is_dense boolean := fn.is_dense(p_batch);
   v_batch sluice.batches := (select b from sluice.batches b where b.id = p_batch);
   ends record := fn.ends_of_batch(p_batch);
   v_left bigint := v_batch.accepted;
 begin
   own := true;
-  for state, job_count, last_ended_at, kept, cut, suspects, uncalled in
-    select * from fn.count_by_merge(p_batch, ends.first_id, ends.last_id) x where v_batch.accepted >= k_large
+  for state, job_count, last_ended_at, kept, cut, suspects, uncalled, superseded in
+    select * from fn.count_by_merge(p_batch, ends.first_id, ends.last_id) x where is_dense
     union all
-    select * from fn.count_by_key(p_batch) x where v_batch.accepted < k_large
+    select * from fn.count_by_key(p_batch) x where not is_dense
     union all
-    select 'running', count(*), null, 0, 0, 0, 0
+    select 'running', count(*), null, 0, 0, 0, 0, 0
       from (select r.job_id from sluice.running_jobs r where r.job_id between ends.first_id and ends.last_id offset 0) r
      where (select j.batch_id from sluice.jobs j where j.id = r.job_id) = p_batch
   loop
@@ -31,7 +31,8 @@ begin
     v_left := v_left - job_count;
     return next;
   end loop;
-  state := 'ready'; job_count := v_left; last_ended_at := null; kept := 0; cut := 0; suspects := 0; uncalled := 0;
+  state := 'ready'; job_count := v_left; last_ended_at := null;
+  kept := 0; cut := 0; suspects := 0; uncalled := 0; superseded := 0;
   if job_count > 0 then return next; end if;
 
   if v_batch.duplicate = 0 then return; end if;
@@ -39,19 +40,16 @@ begin
     select s.state, count(*), false, max(s.ended_at),
            count(*) filter (where s.status is not null and s.answer_missing is distinct from 'none'),
            count(*) filter (where s.answer_missing = 'incomplete'), count(s.suspect),
-           count(*) filter (where s.evidence = 'receipt' and s.calls = 0) from (
-      select case when done.job_id is not null then done.state
-                  when running.job_id is not null then 'running'
-                  when parked.job_id is not null then parked.state
-                  when ready.job_id is not null then 'ready' end as state, done.ended_at, done.status, done.answer_missing,
-             done.suspect, done.evidence, done.calls
+           count(*) filter (where s.evidence = 'receipt' and s.calls = 0),
+           count(*) filter (where s.reason = 'superseded') from (
+      select coalesce(done.state, (select x.state from sluice.parked_jobs x where x.job_id = job.id),
+                      (select 'running' from sluice.running_jobs x where x.job_id = job.id),
+                      case when job.id is not null then 'ready' end) as state,
+             done.ended_at, done.status, done.answer_missing,
+             done.suspect, done.evidence, done.calls, done.reason
         from (select distinct i.job_id from sluice.stored_items i where i.batch_id = p_batch and i.verdict = 'duplicate') behind
         left join lateral (select * from sluice.jobs x where x.id = behind.job_id offset 0) job on true
         left join lateral (select * from sluice.done_jobs x where x.job_id = behind.job_id offset 0) done on true
-        left join lateral (select * from sluice.running_jobs x where x.job_id = behind.job_id offset 0) running on true
-        left join lateral (select * from sluice.parked_jobs x where x.job_id = behind.job_id offset 0) parked on true
-        left join lateral (select * from sluice.ready_jobs x where x.lane_id = job.lane_id and x.rank = job.rank
-                                                               and x.seq = job.seq and x.job_id = job.id offset 0) ready on true
        where job.batch_id is distinct from p_batch) s
      group by s.state;
 end $$;
@@ -59,7 +57,7 @@ end $$;
 -- For small batches. Reads each job by key.
 create function fn.count_by_key(p_batch uuid)
 returns table (state text, n bigint, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint,
-               uncalled bigint)
+               uncalled bigint, superseded bigint)
 language plpgsql stable
 set sluice.plan = 'lookups' as $$
 #variable_conflict use_column
@@ -68,20 +66,20 @@ begin
     select d.state, count(*), max(d.ended_at),
            count(*) filter (where d.status is not null and d.answer_missing is distinct from 'none'),
            count(*) filter (where d.answer_missing = 'incomplete'), count(d.suspect),
-           count(*) filter (where d.evidence = 'receipt' and d.calls = 0)
+           count(*) filter (where d.evidence = 'receipt' and d.calls = 0),
+           count(*) filter (where d.reason = 'superseded')
       from sluice.jobs j cross join lateral (select * from sluice.done_jobs x where x.job_id = j.id offset 0) d
      where j.batch_id = p_batch group by d.state
     union all
-    select p.state, count(*), null, 0, 0, 0, 0
+    select p.state, count(*), null, 0, 0, 0, 0, 0
       from sluice.jobs j cross join lateral (select * from sluice.parked_jobs x where x.job_id = j.id offset 0) p
      where j.batch_id = p_batch group by p.state;
 end $$;
 
 -- For large batches. Reads all jobs between the first and the last one of the batch in one pass.
--- Only streams are that large. Their jobs have `item_index` -1, so the index jobs_batch gives them by id.
 create function fn.count_by_merge(p_batch uuid, p_first uuid, p_last uuid)
 returns table (state text, n bigint, last_ended_at timestamptz, kept bigint, cut bigint, suspects bigint,
-               uncalled bigint)
+               uncalled bigint, superseded bigint)
 language plpgsql stable
 set sluice.plan = 'merges' as $$
 #variable_conflict use_column
@@ -90,13 +88,16 @@ begin
     select d.state, count(*), max(d.ended_at),
            count(*) filter (where d.status is not null and d.answer_missing is distinct from 'none'),
            count(*) filter (where d.answer_missing = 'incomplete'), count(d.suspect),
-           count(*) filter (where d.evidence = 'receipt' and d.calls = 0)
-      from sluice.jobs j join sluice.done_jobs d on d.job_id = j.id and d.job_id between p_first and p_last and j.item_index = -1
-     where j.batch_id = p_batch group by d.state
+           count(*) filter (where d.evidence = 'receipt' and d.calls = 0),
+           count(*) filter (where d.reason = 'superseded')
+      from fn.jobs_between(p_batch, p_first, p_last) j
+      join sluice.done_jobs d on d.job_id = j.id and d.job_id between p_first and p_last
+     group by d.state
     union all
-    select p.state, count(*), null, 0, 0, 0, 0
-      from sluice.jobs j join sluice.parked_jobs p on p.job_id = j.id and p.job_id between p_first and p_last and j.item_index = -1
-     where j.batch_id = p_batch group by p.state;
+    select p.state, count(*), null, 0, 0, 0, 0, 0
+      from fn.jobs_between(p_batch, p_first, p_last) j
+      join sluice.parked_jobs p on p.job_id = j.id and p.job_id between p_first and p_last
+     group by p.state;
 end $$;
 
 -- The POSTs and PATCHes of a batch that were repeated after a call in doubt.
@@ -147,15 +148,4 @@ begin
      where (select j.batch_id from sluice.jobs j where j.id = behind.id) is distinct from p_batch
        and (p_with_replaced or (select d.replaced_by from sluice.done_jobs d where d.job_id = behind.id) is null)
      limit p_max - v_own) x);
-end $$;
-
-create function fn.count_superseded_jobs(p_batch uuid) returns int language plpgsql stable
-set sluice.plan = 'lookups' as $$
-begin
-  if not exists (select from sluice.ordering_keys) then return 0; end if;
-  return (select count(*) from (
-    select j.id from sluice.jobs j where j.batch_id = p_batch and j.supersede
-    union
-    select i.job_id from sluice.stored_items i where i.batch_id = p_batch and i.verdict = 'duplicate') x
-   where (select d.reason from sluice.done_jobs d where d.job_id = x.id) = 'superseded');
 end $$;

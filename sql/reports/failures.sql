@@ -17,14 +17,7 @@ declare
   v_fifo text[] := array(select fn.fifo_queues());
 begin
   return query
-    with failure as (
-      select f.* from fn.failures() f where p_batch is null and p_jobs is null and f.state in ('failed', 'held')
-      union all
-      select f.* from fn.batch_failures(p_batch) f where p_batch is not null
-      union all
-      select f.* from unnest(p_jobs) u (id)
-       cross join lateral (select * from fn.failures() x where x.job_id = u.id offset 0) f),
-    by_doubt as (
+    with by_doubt as (
       select coalesce(f.cause, fn.cause(f.job_id, f.reason, f.status, null)) as cause, f.state, m.is_cancelled_alone,
              m.repeated_by is not null as is_repeated, d.kind,
              f.job_id in (select o.job_id from fn.overtaken(v_ordered) o) as is_overtaken,
@@ -34,11 +27,12 @@ begin
              min(array[lpad(fn.us_of(d.since)::text, 20, '0'), f.job_id::text] collate "C")
                filter (where d.kind is not null) as oldest,
              string_agg(f.job_id::text, ',')
-               filter (where j.ordering_key is not null or j.queue = any (v_fifo)) as ordered
-        from failure f
-       cross join lateral (select * from sluice.jobs x where x.id = f.job_id offset 0) j
+               filter (where j.has_ordering_key or j.queue = any (v_fifo)) as ordered
+        from fn.failures_to_group(p_batch, p_jobs) x
+       cross join lateral (select (x.f).*) f
+       cross join lateral (select (x.j).*) j
        cross join lateral fn.failure_marks(j.id, j.batch_id, j.retried_at, f.state, f.at) m
-        left join lateral fn.kind_of_doubt(j.id, f.reason, j.inherited_doubt_at) d on true
+        left join lateral fn.kind_of_doubt(x.f, x.j) d on true
        where j.tenant = p_tenant
        group by 1, 2, 3, 4, 5, 6),
     grouped as (
@@ -84,6 +78,21 @@ begin
      order by g.jobs desc, g.last_at desc limit p_max;
 end $$;
 
+create function fn.failures_to_group(p_batch uuid, p_jobs uuid[]) returns table (f fn.failure, j fn.job_traits)
+language sql stable as $$
+  with by_key as (
+    select f from fn.failures() f where p_batch is null and p_jobs is null and f.state in ('failed', 'held')
+    union all
+    select f from fn.duplicate_failures(p_batch) f where p_batch is not null
+    union all
+    select x.f from unnest(p_jobs) u (id)
+     cross join lateral (select f from fn.failures() f where f.job_id = u.id offset 0) x)
+  select k.f, x.j from by_key k
+   cross join lateral (select j from fn.traits_of_jobs() j where j.id = (k.f).job_id offset 0) x
+  union all
+  select * from fn.own_failures(p_batch) where p_batch is not null
+$$;
+
 -- What sets a failure apart from others with its cause: a person has cancelled it by itself and not with its batch, or
 -- another job has made its call. That needs an expired key.
 create function fn.failure_marks(p_job uuid, p_batch uuid, p_retried_at timestamptz, p_state text, p_at timestamptz)
@@ -96,29 +105,24 @@ $$;
 
 -- No row: the failure has surely had no effect. `kind` has all that decides whether its repeat is safe, except for its
 -- age (src/engine/io/jobs/repeats.ts). So one job can stand for thousands that an outage has left in doubt.
-create function fn.kind_of_doubt(p_job uuid, p_reason text, p_inherited_at timestamptz)
+create function fn.kind_of_doubt(f fn.failure, j fn.job_traits)
 returns table (kind text, since timestamptz, is_in_doubt boolean) language sql stable as $$
-  select (select row(j.method, j.supersede, j.max_attempts, j.operation is null, s.outcome_unknown, i.inherits, c.calls,
-                     j.fresh_keys > 0 and c.first_at < j.retried_at,
-                     case when j.partition_key <> '' then fn.has_same_target(p_job, c.first_at) end)::text
-            from sluice.jobs j where j.id = p_job),
-         coalesce(c.first_at, s.first_sent_at), s.outcome_unknown or i.inherits or c.is_in_doubt is true
-    from (select d.calls, d.outcome_unknown, d.first_sent_at from sluice.done_jobs d where d.job_id = p_job
-          union all
-          select p.calls, p.outcome_unknown, p.first_sent_at from sluice.parked_jobs p where p.job_id = p_job
-           limit 1) s
-   cross join lateral (
+  select row(j.method, j.supersede, j.max_attempts, j.has_operation, f.outcome_unknown, i.inherits, c.calls,
+             j.fresh_keys > 0 and c.first_at < j.retried_at,
+             case when j.has_account then fn.has_same_target(j.id, c.first_at) end)::text,
+         coalesce(c.first_at, f.first_sent_at), f.outcome_unknown or i.inherits or c.is_in_doubt is true
+    from (
      select min(a.started_at) as first_at, bool_or(fn.leaves_doubt(a)) as is_in_doubt,
             array_agg(distinct row(a.outcome, a.status, a.rule, a.code,
                                    (select p.is_repeatable from sluice.packs p where p.id = a.pack_id))::text) as calls
-       from fn.unrefused_calls(p_job) a
-      where s.calls > 0) c
+       from fn.unrefused_calls(j.id) a
+      where f.may_have_unrefused_call) c
    cross join lateral (
-     select p_inherited_at is not null or p_reason = 'replaced_outcome_unknown'
-         or (select fn.inherited_doubt_at(p_job) from sluice.done_jobs x
-              where x.replaced_by = p_job and x.reason <> 'superseded' limit 1) is not null as inherits
+     select j.inherited_doubt_at is not null or f.reason = 'replaced_outcome_unknown'
+         or (select fn.inherited_doubt_at(j.id) from sluice.done_jobs x
+              where x.replaced_by = j.id and x.reason <> 'superseded' limit 1) is not null as inherits
      offset 0) i
-   where s.outcome_unknown or i.inherits or c.calls is not null
+   where f.outcome_unknown or i.inherits or c.calls is not null
   offset 0
 $$;
 
@@ -135,25 +139,55 @@ returns table ("jobId" uuid, cause text) language sql stable as $$
    where j.tenant = p_tenant
 $$;
 
--- All failures of a batch, in one pass over its jobs, because a million reads by key take seconds.
-create function fn.batch_failures(p_batch uuid)
-returns setof fn.failure language plpgsql stable
-set sluice.plan = 'indexes no_loops' as $$
+-- The failures that a batch created. If they are many, it reads all its jobs in one pass.
+create function fn.own_failures(p_batch uuid) returns table (failure fn.failure, job fn.job_traits)
+language plpgsql stable set sluice.plan = 'indexes no_loops' as $$
 declare
+  -- A read by key costs about as much as this many rows of a pass.
+  k_rows_per_key constant int := 20;
+  v_few int := (select b.accepted / k_rows_per_key from sluice.batches b where b.id = p_batch);
   ends record := fn.ends_of_batch(p_batch);
+  v_first fn.failure[] := array(select f from fn.failures_between(ends.first_id, ends.last_id) f limit v_few + 1);
 begin
-  return query
-    select f.* from sluice.jobs j join fn.failures() f on f.job_id = j.id
-     where j.batch_id = p_batch and j.id between ends.first_id and ends.last_id and f.job_id between ends.first_id and ends.last_id
-    union all
-    select * from fn.duplicate_failures(p_batch);
+  if cardinality(v_first) <= v_few then
+    return query
+      select x.f, x.j
+        from (select f, (select j from fn.traits_of_jobs() j where j.id = f.job_id) from unnest(v_first) f offset 0) x
+       where (x.j).batch_id = p_batch;
+  else
+    return query
+      select f, j from fn.traits_of_jobs() j join fn.failures_between(ends.first_id, ends.last_id) f on f.job_id = j.id
+       where j.batch_id = p_batch and j.id between ends.first_id and ends.last_id;
+  end if;
 end $$;
+
+-- The list of states lets the index done_jobs_unsuccessful find the range.
+create function fn.failures_between(p_first uuid, p_last uuid) returns setof fn.failure language sql stable as $$
+  select * from fn.failures() f
+   where f.state in ('failed', 'cancelled', 'expired', 'held') and f.job_id between p_first and p_last
+$$;
+
+create function fn.traits_of_jobs() returns setof fn.job_traits language sql stable as $$
+  select j.id, j.tenant, j.batch_id, j.queue, j.ordering_key is not null, j.partition_key <> '', j.method, j.supersede,
+         j.max_attempts, j.operation is not null, j.fresh_keys, j.retried_at, j.inherited_doubt_at
+    from sluice.jobs j
+$$;
 
 -- Failed jobs of other batches, of which items of this batch are duplicates.
 create function fn.duplicate_failures(p_batch uuid) returns setof fn.failure language sql stable as $$
-  select f.* from fn.duplicated_jobs(p_batch) behind
+  -- It starts from the failures of the service if those are few. With the order, a page of a retry can stop early.
+  with few as materialized (
+    select fn.unsuccessful_jobs(p_batch, '{failed,cancelled,expired,held}', b.duplicate / 4) as ids
+      from sluice.batches b where b.id = p_batch and b.duplicate > 0)
+  select behind.job_id, f.state, f.reason, f.status, f.cause, f.at, f.outcome_unknown, f.first_sent_at,
+         f.may_have_unrefused_call
+    from (select unnest(few.ids) as job_id from few
+          union all
+          select d.job_id from fn.duplicated_jobs(p_batch) d where (select few.ids is null from few)
+          order by 1) behind
    cross join lateral (select * from fn.failures() x where x.job_id = behind.job_id offset 0) f
    where (select j.batch_id from sluice.jobs j where j.id = f.job_id) is distinct from p_batch
+   order by 1
 $$;
 
 -- The jobs of which items of this batch are duplicates. The index of that verdict has the duplicates of all batches, so

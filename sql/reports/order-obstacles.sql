@@ -11,8 +11,9 @@ language plpgsql stable set sluice.plan = 'lookups generic' as $$
 declare
   -- Each lane costs a call of fn.obstacles.
   k_max_lanes constant int := 10;
-  v_keys uuid[] := array(select distinct o.order_id from unnest(p_jobs) u (id)
-                          cross join lateral fn.ordered_job(u.id) o where o.is_open);
+  v_open sluice.ordered_jobs[] := array(
+    select o from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o where o.is_open);
+  v_keys uuid[] := array(select distinct o.order_id from unnest(v_open) o);
 begin
   if v_keys = '{}' then return '[]'; end if;
   return (
@@ -28,14 +29,13 @@ begin
         left join lateral (select * from sluice.parked_jobs x where x.job_id = j.id offset 0) p on true),
     -- The unfinished ones of p_jobs.
     own as materialized (
-      select j.id, j.lane_id, j.rank, j.seq, o.order_id from unnest(p_jobs) u (id)
+      select j.id, j.lane_id, j.rank, j.seq from unnest(p_jobs) u (id)
        cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
-        left join lateral fn.ordered_job(j.id) o on true
        where (select true from sluice.done_jobs d where d.job_id = j.id) is null),
     -- The heads behind which one of those waits.
     blocker as materialized (
       select h.*, (select true from sluice.stops s where s.lane_id = h.lane_id) is not null as has_stop
-        from head h where exists (select from own o where o.order_id = h.order_id and o.id <> h.id)),
+        from head h where exists (select from unnest(v_open) o where o.order_id = h.order_id and o.job_id <> h.id)),
     of_lane as (
       -- A stop after a 401 can apply to the head, but not to a later job of the same lane (fn.passes_stop).
       select distinct on (b.lane_id) b.* from blocker b

@@ -9,9 +9,9 @@ language plpgsql stable
 set sluice.plan = 'lookups generic' as $$
 declare
   k_sample_size constant int := 20;
-  k_large constant int := 20000;
   batch sluice.batches := (select b from sluice.batches b where b.id = p_batch);
   v_jobs uuid[];
+  v_waiting int;
 begin
   -- Every upstream of the batch is paused.
   if (select bool_and((select fn.is_paused(u.definition) from sluice.upstreams u
@@ -27,12 +27,36 @@ begin
     if not fn.are_stuck(v_jobs, p_now) then return false; end if;
   end if;
   -- Reads all waiting jobs. The first way is faster, but does not see the jobs of duplicate items.
-  if batch.accepted >= k_large and batch.duplicate = 0 then
-    v_jobs := array(select fn.unended_by_merge(p_batch));
+  if batch.duplicate = 0 and fn.is_dense(p_batch) then
+    select * into v_jobs, v_waiting from fn.waiting_examples(p_batch);
   else
     v_jobs := array(select distinct unnest(fn.search_waiting_jobs(p_batch, batch.total)));
+    v_waiting := cardinality(v_jobs);
   end if;
-  return cardinality(v_jobs) = p_waiting and fn.are_stuck(v_jobs, p_now);
+  return v_waiting = p_waiting and fn.are_stuck(v_jobs, p_now);
+end $$;
+
+-- Counts the jobs of a batch that are neither ended nor held, in one pass. Among the jobs that fn.are_stuck cannot tell
+-- apart, the oldest and the newest one are the examples.
+create function fn.waiting_examples(p_batch uuid, out examples uuid[], out jobs int) language plpgsql stable
+set sluice.plan = 'merges' as $$
+declare
+  ends record := fn.ends_of_batch(p_batch);
+begin
+  with alike as (
+    select array_agg(j.id order by j.seq) as ids
+      from sluice.jobs j
+     where j.batch_id = p_batch and j.id between ends.first_id and ends.last_id
+       and not exists (select from sluice.done_jobs d
+                        where d.job_id = j.id and d.job_id between ends.first_id and ends.last_id)
+       and not exists (select from sluice.parked_jobs p
+                        where p.job_id = j.id and p.state = 'held' and p.job_id between ends.first_id and ends.last_id)
+     group by j.lane_id, j.ordering_key,
+              case when j.headers is not null and j.lane_id in (select s.lane_id from sluice.stops s)
+                   then j.headers end)
+  select array(select a.ids[1] from alike a union select a.ids[cardinality(a.ids)] from alike a),
+         (select coalesce(sum(cardinality(a.ids)), 0) from alike a)
+    into examples, jobs;
 end $$;
 
 -- Whether each of these waiting jobs is paused, is in a stopped lane or waits behind a held job, or waits behind

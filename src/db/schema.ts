@@ -1163,6 +1163,18 @@ export const doneJobs = sluice.table(
     index('done_jobs_called')
       .on(t.state, t.jobId)
       .where(sql`${t.state} in ('cancelled', 'expired') and (${t.calls} > 0 or ${t.outcomeUnknown})::int = 1`),
+    // The failures that can be in doubt: all except `fn.is_plain_refusal`.
+    index('done_jobs_unclear')
+      .on(t.jobId)
+      .where(
+        sql`state = 'failed' and ((reason = 'rejected_by_upstream' and evidence = 'response' and calls = 1 and status / 100 = 4 and not outcome_unknown and ended_again_at is null) is true)::int = 0`,
+      ),
+    // The condition is `fn.is_closed`.
+    index('done_jobs_closed')
+      .on(t.jobId)
+      .where(
+        sql`(dismissed_at is not null and reason is distinct from 'superseded' or evidence = 'receipt' and calls = 0)::int = 1`,
+      ),
     index('done_jobs_suspect').on(t.jobId).where(sql`${t.suspect} is not null`),
     index('done_jobs_replaced')
       .on(t.replacedBy)

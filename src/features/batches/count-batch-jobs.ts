@@ -28,10 +28,11 @@ export interface JobCount {
   readonly suspects: number;
   /** How many a receipt has ended before their first call. */
   readonly uncalled?: number;
+  readonly superseded?: number;
 }
 
 const countColumns =
-  'c.state, c.job_count as jobs, c.own, c.last_ended_at as "lastEndedAt", c.kept, c.cut as incomplete, c.suspects, c.uncalled';
+  'c.state, c.job_count as jobs, c.own, c.last_ended_at as "lastEndedAt", c.kept, c.cut as incomplete, c.suspects, c.uncalled, c.superseded';
 
 /** In one snapshot. A state occurs at most twice: with and without `own`. */
 export function countBatchJobs(database: Database, batchId: string): Promise<JobCount[]> {
@@ -65,15 +66,6 @@ export async function countRepeatedJobs(database: Database, batchId: string): Pr
     `select ${fn}.count_repeated_jobs($1::uuid) as jobs`,
     [batchId],
     'count-repeated-jobs',
-  );
-  return row!.jobs;
-}
-
-export async function countSupersededJobs(database: Database, batchId: string): Promise<number> {
-  const [row] = await database.query<{ jobs: number }>(
-    `select ${fn}.count_superseded_jobs($1::uuid) as jobs`,
-    [batchId],
-    'count-superseded-jobs',
   );
   return row!.jobs;
 }

@@ -25,7 +25,6 @@ import {
   countFollowingJobs,
   countJobsOfBatches,
   countRepeatedJobs,
-  countSupersededJobs,
   countUnreplacedFailures,
   findBatchOfJob,
   findRefusedPoll,
@@ -97,7 +96,7 @@ export async function getBatch(
   const unreplaced = await countUnreplacedFailures(database, jobs.failed + jobs.expired > 0 ? [batchId] : []);
   const failures = unreplaced.get(batch.batchId) ?? noFailures;
   const waitsForPerson = await isStuck(database, counted);
-  const superseded = jobs.cancelled === 0 ? 0 : Math.min(jobs.cancelled, await countSupersededJobs(database, batchId));
+  const superseded = counts.reduce((sum, count) => sum + (count.superseded ?? 0), 0);
   const blocker =
     waitsForPerson && obstacles.find((each) => each.is === 'order' && traitsOf(each).ends === 'person')?.job_id;
   const mayBeThrottled =

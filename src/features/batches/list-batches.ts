@@ -1,7 +1,7 @@
 /**
  * The batches of a tenant, newest first (ids ascend with their creation), and whether each has unfinished jobs. If the
- * service has few unfinished jobs, the query reads those jobs. Otherwise, each batch is searched up to its first
- * unfinished job. A page has a budget of items for this, so it may be short. Indexes used: batches_newest,
+ * service has few unfinished jobs, the query reads those jobs. Otherwise, a batch is counted unless its last
+ * job is active. A page has a budget of items for this, so it may be short. Indexes used: batches_newest,
  * batch_items_pkey with jobs_batch, batch_items_duplicates, and primary keys.
  */
 

@@ -20,7 +20,7 @@ export type Lead = keyof typeof leads;
 export function leadOf(filter: JobFilter): Lead {
   const only = (...some: JobState[]) => filter.states?.every((state) => some.includes(state)) === true;
   const failures = only('failed', 'cancelled', 'expired', 'held') ? 'failures' : null;
-  const rare = filter.inDoubt && !only('failed', 'held') ? 'doubts' : failures;
+  const rare = filter.inDoubt && !only('held') ? 'doubts' : failures;
   if (filter.jobIds != null) return 'ids';
   if (filter.key != null) return 'key';
   if (filter.packId != null) return 'pack';
@@ -71,7 +71,7 @@ const mayHaveOwnDoubt: Record<JobState, string[]> = {
   running: [`select s.job_id as id from sluice.running_jobs s where ${wasCalled}`],
   held: [inState('parked_jobs', 'held')],
   succeeded: [],
-  failed: [inState('done_jobs', 'failed')],
+  failed: [`${inState('done_jobs', 'failed')} and ${fn}.is_plain_refusal(s)::int = 0`],
   cancelled: [`${inState('done_jobs', 'cancelled')} and ${wasCalled}`],
   expired: [`${inState('done_jobs', 'expired')} and ${wasCalled}`],
 };

@@ -58,6 +58,7 @@ t.test('both ways of counting, by merges and by look-ups, agree with a look at e
         incomplete: cut,
         suspects: 0,
         uncalled: 0,
+        superseded: 0,
       })),
     );
     const by = (way: string) =>

@@ -1,0 +1,2 @@
+CREATE INDEX "done_jobs_unclear" ON "sluice"."done_jobs" USING btree ("job_id") WHERE state = 'failed' and ((reason = 'rejected_by_upstream' and evidence = 'response' and calls = 1 and status / 100 = 4 and not outcome_unknown and ended_again_at is null) is true)::int = 0;--> statement-breakpoint
+CREATE INDEX "done_jobs_closed" ON "sluice"."done_jobs" USING btree ("job_id") WHERE (dismissed_at is not null and reason is distinct from 'superseded' or evidence = 'receipt' and calls = 0)::int = 1;

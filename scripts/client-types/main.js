@@ -15,8 +15,17 @@ function withoutAbsentNull(_name, value) {
   return { ...rest, ...anyOf[0] };
 }
 
+const spec = JSON.parse(
+  readFileSync(new URL('../../openapi/openapi.json', import.meta.url), 'utf8'),
+  withoutAbsentNull,
+);
+// The client exports `SubmitBatchData`, which was released as the type of a dry run.
+spec.paths['/v1/batches'].post.responses[200].content['application/json'].schema = {
+  $ref: '#/components/schemas/DryRunAnswer',
+};
+
 const { files } = await generateApi({
-  spec: JSON.parse(readFileSync(new URL('../../openapi/openapi.json', import.meta.url), 'utf8'), withoutAbsentNull),
+  spec,
   output: false,
   silent: true,
   generateClient: false,

@@ -8536,6 +8536,9 @@ export interface LiveGetParams {
 }
 
 /** @format binary */
+export type LiveGetData = File;
+
+/** @format binary */
 export type LivePostPayload = File;
 
 export interface LivePostParams {
@@ -8544,6 +8547,9 @@ export interface LivePostParams {
   /** Appended to `base_url`; it may have slashes */
   path: string;
 }
+
+/** @format binary */
+export type LivePostData = File;
 
 /** @format binary */
 export type LivePutPayload = File;
@@ -8556,6 +8562,9 @@ export interface LivePutParams {
 }
 
 /** @format binary */
+export type LivePutData = File;
+
+/** @format binary */
 export type LivePatchPayload = File;
 
 export interface LivePatchParams {
@@ -8565,9 +8574,15 @@ export interface LivePatchParams {
   path: string;
 }
 
+/** @format binary */
+export type LivePatchData = File;
+
 export interface LiveDeleteParams {
   /** Name of the upstream */
   upstream: string;
   /** Appended to `base_url`; it may have slashes */
   path: string;
 }
+
+/** @format binary */
+export type LiveDeleteData = File;

@@ -39,7 +39,7 @@ export interface Route {
 export interface OpenApi {
   readonly document: Schema;
   readonly routes: readonly Route[];
-  /** What is wrong with a value, in words; null: it fits. */
+  /** What is wrong with a value, in words; null: it fits. A member that the document lacks is wrong. */
   check(schema: Schema, value: unknown): string | null;
   /** A schema with its reference followed. */
   resolve(schema: Schema): Schema;
@@ -48,6 +48,13 @@ export interface OpenApi {
 // Both are CommonJS modules whose default is their function.
 const addFormats = addFormatsModule as unknown as (ajv: Ajv2020) => void;
 
+/** The document allows the members of later releases. This release must describe all of its own. */
+function closed(schema: object): object {
+  return JSON.parse(JSON.stringify(schema), (_name, value) =>
+    value?.type === 'object' && value.properties ? { additionalProperties: false, ...value } : value,
+  );
+}
+
 export function readOpenApi(): OpenApi {
   const document = JSON.parse(readDocument('openapi/openapi.json')) as {
     paths: Record<string, Record<string, Operation>>;
@@ -55,7 +62,7 @@ export function readOpenApi(): OpenApi {
   };
   const ajv = new Ajv2020({ strict: false, allErrors: true });
   addFormats(ajv);
-  ajv.addSchema({ $id: 'doc:/', components: document.components });
+  ajv.addSchema({ $id: 'doc:/', components: closed(document.components) });
   const compiled = new Map<Schema, ReturnType<Ajv2020['compile']>>();
   const routes = Object.entries(document.paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, operation]) => {
@@ -70,7 +77,7 @@ export function readOpenApi(): OpenApi {
       let validate = compiled.get(schema);
       if (validate === undefined) {
         validate = ajv.compile(
-          JSON.parse(JSON.stringify(schema).replaceAll('"#/components/', '"doc:/#/components/')) as object,
+          JSON.parse(JSON.stringify(closed(schema)).replaceAll('"#/components/', '"doc:/#/components/')) as object,
         );
         compiled.set(schema, validate);
       }

@@ -1,6 +1,7 @@
 /** The operations of the gateway. Its one route takes every method and any bytes, so no schema of the route describes them. */
 import { optionHeaders } from '../../features/gateway/call-options.ts';
 import { problemResponses } from '../../http/openapi/problem-responses.ts';
+import { problemMediaType } from '../../http/problem-details.ts';
 import type { ProblemCode } from '../../system/errors.ts';
 
 const description =
@@ -33,6 +34,12 @@ const errors: readonly ProblemCode[] = [
 
 const text = { type: 'string' };
 const anyBytes = { '*/*': { schema: { type: 'string', format: 'binary' } } };
+const passedOn = { description: 'The response of the upstream', content: anyBytes };
+/** The upstream may use each status that Sluice uses, with any body, and even with problem details of its own. */
+const anyError = {
+  [problemMediaType]: { schema: { anyOf: [{ $ref: '#/components/schemas/Problem' }, { type: 'object' }] } },
+  '*/*': { schema: {} },
+};
 const parameters = [
   { name: 'upstream', in: 'path', required: true, description: 'Name of the upstream', schema: text },
   {
@@ -58,10 +65,6 @@ export const gatewayPaths = {
 };
 
 function operation(method: string): object {
-  const ranges = {
-    '4XX': 'Refused for another reason, or the response of the upstream',
-    '5XX': 'An internal error, or the response of the upstream',
-  };
   return {
     operationId: `live${method}`,
     summary: `Make a live ${method.toUpperCase()} call`,
@@ -71,8 +74,12 @@ function operation(method: string): object {
     parameters,
     ...(method.startsWith('P') && { requestBody: { required: false, content: anyBytes } }),
     responses: {
-      '2XX': { description: 'The response of the upstream', content: anyBytes },
-      ...problemResponses(errors, ranges, { $ref: '#/components/schemas/Problem' }),
+      // Generated clients take `default` for an error, so the usual successes are listed.
+      200: passedOn,
+      201: passedOn,
+      202: passedOn,
+      204: { description: passedOn.description },
+      ...problemResponses(errors, 'Any other response of the upstream, or another error of Sluice', anyError),
     },
   };
 }

@@ -38,6 +38,8 @@ function webhook(body: z.ZodType, about: { operationId: string; summary: string;
     post: {
       ...about,
       tags: ['batches'],
+      // A callback has a signature, and no key of Sluice.
+      security: [],
       parameters: Object.entries(headers).map(([name, description]) => ({
         name,
         in: 'header',
@@ -47,9 +49,9 @@ function webhook(body: z.ZodType, about: { operationId: string; summary: string;
       })),
       requestBody: { required: true, content: { 'application/json': { schema } } },
       responses: {
-        '2XX': { description: 'Received' },
+        200: { description: 'Received. Every other status from 201 to 299 means the same' },
         410: { description: 'Not wanted; Sluice does not repeat this callback' },
-        default: { description: 'Sluice repeats the callback for 28 hours' },
+        default: { description: 'After any other status, Sluice repeats the callback for 28 hours' },
       },
     },
   };

@@ -54,7 +54,10 @@ export function submitRoute(app: FastifyInstance, deps: JsonHandlerDependencies 
           'not_ready',
         ],
         response: {
-          200: dryRunAnswerSchema.describe('For a dry run: the expected result. Nothing is stored'),
+          // Many generators take the type of the result from the lowest status alone, so this one covers the 202 too.
+          200: dryRunAnswerSchema
+            .or(batchAnswerSchema)
+            .describe('For a dry run: the expected result, always a `DryRunAnswer`. Nothing is stored'),
           202: {
             description: 'The batch is stored, even if items were rejected. `Location` names the batch',
             content: { 'application/json': { schema: batchAnswerSchema }, [ndjson]: { schema: streamAnswerSchema } },

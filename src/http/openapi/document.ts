@@ -9,7 +9,7 @@ import { z } from 'zod';
 import type { ProblemCode } from '../../system/errors.ts';
 import { absentIfNull, mapFields } from '../../system/request/absent-members.ts';
 import { version } from '../../system/version.ts';
-import { problemSchema } from '../problem-details.ts';
+import { problemMediaType, problemSchema } from '../problem-details.ts';
 import { tenantHeader, tenantHeaderSchema } from '../tenant-header.ts';
 import { problemResponses } from './problem-responses.ts';
 
@@ -70,7 +70,8 @@ export function describeRoutes(app: FastifyInstance, extra: { paths: object; web
     transformObject: (document) => {
       const described: Converted = jsonSchemaTransformObject(document);
       const paths = { ...withTenantHeader(described.paths), ...extra.paths };
-      return withAbsentNulls(withOptionalBodies(withoutNoise(withoutUnused({ ...described, ...extra, paths }))));
+      const tidied = withoutNoise(withoutUnused({ ...described, ...extra, paths }));
+      return withOpenResponses(withAbsentNulls(withOptionalBodies(tidied)));
     },
   });
 }
@@ -115,11 +116,8 @@ function errorResponses({ method, url, config }: RouteOptions, own: readonly Pro
     ...own,
     'shutting_down',
   ]);
-  const ranges = {
-    '4xx': 'Refused for another reason',
-    '5xx': 'Temporarily unavailable (503, possibly with Retry-After), or an internal error',
-  };
-  return problemResponses(codes, ranges, problemSchema);
+  const content = { [problemMediaType]: { schema: problemSchema } };
+  return problemResponses(codes, 'Refused for another reason, or an internal error', content);
 }
 
 /** Every operation that takes a key takes the header too. */
@@ -162,6 +160,21 @@ function withoutNoise(document: Record<string, unknown>): Record<string, unknown
     };
   });
   return tidied as Record<string, unknown>;
+}
+
+/** Responses and callbacks gain members over time, so a client that validates them must accept unknown ones. */
+function withOpenResponses(document: Converted): Converted {
+  const open = (part: object) =>
+    JSON.parse(JSON.stringify(part), (name, value) =>
+      name === 'additionalProperties' && value === false ? undefined : value,
+    );
+  const { schemas } = document.components;
+  // The type provider gives this ending to the form of a schema that requests use.
+  for (const name of Object.keys(schemas)) if (!name.endsWith('Input')) schemas[name] = open(schemas[name]);
+  for (const operation of Object.values<Converted>(document.paths).flatMap(Object.values)) {
+    operation.responses = open(operation.responses);
+  }
+  return document;
 }
 
 /** A body that may be null may be left out. @fastify/swagger marks every body as required. */

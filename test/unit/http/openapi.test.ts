@@ -4,6 +4,7 @@ import { Validator } from '@seriousme/openapi-schema-validator';
 import t from 'tap';
 import { openApiText } from '../../../src/compose/openapi/thread.ts';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
+import { readOpenApi as readSnapshot } from '../../support/openapi.ts';
 
 interface Operation {
   readonly operationId?: string;
@@ -17,6 +18,7 @@ interface Document {
   readonly openapi: string;
   readonly tags: { name: string }[];
   readonly paths: Record<string, Record<string, Operation>>;
+  readonly webhooks: Record<string, Record<string, Operation>>;
   readonly components: { schemas: Record<string, object> };
 }
 
@@ -70,13 +72,7 @@ t.test('every operation says what it is, what it needs and how it refuses', asyn
     t.ok(operation.summary, `${name}: summary`);
     t.ok(operation.tags?.length && operation.tags.every((tag) => tags.has(tag)), `${name}: tags that are described`);
     t.same(operation.security, open.has(path) ? [] : [{ key: [] }], `${name}: security`);
-    for (const status of ['4XX', '5XX']) {
-      t.same(
-        Object.keys(operation.responses[status]?.content ?? {}),
-        ['application/problem+json'],
-        `${name}: ${status}`,
-      );
-    }
+    t.ok(operation.responses.default?.content?.['application/problem+json'], `${name}: all other statuses`);
     t.ok(
       Object.keys(operation.responses).some((status) => status.startsWith('2')),
       `${name}: an answer`,
@@ -90,6 +86,50 @@ t.test('every operation says what it is, what it needs and how it refuses', asyn
         `${name}: ${parameter}`,
       );
     }
+  }
+});
+
+t.test('operations and webhooks have `security`, which Redocly demands, and no range of statuses', async (t) => {
+  const all = Object.values({ ...document.paths, ...document.webhooks }).flatMap(Object.values);
+  t.strictSame(
+    all.filter(({ security }) => !security).map(({ operationId }) => operationId),
+    [],
+  );
+  const statuses = new Set(all.flatMap(({ responses }) => Object.keys(responses)));
+  t.strictSame(
+    [...statuses].filter((status) => !/^\d+$/.test(status)),
+    ['default'],
+  );
+});
+
+t.test('responses and callbacks may gain members, and requests may not', async (t) => {
+  const forbidsMembers = (part: unknown): boolean => {
+    const json = JSON.stringify(part);
+    const named = [...json.matchAll(/"#\/components\/schemas\/(\w+)"/g)].map(
+      ([, name]) => document.components.schemas[name!],
+    );
+    return json.includes('"additionalProperties":false') || named.some(forbidsMembers);
+  };
+  t.strictSame(
+    operations.filter(({ operation }) => forbidsMembers(operation.responses)).map(({ name }) => name),
+    [],
+  );
+  t.notOk(forbidsMembers(document.webhooks));
+  t.ok(forbidsMembers(document.components.schemas.UpstreamDefinitionInput));
+});
+
+t.test("an upstream's redirects and errors fit the responses of the gateway", async (t) => {
+  const { check } = readSnapshot();
+  const { responses } = document.paths['/gateway/{upstream}/{path}']!.post!;
+  for (const [status, type, body] of [
+    [303, 'text/html', 'See other'],
+    [404, 'application/json', { error: 'no such charge' }],
+    [422, 'application/problem+json', { title: 'No amount' }],
+    [500, 'application/json', { error: 'try again' }],
+  ] as const) {
+    const content = (responses[status] ?? responses.default)?.content ?? {};
+    const media = content[type] ?? content['*/*'];
+    t.equal(media && check(media.schema, body), null, `${status} as ${type}`);
   }
 });
 

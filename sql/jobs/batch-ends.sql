@@ -92,7 +92,7 @@ create function fn.batches_of_jobs(p_jobs uuid[]) returns setof uuid language sq
      and (select b.cancelled_at from sluice.batches b where b.id = i.batch_id) is null
 $$;
 
--- Releases up to ac26aa64 store callbacks in `batch_callbacks`. During an upgrade, ac26aa64 also ends jobs and batches without
+-- Version 0.1.0 stores callbacks in `batch_callbacks`. During an upgrade, it also ends jobs and batches without
 -- noting it. So the few batches that have waited longest are checked again.
 create function fn.cover_earlier_releases(p_max int) returns void language plpgsql as $$
 declare

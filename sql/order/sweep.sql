@@ -1,5 +1,5 @@
 -- Deletes ordering keys ("orders") without jobs, for retention and src/engine/io/claim/sweep.ts. During an upgrade, it
--- also unblocks keys whose job was ended by a replica of ac26aa64, an early version without ordering keys.
+-- also unblocks keys whose job was ended by a replica of 0.1.0, which has no ordering keys.
 
 -- Looks at the p_max keys after p_after. `last`: where to continue; null: at the start.
 -- Only an upgrade needs a walk through all keys. Otherwise the walk begins with a random sample, and continues while it deletes keys.

@@ -35,7 +35,7 @@ const columns: Column<Result>[] = [
 ];
 
 export function LiveCalls({ history: { live_calls: results } }: { readonly history: History }) {
-  // A replica of ac26aa64 sends no list.
+  // A replica of 0.1.0 sends no list.
   if (!results?.length) return null;
   const errors = results.filter((each) => !isFine(each));
   return (

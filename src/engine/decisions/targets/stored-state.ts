@@ -11,7 +11,7 @@ const times = new Set(
 /** @param text the result of `fn.read_state` */
 export function parseState(text: string): State {
   return JSON.parse(text, (key, value: unknown) => {
-    // Release ac26aa64 has stored this member of `memory`, which would keep a healthy target's row for ever.
+    // Release 0.1.0 has stored this member of `memory`, which would keep a healthy target's row for ever.
     if (key === 'isolation') return undefined;
     return times.has(key) && typeof value === 'string' ? toMs(value) : value;
   }) as State;

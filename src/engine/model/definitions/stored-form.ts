@@ -1,5 +1,5 @@
 /**
- * Release ac26aa64 ignores an unknown field of an upstream, but refuses an unknown field of a rule.
+ * Release 0.1.0 ignores an unknown field of an upstream, but refuses an unknown field of a rule.
  * So `probe_s` is stored beside the rules, where 1.0.0 reads it too: in `rule_probes`, by the index of its rule.
  */
 import { membersOf } from '../../../system/json/members.ts';

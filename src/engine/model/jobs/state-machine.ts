@@ -1,6 +1,6 @@
 /**
- * The legal transitions of a job, in one table: stores move jobs along it, tests and the documented diagram follow it.
- * The store decides which table contains a job. `settle.ts` and the use cases decide when the job moves.
+ * The legal transitions of a job. At run time, only `canCancelNow` reads this table; the SQL that moves jobs does not.
+ * Tests compare it with the decisions of `settle.ts`, and with the manual's table of states.
  */
 import type { EndedState, JobState } from './job.ts';
 

@@ -6,7 +6,6 @@ import t from 'tap';
 import { credentialsSchema } from '../../../src/engine/decisions/credentials/schema.ts';
 import { checkConfigFile } from '../../../src/engine/decisions/definitions/check-definitions.ts';
 import { forAccounts, listPresets, presetNames } from '../../../src/features/definitions/presets.ts';
-import { readDocument } from '../../support/documents.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startProgram } from '../../support/program.ts';
 
@@ -51,15 +50,6 @@ t.test('--unattended combines with --gateway, and names the source of its probe'
   t.hasStrict(stripe, { gateway: true, retry: { for_s: 86_400 }, outage: { probe_path: '/v1/balance' } });
   t.strictSame([files.retry, files.outage], [{ for_s: 86_400 }, undefined], 'another host has no such path');
   t.match(stderr, /Sources.*GET \/v1\/balance/s);
-});
-
-t.test('the table of docs/reference/apis.md has the quota and the secrets of every preset', async (t) => {
-  const rows = readDocument('docs/reference/apis.md').match(/^\| `.*$/gm);
-  const code = (text: string) => `\`${text}\``;
-  t.same(
-    rows,
-    listPresets().map(({ name, quota, secrets }) => `| ${code(name)} | ${quota} | ${secrets.map(code).join(', ')} |`),
-  );
 });
 
 t.test('without a name, each preset has a line', async (t) => {

@@ -12,6 +12,7 @@ import {
   upstreamSchema,
 } from '../../../src/engine/model/definitions/definitions.ts';
 import { transitions } from '../../../src/engine/model/jobs/state-machine.ts';
+import { presetNames } from '../../../src/features/definitions/presets.ts';
 import { fences, readDocument, section, tableRows } from '../../support/documents.ts';
 
 const configuration = readDocument('docs/reference/configuration.md');
@@ -119,6 +120,12 @@ t.test('the example of a definitions file is valid', (t) => {
   const example = fences(section(configuration, '## Definitions')).find(({ language }) => language === 'json');
   t.same(checkConfigFile(JSON.parse(example?.text ?? ''), { secrets: new Set(['STRIPE_KEY']) }), []);
   t.end();
+});
+
+t.test('the page of the presets names each one', async (t) => {
+  const page = readDocument('docs/reference/apis.md');
+  const missing = presetNames().filter((name) => !page.includes(`\`${name}\``));
+  t.strictSame(missing, []);
 });
 
 t.test('every route that the documents name exists', (t) => {

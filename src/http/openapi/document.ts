@@ -69,7 +69,7 @@ export function describeRoutes(app: FastifyInstance, extra: { paths: object; web
     transform: describeRoute,
     transformObject: (document) => {
       const described: Converted = jsonSchemaTransformObject(document);
-      const paths = { ...withTenantHeader(described.paths), ...extra.paths };
+      const paths = { ...withPathParametersFirst(withTenantHeader(described.paths)), ...extra.paths };
       const tidied = withoutNoise(withoutUnused({ ...described, ...extra, paths }));
       return withOpenResponses(withAbsentNulls(withOptionalBodies(tidied)));
     },
@@ -126,6 +126,17 @@ function withTenantHeader(paths: Converted): Converted {
   const parameter = { name: tenantHeader, in: 'header', required: false, description, schema: { type: 'string' } };
   for (const operation of Object.values<Converted>(paths).flatMap(Object.values)) {
     if (operation.security.length > 0) operation.parameters = [...(operation.parameters ?? []), parameter];
+  }
+  return paths;
+}
+
+/**
+ * A rate window has `limit` both in its path and in its query. oazapfts renames the later one, and still fills the path
+ * by the original name.
+ */
+function withPathParametersFirst(paths: Converted): Converted {
+  for (const { parameters } of Object.values<Converted>(paths).flatMap(Object.values)) {
+    parameters?.sort((a: Converted, b: Converted) => Number(b.in === 'path') - Number(a.in === 'path'));
   }
   return paths;
 }

@@ -80,10 +80,11 @@ t.test('every operation says what it is, what it needs and how it refuses', asyn
     for (const [status, response] of Object.entries(operation.responses)) {
       t.not(response.description, 'Default Response', `${name}: ${status} is described`);
     }
-    for (const [, parameter] of path.matchAll(/\{(\w+)\}/g)) {
+    const inPath = [...path.matchAll(/\{(\w+)\}/g)];
+    for (const [, parameter] of inPath) {
       t.ok(
-        operation.parameters?.some((each) => each.in === 'path' && each.name === parameter),
-        `${name}: ${parameter}`,
+        operation.parameters?.slice(0, inPath.length).some((each) => each.in === 'path' && each.name === parameter),
+        `${name}: ${parameter} comes before the other parameters`,
       );
     }
   }

@@ -11,11 +11,13 @@ const submitted = await v1.submitBatch({
   items: [1, 2].map((amount) => ({ idempotency_key: `${name}-${amount}`, body: { amount } })),
 });
 if (submitted.data.batch_id === null) throw new Error('only a dry run has no id');
+// With the type of a dry run alone, the id would be `never` here, which fits every parameter but has no method.
+const batchId = submitted.data.batch_id.toString();
 for (let status = 'processing'; status === 'processing'; ) {
-  status = (await v1.getBatch(submitted.data.batch_id, { wait: 5 })).data.status;
+  status = (await v1.getBatch(batchId, { wait: 5 })).data.status;
 }
 
-const page = await v1.listBatchItems(submitted.data.batch_id);
+const page = await v1.listBatchItems(batchId);
 const inspected = await admin.getRateWindow(name);
 export const outcome = {
   accepted: submitted.data.counts.accepted,

@@ -44,6 +44,7 @@ t.test('URLs that libpq refuses, or that Sluice would not follow', async (t) => 
   for (const [url, message] of [
     ['mysql://db', /^must be a URL like/],
     ['postgresql://me:p/ss@db/jobs', /%2F/],
+    ['postgresql://db:0/jobs', /ports from 1/],
     ['postgresql://me:100%@db/jobs', /%25/],
     ['postgresql://db/jobs?sslmod=require', /has the parameter sslmod, /],
     ['postgresql://db/jobs?sslmode=yes', /must be one of disable, allow, prefer/],
@@ -67,4 +68,13 @@ t.test('settings that would switch off TLS unnoticed are refused', async (t) => 
   t.throws(() => readDatabaseUrl(`${mixed}&sslmode=verify-full`), { message: /must not mix sockets/ });
   t.equal(readDatabaseUrl(`${mixed}&sslmode=disable`).hosts.length, 2);
   t.throws(() => completeDatabaseUrl('postgresql://db', { PGSERVICE: 'production' }), { message: /PGSERVICE/ });
+});
+
+t.test('an @ in the password is refused, and the message has no part of the URL', async (t) => {
+  const message = /^must have @ in the user name or password as %40, \/ as %2F, and \? as %3F$/;
+  for (const login of ['me:se@word', 'me@corp:word', 'me:a@b/word', 'me:a@b?word', 'me:12/word', 'me:a@b:c,d']) {
+    t.throws(() => readDatabaseUrl(`postgresql://${login}@db:5432/jobs`), { message }, login);
+  }
+  const { parameters } = readDatabaseUrl('postgresql://me:a%40b@db/jobs@eu?user=me@corp&host=/run/pg@16/socket');
+  t.has(parameters, { password: 'a@b', dbname: 'jobs@eu', user: 'me@corp', host: '/run/pg@16/socket' });
 });

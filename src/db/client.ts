@@ -15,6 +15,7 @@ import {
   type DatabaseUrl,
   readDatabaseUrl,
 } from './database-url.ts';
+import { meaningOf } from './error-meaning.ts';
 import { everywhereSettings } from './settings.ts';
 import { type Tls, tlsOf } from './tls.ts';
 
@@ -106,11 +107,13 @@ async function findServer(config: ClientConfig, { hosts, parameters }: DatabaseT
       if (isWanted(wanted, await askServer(config, host))) return host;
       other ??= host;
     } catch (error) {
-      failure = error;
+      // A full host may be the wanted one, and the pool must learn that its open connections still work.
+      if (meaningOf(failure) !== 'full') failure = error;
     }
   }
   if (other === undefined) throw failure;
   if (wanted === 'prefer-standby') return other;
+  if (meaningOf(failure) === 'full') throw failure;
   // cannot_connect_now: a failover may be in progress.
   throw Object.assign(new Error(`no host of the database URL is ${wanted}`), { code: '57P03' });
 }

@@ -9,6 +9,7 @@ import { deadlines } from '../system/deadlines.ts';
 import { hasCode } from '../system/error-code.ts';
 import type { Semaphore } from '../system/semaphore.ts';
 import type { Client } from './client.ts';
+import { isOverload, meaningOf } from './error-meaning.ts';
 import { commitsHangMessage, type SilenceWatch } from './silence-watch.ts';
 import { asUnavailable, DatabaseUnavailableError } from './unavailable.ts';
 
@@ -59,8 +60,9 @@ async function lend<T>(
       client.release((client as unknown as Client).getTransactionStatus() !== 'I');
       throw new DatabaseUnavailableError(new Error(commitsHangMessage));
     }
-    const unavailable = asUnavailable(error);
-    if (unavailable !== undefined && isLoss(unavailable)) losses.set(pool, lossesOf(pool) + 1);
+    // A pooler may log in to the server only for a statement, so even a refused login can arrive here.
+    const unavailable = meaningOf(error) === 'lasting' ? new DatabaseUnavailableError(error) : asUnavailable(error);
+    if (unavailable !== undefined && !isOverload(unavailable)) losses.set(pool, lossesOf(pool) + 1);
     if (unavailable?.isDiskFull) fullAt.set(pool, systemClock.monotonicMs());
     client.release(unavailable !== undefined);
     // REINDEX locks a table and then its indexes, so any statement can lose a deadlock. Its connection still works.
@@ -106,7 +108,7 @@ async function borrow(pool: pg.Pool, connect: Connections['connect']): Promise<p
 }
 
 /**
- * If the server has no connection left, the pool keeps its current size for a while, and callers wait for a connection.
+ * If the server or its pooler has no connection left, the pool keeps its current size for a while, and callers wait for a connection.
  */
 export async function connectPatiently(pool: pg.Pool): Promise<pg.PoolClient> {
   const endMs = systemClock.monotonicMs() + deadlines.turnMs;
@@ -119,7 +121,7 @@ export async function connectPatiently(pool: pg.Pool): Promise<pg.PoolClient> {
     try {
       return await pool.connect();
     } catch (error) {
-      const isFull = error instanceof pg.DatabaseError && error.code === '53300';
+      const isFull = meaningOf(error) === 'full';
       if (!isFull || systemClock.monotonicMs() >= endMs) throw new DatabaseUnavailableError(error);
       const max = shrunkPools.get(pool)?.max ?? pool.options.max;
       shrunkPools.set(pool, { max, untilMs: systemClock.monotonicMs() + shrunkForMs });
@@ -135,11 +137,6 @@ const shrunkPools = new WeakMap<pg.Pool, { readonly max: number; readonly untilM
 /** Idle connections of other processes are closed after 10 s. */
 const shrunkForMs = 10_000;
 const fullServerPauseMs = 200;
-
-/** Whether the connection was lost. A slow statement or a lack of resources does not count. */
-function isLoss(unavailable: DatabaseUnavailableError): boolean {
-  return !hasCode(unavailable, /^(53...|57014)$/);
-}
 
 /** When PostgreSQL last said that its disk is full. */
 const fullAt = new WeakMap<pg.Pool, number>();

@@ -11,10 +11,9 @@
 import type { Socket } from 'node:net';
 import type pg from 'pg';
 import { systemClock } from '../system/clock.ts';
-import { hasCode } from '../system/error-code.ts';
 import type { Logger } from '../system/logger.ts';
 import { Client, type ClientConfig } from './client.ts';
-import { asUnavailable } from './unavailable.ts';
+import { isOverload, meaningOf } from './error-meaning.ts';
 
 /** Time is counted in ticks, so that a pause of this process does not count as silence of the server. */
 const tickMs = 250;
@@ -138,7 +137,7 @@ export class SilenceWatch {
       return (await asker.query<Session>(selectSessions)).rows;
     } catch (error) {
       this.#endAsker();
-      return connected || asUnavailable(error) === undefined || isFull(error) ? 'unknown' : 'unreachable';
+      return connected || meaningOf(error) !== 'passing' || isOverload(error) ? 'unknown' : 'unreachable';
     }
   }
 
@@ -179,11 +178,6 @@ export class SilenceWatch {
 }
 
 export const commitsHangMessage = 'commits wait for a synchronous standby that does not answer';
-
-/** PgBouncer gives all its errors one code, so only the words tell that it has reached `max_client_conn`. */
-function isFull(error: unknown): boolean {
-  return hasCode(error, /^53...$/) || (error instanceof Error && error.message.includes('no more connections allowed'));
-}
 
 function newSilence(client: Client, writtenBefore?: number): Silence {
   const { bytesRead, bytesWritten } = socketOf(client);

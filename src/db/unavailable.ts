@@ -1,5 +1,5 @@
-/** Tells the errors that mean "PostgreSQL cannot be used at the moment" from all others. */
-import { hasCode } from '../system/error-code.ts';
+/** The error that callers get while PostgreSQL cannot be used. error-meaning.ts says when that is. */
+import { isDiskFull, meaningOf } from './error-meaning.ts';
 
 /** PostgreSQL cannot be reached, is read-only, is shutting down or did not answer in time; `cause` is the original. */
 export class DatabaseUnavailableError extends Error {
@@ -11,7 +11,7 @@ export class DatabaseUnavailableError extends Error {
   }
 
   get isDiskFull(): boolean {
-    return hasCode(this.cause, /^53100$/);
+    return isDiskFull(this.cause);
   }
 }
 
@@ -19,28 +19,7 @@ export class DatabaseUnavailableError extends Error {
 export function asUnavailable(error: unknown): DatabaseUnavailableError | undefined {
   for (let each = error; each instanceof Error; each = each.cause) {
     if (each instanceof DatabaseUnavailableError) return each;
-    if (isUnavailable(each)) return new DatabaseUnavailableError(error);
   }
-  return undefined;
-}
-
-/**
- * SQLSTATEs: 08 lost connection, 25006 read-only (for example the old primary after a failover), 25P03 and 25P04 time
- * limits of transactions, 53 lack of resources, 57014 time limit of a statement, 57P01 to 57P05 shutdown, crash, start,
- * dropped database, idle.
- */
-const unavailableStates = /^(08...|25006|25P0[34]|53...|57014|57P0[1-5])$/;
-/** Errors of the socket and of the name resolution. */
-const socketCodes =
-  /^(ECONNREFUSED|ECONNRESET|ECONNABORTED|EPIPE|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|EHOSTDOWN|ENETDOWN)$/;
-/** pg's own errors have no code. */
-const driverMessages =
-  /^(Connection terminated|Query read timeout|timeout expired|timeout exceeded when trying to connect|Client has encountered a connection error|Client was closed|Cannot use a pool after calling end)/;
-
-function isUnavailable(error: Error): boolean {
-  const code = 'code' in error && typeof error.code === 'string' ? error.code : undefined;
-  if (code === undefined) return driverMessages.test(error.message);
-  if (unavailableStates.test(code) || socketCodes.test(code)) return true;
-  // BEGIN … READ WRITE at a standby; the state only says "not supported".
-  return 'routine' in error && error.routine === 'check_transaction_read_only';
+  const meaning = meaningOf(error);
+  return meaning === 'full' || meaning === 'passing' ? new DatabaseUnavailableError(error) : undefined;
 }

@@ -11,7 +11,7 @@ import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import pg from 'pg';
 import type { Clock } from '../../system/clock.ts';
-import { codeOf } from '../../system/error-code.ts';
+import { meaningOf } from '../error-meaning.ts';
 import { EmbeddedError, refuseIfFolderFailed } from './embedded-error.ts';
 import { userName } from './embedded-folder.ts';
 import { disownReusedPid, hasEmptyPidFile, pidFile, readPidFile, readPostmaster } from './embedded-pid-file.ts';
@@ -162,7 +162,7 @@ async function accepts(connectionString: string): Promise<boolean> {
     return true;
   } catch (error) {
     // Too many connections: busy, but there.
-    return codeOf(error) === '53300';
+    return meaningOf(error) === 'full';
   } finally {
     await client.end().catch(() => undefined);
   }

@@ -1,15 +1,18 @@
 /** PgBouncer with its own defaults, in both of its modes. */
+import pg from 'pg';
 import t from 'tap';
 import { openDatabase } from '../../../src/db/database.ts';
 import { reserveForRun } from '../../../src/db/database-of-runs.ts';
 import { Notices } from '../../../src/db/notices.ts';
 import { findRoute } from '../../../src/db/route.ts';
 import { sessionSettings } from '../../../src/db/settings.ts';
+import { waitUntilReachable } from '../../../src/db/wait-until-reachable.ts';
 import { systemClock as clock } from '../../../src/system/clock.ts';
 import { createEmptyDatabase, createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
-import { testLogger } from '../../support/log.ts';
+import { checkLogLine, testLogger } from '../../support/log.ts';
 import { startService } from '../../support/service.ts';
+import { Stage } from '../../support/stage.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { startPgBouncer } from './pgbouncer.ts';
 
@@ -64,4 +67,51 @@ t.test('a slow statement ends although the pooler accepts no more clients', asyn
   });
   t.teardown(() => database.close());
   t.strictSame(await database.query('select 1 as n from pg_sleep(1)'), [{ n: 1 }]);
+});
+
+t.test('at max_client_conn, a start waits, and requests share the one connection that is left', async (t) => {
+  const { connectionString } = await createTestDatabase(t);
+  const through = await startPgBouncer(t, connectionString, 'pool_mode = transaction\nmax_client_conn = 1');
+  // The check that the pooler is up may still have the connection.
+  const other = await eventually('the only connection', async () => {
+    const client = new pg.Client(through).on('error', () => undefined);
+    await client.connect();
+    return client;
+  });
+  let hasWaited = false;
+  const { client, url, stop } = await new Stage(t, { connectionString: through }).add({
+    onLine(line) {
+      checkLogLine(line);
+      if (hasWaited || !/max_client_conn.*waiting for PostgreSQL/.test(line)) return;
+      hasWaited = true;
+      void other.end();
+    },
+  });
+  t.ok(hasWaited);
+  await client.putUpstream('api', (await useUpstream(t)).url);
+  const submitAndList = async (_: unknown, n: number) => {
+    const body = JSON.stringify({ items: [{ upstream: 'api', path: '/charges', idempotency_key: `key-${n}` }] });
+    const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
+    return [(await fetch(`${url}/v1/batches`, post)).status, (await fetch(`${url}/v1/batches`)).status];
+  };
+  const statuses = (await Promise.all(Array.from({ length: 20 }, submitAndList))).flat();
+  t.same(
+    statuses.filter((status) => status >= 300),
+    [],
+  );
+  await stop();
+});
+
+t.test('a wrong password, user or database ends the start without a wait', async (t) => {
+  const { connectionString } = await createEmptyDatabase(t);
+  for (const method of ['md5', 'scram-sha-256']) {
+    const through = await startPgBouncer(t, connectionString, `auth_type = ${method}`);
+    for (const part of ['password', 'username', 'pathname']) {
+      const { href } = Object.assign(new URL(through), { [part]: 'wrong' });
+      const waited = new AbortController();
+      const logger = testLogger('warn', { write: () => waited.abort() });
+      const options = { connectionString: href, logger, clock, withinMs: 60_000, signal: waited.signal };
+      await t.rejects(waitUntilReachable(options), /authentication failed|does not exist/, `${method}: ${part}`);
+    }
+  }
 });

@@ -9,6 +9,7 @@ export async function startPgBouncer(t: Scope, connectionString: string, setting
     // It does not run as root. It reads its file before it changes the user.
     args: [...(process.getuid?.() === 0 ? ['--user=nobody'] : []), 'pgbouncer.ini'],
     files: {
+      'users.txt': `"${url.username}" "${decodeURIComponent(url.password)}"\n`,
       'pgbouncer.ini': `[databases]
 * = host=${url.hostname} port=${url.port} user=${url.username} password=${decodeURIComponent(url.password)}
 [pgbouncer]
@@ -16,6 +17,7 @@ listen_addr = 127.0.0.1
 listen_port = ${port}
 unix_socket_dir =
 auth_type = any
+auth_file = users.txt
 ${settings}
 `,
     },

@@ -1,6 +1,6 @@
 -- Notices that the database's clock was set back, and repairs what would otherwise wait until it has caught up: rate
--- windows, paces, lanes and groups. Claims do nothing for this. `clock_reading` keeps the latest time until the repair
--- has ended, so another process finishes it after a crash.
+-- windows, paces, cooldowns, lanes and groups. Claims do nothing for this. `clock_reading` keeps the latest time until
+-- the repair has ended, so another process finishes it after a crash.
 
 -- With p_notes, it also stores the present time.
 create function fn.was_clock_set_back(p_notes boolean) returns boolean language plpgsql as $$
@@ -32,7 +32,7 @@ begin
   has_more := false;
   select c.at into v_latest from sluice.clock_reading c where c.at > v_soon for no key update skip locked;
   if not found then return; end if;
-  has_more := fn.set_back_windows(fn.us_of(v_soon), p_max) or fn.set_back_paces(v_soon, v_latest, p_max);
+  has_more := fn.set_back_windows(fn.us_of(v_soon), p_max) or fn.set_back_targets(v_soon, v_latest, p_max);
   if has_more then return; end if;
   -- A claim that has read the old times must close its lanes before they are woken.
   perform fn.pass_upstreams(array(select distinct g.upstream::text from sluice.lane_groups g));
@@ -62,18 +62,23 @@ begin
   return found or exists (select from sluice.rate_windows x where fn.is_window_ahead(x, p_soon_us));
 end $$;
 
--- The same for paces. A cooldown keeps its time, but one that had ended by p_latest must not begin again.
-create function fn.set_back_paces(p_soon timestamptz, p_latest timestamptz, p_max int) returns boolean
+-- The same for paces and cooldowns. A reported quota is forgotten, and one call asks for it again, as after a resume.
+create function fn.set_back_targets(p_soon timestamptz, p_latest timestamptz, p_max int) returns boolean
 language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
   v_ahead tid[] := array(
     select t.ctid from sluice.targets t
-     where t.last_start_at > p_soon or t.at > p_soon and t.until <= p_latest limit p_max);
+     where t.last_start_at > p_soon or t.at > p_soon or t.quota_at > p_soon limit p_max);
 begin
   update sluice.targets x
      set version = txid_current(), at = least(x.at, v_now),
-         until = case when x.at > p_soon and x.until <= p_latest then least(x.until, v_now) else x.until end,
+         until = fn.cooldown_end_set_back(x, p_soon, p_latest, v_now),
+         operator_until = case when fn.was_closed_by_operator(x)
+                               then fn.cooldown_end_set_back(x, p_soon, p_latest, v_now) end,
+         quota_at = case when x.quota_at > p_soon then v_now else x.quota_at end,
+         quota_until = case when x.quota_at > p_soon then null else x.quota_until end,
+         ramp = case when x.quota_at > p_soon and x.quota_until is not null then 1 else x.ramp end,
          last_start_at = case when x.last_start_at > p_soon then v_now else x.last_start_at end,
          pace_since = case when x.pace_since > v_now then v_now else x.pace_since end,
          pace_until = x.pace_until - greatest(x.last_start_at - v_now, interval '0'),
@@ -81,4 +86,16 @@ begin
    where x.ctid = any (array(
      select t.ctid from sluice.targets t where t.ctid = any (v_ahead) for no key update skip locked));
   return v_ahead <> '{}';
+end $$;
+
+-- A cooldown that began before the step keeps the time that it had left when the old clock was last seen.
+create function fn.cooldown_end_set_back(
+  target sluice.targets, p_soon timestamptz, p_latest timestamptz, p_now timestamptz
+) returns timestamptz language plpgsql stable as $$
+declare
+  last_seen timestamptz := greatest(target.at, p_latest);
+begin
+  if target.at <= p_soon then return target.until; end if;
+  if target.until <= last_seen then return least(target.until, p_now); end if;
+  return p_now + (target.until - last_seen);
 end $$;

@@ -57,7 +57,7 @@ t.test('an even pace goes on', async (t) => {
   t.strictSame([await after(0), await after(-3_600), await after(9), await after(1.5)], [1, 0, 0, 1]);
 });
 
-t.test('a cooldown keeps its time, but one that has ended does not return', async (t) => {
+t.test('a cooldown keeps the time that it had left, and one that has ended does not return', async (t) => {
   const { after, claim, settle } = await setup(t);
   await after(0, 1);
   await settle((await claim(1)).jobs, throttledFor(1_000));
@@ -66,7 +66,33 @@ t.test('a cooldown keeps its time, but one that has ended does not return', asyn
   t.ok(await after(10));
   await after(10, 0);
   await settle((await claim(1)).jobs, throttledFor(30_000));
-  t.strictSame([await after(-3_600), await after(3_620), await after(20)], [0, 0, 1]);
+  t.strictSame([await after(10), await after(-3_600), await after(19), await after(2)], [0, 0, 0, 1]);
+});
+
+t.test('a cooldown that ended after the last reading of the clock lasts at most its length again', async (t) => {
+  const { after, claim, settle } = await setup(t);
+  await after(0, 1);
+  await settle((await claim(1)).jobs, throttledFor(1_000));
+  await after(1.5, 0);
+  t.strictSame([await after(-3_600), await after(1.1)], [0, 1]);
+});
+
+t.test('a quota that was reported as used up returns after its own time', async (t) => {
+  const { after, claim, settle } = await setup(t, { rate_headers: 'delta' });
+  await after(0, 1);
+  await settle((await claim(1)).jobs, { quota: { calls: 0, size: null, resetMs: 30_000, header: 'remaining: 0' } });
+  t.strictSame([await after(-3_600), await after(29), await after(3)], [0, 0, 1]);
+});
+
+t.test("an operator's cooldown moves too, and stays the operator's", async (t) => {
+  const { after, putLimit, database } = await setup(t);
+  await putLimit('api', { limit: 100, per: 1, upstreams: ['api'] });
+  await after(0, 1);
+  await database.query(`insert into sluice.targets (kind, name, reason, ramp, at, until, operator_until)
+    values ('limit', 'api', 'maintenance', 1, '2050-06-10T12:30Z', '2050-06-10T12:31Z', '2050-06-10T12:31Z')`);
+  t.strictSame([await after(-3_600), await after(59)], [0, 0]);
+  t.equal((await database.query('select from sluice.targets where operator_until = until')).length, 1);
+  t.equal(await after(2), 1);
 });
 
 t.test('a calendar window keeps its time', async (t) => {

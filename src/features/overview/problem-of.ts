@@ -4,7 +4,7 @@ import { credentialsRequest } from '../../engine/decisions/credentials/credentia
 import { accountsOf, because, causeOf, giveUpOf, nextTryOf, timeOfDay } from '../../engine/decisions/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
 import { endpointRemedy } from '../../engine/decisions/reports/remedies.ts';
-import { lastingFailure } from '../../engine/model/jobs/connection-failure.ts';
+import { lastingFailure, unreadableResponse } from '../../engine/model/jobs/connection-failure.ts';
 import { post } from '../advice/requests.ts';
 import { instant } from './glance.ts';
 import type { Problem } from './schemas.ts';
@@ -119,7 +119,9 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
     }
     case 'outage': {
       const isLong = isLongOutage(obstacle, now);
-      const advice = `${isLong ? "Check the API's status and the network. " : ''}Sluice tries single calls until it is back.`;
+      const advice = unreadableResponse(obstacle.error)
+        ? 'The calls may have taken effect. Check the scheme and port of base_url, and any proxy in front of the API.'
+        : `${isLong ? "Check the API's status and the network. " : ''}Sluice tries single calls until it is back.`;
       return { kind: 'cooling', needs_action: isLong, advice, fix: resume(obstacle) };
     }
     case 'cooldown': {

@@ -1,6 +1,6 @@
 /** The sentence for each obstacle. Conditions, problems, callbacks and `run` use the same ones. */
 import { maxSlots } from '../../../system/max-slots.ts';
-import { lastingFailure } from '../../model/jobs/connection-failure.ts';
+import { lastingFailure, unreadableResponse } from '../../model/jobs/connection-failure.ts';
 import { describePace } from '../../model/windows/pace-in-force.ts';
 import type { Obstacle, ObstacleOf, Reach } from './obstacle.ts';
 
@@ -48,8 +48,11 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
         : `Sluice gets no token for ${name}${words}. ${obstacle.error}.`;
     case 'unsent':
       return `Sluice cannot connect to ${name}${words}: ${lastingFailure(obstacle.error)?.cause ?? obstacle.error}.`;
-    case 'outage':
+    case 'outage': {
+      const unreadable = unreadableResponse(obstacle.error);
+      if (unreadable) return `Sluice cannot read the responses of ${name}${words}: ${unreadable} (${obstacle.error}).`;
       return `${name} is down${words}: many calls in a row have failed${because(obstacle.status, obstacle.error)}.${addressHint(obstacle, obstacle.error)}`;
+    }
     case 'cooldown':
       return `${name} is cooling${words}${untilThen} (${evidenceOf(obstacle)}).`;
     case 'probing':

@@ -12,6 +12,7 @@ import { pemIssues, type Tls } from '../../decisions/definitions/pem-issues.ts';
 import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
 import {
   invalidTlsCode,
+  maxHeaderKiB,
   proxyCredentialsCode,
   proxyRefusedCode,
   unprocessedCode,
@@ -204,6 +205,7 @@ export class Route {
         ),
       ...(connectionsPerOrigin === undefined ? {} : { connections: connectionsPerOrigin }),
       pipelining: 1,
+      maxHeaderSize: maxHeaderKiB * 1024,
       keepAliveTimeout: deadlines.idleSocketMs,
       // These two measure only idle time, with a precision of 0.5 s. The deadline of the call replaces them.
       headersTimeout: 0,

@@ -78,6 +78,16 @@ export function lastingFailure(error: string): LastingFailure | undefined {
   return found && { cause: found[1], advice: found[2] };
 }
 
+/** Node's default of 16 KiB is too little for the cookies and security policies of some APIs. */
+export const maxHeaderKiB = 64;
+
+/** Why Sluice could not read a response that did arrive. undefined: the attempt has another error. */
+export function unreadableResponse(error: string | null): string | undefined {
+  if (error?.includes('UND_ERR_HEADERS_OVERFLOW')) return `their headers have over ${maxHeaderKiB} KiB`;
+  const invalid = /^Response does not match the HTTP|^bad (response|upgrade) \(UND_ERR|NGHTTP2_PROTOCOL_ERROR/;
+  return invalid.test(error ?? '') ? 'they are not valid HTTP' : undefined;
+}
+
 /** Whether the settings of a worker or an upstream are at fault, whichever account has made the call. */
 export function isFaultOfService(error: string): boolean {
   return [missingKeyCode, missingSecretCode, proxyCredentialsCode, invalidTlsCode].some((code) => error.includes(code));

@@ -4,6 +4,8 @@ import net from 'node:net';
 import t from 'tap';
 import { costsInAnswer } from '../../../../src/engine/decisions/outcome/costs-in-answer.ts';
 import { findRuling } from '../../../../src/engine/decisions/outcome/rules.ts';
+import { causeOf } from '../../../../src/engine/decisions/reports/cause.ts';
+import type { Obstacle } from '../../../../src/engine/decisions/reports/obstacle.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 import { answer, rawUpstream } from '../../../support/raw-upstream.ts';
 import { answered, setupSender } from '../../../support/setup-sender.ts';
@@ -215,6 +217,27 @@ t.test('what is no HTTP is no answer', async (t) => {
     }),
   );
   await upstream.connections[0]?.closed;
+});
+
+t.test('headers of almost 64 KiB are read', async (t) => {
+  const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200, '', [`x-a: ${'a'.repeat(65_400)}`])));
+  t.equal((await setupSender(t).send({ url: upstream.url() })).kind, 'answered');
+});
+
+t.test('an API whose responses cannot be read is not said to be down', async (t) => {
+  const { send } = setupSender(t);
+  for (const [response, cause] of [
+    [answer(200, '', [`x-a: ${'a'.repeat(65_536)}`]), /^Sluice cannot read the responses of api: .* over 64 KiB/],
+    [answer(200, '', ['no name: 1']), /^Sluice cannot read .* not valid HTTP .*header/],
+    ['SSH-2.0-OpenSSH_9.7\r\n', /not valid HTTP/],
+    ['HTTP/1.1 101 Switching\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n', /not valid HTTP/],
+    ['', /^api is down/],
+  ] as const) {
+    const upstream = await rawUpstream(t, ({ socket }) => socket.end(response));
+    const result = await send({ url: upstream.url() });
+    const outage = { is: 'outage', name: 'api', until: null, status: null, partitions: 0, partition_keys: [] };
+    t.match(causeOf({ ...result, ...outage } as unknown as Obstacle, new Date()), strictly(cause));
+  }
 });
 
 t.test('a head too large to read is no answer', async (t) => {

@@ -28,6 +28,7 @@ const behaviours: Record<string, (stream: ServerHttp2Stream, headers: IncomingHt
     ok(stream);
     stream.session!.close();
   },
+  wide: (stream) => stream.respond({ ':status': 200, 'x-a': 'a'.repeat(60_000) }, { endStream: true }),
   silent: () => undefined,
   cut(stream) {
     stream.respond({ ':status': 200 });
@@ -136,4 +137,9 @@ t.test('of many calls on connections that keep ending, each is written at most o
     [],
   );
   answered(await call('/ok'));
+});
+
+t.test('long headers are read', async (t) => {
+  const { call } = await setup(t);
+  t.equal(answered(await call('/wide')).answer.headers['x-a']?.length, 60_000);
 });

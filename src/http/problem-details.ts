@@ -5,6 +5,7 @@
 import type {} from '@fastify/swagger';
 import { z } from 'zod';
 import type { Issue, ProblemCode } from '../system/errors.ts';
+import { maxIssues } from '../system/json/schema-issues.ts';
 
 declare module 'fastify' {
   interface FastifySchema {
@@ -80,7 +81,7 @@ export const problemSchema = z
     status: z.number().int().describe('HTTP status of the response'),
     detail: z.string().describe('What happened, with which value, and what is allowed'),
     code: z.string().describe('Stable, for programs'),
-    errors: z.array(issueSchema).describe('All errors in the request'),
+    errors: z.array(issueSchema).describe(`The errors in the request, at most ${maxIssues}`),
     request_id: z.string().describe('Names this request in the log'),
     state: z
       .string()
@@ -123,10 +124,25 @@ export function problemDocument(
     type: `urn:sluice:problem:${code}`,
     title,
     status,
-    detail,
+    detail: shortText(detail),
     code,
-    errors: [...errors],
+    errors: errors.slice(0, maxIssues).map(shortIssue),
     request_id: requestId,
     ...(state === undefined ? {} : { state }),
   };
+}
+
+/** Longer than any sentence of Sluice. Only a name that a refusal repeats can exceed it. */
+const maxTextLength = 2_000;
+
+function shortText(text: string): string {
+  return text.length <= maxTextLength ? text : `${text.slice(0, maxTextLength).replace(/\p{Surrogate}$/u, '')}…`;
+}
+
+/** A pointer that is too long is replaced by the pointer of a parent. */
+function shortIssue(issue: Issue): Issue {
+  const { pointer = '' } = issue;
+  const short = { ...issue, message: shortText(issue.message) };
+  if (pointer.length <= maxTextLength) return short;
+  return { ...short, pointer: pointer.slice(0, pointer.lastIndexOf('/', maxTextLength)) };
 }

@@ -19,6 +19,7 @@ import type { WrittenJson } from '../../system/json/json-reader.ts';
 import { checkShape, jsonPointer } from '../../system/json/schema-issues.ts';
 import { usualItem } from '../../system/request/absent-members.ts';
 import { hasLabel } from '../../system/request/item-label.ts';
+import { crowdedItem } from './crowded-members.ts';
 import { withMetadata } from './item-metadata.ts';
 import { itemSchema, type SentDefaults, type SentItem } from './schemas.ts';
 
@@ -33,8 +34,6 @@ export interface ItemContext {
 
 type Body = FingerprintedRequest['body'];
 
-/** Far more than the number of fields. An item with more members gets one error instead of one for each. */
-const maxMembers = 100;
 /** The most errors that are stored and returned for one item. */
 const maxIssues = 20;
 /** A longer pointer is replaced by the pointer of the item, to limit the size of errors. */
@@ -69,7 +68,7 @@ function checkItem(
 ): SubmittedItem {
   const pointer = `/items/${index}`;
   if (isPlain(sent)) return checkSound(sent, written, pointer, context);
-  const crowded = crowdedMember(sent, pointer);
+  const crowded = crowdedItem(sent, pointer);
   if (crowded !== null) return { key: null, keySource: null, job: null, issues: [crowded] };
   const given = usualItem(sent);
   const { value: item, issues } = checkShape(itemSchema, given, pointer);
@@ -251,16 +250,6 @@ function termsOf(
 function textsIn(value: unknown): Record<string, string> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return {};
   return Object.fromEntries(Object.entries(value).filter(([, member]) => typeof member === 'string'));
-}
-
-/** An issue for an object with too many members, where members are read by name. */
-export function crowdedMember(value: unknown, pointer: string): Issue | null {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return null;
-  const count = Object.keys(value).length;
-  if (count > maxMembers) {
-    return { pointer, code: 'invalid', message: `has ${count} members, at most ${maxMembers} are allowed` };
-  }
-  return 'headers' in value ? crowdedMember(value.headers, `${pointer}/headers`) : null;
 }
 
 /** An issue for a member named `__proto__`, in an item or in its headers. */

@@ -20,9 +20,10 @@ import { JsonReader, type WrittenJson, writtenMember } from '../../system/json/j
 import { checkShape, issuesInWords } from '../../system/json/schema-issues.ts';
 import { usualEnvelope } from '../../system/request/absent-members.ts';
 import { batchWithoutLabels } from '../../system/request/item-label.ts';
+import { crowdedEnvelope } from './crowded-members.ts';
 import { writtenMetadata } from './item-metadata.ts';
 import { readCallback } from './read-callback.ts';
-import { crowdedMember, type ItemContext, prototypeIssue, readItem } from './read-item.ts';
+import { type ItemContext, prototypeIssue, readItem } from './read-item.ts';
 import { envelopeSchema } from './schemas.ts';
 
 /** Each item gets a copy of the defaults. Without this limit, a request of 16 MiB could grow to 160 GB. */
@@ -162,8 +163,7 @@ export function textOf(bytes: Uint8Array): string {
 }
 
 function checkEnvelope(value: unknown): ReturnType<typeof checkShape<typeof envelopeSchema>> {
-  const defaults = typeof value === 'object' && value !== null && 'defaults' in value ? value.defaults : null;
-  const crowded = crowdedMember(value, '') ?? crowdedMember(defaults, '/defaults');
+  const crowded = crowdedEnvelope(value);
   if (crowded !== null) return { issues: [crowded] };
   return checkShape(envelopeSchema, usualEnvelope(value));
 }

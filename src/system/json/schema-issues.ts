@@ -12,7 +12,7 @@ type ZodIssue = z.core.$ZodIssue;
 type Checked<T> = { readonly value: T; readonly issues?: never } | { readonly value?: never; readonly issues: Issue[] };
 
 /** Most issues that one value gets. */
-const maxIssues = 100;
+export const maxIssues = 100;
 /** Most unknown fields of one object that get a suggestion. More unknown fields are unlikely to be typos. */
 const maxSuggestions = 3;
 

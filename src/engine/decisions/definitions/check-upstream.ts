@@ -157,9 +157,13 @@ function idempotencyHeaderIssues(name: string | null): Issue[] {
   return [{ pointer: '/idempotency_header', code: 'invalid', message: `${name} has another meaning already` }];
 }
 
+/** One text can name thousands of secrets, and each suggestion takes time. */
+const maxSecretIssues = 5;
+
 export function secretIssues(template: string, { secrets, readSecret, listed }: CheckOptions): Issue[] {
   const issues: Issue[] = [];
   for (const name of secretsIn(template, listed)) {
+    if (issues.length === maxSecretIssues) break;
     if (!secrets.has(name)) {
       const message = `\${${name}} may not be used: ${name} is not in SLUICE_SECRETS${didYouMean(name, secrets)}`;
       issues.push({ code: 'secret_not_allowed', message });

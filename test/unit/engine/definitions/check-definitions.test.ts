@@ -4,6 +4,7 @@ import {
   checkDefinition,
   checkDefinitions,
 } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
+import { problemDocument } from '../../../../src/http/problem-details.ts';
 import type { Issue } from '../../../../src/system/errors.ts';
 import { containing } from '../../../support/patterns.ts';
 
@@ -298,4 +299,21 @@ t.test('rules and pointers cannot have characters that PostgreSQL refuses', asyn
     }
     t.equal(limitCodes({ cost_from: { add: [text] } }).length, issues);
   }
+});
+
+t.test('a refusal is short, however many or long the wrong names are', async (t) => {
+  const names = Array.from({ length: 5_000 }, (_, n) => `n${n}`);
+  const long = 'a'.repeat(100_000);
+  const crowded = { ...stripe, headers: { a: names.slice(0, 500).map(ref).join('') } };
+  for (const [kind, definition] of [
+    ['upstreams', crowded],
+    ['upstreams', { ...stripe, headers: Object.fromEntries(names.map((name) => [name, ref(name)])) }],
+    ['upstreams', { ...stripe, headers: { [long]: ref(long) } }],
+    ['rate_limits', { limit: 1, per: 1, upstreams: names }],
+  ] as const) {
+    const issues = checkDefinition(kind, 'stripe', definition, noNames, { secrets });
+    const { length } = JSON.stringify(problemDocument('invalid_definition', issues[0]!.message, 'id', issues));
+    t.ok(length < 20_000, `${length} characters`);
+  }
+  t.equal(upstreamCodes(crowded).length, 5);
 });

@@ -136,3 +136,15 @@ t.test('a wrong type of credentials gets the right form, without the value', asy
     t.notMatch(issue?.message, /hidden-value/);
   }
 });
+
+t.test('an object with far too many members gets one error, before they are checked', async (t) => {
+  const many = Object.fromEntries(Array.from({ length: 101 }, (_, n) => [`N${n}`, 0]));
+  for (const envelope of [{ callback: many }, { defaults: { costs: many } }]) {
+    t.match(refusalOf(JSON.stringify({ ...envelope, items: [{}] })), /^the batch: \w+ has 101 [^;]+$/);
+  }
+  t.same(
+    read({ costs: many }).issues.map(({ pointer }) => pointer),
+    ['/items/0/costs'],
+  );
+  t.same(read({ body: many, metadata: many }).issues, []);
+});

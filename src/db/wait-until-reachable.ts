@@ -3,6 +3,7 @@ import type { Clock } from '../system/clock.ts';
 import type { Logger } from '../system/logger.ts';
 import { asUnavailable } from './database.ts';
 import type { DatabaseUrl } from './database-url.ts';
+import { meaningOf } from './error-meaning.ts';
 import { withOwnClient } from './own-client.ts';
 
 const pauseMs = 500;
@@ -32,7 +33,10 @@ export async function waitUntilReachable<T = void>(
   let nextLineMs = start;
   while (!signal.aborted) {
     try {
-      await withOwnClient(connectionString, 'sluice start', async () => undefined);
+      await withOwnClient(connectionString, 'sluice start', async () => undefined).catch((error: unknown) => {
+        // The step's own pool may have the last connection.
+        if (step === undefined || meaningOf(error) !== 'full') throw error;
+      });
       return await step?.();
     } catch (error) {
       const unavailable = asUnavailable(error);

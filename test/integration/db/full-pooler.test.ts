@@ -30,7 +30,8 @@ t.test('a start waits for a connection, and statements share the only one', asyn
   const host = `127.0.0.1:${await listen(t, pooler)}`;
   const connectionString = Object.assign(new URL(server), { host, search: 'sslmode=disable' }).href;
   const logger = testLogger('warn', { write: () => free++ });
-  await waitUntilReachable({ connectionString, logger, clock, withinMs: 60_000, signal: new AbortController().signal });
+  const waiting = { connectionString, logger, clock, withinMs: 60_000, signal: new AbortController().signal };
+  await waitUntilReachable(waiting);
   t.equal(refused, 1);
 
   free = 1;
@@ -38,4 +39,6 @@ t.test('a start waits for a connection, and statements share the only one', asyn
   t.teardown(() => database.close());
   await t.resolves(Promise.all(Array.from({ length: 20 }, () => database.query('select 1'))));
   t.ok(refused > 1);
+  const step = () => database.query('select 1');
+  await t.resolves(waitUntilReachable({ ...waiting, withinMs: 0 }, step), 'a later step of the start uses it too');
 });

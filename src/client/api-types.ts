@@ -3631,7 +3631,7 @@ export interface Problem {
   detail: string;
   /** Stable, for programs */
   code: string;
-  /** All errors in the request */
+  /** The errors in the request, at most 100 */
   errors: {
     /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
     pointer?: string;

@@ -5,8 +5,8 @@
 
 import type { Database } from '../../db/database.ts';
 import { readClock } from '../../db/read-clock.ts';
-import { keyVerdicts, wentElsewhere } from '../../engine/decisions/items/idempotency.ts';
 import type { ItemVerdict, SubmittedItem } from '../../engine/decisions/items/submission.ts';
+import { keyVerdicts, wentElsewhere } from '../../engine/decisions/items/verdicts.ts';
 import { groupName, withLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
 import { countPackedCalls, estimateSubmission } from '../batches/estimate.ts';
 import { showEta } from '../batches/show-batch.ts';

@@ -1,7 +1,7 @@
 /** Turns the verdicts on a submission into the fields of the API. Pure. */
 
-import { needsRetry } from '../../engine/decisions/items/idempotency.ts';
 import type { BatchVerdict, ItemVerdict, Submission } from '../../engine/decisions/items/submission.ts';
+import { needsRetry } from '../../engine/decisions/items/verdicts.ts';
 import { isEnded } from '../../engine/model/jobs/state-machine.ts';
 import { addressWarnings, keyWarnings, showWarnings } from './key-warnings.ts';
 import type { BatchAnswer } from './response-schemas.ts';

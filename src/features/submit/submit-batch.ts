@@ -1,4 +1,7 @@
-/** Stores a JSON batch durably. If its request key is known, returns the first verdicts again instead. */
+/**
+ * Stores a JSON batch durably. A submission may have an `Idempotency-Key` header of its own, the *request key*. If that is
+ * known, this returns the first verdicts again instead.
+ */
 
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
@@ -18,34 +21,52 @@ export interface SubmitDependencies extends WorkHints {
   readonly journal: WorkJournal;
 }
 
+type WithCommits = SubmitDependencies & { readonly commits: GroupCommits };
+
+interface Submitted {
+  readonly batch: BatchVerdict;
+  readonly replayed: boolean;
+}
+
 /**
  * Throws a ProblemError `idempotency_key_reused` if the request key is known with another body. Throws
  * DatabaseUnavailableError if PostgreSQL cannot be reached. The batch may be stored nevertheless; the client finds out
  * by sending the same request again.
  */
-export async function submitBatch(
-  deps: SubmitDependencies & { readonly commits: GroupCommits },
-  sent: BatchToInsert,
-): Promise<{ readonly batch: BatchVerdict; readonly replayed: boolean }> {
-  const { database, commits, notifyWorkers, journal } = deps;
-  const { tenant, requestKey, callback } = sent;
-  const refusal = await checkCallback(deps, callback).catch((error: unknown) => {
-    if (error instanceof ProblemError) return error;
-    throw error;
-  });
+export async function submitBatch(deps: WithCommits, sent: BatchToInsert): Promise<Submitted> {
+  try {
+    await checkCallback(deps, sent.callback);
+  } catch (error) {
+    // A request is replayed even if its callback has become impossible since.
+    const first = error instanceof ProblemError ? await replay(deps, sent) : null;
+    if (first === null) throw error;
+    return first;
+  }
   // Repeats only if the batch that had the request key is deleted between the insert and the read.
   while (true) {
-    const batch = refusal ? null : await commits.insert(database, sent);
-    if (batch !== null) {
-      journal.itemsDecided(batch.items);
-      notifyWorkers?.({ moreFollows: commits.isBusy(tenant) });
-      // The claim of this process leaves first, so the database works on it while the response is written.
-      await endOfTurn();
-      return { batch, replayed: false };
-    }
-    // A request is replayed even if its callback has become impossible since.
-    const first = requestKey === null ? null : await readReplay(database, tenant, requestKey);
-    if (first !== null) return { batch: first, replayed: true };
-    if (refusal) throw refusal;
+    const submitted = (await store(deps, sent)) ?? (await replay(deps, sent));
+    if (submitted !== null) return submitted;
   }
+}
+
+/** Returns after the commit. `store/store-items.ts` has the steps of the transaction. null: another batch has the request key. */
+async function store(
+  { database, commits, notifyWorkers, journal }: WithCommits,
+  sent: BatchToInsert,
+): Promise<Submitted | null> {
+  const batch = await commits.insert(database, sent);
+  if (batch === null) return null;
+  journal.itemsDecided(batch.items);
+  notifyWorkers?.({ moreFollows: commits.isBusy(sent.tenant) });
+  // The claim of this process leaves first, so the database works on it while the response is written.
+  await endOfTurn();
+  return { batch, replayed: false };
+}
+
+async function replay(
+  { database }: SubmitDependencies,
+  { tenant, requestKey }: BatchToInsert,
+): Promise<Submitted | null> {
+  const batch = requestKey === null ? null : await readReplay(database, tenant, requestKey);
+  return batch && { batch, replayed: true };
 }

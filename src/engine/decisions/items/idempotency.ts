@@ -1,10 +1,9 @@
-/** Idempotency: which keys are legal, when two requests are the same, and which verdict each item of a batch gets. */
+/** Idempotency: which keys are legal, and when two requests are the same. `verdicts.ts` uses both. */
 
 import { canonicalJson, exactCanonicalJson } from '../../../system/json/canonical-json.ts';
 import { maxKeyLength } from '../../../system/request/request-rules.ts';
 import { sha256 } from '../../../system/sha256.ts';
-import type { JobState, Method, Verdict } from '../../model/jobs/job.ts';
-import type { Placement } from '../../model/jobs/placement.ts';
+import type { Method } from '../../model/jobs/job.ts';
 
 /** The error in a key; null: it is legal. Keys are compared code point by code point, without normalisation. */
 export function keyIssue(key: string): string | null {
@@ -99,75 +98,4 @@ export function derivedKey(fingerprintHex: string, partitionKey: string | null =
 export function keyFromHeader(value: string): string {
   const quoted = /^"((?:[^"\\]|\\["\\])*)"$/.exec(value);
   return quoted === null ? value : quoted[1]!.replace(/\\(["\\])/g, '$1');
-}
-
-/** The parts of an item with a legal key that decide its verdict. */
-export interface KeyedItem {
-  readonly key: string;
-  /** Hex. */
-  readonly fingerprint: string;
-  /** The item has no error. With an error, it can still be a duplicate of a known job. */
-  readonly acceptable: boolean;
-}
-
-/** A key that was stored before this batch. */
-export interface KnownKey {
-  readonly fingerprint: string;
-  readonly jobId: string;
-  /** null: the job's rows are deleted, and only its key is kept. */
-  readonly jobState: JobState | null;
-  /** null: likewise. */
-  readonly placement: Placement | null;
-  /** The job has succeeded at another `base_url` than a new call would go to. */
-  readonly wentElsewhere?: boolean;
-}
-
-/** The verdict of an item. `first`: the position of the item in this batch that creates the job. */
-export type KeyVerdict =
-  | { readonly verdict: 'accepted' }
-  | { readonly verdict: 'duplicate' | 'conflict'; readonly known: KnownKey }
-  | { readonly verdict: 'duplicate' | 'conflict'; readonly first: number }
-  | { readonly verdict: 'rejected' };
-
-/** For each key, the position of the first item without an error. It gets a job, unless the key is known. */
-export function firstOfEachKey(items: ReadonlyArray<KeyedItem | null>): Map<string, number> {
-  const first = new Map<string, number>();
-  items.forEach((item, position) => {
-    if (item?.acceptable && !first.has(item.key)) first.set(item.key, position);
-  });
-  return first;
-}
-
-/**
- * One verdict per item, as if the items were submitted one after the other. If the key is known by then, the item is a
- * duplicate or a conflict.
- * @param items null: an item without a legal key
- */
-export function keyVerdicts(
-  items: ReadonlyArray<KeyedItem | null>,
-  known: ReadonlyMap<string, KnownKey>,
-  firsts = firstOfEachKey(items),
-): KeyVerdict[] {
-  return items.map((item, position): KeyVerdict => {
-    if (item === null) return { verdict: 'rejected' };
-    const stored = known.get(item.key);
-    const first = firsts.get(item.key);
-    let match: { readonly known: KnownKey } | { readonly first: number };
-    if (stored !== undefined) match = { known: stored };
-    else if (first === position) return { verdict: 'accepted' };
-    else if (first !== undefined && first < position) match = { first };
-    else return { verdict: 'rejected' };
-    const before = 'known' in match ? match.known : items[match.first]!;
-    if (before.fingerprint === item.fingerprint) return { verdict: 'duplicate', ...match };
-    return item.acceptable ? { verdict: 'conflict', ...match } : { verdict: 'rejected' };
-  });
-}
-
-export function wentElsewhere(decided: KeyVerdict): boolean {
-  return decided.verdict === 'duplicate' && 'known' in decided && decided.known.wentElsewhere === true;
-}
-
-/** Whether the item is a duplicate of an unsuccessful job. Sluice does not run such a job again by itself. */
-export function needsRetry(verdict: Verdict, state: JobState | null): boolean {
-  return verdict === 'duplicate' && (state === 'failed' || state === 'cancelled' || state === 'expired');
 }

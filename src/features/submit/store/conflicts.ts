@@ -1,6 +1,6 @@
 /** The error of a conflict. Its advice depends on whether the first job with the key may have taken effect. */
 import type { Queryable } from '../../../db/database.ts';
-import type { KeyVerdict } from '../../../engine/decisions/items/idempotency.ts';
+import type { KeyVerdict } from '../../../engine/decisions/items/verdicts.ts';
 import { inDoubtOfRows, jobRows } from '../../../engine/io/jobs/job-state.ts';
 import type { Issue } from '../../../system/errors.ts';
 

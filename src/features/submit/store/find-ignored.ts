@@ -1,9 +1,9 @@
 /** Compares each duplicate with its job. Sends at most one statement, and none for a batch without duplicates. */
 import type { Queryable } from '../../../db/database.ts';
 import { readClock } from '../../../db/read-clock.ts';
-import type { KeyVerdict } from '../../../engine/decisions/items/idempotency.ts';
 import { ignoredFields, placementOf } from '../../../engine/decisions/items/ignored-fields.ts';
 import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import type { KeyVerdict } from '../../../engine/decisions/items/verdicts.ts';
 import type { IgnoredField } from '../../../engine/model/jobs/placement.ts';
 
 /** The `Placement` of the job in `jobRows`, as JSON; null: its rows are deleted. */

@@ -5,8 +5,8 @@
  */
 import type { Queryable } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
-import { needsRetry } from '../../../engine/decisions/items/idempotency.ts';
 import type { ItemVerdict } from '../../../engine/decisions/items/submission.ts';
+import { needsRetry } from '../../../engine/decisions/items/verdicts.ts';
 import { inDoubtOfRows, jobRows } from '../../../engine/io/jobs/job-state.ts';
 
 type Marks = Pick<ItemVerdict, 'isUnretryable' | 'isInDoubt' | 'isDismissed'>;

@@ -3,8 +3,8 @@
  * names, it is a duplicate of that job. Uses only primary keys.
  */
 import type { Queryable } from '../../../db/database.ts';
-import type { KeyVerdict } from '../../../engine/decisions/items/idempotency.ts';
 import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import type { KeyVerdict } from '../../../engine/decisions/items/verdicts.ts';
 import { jobRows, stateOfRows } from '../../../engine/io/jobs/job-state.ts';
 import type { JobState } from '../../../engine/model/jobs/job.ts';
 import type { Placement } from '../../../engine/model/jobs/placement.ts';

@@ -12,8 +12,8 @@
  * - `job_seq` numbers the accepted items in their order.
  */
 
-import { needsRetry, wentElsewhere } from '../../../engine/decisions/items/idempotency.ts';
 import type { ItemVerdict, RequestedJob, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import { needsRetry, wentElsewhere } from '../../../engine/decisions/items/verdicts.ts';
 import type { LaneGroup } from '../../../engine/io/definitions/lane-groups.ts';
 import type { LaneKey } from '../../../engine/io/definitions/lanes.ts';
 import { eraseLateItems } from '../../../engine/io/jobs/after-erasure.ts';

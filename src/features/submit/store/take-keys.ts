@@ -9,13 +9,13 @@ import { textArray, uuidArray } from '../../../db/binary-array.ts';
 import { fn } from '../../../db/functions.ts';
 import { keyRow } from '../../../db/key-row.ts';
 import { RepeatTransactionError, type TransactionClient } from '../../../db/transaction.ts';
+import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import {
   firstOfEachKey,
   type KeyVerdict,
   type KnownKey,
   keyVerdicts,
-} from '../../../engine/decisions/items/idempotency.ts';
-import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+} from '../../../engine/decisions/items/verdicts.ts';
 import { askForLanes, type LaneKey, type LanesRequest } from '../../../engine/io/definitions/lanes.ts';
 import { jobRows, stateOfRows } from '../../../engine/io/jobs/job-state.ts';
 import { ascendingIds } from './ascending-ids.ts';
@@ -43,31 +43,48 @@ export async function takeKeys(
   const keyed = items.map(({ job, issues }) =>
     job === null ? null : { key: job.key, fingerprint: job.fingerprint, acceptable: issues.length === 0 },
   );
-  const jobIds: Array<string | null> = items.map(() => null);
   const firstOf = firstOfEachKey(keyed);
-  const ids = ascendingIds(firstOf.size);
-  [...firstOf.values()].forEach((position, nth) => {
-    jobIds[position] = ids[nth]!;
-  });
+  const jobIds = newJobIds(items.length, [...firstOf.values()]);
   const keys = [...firstOf.keys()].sort();
   const positions = keys.map((key) => firstOf.get(key)!);
-  const { taken, laneIds } = await insertNewKeys(client, tenant, askForLanes(lanes), {
+  const wanted = {
     keys,
     fingerprints: positions.map((position) => keyed[position]!.fingerprint),
     jobIds: positions.map((position) => jobIds[position]!),
-  });
-  const onlyAsked = keyed.filter((item) => item !== null && !firstOf.has(item.key)).map((item) => item!.key);
-  if (taken === keys.length && onlyAsked.length === 0) {
-    return { verdicts: keyVerdicts(keyed, new Map(), firstOf), jobIds, laneIds };
-  }
-
-  const known = await readKnownKeys(client, tenant, [
-    ...keys.map((key, nth) => [key, jobIds[positions[nth]!]!] as const),
-    ...[...new Set(onlyAsked)].map((key) => [key, null] as const),
-  ]);
-  const knownFirsts = keys.filter((key) => known.has(key)).length;
-  if (taken + knownFirsts < keys.length) throw new RepeatTransactionError('a key has expired meanwhile');
+  };
+  const { taken, laneIds } = await insertNewKeys(client, tenant, askForLanes(lanes), wanted);
+  // An item with an error takes no key, but it can be a duplicate.
+  const ofInvalidItems = keyed.filter((item) => item !== null && !firstOf.has(item.key)).map((item) => item!.key);
+  const areAllNew = taken === keys.length && ofInvalidItems.length === 0;
+  const known = areAllNew ? new Map() : await readOwners(client, tenant, wanted, taken, ofInvalidItems);
   return { verdicts: keyVerdicts(keyed, known, firstOf), jobIds, laneIds };
+}
+
+/** The columns of the rows to insert, sorted by key. */
+type WantedKeys = Readonly<Record<'keys' | 'fingerprints' | 'jobIds', readonly string[]>>;
+
+/** An id at each of these positions, and null at the others. */
+function newJobIds(items: number, positions: readonly number[]): Array<string | null> {
+  const jobIds = Array<string | null>(items).fill(null);
+  for (const [nth, id] of ascendingIds(positions.length).entries()) jobIds[positions[nth]!] = id;
+  return jobIds;
+}
+
+/** The jobs that had a key before this batch. @param taken how many of the wanted keys were new */
+async function readOwners(
+  client: TransactionClient,
+  tenant: string,
+  { keys, jobIds }: WantedKeys,
+  taken: number,
+  otherKeys: readonly string[],
+): Promise<Map<string, KnownKey>> {
+  const known = await readKnownKeys(client, tenant, [
+    ...keys.map((key, nth) => [key, jobIds[nth]!] as const),
+    ...[...new Set(otherKeys)].map((key) => [key, null] as const),
+  ]);
+  const owned = keys.filter((key) => known.has(key)).length;
+  if (taken + owned < keys.length) throw new RepeatTransactionError('a key has expired meanwhile');
+  return known;
 }
 
 /** Returns how many keys were new. Waits for other transactions that take the same keys. */
@@ -75,7 +92,7 @@ async function insertNewKeys(
   client: TransactionClient,
   tenant: string,
   lanes: LanesRequest,
-  { keys, fingerprints, jobIds }: Readonly<Record<'keys' | 'fingerprints' | 'jobIds', readonly string[]>>,
+  { keys, fingerprints, jobIds }: WantedKeys,
 ): Promise<{ readonly taken: number; readonly laneIds: TakenKeys['laneIds'] }> {
   if (keys.length === 0) return { taken: 0, laneIds: lanes.idsOf([]) };
   const [row] = await client.query<{ taken: number; lanes: number[] }>(

@@ -5,13 +5,15 @@ import t from 'tap';
 import {
   derivedKey,
   fingerprint,
-  type KeyedItem,
-  type KnownKey,
   keyFromHeader,
   keyIssue,
+} from '../../../../src/engine/decisions/items/idempotency.ts';
+import {
+  type KeyedItem,
+  type KnownKey,
   keyVerdicts,
   needsRetry,
-} from '../../../../src/engine/decisions/items/idempotency.ts';
+} from '../../../../src/engine/decisions/items/verdicts.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const request = {

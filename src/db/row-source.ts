@@ -23,8 +23,8 @@ export type SourceColumn<Row> = readonly [
 export interface SentRows {
   /** One parameter for each column. */
   readonly values: unknown[];
-  /** A letter for each column: `a` for an array, `v` for a single value. */
-  readonly shape: string;
+  /** The names of the columns that travel as arrays. Empty: there is only one row. */
+  readonly varying: readonly string[];
 }
 
 export class RowSource<Row> {
@@ -39,28 +39,29 @@ export class RowSource<Row> {
 
   /** @param rows at least one */
   send(rows: readonly Row[]): SentRows {
-    let shape = '';
-    const values = this.#columns.map(([, value, form = 'plain']) => {
+    const varying: string[] = [];
+    const values = this.#columns.map(([, value, form = 'plain'], at) => {
       let first: ColumnValue | undefined;
       const isEqual = rows.every((row) => {
         const each = value(row);
         if (first === undefined) first = each;
         return each === first || each === undefined;
       });
-      shape += isEqual ? 'v' : 'a';
+      if (!isEqual) varying.push(this.names[at]!);
       return isEqual ? (first ?? null) : forms[form](rows.map((row) => value(row) ?? null));
     });
-    return { values, shape };
+    return { values, varying };
   }
 
   /**
    * A subquery with the rows in their order. In FROM, `unnest` would first copy each array into a table.
    * @param first the number of the first parameter
    */
-  select(shape: string, first: number): string {
+  select(varying: SentRows['varying'], first: number): string {
     const columns = this.#columns.map(([sqlType], at) => {
       const parameter = `$${first + at}::${sqlType}`;
-      return `${shape[at] === 'a' ? `unnest(${parameter}[])` : parameter} as ${this.names[at]}`;
+      const name = this.names[at]!;
+      return `${varying.includes(name) ? `unnest(${parameter}[])` : parameter} as ${name}`;
     });
     return `(select ${columns.join(', ')})`;
   }

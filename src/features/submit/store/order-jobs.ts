@@ -10,7 +10,7 @@ import { fn } from '../../../db/functions.ts';
 import { release1_1, takeOverFor, whyNotYet } from '../../../db/take-over.ts';
 import type { PipelinedClient, TransactionClient } from '../../../db/transaction.ts';
 import type { RequestedJob, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
-import type { BatchRow } from './insert-batch-rows.ts';
+import type { BatchRow } from './batch-rows.ts';
 
 /** An item with `replaces` and without an ordering key gets the key of the replaced job. Otherwise it could overwrite a newer call. */
 export async function withInheritedOrder(

@@ -12,7 +12,7 @@ import type { ItemVerdict, SubmittedItem } from '../../../engine/decisions/items
 import { inDoubtOfRows, jobRows, stateOfRows } from '../../../engine/io/jobs/job-state.ts';
 import type { JobState } from '../../../engine/model/jobs/job.ts';
 import type { Issue } from '../../../system/errors.ts';
-import type { BatchRow } from './insert-batch-rows.ts';
+import type { BatchRow } from './batch-rows.ts';
 
 interface ReplacedJob {
   readonly key: string;

@@ -18,6 +18,7 @@ import type { LaneGroup } from '../../../engine/io/definitions/lane-groups.ts';
 import type { LaneKey } from '../../../engine/io/definitions/lanes.ts';
 import { eraseLateItems } from '../../../engine/io/jobs/after-erasure.ts';
 import type { Callback } from '../../../engine/model/jobs/callback.ts';
+import type { BatchHead, BatchRow, PartSummary } from './batch-rows.ts';
 import type { Intake } from './begin-intake.ts';
 import { insertCallback } from './callback-rows.ts';
 import { checkItems, groupKeysOf } from './check-items.ts';
@@ -25,13 +26,7 @@ import { findConflictsInDoubt, reusedKey } from './conflicts.ts';
 import { withEarlierKeys } from './earlier-keys.ts';
 import { sampleAccepted, withExpiredKeys } from './expired-keys.ts';
 import { findIgnored, type IgnoredByItem } from './find-ignored.ts';
-import {
-  type BatchHead,
-  type BatchRow,
-  insertBatchRows,
-  type PartSummary,
-  type RowsPosition,
-} from './insert-batch-rows.ts';
+import { insertBatchRows, type RowsPosition } from './insert-batch-rows.ts';
 import { markUnretryable } from './mark-unretryable.ts';
 import { withNamedJobs } from './named-jobs.ts';
 import { joinOrders, lockOrders } from './order-jobs.ts';

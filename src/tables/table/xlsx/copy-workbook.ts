@@ -35,7 +35,10 @@ export function copyWorkbook(
   const added = new Map<number, string>();
   const columns = names.map((name, position) => {
     const index = at[position];
-    return index === undefined ? firstAdded + added.set(firstAdded + added.size, name).size - 1 : indexes[index]!;
+    if (index !== undefined) return indexes[index]!;
+    const column = firstAdded + added.size;
+    added.set(column, name);
+    return column;
   });
   const lastColumn = Math.max(...columns);
   if (lastColumn >= maxColumns) throw tooMany('with the added columns, the sheet', maxColumns, 'columns');

@@ -7,7 +7,7 @@ import { groupBy } from '../../../system/group-by.ts';
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { countsAsQuestion } from '../outcome/step-result.ts';
 import { isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
-import { forgetBlame, grow, throttle } from './cooldown.ts';
+import { grow, throttle } from './cooldown.ts';
 import { excuse, fail, haveCallsFailed, notePathProbe, spendsInOutage, succeed } from './outage.ts';
 import { adjustPace } from './pace.ts';
 import { hasUnendedOutage, wasClosedByOutage } from './phase.ts';
@@ -25,6 +25,7 @@ import {
   type Token,
 } from './state.ts';
 import { accept, afterLookup, refuse, refuseLiveCall } from './stop.ts';
+import { forgetBlame } from './throttled-job.ts';
 
 export interface Reaction {
   /** The outcomes to write, in their order. */

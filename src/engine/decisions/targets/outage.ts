@@ -10,9 +10,10 @@ import { usualOutageFailures } from '../../model/definitions/definitions.ts';
 import { longestPauseMs } from '../outcome/give-up.ts';
 import { countsAsQuestion, type ProbeResult } from '../outcome/step-result.ts';
 import { amend } from '../packs/riders.ts';
+import { backoffMs } from './backoff.ts';
 import { blameForFailure, findsApiDown, isUnavailable, noteRefusal, refusalOf, surelyWorkedMs } from './blame.ts';
-import { backoffMs, close, waitAt } from './cooldown.ts';
-import { hasUnendedOutage, needsOutageProbe, wasClosedByOutage } from './phase.ts';
+import { close } from './cooldown.ts';
+import { hasUnendedOutage, needsOutageProbe, waitAt, wasClosedByOutage } from './phase.ts';
 import { type Blame, type Call, type Failure, recordOf, startOf, type Target } from './state.ts';
 
 /** Jobs whose first failures lie further apart did not fail together. Calls that have failed for this time are no blip. */

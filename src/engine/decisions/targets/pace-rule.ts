@@ -11,7 +11,7 @@
  * test/system/simulation/pace/pace-rule.test.ts runs the rule against models of rate limiters.
  */
 
-import { backoffMs } from './cooldown.ts';
+import { backoffMs } from './backoff.ts';
 import { countOverlap, limitInFlight, lowerInFlight, raiseInFlight, startOverlap } from './pace-concurrency.ts';
 import { narrowGaps, takeBackMargin, takeForJitter } from './pace-jitter.ts';
 import {

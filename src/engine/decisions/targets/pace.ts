@@ -2,9 +2,9 @@
 
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { amend } from '../packs/riders.ts';
+import { backoffMs } from './backoff.ts';
 import { countBareThrottles } from './bare-throttles.ts';
 import { isOwnRefusal, isSuccess } from './blame.ts';
-import { backoffMs } from './cooldown.ts';
 import { needsNoMargin } from './pace-jitter.ts';
 import { pauseUntilS } from './pace-refusal.ts';
 import { stepPace } from './pace-rule.ts';

@@ -3,7 +3,7 @@
  * A pace and a reported quota are separate bounds, which can apply in any phase.
  * docs/internals/scheduler.md draws the transitions.
  */
-import type { Target } from './state.ts';
+import type { Call, Target } from './state.ts';
 
 export const phases = [
   'open', // any number of calls may start
@@ -47,4 +47,33 @@ export function needsProbe({ ramp }: Target): boolean {
 /** Whether that probe tests an outage, even if a 429 has caused the last wait. */
 export function needsOutageProbe(target: Target): boolean {
   return needsProbe(target) && hasUnendedOutage(target);
+}
+
+/** What jobs wait for in each phase. Live calls and some new jobs may pass an outage, but nothing passes a cooldown. */
+const waits = {
+  open: 'nothing',
+  cooling: 'cooldown',
+  probing: 'nothing',
+  down: 'outage',
+  down_probing: 'nothing',
+  ramping: 'nothing',
+} as const satisfies Record<Phase, string>;
+
+export function waitAt(target: Target, atMs: number): (typeof waits)[Phase] {
+  return waits[phaseOf(target, atMs)];
+}
+
+/** An `early` call was admitted before the end of the last wait. Usually, it was in flight when the target closed. */
+export function roleOf({ admittedMs }: Call, target: Target): 'early' | 'probe' | 'ordinary' {
+  switch (phaseOf(target, admittedMs)) {
+    case 'cooling':
+    case 'down':
+      return 'early';
+    case 'probing':
+    case 'down_probing':
+      return 'probe';
+    case 'ramping':
+    case 'open':
+      return 'ordinary';
+  }
 }

@@ -20,7 +20,7 @@
 --   explain, cancelled groups  | fn.has_unknown_outcome | warn of an unsafe retry    | do not warn
 --
 -- Claims and the worker read only the flag, so that a first call costs no read of `attempts`. It asks for a reconcile
--- call (steps.sql), outlasts an operation (operations.sql), and makes the wait at a 409 end in a hold (settle.ts).
+-- call (steps.sql), outlasts an operation (operations.sql), and makes the wait at a 409 end in a hold.
 
 create function fn.undecided_calls(p_job uuid) returns setof sluice.attempts language sql stable as $$
   select a.* from fn.calls_without_evidence(p_job) a where fn.leaves_doubt(a)

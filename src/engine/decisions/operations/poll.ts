@@ -11,10 +11,10 @@ import type { Ending, Follow } from '../../model/definitions/follow.ts';
 import { conditionsOf } from '../../model/definitions/rule.ts';
 import type { JobAt, Operation } from '../../model/jobs/job.ts';
 import { type CallResult, isWithdrawn, type UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { throttleOf } from '../outcome/decide-answer.ts';
 import { tryForMs } from '../outcome/give-up.ts';
 import { readAnswer, readRetryAfter, requestedDelayMs } from '../outcome/meaning.ts';
 import { applyRules } from '../outcome/rules.ts';
-import { throttleOf } from '../outcome/settle.ts';
 import {
   type SettleContext,
   type SettledCall,

@@ -9,6 +9,7 @@
  */
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isWithdrawn, type UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { stoppedBy, throttleOf } from './decide-answer.ts';
 import { keyMayBeForgotten, repeatRisk } from './effect.ts';
 import { applied, decideRecord, longestWorkMs } from './found-record.ts';
 import { givesUp, hasTime, longestPauseMs, outlastsThrottle, overtimePauseMs } from './give-up.ts';
@@ -16,7 +17,6 @@ import { findLookup, findRecord, type JobLookup } from './lookup.ts';
 import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
 import { type Finding, findVerdict, notListed } from './reconcile-verdict.ts';
 import { backoffMs } from './retry-policy.ts';
-import { stoppedBy, throttleOf } from './settle.ts';
 import {
   exhausted,
   heldUnknown,

@@ -4,9 +4,9 @@
  */
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isWithdrawn } from '../../model/jobs/outcome.ts';
+import { throttleOf } from './decide-answer.ts';
 import { readAnswer } from './meaning.ts';
 import { lacksResponse } from './outage.ts';
-import { throttleOf } from './settle.ts';
 import { type SettleContext, type SettledCall, type SettledJob, type Settlement, spendNothing } from './settlement.ts';
 import type { ProbeResult } from './step-result.ts';
 

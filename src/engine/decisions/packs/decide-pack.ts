@@ -16,7 +16,7 @@ import { attemptsSpent } from '../outcome/give-up.ts';
 import { findLookup } from '../outcome/lookup.ts';
 import { readAnswer } from '../outcome/meaning.ts';
 import { backoffMs } from '../outcome/retry-policy.ts';
-import { decideDoubt, decideSettlement, lookFirst } from '../outcome/settle.ts';
+import { decideSettlement, lookFirst } from '../outcome/settle.ts';
 import type { InPack } from '../outcome/settle-row.ts';
 import {
   heldUnknown,
@@ -28,6 +28,7 @@ import {
   spendNothing,
   succeeded,
 } from '../outcome/settlement.ts';
+import { decideDoubt } from '../outcome/unknown-outcome.ts';
 import { elementAnswer, withListRules } from './element-answer.ts';
 import { type Element, type PackResults, readResults } from './read-results.ts';
 import { asSplit, halfOf } from './riders.ts';

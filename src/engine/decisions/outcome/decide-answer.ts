@@ -1,0 +1,223 @@
+/**
+ * Decides what a response means for its job. Unless the upstream's rules say otherwise (`meaning.ts`), a 2xx is a success, a 429 a
+ * throttle, a 5xx is retried if that is safe, a 401 stops the lane, and most other statuses fail the job.
+ */
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { isCallback } from '../../model/jobs/callback.ts';
+import type { CallResult, OutcomeClass } from '../../model/jobs/outcome.ts';
+import { waitAfterServerError, waitAfterUnknown } from './earlier-call.ts';
+import { effectOfError, isNeverRepeated, isUnsafeMethod, keyMayBeForgotten } from './effect.ts';
+import { isGatewayFailure } from './gateway-failure.ts';
+import { outlastsThrottle } from './give-up.ts';
+import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
+import { afterForgottenKey, backoff, retryOrEnd } from './next-call.ts';
+import { mayFollowEffect, redirectError, unknownRedirectMessage } from './redirect.ts';
+import type { RetryAfter } from './retry-after.ts';
+import {
+  heldUnknown,
+  type Next,
+  type SettleContext,
+  type SettledJob,
+  type Settlement,
+  succeeded,
+  type Throttle,
+  withoutAnswer,
+} from './settlement.ts';
+import { decideStoredError, isStoredError } from './stored-error.ts';
+import { outcomeUnknown } from './unknown-outcome.ts';
+
+export function decideAnswer(
+  job: SettledJob,
+  upstream: Upstream,
+  result: Answered,
+  context: SettleContext,
+): Settlement {
+  const reading = readAnswer(result.answer, upstream, context.nowWallMs);
+  const decide = (judged: SettledJob): Settlement => decideReading({ job: judged, upstream, result, reading, context });
+  return isStoredError(result.answer) && reliesOnKey(job, upstream)
+    ? decideStoredError(job, upstream, reading, decide)
+    : decide(job);
+}
+
+function decideReading(call: AnsweredCall): Settlement {
+  const { meaning, rule, unmet } = call.reading;
+  // The response fails `--expect`, but the API has accepted the call.
+  if (unmet !== undefined && isUnsafeMethod(call.job.method)) return held(call);
+  switch (meaning) {
+    case 'success':
+      return brokenOff(call) ?? succeeded(rule, call.result.bodyError ?? null);
+    case 'throttle':
+      return markGatewayPage(call, throttled(call));
+    case 'retry':
+      return refusedInDoubt(call) ?? markGatewayError(call, retried(call));
+    case 'fail':
+      return (rule === null ? refusedInDoubt(call) : null) ?? markGatewayError(call, failed(call));
+    case 'stop':
+      return { ...attempt(call, 'rejected'), next: stoppedBy(call.upstream, rule), charge: 'none' };
+    case 'unavailable':
+      return unavailable(call);
+    case 'hold':
+      return held(call);
+  }
+}
+
+type Answered = Extract<CallResult, { kind: 'answered' }>;
+
+interface AnsweredCall {
+  readonly job: SettledJob;
+  readonly upstream: Upstream;
+  readonly result: Answered;
+  readonly reading: Reading;
+  readonly context: SettleContext;
+}
+
+/** The job is ready again, and spends no attempt. The cooldown of its target makes it wait (../targets/cooldown.ts). */
+function throttled({ job, upstream, reading: { rule, retryAfter, status } }: AnsweredCall): Settlement {
+  const throttle = throttleOf(retryAfter, upstream);
+  let next: Next = { kind: 'ready' };
+  const outlasts = outlastsThrottle(job, upstream, status, throttle.delayMs ?? 0);
+  if (job.throttles + 1 > upstream.retry.max_throttles && !outlasts) {
+    next = { kind: 'done', state: 'failed', reason: 'throttled_too_long', evidence: null };
+  } else if (upstream.reconcile === null && keyMayBeForgotten(job, upstream, throttle.delayMs ?? 0)) {
+    next = afterForgottenKey(job, upstream, throttle.delayMs ?? 0);
+  }
+  return {
+    next,
+    outcome: 'throttled',
+    charge: 'throttle',
+    throttle,
+    rule,
+    ...waitAsked(retryAfter),
+    answeredWithoutThrottle: false,
+    effect: 'none',
+    outcomeUnknown: job.outcomeUnknown,
+    error: null,
+  };
+}
+
+function retried(call: AnsweredCall): Settlement {
+  const effect = effectOfError(call.reading.status);
+  const next = retryOrEnd(call.job, call.upstream, call.context, effect, pauseMs(call));
+  return { ...attempt(call, 'error'), next, effect };
+}
+
+function failed(call: AnsweredCall): Settlement {
+  const next: Next = { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' };
+  const error = call.result.bodyError ?? redirectError(call.result.answer);
+  return { ...attempt(call, 'rejected'), next, effect: 'refused', error };
+}
+
+/** As a call without a connection, it does not show that the API takes calls again. */
+function unavailable(call: AnsweredCall): Settlement {
+  const next = retryOrEnd(call.job, call.upstream, call.context, 'none', pauseMs(call));
+  return { ...attempt(call, 'error'), next, code: 'unavailable', answeredWithoutThrottle: false };
+}
+
+function held(call: AnsweredCall): Settlement {
+  return {
+    ...attempt(call, 'unknown'),
+    next: heldUnknown,
+    effect: 'in_doubt',
+    outcomeUnknown: true,
+    isHeldByRule: true,
+  };
+}
+
+/** The status says success, but the body is incomplete, and the client needs it. null: that is not so. */
+function brokenOff(call: AnsweredCall): Settlement | null {
+  const { job, upstream, context, result } = call;
+  if (!result.bodyTimedOut && (result.bodyError === undefined || !needsBody(upstream))) return null;
+  const seen = attempt(call, result.bodyTimedOut ? 'timeout' : 'unknown');
+  return outcomeUnknown(job, upstream, context, pauseMs(call), seen);
+}
+
+/** An error that may hide an effect of this call, or a 409 that reports an earlier call. null: it is a plain error. */
+function refusedInDoubt(call: AnsweredCall): Settlement | null {
+  const { job, upstream, context, reading, result } = call;
+  const askedMs = requestedDelayMs(reading.retryAfter);
+  const isConflict = reading.status === 409;
+  if (isConflict && job.outcomeUnknown) return waiting(call, waitAfterUnknown(job, upstream, askedMs, context));
+  if (hidesEffect(job, upstream, reading)) {
+    const error = result.bodyError ?? (mayFollowEffect(reading.status) ? unknownRedirectMessage(result.answer) : null);
+    return outcomeUnknown(job, upstream, context, pauseMs(call), { ...attempt(call, 'unknown'), error });
+  }
+  if (!isConflict || !reliesOnKey(job, upstream)) return null;
+  const next = waitAfterServerError(job, upstream, askedMs, context);
+  return next && { ...waiting(call, next), code: 'still_running' };
+}
+
+function waiting(call: AnsweredCall, next: Next): Settlement {
+  return { ...attempt(call, 'error'), next, charge: 'none', effect: 'in_doubt' };
+}
+
+/** A gateway may send a 5xx after the API has done the work. */
+function markGatewayError({ job, upstream, reading }: AnsweredCall, decided: Settlement): Settlement {
+  const mayBeLost = reading.status >= 500 && reading.rule === null && isNeverRepeated(job, upstream);
+  return mayBeLost ? { ...decided, mayBeLost } : decided;
+}
+
+/** The error page of a gateway can look like a throttle. */
+function markGatewayPage(call: AnsweredCall, decided: Settlement): Settlement {
+  if (call.reading.rule !== null || !isGatewayFailure(call.result.answer)) return decided;
+  return { ...markGatewayError(call, decided), code: 'of_gateway' };
+}
+
+/** What each response records that is neither a success nor a throttle. It spends an attempt. */
+function attempt({ job, result, reading }: AnsweredCall, outcome: OutcomeClass): Omit<Settlement, 'next'> {
+  const { rule, retryAfter, status, unmet } = reading;
+  const { retryAfterMs, retryAfterCapped } = waitAsked(retryAfter);
+  return {
+    ...withoutAnswer(job, outcome, result.bodyError ?? null),
+    answeredWithoutThrottle: true,
+    rule,
+    retryAfterMs,
+    retryAfterCapped,
+    ...(status >= 500 && { serverError: true }),
+    ...(unmet !== undefined && { unmet }),
+  };
+}
+
+function pauseMs({ job, upstream, context, reading }: AnsweredCall): number {
+  return requestedDelayMs(reading.retryAfter) ?? backoff(job, upstream, context);
+}
+
+/** A callback is repeated whatever its receiver answers. */
+function reliesOnKey(job: SettledJob, upstream: Upstream): boolean {
+  return upstream.idempotency_header !== null && !isCallback(job);
+}
+
+/** The body is the job's answer, or may say that the work has only begun. */
+function needsBody({ answers, rules }: Upstream): boolean {
+  return answers.keep === 'full' || rules.some(({ follow, body, contains }) => follow && (body ?? contains));
+}
+
+/** The first wait after a plain 401. APIs also answer 401 while their own authentication is down. */
+const firstProbeSeconds = 60;
+
+/** @param rule null: a plain 401 */
+export function stoppedBy({ rules }: Upstream, rule: number | null): Next {
+  const probeSeconds = rule === null ? firstProbeSeconds : rules[rule]?.probe_s;
+  return { kind: 'stopped', ...(probeSeconds !== undefined && { probeSeconds }) };
+}
+
+/** Whether a call may have had its effect although the response is an error, and must not simply be repeated. */
+function hidesEffect(job: SettledJob, upstream: Upstream, { status, declared }: Reading): boolean {
+  // The reconcile call may have missed an earlier call that is still running.
+  if (status === 409) return upstream.reconcile !== null && job.attemptsUsed > 0;
+  if (declared || !isNeverRepeated(job, upstream)) return false;
+  if (mayFollowEffect(status)) return isUnsafeMethod(job.method) && !isCallback(job);
+  return status >= 500 && effectOfError(status) === 'in_doubt';
+}
+
+/** For the record of the attempt. */
+function waitAsked(retryAfter: RetryAfter): Pick<Settlement, 'retryAfterMs' | 'retryAfterCapped'> {
+  if (retryAfter.kind !== 'delay') return { retryAfterMs: null, retryAfterCapped: false };
+  return { retryAfterMs: retryAfter.ms, retryAfterCapped: retryAfter.capped };
+}
+
+export function throttleOf(retryAfter: RetryAfter, { cooldown_s }: Upstream): Throttle {
+  return {
+    delayMs: requestedDelayMs(retryAfter) ?? (cooldown_s === null ? null : cooldown_s * 1000),
+    header: retryAfter.kind === 'absent' ? null : retryAfter.raw,
+  };
+}

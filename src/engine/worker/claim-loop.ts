@@ -73,38 +73,8 @@ export class ClaimLoop {
     this.#wake = new WakeSignal(options.clock);
   }
 
-  /** For how long all claims have failed or one is overdue, in milliseconds; null: neither. */
-  get failingForMs(): number | null {
-    const overdueAtMs = (this.#claimingSinceMs ?? Number.POSITIVE_INFINITY) + slowClaimMs;
-    const failingMs = this.#options.clock.monotonicMs() - (this.#failingSinceMs ?? overdueAtMs);
-    return failingMs < 0 ? null : failingMs;
-  }
-
   start(): void {
     this.#loop = this.#run();
-  }
-
-  /** New jobs may be ready. */
-  wake(): void {
-    this.#wantsMore = true;
-    this.#wake.set();
-  }
-
-  /** The database has work for a claim. */
-  poll(): void {
-    if (this.#options.clock.monotonicMs() - this.#claimedAtMs >= recentMs) this.wake();
-  }
-
-  /** A slot or its memory became free. This needs a claim only if jobs wait for a slot. */
-  slotFreed(): void {
-    this.#freed = true;
-    if (this.#wantsMore && this.#options.demand(this.#kept) !== null) this.#wake.set();
-  }
-
-  async stop(): Promise<void> {
-    this.#stopped = true;
-    this.#wake.set();
-    await this.#loop;
   }
 
   async #run(): Promise<void> {
@@ -119,7 +89,7 @@ export class ClaimLoop {
 
   /** Returns how long to pause. */
   async #tryToClaim(): Promise<number> {
-    const { clock, database, logger } = this.#options;
+    const { database } = this.#options;
     try {
       // A claim whose commit hangs leases its jobs when the standby is back, however late that is.
       if (commitsHangSince(database) !== undefined) throw new DatabaseUnavailableError(new Error(commitsHangMessage));
@@ -133,15 +103,11 @@ export class ClaimLoop {
       this.#failingSinceMs = null;
       return pauseMs;
     } catch (err) {
-      this.#failures += 1;
-      this.#failingSinceMs ??= clock.monotonicMs();
-      this.#expectUnknownLeases();
-      const level = err instanceof DatabaseUnavailableError ? 'warn' : 'error';
-      logger[level]({ err, failures: this.#failures }, 'a claim failed');
-      return Math.min(longestPauseMs, 20 * 2 ** Math.min(this.#failures, 8)) * (0.5 + Math.random() / 2);
+      return this.#backOff(err);
     }
   }
 
+  /** Runs `fn.claim`, starts its jobs, and returns how long to pause. */
   async #claim(request: ClaimRequest): Promise<number> {
     const { clock, database, onClaim, onLeaseLost } = this.#options;
     const started = this.#now();
@@ -172,6 +138,47 @@ export class ClaimLoop {
       pollMs: this.#recheck === null ? pollMs * (0.8 + 0.4 * Math.random()) : recheckMs,
       random01: Math.random(),
     });
+  }
+
+  /** New jobs may be ready. */
+  wake(): void {
+    this.#wantsMore = true;
+    this.#wake.set();
+  }
+
+  /** The database has work for a claim. */
+  poll(): void {
+    if (this.#options.clock.monotonicMs() - this.#claimedAtMs >= recentMs) this.wake();
+  }
+
+  /** A slot or its memory became free. This needs a claim only if jobs wait for a slot. */
+  slotFreed(): void {
+    this.#freed = true;
+    if (this.#wantsMore && this.#options.demand(this.#kept) !== null) this.#wake.set();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#wake.set();
+    await this.#loop;
+  }
+
+  /** For how long all claims have failed or one is overdue, in milliseconds; null: neither. */
+  get failingForMs(): number | null {
+    const overdueAtMs = (this.#claimingSinceMs ?? Number.POSITIVE_INFINITY) + slowClaimMs;
+    const failingMs = this.#options.clock.monotonicMs() - (this.#failingSinceMs ?? overdueAtMs);
+    return failingMs < 0 ? null : failingMs;
+  }
+
+  /** Returns how long to pause after a claim that has failed. */
+  #backOff(err: unknown): number {
+    const { clock, logger } = this.#options;
+    this.#failures += 1;
+    this.#failingSinceMs ??= clock.monotonicMs();
+    this.#expectUnknownLeases();
+    const level = err instanceof DatabaseUnavailableError ? 'warn' : 'error';
+    logger[level]({ err, failures: this.#failures }, 'a claim failed');
+    return Math.min(longestPauseMs, 20 * 2 ** Math.min(this.#failures, 8)) * (0.5 + Math.random() / 2);
   }
 
   #now(): Pick<TimedClaim, 'startedAtMs' | 'startedWallMs'> {

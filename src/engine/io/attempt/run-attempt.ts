@@ -32,6 +32,90 @@ import { openPoll } from './steps/poll.ts';
 import { openProbe } from './steps/probe.ts';
 import { withEvents } from './with-events.ts';
 
+/**
+ * Runs one attempt of a claimed job to its end. If Sluice itself fails on the way, it logs the error and records the
+ * outcome `unknown`, because the call may have been sent. Other calls of the process continue.
+ * @param caller of a live call
+ */
+export async function runAttempt(
+  job: ClaimedJob,
+  upstream: Upstream,
+  terms: AttemptTerms,
+  deps: RunAttemptDependencies,
+  caller?: LiveCaller,
+): Promise<SettleRow> {
+  const trace = await deps.tracer?.start(job, upstream, terms.booking);
+  const row = await makeAttempt(
+    openStep(job, upstream, caller),
+    upstream,
+    terms,
+    deps,
+    trace?.traceparent ?? newTraceparent(),
+  );
+  trace?.end(row);
+  return row;
+}
+
+async function makeAttempt(
+  step: OpenStep,
+  upstream: Upstream,
+  terms: AttemptTerms,
+  deps: RunAttemptDependencies,
+  traceparent: string,
+): Promise<SettleRow> {
+  const { job } = step;
+  const read = (result: CallResult, accept?: string) => decide(step, upstream, terms, deps.clock, { result, accept });
+  try {
+    const refused = step.refuse();
+    if (refused !== null) return forAllJobs(job, { ...toRow(job, upstream, refused, noCall), permitUnused: true });
+    const watched = deps.secretWatch?.watchCall();
+    const sources = watched === undefined ? deps : { ...deps, readSecret: watched.readSecret };
+    const request = step.build(upstreamOfAccount(upstream, job.account), sources, traceparent);
+    // A request that cannot be built is its own result.
+    const isBuilt = !('kind' in request);
+    const sent = isBuilt ? await send(request, terms, deps) : request;
+    const result = step.readEvents?.(sent) ?? (isStream(sent) ? await readStream(sent, job, upstream) : sent);
+    const call = { row: await read(result, isBuilt ? request.headers.accept : undefined) };
+    if (watched !== undefined && (await watched.usedOldValue())) amend(call, withoutStop);
+    return call.row;
+  } catch (err) {
+    deps.logger.error({ err, job_id: job.jobId, epoch: job.epoch }, 'a call ended with an internal error');
+    return read({ kind: 'no_answer', reason: 'aborted', error: brokenText, sentAfterMs: 0 });
+  }
+}
+
+/** A plain job has the step `call`. */
+function openStep(job: ClaimedJob, upstream: Upstream, caller: LiveCaller | undefined): OpenStep {
+  switch (job.step) {
+    case 'call':
+      return openCall(job, forMethod(upstream, job.method));
+    case 'pack':
+      return openPack(job, forMethod(upstream, job.method));
+    case 'lookup':
+      return openLookup(job, forMethod(upstream, job.method, 'GET'));
+    case 'poll':
+      return openPoll(job, forMethod(upstream, job.method, 'GET'));
+    case 'probe':
+      return openProbe(job, forMethod(upstream, job.method, 'GET'));
+    case 'live':
+      return openLive(job, forMethod(upstream, job.method), caller!);
+  }
+}
+
+async function decide(
+  step: OpenStep,
+  upstream: Upstream,
+  terms: AttemptTerms,
+  clock: Clock,
+  { result, accept }: { readonly result: CallResult; readonly accept: string | undefined },
+): Promise<SettleRow> {
+  const endedAfterMs = clock.monotonicMs() - terms.startedAtMs;
+  const callMs = endedAfterMs - (terms.booking?.waitMs ?? 0);
+  const context = { random01: Math.random(), nowWallMs: clock.wallMs(), tookMs: callMs };
+  const row = await step.read({ result, endedAfterMs, callMs, accept }, context);
+  return result.kind === 'answered' ? withQuota(row, step.job, upstream, result.answer, clock, callMs) : row;
+}
+
 export interface RunAttemptDependencies extends RequestSources {
   readonly sender: Sender;
   readonly clock: Clock;
@@ -67,80 +151,6 @@ export interface CallTrace {
   end(row: SettleRow): void;
 }
 
-/**
- * Runs one attempt of a claimed job to its end. If Sluice itself fails on the way, it logs the error and records the
- * outcome `unknown`, because the call may have been sent. Other calls of the process continue.
- * @param caller of a live call
- */
-export async function runAttempt(
-  job: ClaimedJob,
-  upstream: Upstream,
-  terms: AttemptTerms,
-  deps: RunAttemptDependencies,
-  caller?: LiveCaller,
-): Promise<SettleRow> {
-  const trace = await deps.tracer?.start(job, upstream, terms.booking);
-  const row = await makeAttempt(
-    openStep(job, upstream, caller),
-    upstream,
-    terms,
-    deps,
-    trace?.traceparent ?? newTraceparent(),
-  );
-  trace?.end(row);
-  return row;
-}
-
-function openStep(job: ClaimedJob, upstream: Upstream, caller: LiveCaller | undefined): OpenStep {
-  switch (job.step) {
-    case 'call':
-      return openCall(job, forMethod(upstream, job.method));
-    case 'pack':
-      return openPack(job, forMethod(upstream, job.method));
-    case 'lookup':
-      return openLookup(job, forMethod(upstream, job.method, 'GET'));
-    case 'poll':
-      return openPoll(job, forMethod(upstream, job.method, 'GET'));
-    case 'probe':
-      return openProbe(job, forMethod(upstream, job.method, 'GET'));
-    case 'live':
-      return openLive(job, forMethod(upstream, job.method), caller!);
-  }
-}
-
-async function makeAttempt(
-  step: OpenStep,
-  upstream: Upstream,
-  terms: AttemptTerms,
-  deps: RunAttemptDependencies,
-  traceparent: string,
-): Promise<SettleRow> {
-  const { job } = step;
-  const { clock, faultPoints = noFaultPoints } = deps;
-  const read = async (result: CallResult, accept?: string): Promise<SettleRow> => {
-    const endedAfterMs = clock.monotonicMs() - terms.startedAtMs;
-    const callMs = endedAfterMs - (terms.booking?.waitMs ?? 0);
-    const context = { random01: Math.random(), nowWallMs: clock.wallMs(), tookMs: callMs };
-    const row = await step.read({ result, endedAfterMs, callMs, accept }, context);
-    return result.kind === 'answered' ? withQuota(row, job, upstream, result.answer, clock, callMs) : row;
-  };
-  try {
-    const refused = step.refuse();
-    if (refused !== null) return forAllJobs(job, { ...toRow(job, upstream, refused, noCall), permitUnused: true });
-    const watched = deps.secretWatch?.watchCall();
-    const sources = watched === undefined ? deps : { ...deps, readSecret: watched.readSecret };
-    const request = step.build(upstreamOfAccount(upstream, job.account), sources, traceparent);
-    const sent = 'kind' in request ? request : await send(request, terms, deps.sender, faultPoints);
-    const result = step.readEvents?.(sent) ?? (isStream(sent) ? await readStream(sent, job, upstream) : sent);
-    const call = { row: await read(result, 'kind' in request ? undefined : request.headers.accept) };
-    if (watched !== undefined && (await watched.usedOldValue())) amend(call, withoutStop);
-    return call.row;
-  } catch (err) {
-    deps.logger.error({ err, job_id: job.jobId, epoch: job.epoch }, 'a call ended with an internal error');
-    return read({ kind: 'no_answer', reason: 'aborted', error: brokenText, sentAfterMs: 0 });
-  }
-}
-
 /** The refusal of a secret that has changed since says nothing about the lane. */
 function withoutStop(row: SettleRow): SettleRow {
   return row.next.kind === 'stopped' ? { ...row, next: { kind: 'ready' }, answeredWithoutThrottle: false } : row;
@@ -149,8 +159,7 @@ function withoutStop(row: SettleRow): SettleRow {
 async function send(
   request: OutboundRequest,
   terms: AttemptTerms,
-  sender: Sender,
-  faultPoints: FaultPoints,
+  { sender, faultPoints = noFaultPoints }: RunAttemptDependencies,
 ): Promise<CallResult> {
   if (terms.booking !== undefined && !(await terms.booking.untilStart())) return { kind: 'permit_expired' };
   await faultPoints.pass('send.before');

@@ -235,6 +235,14 @@ create type fn.slot_shares as (
   for_unknown int         -- for all slow lanes and all lanes of unknown speed together
 );
 
+-- The earliest start of a job that cannot start now (bookings.sql).
+create type fn.booking as (
+  start_us bigint, permit_ms float8,
+  is_possible boolean,    -- this claim may book that start
+  is_for_next_visit boolean,  -- if this visit has no slot for the job, another visit could book it
+  retry_at timestamptz    -- the job expires, or a fixed window ends, before its start
+);
+
 -- What a lane may take (take.sql). The arrays have one element per window.
 create type fn.room as (
   windows fn.locked_window[],
@@ -244,16 +252,10 @@ create type fn.room as (
   share int,              -- of the jobs of the visit
   calls bigint,           -- that the gate and `max_in_flight` allow
   left_tickets int,       -- tickets of other workers, for which all this has been reduced
+  is_booking boolean,     -- no further job starts now
+  booking fn.booking,     -- of the last job
   estimates boolean,      -- a window estimates the cost from the body
   settle_from jsonb       -- as in fn.picked_job
-);
-
--- The earliest start of a job that cannot start now (take.sql).
-create type fn.booking as (
-  start_us bigint, permit_ms float8,
-  is_possible boolean,    -- this claim may book that start
-  is_for_next_visit boolean,  -- if this visit has no slot for the job, another visit could book it
-  retry_at timestamptz    -- the job expires, or a fixed window ends, before its start
 );
 
 -- How much one lane may take in a visit.

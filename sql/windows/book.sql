@@ -1,4 +1,4 @@
--- Lets a claim (sql/claim/7-take/take.sql) "book" a call: find the earliest time at which all rate windows of the job
+-- Lets a claim (sql/claim/7-take) "book" a call: find the earliest time at which all rate windows of the job
 -- have room, and charge them for that time. The worker waits until then.
 -- For example, an empty bucket that gains a token every 50 ms can book starts in 50 and 100 ms.
 --

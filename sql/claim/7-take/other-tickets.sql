@@ -2,6 +2,11 @@
 -- own. So it sets room aside in each window for the tickets that it passes. For example, if there is room for one call
 -- and another worker's ticket is first, this worker takes nothing.
 
+-- null in a lane of jobs.
+create function fn.is_others_ticket(p_job fn.candidate, a fn.allowance) returns boolean language sql immutable as $$
+  select p_job.job_id <> all (a.tickets)
+$$;
+
 -- Whether the ticket of another worker fits after these jobs. That worker counts `process` limits itself.
 create function fn.has_room_for_ticket(p_room fn.room, p_jobs int, p_taken bigint[], p_costs bigint[]) returns boolean
 language plpgsql immutable as $$

@@ -1,0 +1,42 @@
+-- A job without room is *booked* if room returns before the gate's *horizon*: it is picked now, with a later start, and
+-- charged for that time. So one claim serves several starts. A paced job is always booked, and so is each job behind a
+-- booked one.
+
+create function fn.must_book(room fn.room, p_gate fn.gate) returns boolean language sql immutable as $$
+  select room.is_booking or p_gate.starts_at is not null
+$$;
+
+-- Sets the room's `booking` for this job. The jobs that start now are charged before the first booking.
+create function fn.find_later_start(
+  room fn.room, p_gate fn.gate, p_job fn.candidate, p_costs bigint[], p_taken bigint[], p_picked int, p_now_us bigint
+) returns fn.room language plpgsql immutable as $$
+begin
+  if not room.is_booking then room.windows := fn.charge_starts_now(room.windows, p_taken, p_picked); end if;
+  room.is_booking := true;
+  room.booking := fn.next_booking(room.booking, p_gate, room.windows, p_job, p_costs, p_picked, p_now_us);
+  return room;
+end $$;
+
+-- A booked job needs a worker slot, unless it is paced.
+create function fn.may_book(b fn.booking, p_gate fn.gate, a fn.allowance, p_picked int) returns boolean
+language sql immutable as $$
+  select b.is_possible and (p_picked < a.bookings or p_gate.starts_at is not null)
+$$;
+
+-- When this job can start, after the job that p_last has booked. p_picked: how many jobs the lane has given.
+create function fn.next_booking(
+  p_last fn.booking, p_gate fn.gate, p_windows fn.locked_window[], p_job fn.candidate, p_costs bigint[], p_picked int,
+  p_now_us bigint
+) returns fn.booking language plpgsql immutable as $$
+declare
+  from_us bigint := coalesce(
+    p_last.start_us + coalesce(p_gate.spacing_s * 1e6, 0)::bigint, fn.us_of(p_gate.starts_at), p_now_us);
+  ends_us bigint := least(p_gate.ends_us, fn.us_of(p_job.expires_at));
+  start_us bigint := fn.next_start_us(p_windows, p_costs, from_us);
+  is_possible boolean := start_us < least(p_gate.horizon_us, ends_us);
+begin
+  return fn.new_booking(
+    start_us => start_us, permit_ms => fn.booked_permit_ms(p_gate, start_us, p_now_us), is_possible => is_possible,
+    is_for_next_visit => is_possible and p_picked > 0,
+    retry_at => case when from_us >= ends_us then fn.at_us(ends_us) end);
+end $$;

@@ -36,6 +36,8 @@ begin
     return next fn.new_claimed(about => json_build_object('memory', v_claim.memory));
     return;
   end if;
+
+  -- Step 1.
   job_time := fn.next_job_time('-infinity');
   if job_time <= v_now then v_claim.has_more := fn.move_due_jobs(v_now); end if;
   v_claim := fn.check_orders(v_claim);
@@ -46,28 +48,41 @@ begin
     if due = '{}' then v_claim.first_due := v_group; end if;
     due := due || v_group.id;
   end loop;
-  if due <> '{}' then v_claim := fn.offer_slots(v_claim, due); end if;
-  -- More groups may be due. Claim again at once only after progress: a group was closed, or a job leased.
-  if cardinality(due) = fn.max_groups() then
-    v_claim.has_more := fn.postpone_groups(due, v_now) < cardinality(due) or v_claim.has_more or v_claim.leases <> '{}';
-    v_claim.retry_at := least(v_claim.retry_at, fn.recheck_at(v_now));
-  end if;
 
+  -- Steps 2 to 8. Each step calls the next.
+  if due <> '{}' then v_claim := fn.offer_slots(v_claim, due); end if;
+  if cardinality(due) = fn.max_groups() then v_claim := fn.leave_groups_for_later(v_claim, due, v_now); end if;
+
+  -- The worker gets its jobs, and the time of its next claim.
   if v_claim.has_prefetched then
     insert into sluice.claims_ahead (id, worker_id) values (v_claim.claim_id, v_claim.worker_id);
   end if;
   if v_claim.leases <> '{}' then return query select * from fn.leased_jobs(v_claim.leases, v_claim.used); end if;
   if job_time is not null then job_time := fn.next_job_time(v_now); end if;
   next_us := fn.next_claim_us(least(v_claim.retry_at, job_time), v_now);
-  return next fn.new_claimed(about => json_build_object(
-    'more', v_claim.has_more or v_claim.bytes <= 0, 'short', v_claim.needs_slots, 'busy', v_claim.busy,
-    'nextInMs', case when next_us is not null then greatest(0, next_us - fn.clock_us()) / 1000::float8 end,
-    'nextIsBeat', coalesce(next_us % (v_claim.beat).length_us = 0, false),
-    'tookMs', date_part('epoch', clock_timestamp() - statement_timestamp()) * 1000, 'beganAtMs', began_ms,
-    'wantsToken', current_setting('sluice.wants_token', true) = 'on', 'partitioned', v_claim.partitioned,
-    'memory', v_claim.memory, 'upstreams', fn.upstreams_of(v_claim.upstreams, v_claim.leases),
-    'endedAtMs', fn.clock_us() / 1000::float8));
+  return next fn.new_claimed(about => fn.about_claim(v_claim, began_ms, next_us));
 end $$;
+
+-- More groups may be due than a claim reads. Claim again at once only after progress: a closed group, or a leased job.
+create function fn.leave_groups_for_later(c fn.claim_state, p_due int[], p_now timestamptz) returns fn.claim_state
+language plpgsql as $$
+begin
+  c.has_more := fn.postpone_groups(p_due, p_now) < cardinality(p_due) or c.has_more or c.leases <> '{}';
+  c.retry_at := least(c.retry_at, fn.recheck_at(p_now));
+  return c;
+end $$;
+
+-- The last row of a claim. PostgreSQL inlines this function.
+create function fn.about_claim(c fn.claim_state, p_began_ms float8, p_next_us bigint) returns json language sql as $$
+  select json_build_object(
+    'more', c.has_more or c.bytes <= 0, 'short', c.needs_slots, 'busy', c.busy,
+    'nextInMs', case when p_next_us is not null then greatest(0, p_next_us - fn.clock_us()) / 1000::float8 end,
+    'nextIsBeat', coalesce(p_next_us % (c.beat).length_us = 0, false),
+    'tookMs', date_part('epoch', clock_timestamp() - statement_timestamp()) * 1000, 'beganAtMs', p_began_ms,
+    'wantsToken', current_setting('sluice.wants_token', true) = 'on', 'partitioned', c.partitioned,
+    'memory', c.memory, 'upstreams', fn.upstreams_of(c.upstreams, c.leases),
+    'endedAtMs', fn.clock_us() / 1000::float8)
+$$;
 
 -- The state of a claim that has taken nothing. Its size is null if the worker has lost its lease.
 create function fn.new_claim(p_request jsonb, p_now timestamptz) returns fn.claim_state language plpgsql stable as $$

@@ -1,6 +1,6 @@
 -- The "settle": the transaction in which a worker (src/engine/io/settle) writes the outcomes of many calls. A row
 -- leaves running_jobs only if job, worker and epoch match, and moves to exactly one other table. A job that goes back
--- keeps its position in its lane.
+-- keeps its position in its lane. A plain success needs only fn.end_leases and fn.settle_side_effects.
 --
 -- An outcome such as a 429 or a 401 affects other jobs too. The "controller" (src/engine/decisions/targets) decides
 -- how. If its decision (p_changes) is needed but missing, fn.settle only returns the `state` to decide on.
@@ -15,10 +15,8 @@ create function fn.settle(
 set sluice.plan = 'lookups generic' as $$
 declare
   v_worker uuid := p_request ->> 'workerId';
-  v_lanes bigint[] := translate(p_request ->> 'lanes', '[]', '{}');
   -- A change of the upstream's address must see the returning jobs that may have had an effect, so it waits for these.
   v_returning text[] := translate(p_request ->> 'returning', '[]', '{}');
-  needs_decision boolean;
   v_now timestamptz;
   ended fn.ended[];
   settled uuid[];
@@ -30,30 +28,23 @@ begin
   -- Cancelling a batch waits for the current settles (src/engine/io/jobs/cancel-jobs.ts).
   perform fn.share_settles();
   if p_changes is not null or v_returning <> '{}' then perform fn.lock_for_changes(p_changes, v_returning); end if;
-  needs_decision := case
-    when p_changes is null
-    then fn.has_state(v_lanes, (p_request ->> 'quota')::int, (p_request ->> 'hasTokens')::boolean)
-    -- `overwrites`: after repeated conflicts, the changes are stored even if they are outdated.
-    else not (p_changes ->> 'overwrites')::boolean and not fn.is_unchanged(p_changes)
-  end;
-  if needs_decision then
+  if fn.needs_decision(p_request, p_changes) then
     state := fn.read_state(
       v_worker, array(select o.job_id from unnest(outcomes) o),
       translate(p_request ->> 'refused', '[]', '{}')::uuid[]);
     return;
   end if;
   ids := '[]';
-  -- The sweep of dead workers settles in their name, unless they have renewed their lease meanwhile.
   if (p_request ->> 'onlyExpired')::boolean then
-    perform 1 from sluice.workers w where w.id = v_worker for update;  -- a renewal waits, and then finds its jobs gone
-    if exists (select 1 from sluice.workers w
-                where w.id = v_worker and w.lease_expires_at > fn.at_us(fn.clock_us())) then return; end if;
+    if fn.lock_renewed_worker(v_worker) then return; end if;
   end if;
   v_now := fn.at_us(fn.clock_us());
   if (p_request ->> 'hasOperations')::boolean then
     pack_fellows := fn.settle_operations(v_worker, outcomes, v_now);
     polling_lanes := fn.follow_late_acceptances(v_worker, outcomes, v_now);
   end if;
+
+  -- Each call becomes an attempt, and its job gets the next state.
   ended := fn.end_leases(v_worker, outcomes, v_now);
   if p_changes is not null then
     perform fn.store_verdicts(p_changes, v_now);
@@ -63,9 +54,11 @@ begin
   settled := summary.jobs;
   if polling_lanes is not null then perform fn.wake_rivals(polling_lanes); end if;
   if p_changes is not null then
-    perform fn.store_targets(p_changes);
+    perform fn.store_targets(p_changes);  -- such as the cooldown after a 429
     if (p_changes ->> 'overwrites')::boolean then perform fn.erase_outdated_evidence(p_changes); end if;
   end if;
+
+  -- The rest is for lost leases, long bodies, ordering keys and jobs that fail.
   if cardinality(settled) < cardinality(outcomes) then
     late_jobs := array(select o.job_id from unnest(outcomes) o where o.job_id <> all (settled));
     settled := settled || fn.keep_late_outcomes(v_worker, outcomes, settled);
@@ -76,6 +69,25 @@ begin
   if summary.has_repeats or summary.has_recovered then perform fn.book_repeats(ended, v_now); end if;
   if summary.has_recovered then needs_claim := fn.release_repeats(ended, v_now) or needs_claim; end if;
   ids := to_json(settled);
+end $$;
+
+-- Whether the controller must decide first, or again. `overwrites`: after repeated conflicts, its changes are stored
+-- even if they are outdated. PostgreSQL inlines this function.
+create function fn.needs_decision(p_request jsonb, p_changes jsonb) returns boolean language sql as $$
+  select case
+    when p_changes is null
+    then fn.has_state(translate(p_request ->> 'lanes', '[]', '{}')::bigint[], (p_request ->> 'quota')::int,
+                      (p_request ->> 'hasTokens')::boolean)
+    else not (p_changes ->> 'overwrites')::boolean and not fn.is_unchanged(p_changes)
+  end
+$$;
+
+-- The sweep of dead workers settles in their name. This locks such a worker, and says whether it has renewed its lease
+-- meanwhile. A later renewal waits, and then finds its jobs gone.
+create function fn.lock_renewed_worker(p_worker uuid) returns boolean language plpgsql as $$
+begin
+  perform 1 from sluice.workers w where w.id = p_worker for update;
+  return exists (select 1 from sluice.workers w where w.id = p_worker and w.lease_expires_at > fn.at_us(fn.clock_us()));
 end $$;
 
 -- Most calls end alike, so the worker sends the fields that always differ as arrays. p_shared has the other fields of

@@ -472,7 +472,7 @@ begin
     'fn.booking', 'fn.candidate', 'fn.contest', 'fn.done_job', 'fn.ended', 'fn.flow', 'fn.flow_result', 'fn.gate',
     'fn.locked_window', 'fn.lane_result', 'fn.leased', 'fn.mark', 'fn.pack', 'fn.picked_job', 'fn.position', 'fn.room',
     'fn.slot_shares', 'fn.visit', 'fn.judged_lane', 'fn.waiting_job', 'fn.offer', 'fn.wait', 'fn.claimed',
-    'fn.choice']::regtype[]
+    'fn.choice', 'fn.lane_ref']::regtype[]
   loop
     execute (
       select format(

@@ -1,4 +1,4 @@
--- Finds the *obstacles* of lanes: the reasons why their calls cannot start now. obstacle-lanes.sql chooses the lanes.
+-- Finds the *obstacles* of lanes: the reasons why their calls cannot start now. lane-refs.sql describes the lanes.
 -- Explanations, conditions, problems and the ETA derive from the result (src/engine/decisions/reports). This file uses
 -- the claim's own gates, but takes no lock and changes nothing.
 --

@@ -1,5 +1,5 @@
 /**
- * Reads obstacles from the tables, each time with one statement (sql/reports/obstacles.sql, sql/reports/obstacle-lanes.sql). The cost does not
+ * Reads obstacles from the tables, each time with one statement (sql/reports/obstacles.sql). The cost does not
  * grow with the number of jobs or accounts.
  */
 

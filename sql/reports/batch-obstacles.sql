@@ -1,0 +1,127 @@
+-- Finds why a batch waits (src/engine/io/reports/read-obstacles.ts). A batch can have too many lanes to judge them all,
+-- so fn.obstacles gets the lanes of a sample of its jobs. A *stop*, as after a 401, needs a person and must not be
+-- missed. So the stopped lanes of a large batch are added.
+
+-- sampled: `state` of fn.lanes_of_jobs. p_is_brief: for a list of batches, which must never read a whole batch.
+create function fn.batch_obstacles(
+  p_batch uuid, p_is_brief boolean, p_now timestamptz, out obstacles jsonb, out sampled text
+) language plpgsql stable set sluice.plan = 'lookups generic' as $$
+declare
+  batch sluice.batches := (select b from sluice.batches b where b.id = p_batch);
+  sample_size int := case when p_is_brief then 20 else 200 end;
+  jobs uuid[] := fn.sample_jobs(p_batch, sample_size);
+  lanes fn.lane_ref[];
+  of_jobs jsonb;
+  stopped record;
+  missed fn.lane_ref[];
+begin
+  select * into lanes, sampled from fn.lanes_of_jobs(jobs);
+  -- No sampled job waits, but the last few jobs of a batch are often stuck.
+  if sampled is null and not p_is_brief then
+    jobs := fn.search_waiting_jobs(p_batch, sample_size);
+    select * into lanes, sampled from fn.lanes_of_jobs(jobs);
+  end if;
+  of_jobs := fn.order_obstacles(p_batch, jobs, p_now) || fn.failing_among(jobs, p_now);
+  obstacles := fn.obstacles(lanes, batch.tenant, p_now) || of_jobs;
+  if batch.total <= sample_size then return; end if;
+
+  stopped := fn.stopped_lanes_of_batch(p_batch, p_is_brief, p_has_stop => obstacles @> '[{"is": "stop"}]');
+  missed := array(
+    select m from unnest(stopped.lanes) m where not exists (select from unnest(lanes) l where l.id = m.id));
+  if missed <> '{}' then obstacles := fn.obstacles(lanes || missed, batch.tenant, p_now) || of_jobs; end if;
+  obstacles := fn.mark_sampled(obstacles, stopped.has_all);
+end $$;
+
+-- It reads all stops of the service, unless there are many. Then one stop of the batch is enough (p_has_stop), and a
+-- brief report only looks for one in a wider sample.
+create function fn.stopped_lanes_of_batch(
+  p_batch uuid, p_is_brief boolean, p_has_stop boolean, out lanes fn.lane_ref[], out has_all boolean
+) language plpgsql stable as $$
+declare
+  k_many constant int := 200;
+  k_max_lanes constant int := 1000;
+  has_many_stops boolean := exists (select from sluice.stops offset k_many);
+begin
+  has_all := false;
+  if has_many_stops and p_has_stop then return; end if;
+  if has_many_stops and p_is_brief then
+    lanes := (fn.lanes_of_jobs(array(
+      select i.id from unnest(fn.sample_jobs(p_batch, k_many)) i (id)
+       where exists (select from sluice.stops s
+                      where s.lane_id = (select j.lane_id from sluice.jobs j where j.id = i.id))))).lanes;
+    return;
+  end if;
+  has_all := true;
+  lanes := fn.lane_refs(array(
+    select s.lane_id from fn.batch_stops(p_batch) s group by s.lane_id order by max(s.at) desc limit k_max_lanes));
+end $$;
+
+-- An obstacle from a sample may concern more accounts than it lists.
+create function fn.mark_sampled(p_obstacles jsonb, p_has_all_stops boolean) returns jsonb
+language plpgsql stable as $$
+begin
+  return to_jsonb(array(
+    select case when p_has_all_stops and o ->> 'is' = 'stop' then o else o || '{"has_more": true}' end
+      from jsonb_array_elements(p_obstacles) o));
+end $$;
+
+-- The lanes in which these jobs wait. state: `due` if one job is, else `following` or `scheduled`; null: none waits.
+-- That order is alphabetical, so `min` finds it.
+create function fn.lanes_of_jobs(p_jobs uuid[], out lanes fn.lane_ref[], out state text) language sql stable as $$
+  select fn.lane_refs(array_agg(x.lane_id), array_agg(x.job_id)), min(x.state)
+    from (select j.lane_id, (array_agg(j.id order by j.seq))[1] as job_id, min(s.state) as state
+            from unnest(p_jobs) i (id)
+           cross join lateral (select * from sluice.jobs y where y.id = i.id offset 0) j
+           cross join lateral fn.waiting_state(j.id, j.lane_id, j.rank, j.seq) s
+           group by j.lane_id) x
+$$;
+
+-- No row: the job does not wait. A parked job is `ready` if it is due, but behind its ordering key.
+create function fn.waiting_state(p_job uuid, p_lane bigint, p_rank int, p_seq bigint) returns table (state text)
+language sql stable as $$
+  select 'due' from sluice.ready_jobs r
+   where r.lane_id = p_lane and r.rank = p_rank and r.seq = p_seq and r.job_id = p_job
+  union all
+  select case when p.state = 'ready' then 'due' when p.reason = 'following' then p.reason else p.state end
+    from sluice.parked_jobs p
+   where p.job_id = p_job and p.state <> 'held'
+   limit 1
+$$;
+
+-- Up to p_max due or scheduled jobs of a batch, including jobs of its duplicates. It may read the whole batch, like
+-- fn.count_batch_jobs.
+create function fn.search_waiting_jobs(p_batch uuid, p_max int) returns uuid[] language plpgsql stable as $$
+declare
+  k_large constant int := 20000;
+  batch sluice.batches := (select b from sluice.batches b where b.id = p_batch);
+begin
+  return array(
+    select x.id
+      from (select j.id from sluice.jobs j where batch.accepted < k_large and j.batch_id = p_batch
+            union all
+            select fn.unended_by_merge(p_batch) where batch.accepted >= k_large
+            union all
+            select i.job_id from sluice.stored_items i
+             where batch.duplicate > 0 and i.batch_id = p_batch and i.verdict = 'duplicate') x (id)
+     -- A job waits if it still exists and is not ended, held or running.
+     where case when (select true from sluice.done_jobs d where d.job_id = x.id) then false
+                else coalesce((select p.state <> 'held' from sluice.parked_jobs p where p.job_id = x.id),
+                              (select false from sluice.running_jobs r where r.job_id = x.id),
+                              (select true from sluice.jobs j where j.id = x.id)) end
+     limit p_max);
+end $$;
+
+-- The jobs of a large batch that have not ended and are not held, in one pass (see fn.count_by_merge).
+create function fn.unended_by_merge(p_batch uuid) returns setof uuid language plpgsql stable
+set sluice.plan = 'merges' as $$
+declare
+  ends record := fn.ends_of_batch(p_batch);
+begin
+  return query
+    select j.id from sluice.jobs j
+     where j.batch_id = p_batch and j.item_index = -1
+       and not exists (select from sluice.done_jobs d
+                        where d.job_id = j.id and d.job_id between ends.first_id and ends.last_id)
+       and not exists (select from sluice.parked_jobs p
+                        where p.job_id = j.id and p.state = 'held' and p.job_id between ends.first_id and ends.last_id);
+end $$;

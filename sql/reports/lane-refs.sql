@@ -1,0 +1,32 @@
+-- Describes a lane for fn.obstacles, as a fn.lane_ref (sql/basics/types.sql). batch-obstacles.sql and
+-- troubled-lanes.sql choose the lanes.
+
+-- p_jobs: a job of each lane, or null.
+create function fn.lane_refs(p_lanes bigint[], p_jobs uuid[] default null) returns fn.lane_ref[] language plpgsql stable
+set sluice.plan = 'lookups generic' as $$
+begin
+  return array(select ref from unnest(p_lanes, p_jobs) x (id, job_id) cross join lateral fn.lanes_by_id(array[x.id]) l
+                 join sluice.lane_groups g on g.id = any (array[l.group_id])
+                cross join lateral fn.ref_of(g, l.id, l.partition_key, l.tenant, x.job_id) ref);
+end $$;
+
+-- The lane of jobs that are not yet submitted. It has no id, because an existing stop need not apply to new jobs.
+create function fn.planned_lane(p_queue text, p_upstream text, p_partition_key text, p_tenant text) returns fn.lane_ref
+language plpgsql stable as $$
+declare
+  g sluice.lane_groups;
+begin
+  select p_queue, p_upstream, coalesce(array_agg(r.name) filter (where not r.by_partition), '{}'),
+         coalesce(array_agg(r.name) filter (where r.by_partition), '{}')
+    into g.queue, g.upstream, g.shared_limits, g.partition_limits
+    from sluice.rate_limits r
+   where r.deleted_at is null and (p_upstream = any (r.upstreams) or p_queue = any (r.queues));
+  return (select ref from fn.ref_of(g, null, p_partition_key, p_tenant, null) ref);
+end $$;
+
+create function fn.ref_of(g sluice.lane_groups, p_lane bigint, p_partition_key text, p_tenant text, p_job uuid)
+returns setof fn.lane_ref language sql stable as $$
+  select p_lane, g.queue::text, g.upstream::text, p_partition_key, p_tenant, r.scope, r.host,
+         fn.obeyed_limits(fn.is_live(p_tenant), g.shared_limits || g.partition_limits) || g.process_limits, p_job
+    from fn.route_of(g.upstream, g.partition_limits, p_partition_key) r
+$$;

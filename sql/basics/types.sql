@@ -243,7 +243,7 @@ create type fn.booking as (
   retry_at timestamptz    -- the job expires, or a fixed window ends, before its start
 );
 
--- What a lane may take (take.sql). The arrays have one element per window.
+-- What a lane may take (lane-share.sql). The arrays have one element per window.
 create type fn.room as (
   windows fn.locked_window[],
   free bigint[],          -- for jobs that start now

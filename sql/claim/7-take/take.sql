@@ -1,19 +1,21 @@
 -- Step 7 of a claim: rate windows admit calls. fn.take picks the ready jobs of one lane in order, while every window of
 -- the lane has room for the next job's cost, which is usually 1. It then charges the windows. The first job that does
 -- not fit waits, and so do all jobs behind it. With 98 of 100 calls used, two jobs go. The claim has locked the
--- windows, so no other replica can use the same room.
+-- windows, so no other replica can use the same room. A job that costs more than a whole window fails at once.
 
 -- The rule. Each array has one element per window: its room, the cost of the picked jobs, and that of the next job.
 create function fn.windows_admit(p_free bigint[], p_taken bigint[], p_costs bigint[]) returns boolean
 language plpgsql immutable as $$
+declare
+  fits boolean := true;
 begin
   for nth in 1 .. cardinality(p_free) loop
-    if (p_taken[nth] + p_costs[nth] <= p_free[nth]) is not true then return false; end if;
+    fits := fits and p_taken[nth] + p_costs[nth] <= p_free[nth];
   end loop;
-  return true;
+  return fits;
 end $$;
 
--- A plain job needs only the three numbered steps. Each exception has its own file:
+-- A plain job needs only the three numbered parts of the loop. Each exception has its own file:
 --   bookings.sql       room returns very soon, so a job is picked now, but starts and is charged at that later time
 --   lane-share.sql     the lane has had its fair share, so it stops although there is room
 --   packs.sql          a picked job takes others along in one bulk call
@@ -42,7 +44,7 @@ begin
       price := fn.price_of(fn.costs_of(job, room.windows), room.windows);
       pick := fn.pick_of(room, p_gate, price, pack);
     end if;
-    if price.is_too_large then  -- even for an empty window
+    if price.is_too_large then
       perform fn.end_jobs(fn.take_ready(array[job.job_id]), 'failed', 'cost_exceeds_limit', fn.at_us(p_now_us));
       continue;
     elsif fn.is_others_ticket(job, p_allowance) then

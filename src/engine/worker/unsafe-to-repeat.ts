@@ -1,6 +1,6 @@
 /**
  * Decides which jobs a crash can harm. A worker has at most one such job in doubt for each slot: the job keeps its slot until
- * its outcome is written, and its group gets no prefetched jobs. `outcome/settle.ts` decides where such a job goes after a crash.
+ * its outcome is written, and its group gets no prefetched jobs. `outcome/unknown-outcome.ts` decides where such a job goes after a crash.
  */
 
 import { mayActTwice, repeatRisk } from '../decisions/outcome/effect.ts';

@@ -1,8 +1,8 @@
 /**
  * Recognises duplicates. Each item gets its verdict as if the items were submitted one after the other:
  *
- *   its idempotency key            | a valid item | an item with an error
- *   -------------------------------+--------------+----------------------
+ *   its idempotency key            | acceptable   | with an error, such as an unknown queue
+ *   -------------------------------+--------------+----------------------------------------
  *   is new                         | accepted     | rejected
  *   has a job for the same request | duplicate    | duplicate
  *   has a job for another request  | conflict     | rejected
@@ -23,7 +23,7 @@ export function keyVerdicts(
     if (item === null) return { verdict: 'rejected' };
     const stored = known.get(item.key);
     if (stored !== undefined) return compareRequests(item, stored.fingerprint, { known: stored });
-    // An earlier item of this batch may have taken the key.
+    // An earlier acceptable item of this batch may have taken the key.
     const first = firsts.get(item.key) ?? position;
     if (first < position) return compareRequests(item, items[first]!.fingerprint, { first });
     return { verdict: item.acceptable ? 'accepted' : 'rejected' };

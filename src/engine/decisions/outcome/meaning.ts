@@ -1,5 +1,5 @@
 /**
- * Decides what a response means, by the rules of the upstream, or else by the usual meaning of its status. `settle.ts`
+ * Decides what a response means, by the rules of the upstream, or else by the usual meaning of its status. `decide-answer.ts`
  * decides what this does to the job.
  */
 import type { Upstream } from '../../model/definitions/definitions.ts';

@@ -1,7 +1,7 @@
 /**
  * Reads a Retry-After header (RFC 9110, 10.2.3): delay-seconds, or one of the three forms of HTTP-date (5.6.7). Strict
  * on purpose: an invalid value counts as absent, never as 0, so that no upstream's typing error becomes a hot loop. Real
- * APIs also send a plain decimal, a time of RFC 3339, or seconds since 1970. `settle.ts` decides what to do with the delay.
+ * APIs also send a plain decimal, a time of RFC 3339, or seconds since 1970. `decide-answer.ts` decides what to do with the delay.
  */
 
 export type RetryAfter =

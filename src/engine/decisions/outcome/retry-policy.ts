@@ -1,7 +1,7 @@
 /**
  * How long a job waits after a failure that may be retried: capped exponential backoff with full jitter
  * (https://aws.amazon.com/blogs/architecture/exponential-backoff-and-jitter/). Pure; the caller brings the random number.
- * What counts as a failure is decided in `settle.ts`; a time named by the upstream (`retry-after.ts`) replaces this one.
+ * What counts as a failure is decided in `decide-answer.ts`; a time named by the upstream (`retry-after.ts`) replaces this one.
  */
 import type { RetryPolicy } from '../../model/definitions/definitions.ts';
 

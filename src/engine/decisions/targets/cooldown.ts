@@ -3,7 +3,8 @@
  * settle stores `until`, and no replica claims a call to that target before then (sql/targets/target-gate.sql). Without Retry-After,
  * a backoff sets the time. A later response can extend this *cooldown*, but only a person can shorten it.
  *
- * The throttled job returns to its position, and spends no attempt. After the cooldown, a single call probes the API (`grow`).
+ * The throttled job returns to its position, and spends no attempt. After the cooldown, a single call probes the API.
+ * A job is *to blame* if it is throttled again while others succeed. It then waits longer, and closes its target only by a Retry-After.
  */
 
 import { canHalve } from '../packs/riders.ts';
@@ -15,7 +16,6 @@ import { delayBlamedJob, judgeThrottle, recordThrottle, shrinkThrottledPack } fr
 /** @param sharing the rate limits that close with the target (`shares_cooldown`) */
 export function throttle(target: Target, sharing: readonly Target[], call: Call): void {
   const blame = judgeThrottle(target, call);
-  // False only without Retry-After, for a job that is throttled again while other jobs succeed.
   if (blame.closesTarget) {
     recordThrottle(target, call, blame);
     const backoff = call.isJitter ? backoffAfterJitter(1000 / target.per_second!) : backoffMs;

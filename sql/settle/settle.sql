@@ -44,7 +44,7 @@ begin
     polling_lanes := fn.follow_late_acceptances(v_worker, outcomes, v_now);
   end if;
 
-  -- Each call becomes an attempt, and its job gets the next state.
+  -- Each call is recorded, and its job gets the next state.
   ended := fn.end_leases(v_worker, outcomes, v_now);
   if p_changes is not null then
     perform fn.store_verdicts(p_changes, v_now);

@@ -18,6 +18,7 @@ end $$;
 -- A plain job needs only the three numbered parts of the loop. Each exception has its own file:
 --   bookings.sql       room returns very soon, so a job is picked now, but starts and is charged at that later time
 --   lane-share.sql     the lane has had its fair share, so it stops although there is room
+--   probes.sql         the first call after a cooldown passes over the job that was refused
 --   packs.sql          a picked job takes others along in one bulk call
 --   other-tickets.sql  a live call of another worker is next, so room is left for it
 create function fn.take(

@@ -3,7 +3,7 @@
  * settle stores `until`, and no replica claims a call to that target before then (sql/targets/target-gate.sql). Without Retry-After,
  * a backoff sets the time. A later response can extend this *cooldown*, but only a person can shorten it.
  *
- * The throttled job returns to its position, and spends no attempt. After the cooldown, a single call probes the API.
+ * The throttled job keeps its position, and spends no attempt. After the cooldown, one call probes the API: another job's, if possible.
  * A job is *to blame* if it is throttled again while others succeed. It then waits longer, and closes its target only by a Retry-After.
  */
 

@@ -38,6 +38,32 @@ import { type Eta, estimateBatch } from './estimate.ts';
 import { readBatch, readBatches, type StoredBatch } from './read-batches.ts';
 import { type Callbacks, readCallbacks } from './read-callbacks.ts';
 
+/** Throws a ProblemError `not_found`, also for a batch of another tenant. */
+export async function getBatch(
+  { database }: BatchDependencies,
+  tenant: string,
+  batchId: string,
+  { withAdvice = true } = {},
+): Promise<BatchProgress> {
+  const batch = await requireBatch(database, tenant, batchId);
+  const counts = await countBatchJobs(database, batchId);
+  const counted = withCounts(batch, counts);
+  const waits = await readWaits(database, counted);
+  const failures = await readFailures(database, counted);
+  const superseded = counts.reduce((sum, count) => sum + (count.superseded ?? 0), 0);
+  return {
+    ...counted,
+    ...waits,
+    failures,
+    superseded,
+    condition: conditionOf(counted, waits, failures),
+    callbacks: await readCallbacks(database, tenant, batch.batchId),
+    repeated: await countRepeatedJobs(database, batchId),
+    eta: await readEta(database, tenant, counted, waits),
+    ...(withAdvice && (await readAdvice(database, tenant, { ...counted, ...waits, superseded }, counts))),
+  };
+}
+
 export interface BatchDependencies extends WorkHints {
   readonly database: Database;
 }
@@ -75,54 +101,70 @@ export interface BatchProgress extends CountedBatch {
 
 export const noObstacles: Obstacles = { obstacles: [], now: new Date(0) };
 
-/** Throws a ProblemError `not_found`, also for a batch of another tenant. */
-export async function getBatch(
-  { database }: BatchDependencies,
-  tenant: string,
-  batchId: string,
-  { withAdvice = true } = {},
-): Promise<BatchProgress> {
-  const batch = await requireBatch(database, tenant, batchId);
-  const counts = await countBatchJobs(database, batchId);
-  const counted = withCounts(batch, counts);
-  const { status, jobs, suspects } = counted;
+type Waits = Obstacles & Pick<BatchProgress, 'heldBy' | 'following' | 'waitsForPerson'>;
+
+/** What the unfinished jobs wait for. Reads nothing for a batch that has ended. */
+async function readWaits(database: Database, batch: CountedBatch): Promise<Waits> {
+  const { batchId, jobs } = batch;
   const { obstacles, now } =
     jobs.scheduled + jobs.ready > 0 ? await readBatchObstacles(database, batchId) : noObstacles;
-  const heldBy = heldByOf(obstacles) ?? (jobs.held > 0 ? await readBlownFuse(database, batchId) : null);
-  const active = jobs.scheduled + jobs.ready + jobs.running;
-  const following = active === 0 ? 0 : Math.min(active, await countFollowingJobs(database, batchId));
+  const active = countActive(batch);
+  return {
+    obstacles,
+    now,
+    heldBy: heldByOf(obstacles) ?? (jobs.held > 0 ? await readBlownFuse(database, batchId) : null),
+    following: active === 0 ? 0 : Math.min(active, await countFollowingJobs(database, batchId)),
+    waitsForPerson: await isStuck(database, batch),
+  };
+}
+
+async function readFailures(database: Database, { batchId, jobs }: CountedBatch): Promise<Failures> {
+  if (jobs.failed + jobs.expired === 0) return noFailures;
+  return (await countUnreplacedFailures(database, [batchId])).get(batchId) ?? noFailures;
+}
+
+function conditionOf({ status, jobs, counts }: CountedBatch, waits: Waits, failures: Failures): Condition {
+  const { obstacles, now, following } = waits;
+  if (status === 'completed' || status === 'cancelled') return endedCondition(status, failures, counts);
+  if (waits.waitsForPerson) return stuckCondition(jobs, obstacles, now);
+  return unfinishedCondition(status, { ...jobs, following }, obstacles, now);
+}
+
+async function readEta(
+  database: Database,
+  tenant: string,
+  batch: CountedBatch,
+  { following, obstacles }: Waits,
+): Promise<Eta | null> {
   // A held job waits for a person, and a following one for the API, so the end is unknown.
-  const canEstimate = jobs.held + following === 0 && hasEta(obstacles) && active > 0;
-  const unreplaced = await countUnreplacedFailures(database, jobs.failed + jobs.expired > 0 ? [batchId] : []);
-  const failures = unreplaced.get(batch.batchId) ?? noFailures;
-  const waitsForPerson = await isStuck(database, counted);
-  const superseded = counts.reduce((sum, count) => sum + (count.superseded ?? 0), 0);
+  if (batch.jobs.held + following > 0 || countActive(batch) === 0 || !hasEta(obstacles)) return null;
+  return estimateBatch(database, { tenant, batchId: batch.batchId, items: batch.counts.total }, obstacles);
+}
+
+function countActive({ jobs }: CountedBatch): number {
+  return jobs.scheduled + jobs.ready + jobs.running;
+}
+
+/** The facts for `advice.ts`. */
+async function readAdvice(
+  database: Database,
+  tenant: string,
+  batch: CountedBatch & Waits & Pick<BatchProgress, 'superseded'>,
+  counts: readonly JobCount[],
+): Promise<Partial<BatchProgress>> {
+  const { batchId, jobs, suspects, obstacles, following, waitsForPerson } = batch;
   const blocker =
     waitsForPerson && obstacles.find((each) => each.is === 'order' && traitsOf(each).ends === 'person')?.job_id;
   const mayBeThrottled =
     jobs.scheduled > following || obstacles.some(({ is }) => is === 'cooldown' || is === 'probing');
-  let condition: Condition;
-  if (status === 'completed' || status === 'cancelled') condition = endedCondition(status, failures, batch.counts);
-  else if (waitsForPerson) condition = stuckCondition(jobs, obstacles, now);
-  else condition = unfinishedCondition(status, { ...jobs, following }, obstacles, now);
+  const outlivesCancel = batch.cancelledAt !== null && countActive(batch) > 0;
   return {
-    ...counted,
-    condition,
-    waitsForPerson,
-    failures,
-    obstacles,
-    heldBy,
-    following,
     refusedPoll: following === 0 ? null : await findRefusedPoll(database, batchId),
-    throttledAlone: withAdvice && mayBeThrottled ? await findThrottledAlone(database, batchId) : null,
-    callbacks: await readCallbacks(database, tenant, batch.batchId),
-    repeated: await countRepeatedJobs(database, batchId),
-    superseded,
-    jobAdvice: withAdvice ? await readJobAdvice(database, counted, counts, superseded) : null,
-    suspectAdvice: withAdvice && suspects > 0 ? await adviseOnSuspectsOf(database, tenant, batchId, suspects) : null,
-    sendingBatch: batch.cancelledAt !== null && active > 0 ? await findSendingBatch(database, batchId) : null,
+    throttledAlone: mayBeThrottled ? await findThrottledAlone(database, batchId) : null,
+    jobAdvice: await readJobAdvice(database, batch, counts, batch.superseded),
+    suspectAdvice: suspects > 0 ? await adviseOnSuspectsOf(database, tenant, batchId, suspects) : null,
+    sendingBatch: outlivesCancel ? await findSendingBatch(database, batchId) : null,
     blockingBatch: blocker ? await findBatchOfJob(database, tenant, blocker) : null,
-    eta: canEstimate ? await estimateBatch(database, { tenant, batchId, items: batch.counts.total }, obstacles) : null,
   };
 }
 
@@ -136,7 +178,7 @@ async function readJobAdvice(
   const { batchId, jobs } = batch;
   const unsuccessful = jobs.failed + jobs.held + jobs.expired + jobs.cancelled - superseded;
   if (unsuccessful === 0 && !counts.some(({ state, uncalled = 0 }) => state === null || uncalled > 0)) return null;
-  const advice = await adviseOnBatch(database, batchId, jobs.scheduled + jobs.ready + jobs.running > 0);
+  const advice = await adviseOnBatch(database, batchId, countActive(batch) > 0);
   if (advice !== null || unsuccessful === 0 || batch.status !== 'completed') return advice;
   // A retry since the count must not look like a success.
   return withCounts(batch, await countBatchJobs(database, batchId)).status === 'completed' ? null : pollAgain(batchId);

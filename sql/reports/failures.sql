@@ -239,6 +239,7 @@ begin
             offset 0) f
      where (select j.tenant = p_tenant and (p_batch is null or j.batch_id = p_batch)
               from sluice.jobs j where j.id = f.job_id)
+       and exists (select from sluice.ordered_jobs o where o.job_id between v_first and v_last)
     union all
     select f.job_id from fn.duplicate_failures(p_batch) f where p_batch is not null);
 end $$;

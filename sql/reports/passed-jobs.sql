@@ -76,10 +76,11 @@ $$;
 -- Whether a FIFO job may have taken effect, or may do so before a person has read the advice.
 create function fn.may_act_first(p_job uuid) returns boolean language plpgsql stable as $$
 declare
-  v_end text := (select d.state from sluice.done_jobs d where d.job_id = p_job);
+  done sluice.done_jobs := (select d from sluice.done_jobs d where d.job_id = p_job);
 begin
-  if v_end = 'succeeded' or fn.has_unrefused_call(p_job) then return true; end if;
-  if v_end is not null then return false; end if;
+  if fn.is_plain_refusal(done) then return false; end if;
+  if done.state = 'succeeded' or fn.has_unrefused_call(p_job) then return true; end if;
+  if done.state is not null then return false; end if;
   return (select first.state = 'held' and first.seq <= j.seq
             from sluice.jobs j
            cross join lateral (select * from sluice.parked_jobs p

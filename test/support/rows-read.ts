@@ -53,3 +53,15 @@ export async function forgetDeadRows({ database }: Store, table: string, column:
     await client.query(`select count(*) from sluice.${table} where ${column} is not null`);
   });
 }
+
+/** The blocks of tables and indexes that `work` touches, whether they are cached or not. */
+export async function countBlocks({ database }: Store, work: () => Promise<unknown>): Promise<number> {
+  const soFar = async () => {
+    await flushStatistics(database);
+    const text = `select sum(pg_stat_get_blocks_fetched(oid))::bigint as n from pg_class where relnamespace = 'sluice'::regnamespace`;
+    return (await database.query<{ n: number }>(text))[0]!.n;
+  };
+  const before = await soFar();
+  await work();
+  return (await soFar()) - before;
+}

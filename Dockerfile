@@ -1,5 +1,5 @@
 # The service without an embedded PostgreSQL: set DATABASE_URL. It listens on all addresses, so set SLUICE_ADMIN_KEY too.
-FROM node:22-bookworm-slim AS build
+FROM node:24-bookworm-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json ./
 # Scripts would build, and the sources are not here yet.
@@ -12,7 +12,7 @@ COPY sql sql
 RUN npm run build
 RUN npm ci --omit=dev --omit=optional --ignore-scripts --no-audit --no-fund
 
-FROM node:22-bookworm-slim
+FROM node:24-bookworm-slim
 WORKDIR /app
 ENV NODE_ENV=production HOST=0.0.0.0 PORT=3000
 COPY --from=build /app/node_modules node_modules

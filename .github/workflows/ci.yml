@@ -26,7 +26,7 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # .ci/run uses micromamba for the programs that Debian lacks.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: .ci/run
@@ -45,8 +45,8 @@ jobs:
           - { postgres: 14, node: 20 }
           - { postgres: 15, node: 22 }
           - { postgres: 16, node: 24 }
-          - { postgres: 17, node: 22 }
-          - { postgres: 18, node: 24 }
+          - { postgres: 17, node: 24 }
+          - { postgres: 18, node: 26 }
     services:
       postgres:
         image: postgres:${{ matrix.postgres }}
@@ -76,7 +76,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 24
       - run: npm audit --omit=dev
 
   # The first steps of a user, with the embedded PostgreSQL.
@@ -91,7 +91,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 24
       - run: npm ci --no-audit --no-fund
       - run: npm run demo
       - run: node test/e2e/package/run-table.js

@@ -30,7 +30,7 @@ const { values, positionals } = parseArgs({
   options: { git: { type: 'boolean' }, quick: { type: 'boolean' } },
   allowPositionals: true,
 });
-const versions = values.quick ? [Number.parseInt(process.versions.node, 10)] : [20, 22, 24];
+const versions = values.quick ? [Number.parseInt(process.versions.node, 10)] : [20, 22, 24, 26];
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 /** Each install has a folder of its own in here. None is inside another, because Node looks for packages in parent folders. */
 const home = mkdtempSync(join(tmpdir(), 'sluice-package-'));
@@ -51,7 +51,7 @@ try {
   const nodes = await Promise.all(versions.map(findNode));
   await Promise.all([
     runUser(folder, nodes),
-    checkInstall(folder, nodes.slice(0, 2)),
+    checkInstall(folder, new Set([nodes[0], nodes.at(-1)])),
     installOnServer(),
     packWithoutCompiler(),
   ]);

@@ -11,6 +11,7 @@ export const releases = [
   'b7740265',
   'b2e80467',
   '5c4f19cf',
+  'ca756324',
 ] as const;
 
 /** Whether the release has accounts, paces, and names and files of batches. */

@@ -1,7 +1,7 @@
 /**
  * Three replicas of an earlier release are replaced one by one, while jobs wait, run, are due later, lose their responses or wait
  * in a stopped lane or a cooldown. If this version takes the database over, the old replicas must step back. Otherwise both versions work side
- * by side. Ordered jobs, a FIFO queue, live calls and a reader of the feed then go on beside an open snapshot, and the old client and command line
+ * by side. Ordered jobs, a FIFO queue, an even pace, live calls and a reader of the feed then go on beside an open snapshot, and the old client and command line
  * are used. From the previous release, all replicas also go back, before a second upgrade.
  * The logs of the upstreams show what became of each job.
  */
@@ -26,6 +26,7 @@ import { hasQuestions } from '../../support/releases/recordings.ts';
 import { inFullSize, sample } from '../../support/size.ts';
 import { type Member, Stage } from '../../support/stage.ts';
 import { type RequestLog, type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
+import { startHeldWork } from './held-work.ts';
 import { type Rollout, readVersion, startTroubledWork } from './troubled-work.ts';
 import { openWaitingWork } from './waiting-work.ts';
 
@@ -33,6 +34,7 @@ import { openWaitingWork } from './waiting-work.ts';
 const refusedVersion = 'ac26aa64';
 /** An upgrade from this release skips versions. */
 const earlierVersion = 'b7740265';
+/** The previous release has these too. */
 const newestFeatures = [{ key_format: 'uuid' }, { rules: [{ method: 'DELETE', status: 404, then: 'success' }] }];
 const takenOver = /a newer version of Sluice has taken over the database/;
 
@@ -51,6 +53,8 @@ for (const release of sample(1, [previousVersion, earlierVersion])) {
     const work = await startWork(t, stage);
     const application = await startApplication(t, stage);
     const troubled = await startTroubledWork(t, stage, { hasQuestions: hasQuestions(release) });
+    const held = goesBack ? await startHeldWork(t, stage) : undefined;
+    const paced = await startPacedWork(t, stage);
     const restart = async (replica: Member, build = {}) => {
       await troubled.addQuestions();
       await stage.stop(replica);
@@ -63,7 +67,7 @@ for (const release of sample(1, [previousVersion, earlierVersion])) {
       const endWaits = goesBack ? await openWaitingWork(t, stage, rollout) : undefined;
       await troubled.across(rollout, replaceAll);
       await endWaits?.();
-      await application.isServedBy(rollout.to);
+      await Promise.all([application.isServedBy(rollout.to), paced.isServedBy(rollout.to)]);
       t.equal(await snapshot.countJobs(), 0, 'the snapshot from before the first job is still open');
     };
 
@@ -75,18 +79,15 @@ for (const release of sample(1, [previousVersion, earlierVersion])) {
       }
       await t.test('the same replica after the migrations', (t) => useClient(t, oldScene));
       await oldScene.close();
-      for (const fields of newestFeatures) {
-        const stored = stage.replicas.at(-1)!.client.putUpstream('newest', 'http://127.0.0.1:9', fields);
-        await t.rejects(stored, { status: 409, message: new RegExp(`needs version 1.4.0 .*${others[0].workerId}`) });
-      }
-      const limit = { limit: 1, per: 1, queues: ['default'], counts_throttles: false };
-      await t.rejects(stage.replicas.at(-1)!.client.putRateLimit('newest', limit), { status: 409 });
+      if (release === earlierVersion) await assertFeaturesRefused(t, stage.client, others[0]);
       for (const replica of others) await restart(replica);
     });
     if (goesBack) {
+      await held?.retry();
       await rollOut({ from: version, to: oldVersion }, async () => {
         for (const replica of stage.replicas) await restart(replica, { dist: old, onLine: () => undefined });
       });
+      await held?.finish(oldVersion);
       const [upgraded, ...remaining] = stage.replicas;
       await restart(upgraded!);
       await Promise.all(remaining.map((replica) => stage.stop(replica)));
@@ -94,10 +95,11 @@ for (const release of sample(1, [previousVersion, earlierVersion])) {
     t.notOk(await isTakenOver(), 'this version does not take the database over');
     await snapshot.close();
     troubled.heal();
-    await application.stopCalls();
+    await Promise.all([application.stopCalls(), paced.stopCalls()]);
     await work.finish({ isTakenOver: false });
     await application.finish();
     troubled.finish();
+    paced.finish();
     await t.test('the old client and command line at this version', (t) => useOldPrograms(t, old, stage.replicas[0]!));
     // A replica repeats some failed statements without a word. Only a wait for the locks of a migration may fail.
     const errors = readFileSync(join(postgres.data, '../log'), 'utf8').match(/ERROR: .*/g) ?? [];
@@ -153,6 +155,15 @@ async function setup(t: Test, release: string, env = {}) {
     await assertInvariants(postgres.connectionString, []);
   };
   return { old, postgres, stage, first, others, logs, isTakenOver, stop };
+}
+
+async function assertFeaturesRefused(t: Test, client: TestClient, old: Member): Promise<void> {
+  for (const fields of newestFeatures) {
+    const stored = client.putUpstream('newest', 'http://127.0.0.1:9', fields);
+    await t.rejects(stored, { status: 409, message: new RegExp(`needs version 1.4.0 .*${old.workerId}`) });
+  }
+  const limit = { limit: 1, per: 1, queues: ['default'], counts_throttles: false };
+  await t.rejects(client.putRateLimit('newest', limit), { status: 409 });
 }
 
 /** The snapshot locks no table before its first count, because the migrations would wait for that lock. */
@@ -222,7 +233,7 @@ async function startWork(t: Test, stage: Stage) {
     ...item,
     run_at: new Date(Date.now() + 10_000).toISOString(),
   }));
-  const waiting = [...numberedItems('waiting', 1_000), ...later];
+  const waiting = [...numberedItems('waiting', 700), ...later];
   await client().submit('busy', waiting);
   const stopLoads = [startLoad(t, stage, 'busy', Array(5).fill({})), startLoad(t, stage, 'keyless', [{}])] as const;
 
@@ -332,10 +343,7 @@ async function startApplication(t: Test, stage: Stage) {
       const overQuota = await replica.client.fetch('hourly')('/charges', { method: 'POST' });
       t.equal(overQuota.headers.get('sluice-error'), 'wait_exceeded', 'a full window refuses a live call');
     },
-    async isServedBy(version: string) {
-      const isServed = () => readVersion(ordered.log.requests.at(-1)!) === version;
-      await eventually(`an ordered job from ${version}`, isServed);
-    },
+    isServedBy: (version: string) => awaitCallFrom(version, ordered.log),
     async stopCalls() {
       [keys] = await Promise.all([stopJobs(), stopLiveCalls()]);
       assertNoCallAhead(t, [ordered.log, live.log], beganMs, perSecond);
@@ -370,6 +378,32 @@ async function startApplication(t: Test, stage: Stage) {
       );
     },
   };
+}
+
+/** Jobs come faster than the pace. The limit alone would admit the calls of a whole minute at once. */
+async function startPacedWork(t: Test, stage: Stage) {
+  const { url, log } = await useUpstream(t);
+  const perSecond = 2;
+  const limit = (limit: number) => stage.client.putRateLimit('even', { limit, per: 60, upstreams: ['even'] });
+  await stage.client.putUpstream('even', url, { timeout_ms: 60_000, pace: 'even' });
+  await limit(perSecond * 60);
+  const beganMs = systemClock.monotonicMs();
+  const stopJobs = startLoad(t, stage, 'even', Array(4).fill({}), 1_000);
+  let keys: string[] = [];
+  return {
+    isServedBy: (version: string) => awaitCallFrom(version, log),
+    async stopCalls() {
+      keys = await stopJobs();
+      assertNoCallAhead(t, [log], beganMs, perSecond);
+      await limit(60_000);
+    },
+    /** All jobs must have ended. */
+    finish: () => assertOneEffectEach(t, log, keys),
+  };
+}
+
+function awaitCallFrom(version: string, log: RequestLog) {
+  return eventually(`a call from ${version}`, () => readVersion(log.requests.at(-1)!) === version);
 }
 
 /** Counts from the start, because a busy machine can only delay arrivals, and so crowd a later second. */

@@ -17,9 +17,7 @@ const inLine = { queue: 'line' };
 
 /** Returns a function that lets the jobs succeed, after the rollout. */
 export async function openWaitingWork(t: Test, stage: Stage, rollout: Rollout): Promise<() => Promise<unknown>> {
-  const ends = await Promise.all(
-    [openConflicts, openGatewayTimeout, openOutage].map((open) => open(t, stage, rollout)),
-  );
+  const ends = await Promise.all([openConflicts, openOutage].map((open) => open(t, stage, rollout)));
   return () => Promise.all(ends.map((end) => end()));
 }
 
@@ -30,25 +28,6 @@ async function openConflicts(t: Test, stage: Stage, rollout: Rollout) {
   const hasWaited = (path: string) => api.callsTo(path).length > retry.max_attempts;
   await eventually('two jobs wait at a 409', () => ['/0/first', '/1/first'].every(hasWaited));
   return () => finish('a 409', rollout);
-}
-
-/** A worker of 1.3.0 fails a job at a 409 after a 504. Its retry then gets the result of the first call. */
-async function openGatewayTimeout(t: Test, stage: Stage) {
-  const api = await startApi(t, stage, (call) => (call === 1 ? 504 : 409));
-  const { items } = await stage.client.submit(api.name, [{ idempotency_key: api.name, path: '/slow' }]);
-  const jobId = items[0]!.job_id!;
-  const waitFor = (...states: string[]) =>
-    stage.client.waitForJob(jobId, hangMs, ({ state }) => states.includes(state));
-  await eventually('a 409 after a 504', () => api.seen.length > 1);
-  return async () => {
-    api.heal();
-    if ((await waitFor('succeeded', 'failed')).state === 'failed') {
-      t.equal(readVersion(api.seen.at(-1)!), '1.3.0', 'only the old version gives up at the 409');
-      await stage.client.retryJob(jobId);
-      await waitFor('succeeded');
-    }
-    t.equal(countKeys(api.seen), 1, 'the job keeps its key after a 504');
-  };
 }
 
 async function openOutage(t: Test, stage: Stage, rollout: Rollout) {

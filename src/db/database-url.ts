@@ -91,8 +91,9 @@ export function readDatabaseUrl(url: string): DatabaseTarget {
     );
   }
   const [, user, password, netloc = '', dbname, query = ''] = match;
+  const hasAtInHost = netloc.split(',').some((host) => host.includes('@') && !/^%2F/i.test(host));
   // The rest of such a password would be read as a host, a database or a parameter, and errors quote these.
-  if (netloc.includes('@') || /@.*[:/]/s.test(dbname ?? '') || /(^|&)[^=&]*@/.test(query)) {
+  if (hasAtInHost || /@.*[:/]/s.test(dbname ?? '') || /(^|&)[^=&]*@/.test(query)) {
     throw new Error('must have @ in the user name or password as %40, / as %2F, and ? as %3F');
   }
   const named = netloc.split(',').map((each) => hostForm.exec(each)!);

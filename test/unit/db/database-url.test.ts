@@ -78,3 +78,8 @@ t.test('an @ in the password is refused, and the message has no part of the URL'
   const { parameters } = readDatabaseUrl('postgresql://me:a%40b@db/jobs@eu?user=me@corp&host=/run/pg@16/socket');
   t.has(parameters, { password: 'a@b', dbname: 'jobs@eu', user: 'me@corp', host: '/run/pg@16/socket' });
 });
+
+t.test('the folder of a socket may have a plain @', async (t) => {
+  const { hosts } = readDatabaseUrl('postgresql://me@%2Fopt%2Fpostgresql@16/jobs');
+  t.same(hosts, [{ name: '/opt/postgresql@16', port: 5432 }]);
+});

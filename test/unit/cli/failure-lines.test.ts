@@ -81,3 +81,22 @@ t.test('held rows that are all overtaken get no advice to retry', async (t) => {
   t.match(adviceFor(false), /--retry-held/);
   t.notMatch(adviceFor(true), /--retry/);
 });
+
+t.test('the hints of run cover no row that may need a search', async (t) => {
+  const run = { calls: { kind: 'table', unit: 'row', numberOf: (index: number) => index + 2 }, options: {} };
+  const stepsFor = (state: string, status: number, causes: object[]) => {
+    const first = (_: number, asked: string, fits = (_status: number) => true) =>
+      asked === state && fits(status) ? [0, 1] : [];
+    const outcome = { rows: { first, count: () => 0 }, batch: { jobs: { held: 0, expired: 0, cancelled: 0 } } };
+    const advised_requests = [post('/v1/jobs/J/retry', 'cause_fixed')];
+    const safe = { state, status, reason: 'rejected_by_upstream', step: 'correct', in_doubt: 0, advised_requests };
+    const groups = causes.map((fields) => ({ ...safe, ...fields }));
+    return JSON.stringify(nextSteps(run as never, outcome as never, groups as never));
+  };
+  t.match(stepsFor('failed', 422, [{}]), /Correct rows/);
+  t.notMatch(stepsFor('failed', 422, [{}, { step: 'search', in_doubt: 1 }]), /Correct|--retry/, 'a shared status');
+  t.match(stepsFor('failed', 503, Array(99).fill({})), /--retry/);
+  t.notMatch(stepsFor('failed', 503, Array(100).fill({})), /--retry/, 'failed for unlisted causes');
+  t.notMatch(stepsFor('failed', 422, Array(100).fill({})), /Correct/, 'refused for unlisted causes');
+  t.match(stepsFor('held', 503, Array(100).fill({})), /may have taken effect/, 'held for unlisted causes');
+});

@@ -25,14 +25,23 @@ const notAboutTheRow = [401, 402, 403, 405, 407, 408, 421, 423, 425, 426, 429];
 const overtakenHeld =
   'Later calls have overtaken them, so they cannot be sent again. Add --held-done if they took effect.';
 
+/** `/failures` lists no more causes. One that it leaves out may need a search. */
+const maxCauses = 100;
+
 export function nextSteps(
   { calls, local, options }: Run,
   { batch, rows }: Outcome,
   groups: readonly FailureGroup[],
 ): NextSteps {
+  const hasAllCauses = groups.length < maxCauses;
   // If the first calls all fail, the cause is rather in the command. A group with a rule may be a throttle.
-  const refusals = hasRows(calls) && !local?.gaveUp.aborted ? groups.filter(isRefusal) : [];
-  const isRefused = (status: number) => refusals.some((group) => group.status === status);
+  const refusals = hasAllCauses && hasRows(calls) && !local?.gaveUp.aborted ? groups.filter(isRefusal) : [];
+  // A corrected row is a new call, which needs the search first. Rows know their status, but not their cause.
+  const doubtful = groups.filter(
+    ({ state, in_doubt, step }) => state === 'failed' && in_doubt > 0 && step !== 'correct',
+  );
+  const isRefused = (status: number) =>
+    refusals.some((group) => group.status === status) && !doubtful.some((group) => group.status === status);
   const listOf = (indexes: number[]) =>
     rowList(
       calls.unit,
@@ -47,7 +56,10 @@ export function nextSteps(
   const heldGroups = groups.filter(({ state }) => state === 'held');
   // An edited row is held without a job of its own.
   const mayRepeat =
-    rows.count('held') > batch.jobs.held || heldGroups.length === 0 || !heldGroups.every(allowsPlainRetry);
+    rows.count('held') > batch.jobs.held ||
+    !hasAllCauses ||
+    heldGroups.length === 0 ||
+    !heldGroups.every(allowsPlainRetry);
   // Without a service, a search by hand is the only other way.
   const hasOtherStep = !local && heldGroups.some(needsOtherCommand);
   const isInDoubt = held.length > 0 && mayRepeat;
@@ -65,7 +77,7 @@ export function nextSteps(
       ...(refused.length > 0 ? [correct] : []),
       ...(isInDoubt && !isOvertaken && !hasOtherStep ? [decide] : []),
     ],
-    retry: others > 0 ? retryAdvice(groups, batch) : [],
+    retry: others > 0 && hasAllCauses ? retryAdvice(groups, batch) : [],
     held: held.length > 0 ? [`Held: ${listOf(held)}.${heldStep}`, ...vanishedAdvice(groups)] : [],
   };
 }
@@ -102,9 +114,7 @@ function vanishedAdvice(groups: readonly FailureGroup[]): string[] {
   ];
 }
 
-function isRefusal({ status, reason, rule, operation_ended, step, in_doubt }: FailureGroup): boolean {
-  // A corrected row is a new call, which needs the search first.
-  if (in_doubt > 0 && step !== 'correct') return false;
+function isRefusal({ status, reason, rule, operation_ended }: FailureGroup): boolean {
   // Such a poll has not found the operation, which says nothing about the row.
   if (operation_ended && (status === 404 || status === 410)) return false;
   const isAboutTheRow = status !== null && status >= 400 && status < 500 && !notAboutTheRow.includes(status);

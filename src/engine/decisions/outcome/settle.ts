@@ -1,6 +1,6 @@
 /**
  * Decides what a response, or its absence, means for a job: where the job goes, what the call has spent, and how long to
- * wait. `decide-answer.ts` has the cases of a response, and `decide-lookup.ts` those of a search for the job's record.
+ * wait. `decide-answer.ts` has the cases of a response, and `decide-lookup.ts` decides a search for the job's record.
  *
  * Invariants:
  * - A throttle spends no attempt, except for a callback.

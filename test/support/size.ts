@@ -8,9 +8,6 @@ export function bySize<T>({ small, full }: { readonly small: T; readonly full: T
   return isFullSize ? full : small;
 }
 
-/** The options of a test that varies the story of another test. */
-export const inFullSize = bySize({ small: { skip: 'only in the full size' }, full: {} });
-
 /** The small size has only the first `count` cases. */
 export function sample<T>(count: number, cases: readonly T[]): readonly T[] {
   return bySize({ small: cases.slice(0, count), full: cases });

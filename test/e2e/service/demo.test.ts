@@ -8,7 +8,6 @@ import { builtFile } from '../../support/built.ts';
 import { createEmptyDatabase } from '../../support/database.ts';
 import { containing } from '../../support/patterns.ts';
 import { inherited } from '../../support/program.ts';
-import { inFullSize } from '../../support/size.ts';
 import { testServer } from '../../support/test-server.ts';
 
 /** `sluice demo` as a process group of its own, with a folder for temporary files of its own, to see what it leaves behind. */
@@ -76,7 +75,7 @@ t.test('with --packs: far fewer calls than jobs, and each record is applied once
   t.match(output, /calls +\d\d? +for 600 jobs/);
 });
 
-t.test('twice on the database of DATABASE_URL: the second run is not disturbed by the first', inFullSize, async (t) => {
+t.test('twice on the database of DATABASE_URL: the second run is not disturbed by the first', async (t) => {
   const { connectionString } = await createEmptyDatabase(t);
   for (const run of [1, 2]) {
     const demo = await startDemo(t, ['--items', '20'], { DATABASE_URL: connectionString });

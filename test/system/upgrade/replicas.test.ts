@@ -23,7 +23,7 @@ import { expectError } from '../../support/log.ts';
 import { all, openScene, useClient, useCommandLine } from '../../support/releases/old-programs.ts';
 import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
 import { hasQuestions } from '../../support/releases/recordings.ts';
-import { inFullSize, sample } from '../../support/size.ts';
+import { sample } from '../../support/size.ts';
 import { type Member, Stage } from '../../support/stage.ts';
 import { type RequestLog, type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
 import { startHeldWork } from './held-work.ts';
@@ -114,7 +114,7 @@ for (const release of sample(1, [previousVersion, earlierVersion])) {
 
 t.test(
   `a takeover from ${refusedVersion} loses no job and repeats no effect`,
-  { ...needsCommit(refusedVersion), ...inFullSize },
+  needsCommit(refusedVersion),
   async (t) => {
     const { old, stage, first, others, logs, isTakenOver, stop } = await setup(t, refusedVersion);
     const work = await startWork(t, stage);

@@ -9,7 +9,6 @@ import { eventually } from '../../support/eventually.ts';
 import { startNode } from '../../support/program.ts';
 import { sendJson, startRecordingApi } from '../../support/recording-api.ts';
 import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
-import { inFullSize } from '../../support/size.ts';
 import { Stage } from '../../support/stage.ts';
 
 const statuses = { '/good': 201, '/invalid': 422, '/lost': 502 };
@@ -80,7 +79,5 @@ t.test('released programs send the same calls and get the same exit codes', need
   await t.test('with the programs of this version', async (t) =>
     t.strictSame(await runScript(t, [now], now), expected),
   );
-  await t.test('at both versions', inFullSize, async (t) =>
-    t.strictSame(await runScript(t, [now, old], old), expected),
-  );
+  await t.test('at both versions', async (t) => t.strictSame(await runScript(t, [now, old], old), expected));
 });

@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { useClaims } from '../../../support/claims.ts';
-import { bySize, inFullSize, sample, seedsUpTo } from '../../../support/size.ts';
+import { bySize, sample, seedsUpTo } from '../../../support/size.ts';
 import { thisFile } from '../../../support/this-file.ts';
 import { countJobs, findComplaints } from './judge.ts';
 import * as cases from './patience-cases.ts';
@@ -58,7 +58,7 @@ t.test('in drawn stories, bad jobs delay no good one', async (t) => {
     t.strictSame(await judgePatience(store, await run(drawPatience(seed))), [], `seed ${seed}`);
 });
 
-t.test('beside a broken path, 95 % of the good jobs leave within 5 s', inFullSize, async (t) => {
+t.test('beside a broken path, 95 % of the good jobs leave within 5 s', async (t) => {
   // The whole hour takes thousands of calls.
   const scenario = {
     ...cases.brokenPath,

@@ -114,9 +114,11 @@ returns table (kind text, since timestamptz, is_in_doubt boolean) language sql s
     from (
      select min(a.started_at) as first_at, bool_or(fn.leaves_doubt(a)) as is_in_doubt,
             array_agg(distinct row(a.outcome, a.status, a.rule, a.code,
-                                   (select p.is_repeatable from sluice.packs p where p.id = a.pack_id))::text) as calls
+                                   (select row(p.is_repeatable, p.entry_hash) from sluice.packs p
+                                     where p.id = a.pack_id))::text) as calls
        from fn.unrefused_calls(j.id) a
-      where f.may_have_unrefused_call) c
+      -- Such a held job has no proof of its own, whatever its calls were.
+      where f.may_have_unrefused_call and (f.outcome_unknown and f.reason = 'outcome_unknown') is not true) c
    cross join lateral (
      select j.inherited_doubt_at is not null or f.reason = 'replaced_outcome_unknown'
          or (select fn.inherited_doubt_at(j.id) from sluice.done_jobs x

@@ -174,8 +174,9 @@ t.test('explain says what has happened to a pack, and what to do', async (t) => 
   await store.work(response(200, { results: [] }));
   t.strictSame(await store.states(), { held: 'abc', cancelled: 'd' });
   t.match(await note('a'), /no clear result for it/);
-  t.ok((await note('a')).includes(`${redrive} with {"filter":{"pack_id":"${await store.packOf('a')}"}}`));
-  t.match(await note('c'), /cannot be sent again with the same key and bytes/);
+  const [request] = (await store.job('a', '/explain')).advised_requests;
+  t.has(request, { path: redrive, body: { filter: { pack_id: await store.packOf('a') } } });
+  t.equal((await store.job('c', '/explain')).step, 'search');
 
   const message = 'its pack may have been applied, and is not repeated; its last call: no gateway';
   const feed = await store.read('/v1/results');

@@ -2,10 +2,11 @@
 import t from 'tap';
 import { builtFile } from '../../support/built.ts';
 import { eventually } from '../../support/eventually.ts';
+import { bySize } from '../../support/size.ts';
 import { startIn, tableRun } from '../../support/table-run.ts';
 import { startNginx } from './real-server.ts';
 
-const [program, rows, concurrency] = [builtFile('main.js'), 600, 4];
+const [program, rows, concurrency] = [builtFile('main.js'), bySize({ small: 240, full: 600 }), 4];
 
 t.test('after a kill of `sluice run`, no row reaches nginx twice, and only calls in flight are held', async (t) => {
   const nginx = await startNginx(

@@ -23,7 +23,7 @@ import { expectError } from '../../support/log.ts';
 import { all, openScene, useClient, useCommandLine } from '../../support/releases/old-programs.ts';
 import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
 import { hasQuestions } from '../../support/releases/recordings.ts';
-import { sample } from '../../support/size.ts';
+import { bySize, sample } from '../../support/size.ts';
 import { type Member, Stage } from '../../support/stage.ts';
 import { type RequestLog, type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
 import { startHeldWork } from './held-work.ts';
@@ -36,6 +36,8 @@ const refusedVersion = 'ac26aa64';
 const earlierVersion = 'b7740265';
 /** The previous release has these too. */
 const newestFeatures = [{ key_format: 'uuid' }, { rules: [{ method: 'DELETE', status: 404, then: 'success' }] }];
+/** The load takes the cores from the restarts, and lasts as long as they do. So a lighter load saves more than its share. */
+const loadDivisor = bySize({ small: 4, full: 1 });
 const takenOver = /a newer version of Sluice has taken over the database/;
 
 for (const release of sample(1, [previousVersion, earlierVersion])) {
@@ -233,7 +235,7 @@ async function startWork(t: Test, stage: Stage) {
     ...item,
     run_at: new Date(Date.now() + 10_000).toISOString(),
   }));
-  const waiting = [...numberedItems('waiting', 700), ...later];
+  const waiting = [...numberedItems('waiting', 700 / loadDivisor), ...later];
   await client().submit('busy', waiting);
   const stopLoads = [startLoad(t, stage, 'busy', Array(5).fill({})), startLoad(t, stage, 'keyless', [{}])] as const;
 
@@ -292,7 +294,7 @@ async function startApplication(t: Test, stage: Stage) {
   const live = await useUpstream(t, { rules: [{ answer: { delayMs: 100 } }] });
   await client().putUpstream('ordered', ordered.url, { timeout_ms: 60_000 });
   await client().putUpstream('live', live.url, { timeout_ms: 60_000, gateway: true });
-  const perSecond = 8;
+  const perSecond = 8 / loadDivisor;
   const limit = (limit: number) => client().putRateLimit('shared', { limit, per: 1, upstreams: ['ordered', 'live'] });
   const beganMs = systemClock.monotonicMs();
   await limit(perSecond);
@@ -304,7 +306,7 @@ async function startApplication(t: Test, stage: Stage) {
     stage,
     'ordered',
     records.map((name) => (name === 'line' ? { queue: name } : { ordering_key: name })),
-    600,
+    600 * loadDivisor,
   );
 
   const answered: string[] = [];
@@ -312,7 +314,7 @@ async function startApplication(t: Test, stage: Stage) {
   const read = new Set<Member>();
   const failures: string[] = [];
   const keepAsking = (asked: Set<Member>, request: (client: TestClient) => Promise<void>) =>
-    repeat(t, 200, (turn) =>
+    repeat(t, 200 * loadDivisor, (turn) =>
       stage
         .ask((client, replica) => request(client).then(() => asked.add(replica)), turn)
         .catch((error) => failures.push(String(error))),
@@ -414,7 +416,7 @@ function assertNoCallAhead(t: Test, logs: readonly RequestLog[], beganMs: number
 }
 
 /** Submits one item for each of `fields` at a time, and repeats a failed submission. Returns a function that stops and gives the keys. */
-function startLoad(t: Test, stage: Stage, upstream: string, fields: readonly object[], pauseMs = 200) {
+function startLoad(t: Test, stage: Stage, upstream: string, fields: readonly object[], pauseMs = 200 * loadDivisor) {
   const keys: string[] = [];
   const stop = repeat(t, pauseMs, async (turn) => {
     const items = numberedItems(`${upstream}-${keys.length}`, fields.length).map((item, at) => ({

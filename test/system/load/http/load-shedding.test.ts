@@ -32,7 +32,11 @@ t.test(
       'the control: taken as far as it can be',
     );
     const refused = await eventually('it is refused', async () => {
-      hold(500);
+      // A single pause is no overload, and the loop recovers between two probes.
+      for (let pauses = 0; pauses < 4; pauses++) {
+        hold(500);
+        await systemClock.sleep(1);
+      }
       const answer = await app.inject(batch);
       return answer.statusCode === 503 && answer;
     });

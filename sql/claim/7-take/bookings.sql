@@ -18,7 +18,7 @@ begin
 end $$;
 
 -- A booked job needs a worker slot, unless it is paced.
-create function fn.may_book(b fn.booking, p_gate fn.gate, a fn.allowance, p_picked int) returns boolean
+create function fn.keeps_booking(b fn.booking, p_gate fn.gate, a fn.allowance, p_picked int) returns boolean
 language sql immutable as $$
   select b.is_possible and (p_picked < a.bookings or p_gate.starts_at is not null)
 $$;

@@ -59,7 +59,7 @@ begin
     fits := not fn.must_book(room, p_gate) and fn.windows_admit(room.free, taken, price.costs);
     if not fits and p_gate.horizon_us is not null then
       room := fn.find_later_start(room, p_gate, job, price.costs, taken, cardinality(picks), p_now_us);
-      fits := fn.may_book(room.booking, p_gate, p_allowance, cardinality(picks));
+      fits := fn.keeps_booking(room.booking, p_gate, p_allowance, cardinality(picks));
     end if;
     fits := fits
       and fn.is_within_share(room, p_allowance, cardinality(picks), taken, virtual_cost, bytes, price.costs, job.bytes);

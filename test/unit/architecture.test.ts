@@ -200,7 +200,7 @@ t.test('every database function that is called exists, and each is called', asyn
   // The end of types.sql makes a function for each type that it lists.
   for (const type of namesIn(sql, /'fn\.(\w+)'/g)) created.add(`new_${type}`);
   const called = namesIn(
-    [...sql.map((text) => text.replace(/^create .*/gm, '')), ...src.map(({ code }) => code)],
+    [...sql.map((text) => text.replace(/^create \w+ fn\.\w+/gm, '')), ...src.map(({ code }) => code)],
     /(?:\bfn|\$\{fn\})\.(\w+)/g,
   );
   called.delete('name');

@@ -7,12 +7,15 @@ import type { Socket } from 'node:net';
 import { userInfo } from 'node:os';
 import pg from 'pg';
 import { systemClock } from '../system/clock.ts';
+import { codeOf } from '../system/error-code.ts';
 import { ChannelBinding } from './channel-binding.ts';
 import {
   currentUrl,
   type DatabaseHost,
   type DatabaseTarget,
   type DatabaseUrl,
+  encodingRule,
+  mayHaveSplitPassword,
   readDatabaseUrl,
 } from './database-url.ts';
 import { meaningOf } from './error-meaning.ts';
@@ -68,14 +71,18 @@ export class Client extends pg.Client {
   /** The pool passes a callback. */
   // biome-ignore lint/suspicious/noExplicitAny: the driver's two signatures.
   override connect(callback?: any): any {
+    if (callback === undefined) {
+      return new Promise((resolve, reject) => this.connect((error?: Error) => (error ? reject(error) : resolve(this))));
+    }
+    const end = (error?: Error) => callback(error && withoutPassword(error, this.#config.connectionString));
     const { hosts, parameters } = this.#target;
-    if (hosts.length === 1 && (parameters.target_session_attrs ?? 'any') === 'any') return super.connect(callback);
-    const connected = findServer(this.#config, this.#target).then((found) => {
-      Object.assign(this, addressOf(found));
-      return super.connect();
-    });
-    if (callback === undefined) return connected;
-    connected.then(() => callback(), callback);
+    if (hosts.length === 1 && (parameters.target_session_attrs ?? 'any') === 'any') return super.connect(end);
+    findServer(this.#config, this.#target)
+      .then((found) => {
+        Object.assign(this, addressOf(found));
+        super.connect(end);
+      })
+      .catch(end);
   }
 
   /** On a silent connection, the driver would wait for ever. */
@@ -89,6 +96,13 @@ export class Client extends pg.Client {
     if (callback === undefined) return ending;
     ending.then(() => callback(), callback);
   }
+}
+
+/** A host that has no address may be a part of the password. */
+function withoutPassword(error: Error, url: DatabaseUrl): Error {
+  if (!('hostname' in error) || !mayHaveSplitPassword(currentUrl(url))) return error;
+  const message = `the host of the database URL was not found; the URL ${encodingRule}`;
+  return Object.assign(new Error(message), { code: codeOf(error) });
 }
 
 function addressOf({ name, port }: DatabaseHost): { host: string; port: number } {

@@ -82,6 +82,8 @@ const form = /^postgres(?:ql)?:\/\/(?:([^:@/]*)(?::([^@/]*))?@)?([^/?]*)(?:\/([^
 const hostForm = /^(\[[^\]]*\]|[^:]*)(?::(.*))?$/s;
 const defaultPort = '5432';
 
+export const encodingRule = 'must have @ in the user name or password as %40, / as %2F, and ? as %3F';
+
 /** Throws an Error whose message says what is wrong, without any value that may be secret. */
 export function readDatabaseUrl(url: string): DatabaseTarget {
   const match = form.exec(url);
@@ -91,11 +93,8 @@ export function readDatabaseUrl(url: string): DatabaseTarget {
     );
   }
   const [, user, password, netloc = '', dbname, query = ''] = match;
-  const hasAtInHost = netloc.split(',').some((host) => host.includes('@') && !/^%2F/i.test(host));
-  // The rest of such a password would be read as a host, a database or a parameter, and errors quote these.
-  if (hasAtInHost || /@.*[:/]/s.test(dbname ?? '') || /(^|&)[^=&]*@/.test(query)) {
-    throw new Error('must have @ in the user name or password as %40, / as %2F, and ? as %3F');
-  }
+  // Only the folder of a socket can have an @.
+  if (netloc.split(',').some((host) => host.includes('@') && !/^%2F/i.test(host))) throw new Error(encodingRule);
   const named = netloc.split(',').map((each) => hostForm.exec(each)!);
   const found = new Map<string, string>();
   const set = (name: string, value: string | undefined) => {
@@ -115,7 +114,20 @@ export function readDatabaseUrl(url: string): DatabaseTarget {
     // `ssl` never weakens what `sslmode` asks for.
     else if (name === 'sslmode' || !found.has('sslmode')) found.set('sslmode', sslmode);
   }
-  return toTarget(found);
+  const unsupported = [...found.keys()].find((name) => !isSupported(name));
+  if (unsupported === undefined) return toTarget(found);
+  throw new Error(
+    mayHaveSplitPassword(url) ? encodingRule : `has the parameter ${unsupported}, which Sluice does not support`,
+  );
+}
+
+/**
+ * Whether a plain @ follows the host. That is valid in the name of a database, and in a parameter. But it is also the end of
+ * a password like `a@b/c`, whose parts were then read as the host and the database. So errors must not quote these.
+ */
+export function mayHaveSplitPassword(url: string): boolean {
+  const [, , , , dbname = '', query = ''] = form.exec(url) ?? [];
+  return dbname.includes('@') || query.includes('@');
 }
 
 /** Adds missing parameters to the URL from the `PG…` variables. */
@@ -157,10 +169,12 @@ function describeDatabase(url: string): string {
   return JSON.stringify([hosts, parameters.dbname ?? parameters.user]);
 }
 
+function isSupported(name: string): boolean {
+  return Object.hasOwn(variables, name) || ignored.has(name) || ofOtherClients.has(name);
+}
+
 function toTarget(found: ReadonlyMap<string, string>): DatabaseTarget {
   for (const [name, value] of found) {
-    if (ignored.has(name) || ofOtherClients.has(name)) continue;
-    if (!Object.hasOwn(variables, name)) throw new Error(`has the parameter ${name}, which Sluice does not support`);
     const allowed = choices[name as Parameter];
     if (allowed !== undefined && !allowed.includes(value)) {
       throw new Error(`has the parameter ${name}, which must be one of ${allowed.join(', ')}`);

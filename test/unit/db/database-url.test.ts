@@ -72,7 +72,7 @@ t.test('settings that would switch off TLS unnoticed are refused', async (t) => 
 
 t.test('an @ in the password is refused, and the message has no part of the URL', async (t) => {
   const message = /^must have @ in the user name or password as %40, \/ as %2F, and \? as %3F$/;
-  for (const login of ['me:se@word', 'me@corp:word', 'me:a@b/word', 'me:a@b?word', 'me:12/word', 'me:a@b:c,d']) {
+  for (const login of ['me:se@word', 'me@corp:word', 'me:a@b?word', 'me:a@b?word=c', 'me:a@b:c,d']) {
     t.throws(() => readDatabaseUrl(`postgresql://${login}@db:5432/jobs`), { message }, login);
   }
   const { parameters } = readDatabaseUrl('postgresql://me:a%40b@db/jobs@eu?user=me@corp&host=/run/pg@16/socket');
@@ -82,4 +82,10 @@ t.test('an @ in the password is refused, and the message has no part of the URL'
 t.test('the folder of a socket may have a plain @', async (t) => {
   const { hosts } = readDatabaseUrl('postgresql://me@%2Fopt%2Fpostgresql@16/jobs');
   t.same(hosts, [{ name: '/opt/postgresql@16', port: 5432 }]);
+});
+
+t.test('the name of a database may have a plain @, as in libpq', async (t) => {
+  for (const dbname of ['jobs@eu', 'jobs@eu:1', 'jobs@eu/1']) {
+    t.has(readDatabaseUrl(`postgresql://me:word@db/${dbname}`).parameters, { dbname });
+  }
 });

@@ -184,7 +184,7 @@ create type fn.pack as (
   costs jsonb,            -- by rate limit; null: it has only one job
   bytes bigint,           -- of the claim's memory
   members jsonb,          -- of a poll: as in ClaimedPack
-  has_searched boolean,   -- it has read later jobs of the lane
+  has_searched boolean,   -- it has read other jobs of the lane
   ends_visit boolean
 );
 

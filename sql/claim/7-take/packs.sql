@@ -12,8 +12,6 @@ create function fn.form_pack(
   p_booking fn.booking, p_now_us bigint
 ) returns fn.pack language plpgsql as $$
 declare
-  -- Claimed calls must leave soon, and reading riders is slow. After this time, the claim ends.
-  k_long_claim constant interval := '25 milliseconds';
   pack fn.pack := fn.new_pack(price => p_price, bytes => p_job.bytes, ends_visit => false);
   leader sluice.jobs;
   v_entry jsonb;
@@ -48,12 +46,22 @@ begin
           pack.costs);
   -- The next jobs that the search has found may be riders now.
   pack.ends_visit := pack.riders <> '{}';
-  if pack.has_searched and clock_timestamp() - statement_timestamp() > k_long_claim then
+  return pack;
+end $$;
+
+-- Claimed calls must leave soon, and reading riders is slow. So a long claim ends with this new or sealed pack.
+create function fn.ending_long_claim(pack fn.pack, p_allowance fn.allowance) returns fn.pack language plpgsql as $$
+begin
+  if pack.has_searched and fn.is_long_claim() then
     pack.ends_visit := true;
     pack.bytes := greatest(pack.bytes, p_allowance.bytes);  -- a claim ends when its memory is used up
   end if;
   return pack;
 end $$;
+
+create function fn.is_long_claim() returns boolean language sql as $$
+  select clock_timestamp() - statement_timestamp() > interval '25 milliseconds'
+$$;
 
 -- A job must go alone if it needs a lookup, or if the API may know the job's own idempotency key.
 create function fn.must_go_alone(r sluice.ready_jobs, p fn.packing) returns boolean language sql stable as $$

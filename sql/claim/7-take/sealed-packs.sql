@@ -70,7 +70,7 @@ language plpgsql stable as $$
 declare
   pack fn.pack := fn.new_pack(
     id => p_stored.id, entry => p_entry, is_sealed => true, job_ids => p_stored.job_ids, riders => '{}', bytes => 0,
-    ends_visit => true);
+    has_searched => cardinality(p_stored.job_ids) > 1, ends_visit => true);
   sums boolean[] := fn.summing_windows(p_windows);
   no_bounds bigint[] := array_fill(1::bigint << 62, array[cardinality(p_windows)]);
   costs bigint[] := array_fill(0, array[cardinality(p_windows)]);

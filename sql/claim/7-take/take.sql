@@ -68,6 +68,7 @@ begin
     if (p_allowance.packing).entries is not null then
       pack := coalesce(
         search.sealed, fn.form_pack(job, price, p_gate, p_allowance, room, taken, room.booking, p_now_us));
+      pack := fn.ending_long_claim(pack, p_allowance);
       price := pack.price;
       pick := fn.pick_of(room, p_gate, price, pack);
     end if;

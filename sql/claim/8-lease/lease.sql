@@ -52,15 +52,18 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
       select j.id, j.idempotency_key, j.partition_key, j.lane_id, j.path, j.body, shared
         from unnest(p_leases) x cross join lateral (select * from sluice.jobs y where y.id = x.job_id offset 0) j
        cross join lateral (select coalesce(x.starts_at, x.admitted_at) as at) start
+       -- The leader's last calls stand for a bulk call. Reading those of each rider could outlast the permit.
+       cross join lateral (select x.step <> 'pack' or x.rides is null as needs_calls) own
        cross join lateral (
          select x.epoch, x.calls, x.attempts_used as "attemptsUsed", x.throttles, x.outcome_unknown as "outcomeUnknown",
                 case when x.first_sent_at is not null
                      then fn.age_ms(fn.key_age_start(x.job_id, x.first_sent_at, j.key_age_from), start.at)
                 end as "firstSentAgeMs",
-                case when x.outcome_unknown then fn.age_ms(fn.last_doubt_at(x.job_id), start.at) end as "doubtAgeMs",
-                case when x.first_sent_at is not null
+                case when x.outcome_unknown and own.needs_calls
+                     then fn.age_ms(fn.last_doubt_at(x.job_id), start.at) end as "doubtAgeMs",
+                case when x.first_sent_at is not null and own.needs_calls
                      then fn.last_call(x.job_id, j.key_age_from, start.at) end as "lastCall",
-                case when x.calls > 0
+                case when x.calls > 0 and own.needs_calls
                      then fn.last_server_error(x.job_id, x.first_sent_at, start.at) end as "lastServerError",
                 j.asks_first as "asksFirst",
                 case when j.operation is not null

@@ -121,10 +121,15 @@ function forPack(upstream: Upstream, { isRepeatable }: Pack): Upstream {
   };
 }
 
-/** A new pack has a new key, so the earlier calls of its jobs say nothing about that key. */
-function asMember(job: SettledJob, { isSealed, isRepeatable }: Pack): SettledJob {
+/**
+ * A new pack has a new key, so the earlier calls of its jobs say nothing about that key. The jobs of a sealed pack share the
+ * calls under its key, and the claim reads them only for the first job.
+ */
+function asMember(job: SettledJob, { jobs, isSealed, isRepeatable }: Pack): SettledJob {
   const member = { ...job, supersede: isRepeatable, method: isRepeatable ? job.method : 'POST' } as const;
-  return isSealed ? member : { ...member, firstSentAgeMs: null, outcomeUnknown: false, lastServerError: null };
+  if (!isSealed) return { ...member, firstSentAgeMs: null, outcomeUnknown: false, lastServerError: null };
+  const { doubtAgeMs = null, lastServerError = null } = jobs[0]!;
+  return { ...member, doubtAgeMs, lastServerError };
 }
 
 /** `whole` null: the call never left. `results` null: the lists do not decide. */

@@ -73,10 +73,8 @@ function proveSamePack(job: EarlierCalls, upstream: Upstream): Proof | null {
   const { sealedPack, firstSentAt, firstSentAgeMs } = job;
   if (sealedPack === null || firstSentAt === null || upstream.idempotency_header === null) return null;
   if (!job.isUnchanged || job.wasHeldByRule || job.wasAccepted) return null;
-  // The retry of a held job restarts the age of its key, so its repeats need the other half.
-  const terms = { ...upstream, key_ttl_s: upstream.key_ttl_s / 2 };
-  if (repeatRisk({ method: 'POST', firstSentAgeMs }, terms) !== null) return null;
-  return { is: 'same_pack', untilMs: keyKnownUntil(firstSentAt, terms), packId: sealedPack };
+  if (repeatRisk({ method: 'POST', firstSentAgeMs }, upstream) !== null) return null;
+  return { is: 'same_pack', untilMs: keyKnownUntil(firstSentAt, upstream), packId: sealedPack };
 }
 
 function keyKnownUntil(firstSentAt: Date, { key_ttl_s }: Upstream): number {

@@ -54,6 +54,20 @@ begin
        and (a.code in ('accepted', 'listed') or a.code = 'not_applied' and a.pack_id is null) is not true;
 end $$;
 
+-- Picks the jobs that a judgement cannot hold, because they lack their batch or their queue, or another job has their key.
+create function fn.jobs_beyond_hold(p_jobs uuid[]) returns setof uuid language plpgsql stable
+set sluice.plan = 'lookups' as $$
+begin
+  return query
+    select j.id
+      from sluice.jobs j
+     where j.id = any (p_jobs)
+       and ((select true from sluice.batches b where b.id = j.batch_id) is null
+            or (select true from sluice.queues q where q.name = j.queue collate "C") is null
+            or (select k.job_id from sluice.idempotency_keys k
+                 where k.tenant = j.tenant and k.key = j.idempotency_key) <> j.id);
+end $$;
+
 -- Locks the jobs of these verdicts, and returns those that have not changed since they were read. A job can be held only while its
 -- batch exists. p_verdicts: a list of `Verdict` (judge-answer.ts).
 create function fn.lock_judged(p_verdicts jsonb) returns table (id uuid, queue text, upstream text, "partitionKey" text)

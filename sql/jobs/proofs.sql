@@ -22,11 +22,28 @@ begin
 end $$;
 
 -- A `retry` rule declares a 5xx harmless for a call without a key. That holds while the rule and the target stay.
+-- After a change of the definition, the index of the rule says nothing, so the present rules must surely say `retry`.
 create function fn.is_still_declared(a sluice.attempts) returns boolean language plpgsql stable as $$
 begin
-  return fn.has_same_target(a.job_id, a.started_at)
-     and (fn.upstream_of_job(a.job_id) -> 'rules' -> a.rule::int ->> 'then' = 'retry') is true;
+  return fn.has_same_target(a.job_id, a.started_at) and (
+    select case when u.updated_at <= a.started_at then u.definition -> 'rules' -> a.rule::int ->> 'then' = 'retry'
+                else fn.surely_retries(u.definition -> 'rules', j.method, a.status) end
+      from sluice.jobs j
+      join sluice.upstreams u on u.name = j.upstream collate "C"
+     where j.id = a.job_id) is true;
 end $$;
+
+-- Whether these rules say `retry` to this status, and neither `hold` nor `success`, whatever else the response has.
+create function fn.surely_retries(p_rules jsonb, p_method text, p_status int) returns boolean
+language sql immutable as $$
+  select r.rule ->> 'then' = 'retry'
+    from jsonb_array_elements(p_rules) with ordinality r (rule, nth)
+   where coalesce(r.rule -> 'method' @> to_jsonb(p_method), true)
+     and coalesce(r.rule -> 'status' @> any (array[to_jsonb(p_status), to_jsonb(p_status / 100 || 'xx')]), true)
+     and (r.rule ->> 'then' in ('hold', 'success') or not r.rule ?| '{header,body,contains}')
+   order by r.nth
+   limit 1
+$$;
 
 create function fn.has_repeatable_entry(p_job uuid) returns boolean language plpgsql stable as $$
 begin

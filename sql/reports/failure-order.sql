@@ -39,11 +39,13 @@ begin
 end $$;
 
 -- What the order means for each group of failures. p_groups has the first job of each job's group.
+-- `first_in_order`: the group's first job in the order of that job. A replacement is newer than the jobs behind it.
 -- `head`: the group's retry would overtake another failure, and this is the first failure of that order.
 -- An *outsider* is a failure that is not among p_jobs.
 -- `passed`: the first failure of an order in which a job of the group is passed (passed-jobs.sql).
 create function fn.order_of_groups(p_jobs uuid[], p_groups uuid[])
-returns table (first_id uuid, head uuid, follows_outsider boolean, passed uuid) language plpgsql stable strict as $$
+returns table (first_id uuid, first_in_order uuid, head uuid, follows_outsider boolean, passed uuid)
+language plpgsql stable strict as $$
 begin
   return query
     with failure as (
@@ -54,11 +56,13 @@ begin
       select a.id, a.id, true from fn.fifo_failures_before(p_jobs) a (id)),
     in_order as (
       select f.*, first_value(f.id) over w as head, bool_or(f.is_outsider) over w as follows_outsider,
+             first_value(f.id) over (partition by o.order_id, f.first_id order by o.position) as first_of_group,
              lag(f.first_id) over w <> f.first_id as follows_other_group,
              f.id in (select fn.passed_jobs(p_jobs)) as is_passed
         from failure f cross join lateral fn.order_of_job(f.id) o
       window w as (partition by o.order_id order by o.position))
-    select o.first_id, (min(array[o.head]) filter (where o.follows_other_group))[1], bool_or(o.follows_outsider),
+    select o.first_id, (min(array[o.first_of_group]) filter (where o.id = o.first_id))[1],
+           (min(array[o.head]) filter (where o.follows_other_group))[1], bool_or(o.follows_outsider),
            (min(array[o.head]) filter (where o.is_passed))[1]
       from in_order o where not o.is_outsider group by 1;
 end $$;

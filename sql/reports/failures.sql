@@ -66,8 +66,8 @@ begin
                and (u.definition #>> '{retry,max_attempts}' is distinct from '1' or a.effect = 'none')),
            -- retryPolls leaves out the reason `upstream_changed`, whose group mixes jobs with and without operations.
            g.is_overtaken, f.reason = 'operation_unknown' and j.operation is not null, a.accepted_status is not null,
-           g.in_doubt, g.doubts, coalesce(fn.earlier_doubts(string_to_array(g.ordered, ',')::uuid[]), '{}'), g.first_id,
-           h.head, h.follows_outsider is true, h.passed, g.has_fifo
+           g.in_doubt, g.doubts, coalesce(fn.earlier_doubts(string_to_array(g.ordered, ',')::uuid[]), '{}'),
+           coalesce(h.first_in_order, g.first_id), h.head, h.follows_outsider is true, h.passed, g.has_fifo
       from grouped g left join heads h on h.first_id = g.first_id
      cross join lateral (select * from sluice.jobs x where x.id = g.job_id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from fn.failures() x where x.job_id = g.job_id offset 0) f
@@ -109,14 +109,16 @@ create function fn.kind_of_doubt(f fn.failure, j fn.job_traits)
 returns table (kind text, since timestamptz, is_in_doubt boolean) language sql stable as $$
   select row(j.method, j.supersede, j.max_attempts, j.has_operation, f.outcome_unknown, i.inherits, c.calls,
              j.fresh_keys > 0 and c.first_at < j.retried_at,
-             case when j.has_account then fn.has_same_target(j.id, c.first_at) end)::text,
+             case when j.has_account then fn.has_same_target(j.id, c.first_at) end,
+             case when c.was_repeatable then fn.has_repeatable_entry(j.id) end)::text,
          coalesce(c.first_at, f.first_sent_at), f.outcome_unknown or i.inherits or c.is_in_doubt is true
     from (
      select min(a.started_at) as first_at, bool_or(fn.leaves_doubt(a)) as is_in_doubt,
-            array_agg(distinct row(a.outcome, a.status, a.rule, a.code,
-                                   (select row(p.is_repeatable, p.entry_hash) from sluice.packs p
-                                     where p.id = a.pack_id))::text) as calls
+            array_agg(distinct row(a.outcome, a.status, a.rule, a.code, pack.is_repeatable)::text) as calls,
+            bool_and(pack.is_repeatable) as was_repeatable
        from fn.unrefused_calls(j.id) a
+      cross join lateral (
+        select (select p.is_repeatable from sluice.packs p where p.id = a.pack_id) as is_repeatable offset 0) pack
       -- Such a held job has no proof of its own, whatever its calls were.
       where f.may_have_unrefused_call and (f.outcome_unknown and f.reason = 'outcome_unknown') is not true) c
    cross join lateral (

@@ -8,6 +8,7 @@ export interface JobFacts {
   readonly key: string;
   readonly upstream: string;
   readonly queue: string;
+  readonly isFifo?: boolean;
   readonly state: JobState;
   readonly reason: string | null;
   /** Of its last call. */
@@ -26,6 +27,8 @@ export interface JobFacts {
   /** A job that has made the same call since the key expired. */
   readonly repeatedBy: string | null;
   readonly isInDoubt: boolean;
+  /** Only the call of a job that it replaces may have taken effect. */
+  readonly isUnappliedCorrection?: boolean;
   /** Why a retry under the same key cannot apply its call twice. */
   readonly proof: Proof | null;
   /** `look_only` takes it, and the present lookup has not yet searched for it in vain. */

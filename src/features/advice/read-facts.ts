@@ -5,6 +5,7 @@ import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import {
   hasUnknownOutcomeOfRows,
   inDoubtOfRows,
+  inheritsDoubtOfRows,
   jobRows,
   reasonOfRows,
   stateOfRows,
@@ -15,7 +16,7 @@ import type { JobFacts } from './job-facts.ts';
 
 /** Failures with one cause (`fn.failure_groups`). */
 export interface Group {
-  /** Its oldest job. A step for a later one could overtake it. */
+  /** Its oldest job, or an earlier one of that job's order. A step for a later one could overtake it. */
   readonly firstId: string;
   readonly jobs: number;
   readonly inDoubt: number;
@@ -66,6 +67,8 @@ const factsText = `
          call.status is not null and api.updated_at > call.started_at as "hasNewDefinition",
          job.sealed_pack is not null and ${fn}.is_pack_held_whole(job.id) as "isPackWhole",
          job.method = 'POST' and not api.definition ? 'lookups' as "lacksLookups",
+         queue.definition ->> 'ordering' = 'fifo' as "isFifo",
+         ${inheritsDoubtOfRows} and not ${fn}.has_unrefused_call(job.id) as "isUnappliedCorrection",
          -- A deleted queue may have been a FIFO queue.
          queue.name is null and job.ordering_key is null or asked.id in (select ${fn}.passed_jobs($2)) as "isPassed"
     from unnest((select $1::uuid[])) asked (id) ${jobRows('asked.id')}

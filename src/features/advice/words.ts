@@ -38,7 +38,14 @@ export function describeStep(step: Step, job: JobFacts, scope: Scope): Words {
     scope.isBehind && scope.batchId !== job.batchId && `The advice of its batch ${job.batchId} may cover more jobs.`,
     describeAction(step, job, scope, requests),
     requests.giveUp && say('If you no longer want the call:', requests.giveUp),
+    scope.batchId !== null && requests.act?.path.startsWith('/admin/') && describeAdminScope(step),
   );
+}
+
+/** The reader of a batch may have only the scopes `submit` and `read`. */
+function describeAdminScope(step: Step): string {
+  const perJob = step.is === 'retry_pack' ? '' : " Without it, take each job's step from /v1/jobs/{job_id}/explain.";
+  return `The redrive needs the scope admin.${perJob}`;
 }
 
 function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Requests): Words {
@@ -144,7 +151,7 @@ function describeLookup(job: JobFacts, { act }: Requests): Words {
 }
 
 function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: Requests): Words {
-  const isCorrection = job.reason === 'replaced_outcome_unknown';
+  const isCorrection = job.reason === 'replaced_outcome_unknown' || job.isUnappliedCorrection === true;
   const { status } = job;
   const isRedirect = mayFollowEffect(status ?? 0);
   return say(
@@ -233,9 +240,11 @@ function howToSend(send: Send, job: JobFacts, { jobs }: Scope, { act }: Requests
   );
 }
 
-function newItem({ key, keyOwner }: JobFacts, item: string, isOne = true): string {
-  if (keyOwner === null) return `submit ${item} under a new key, ${testNewBatch}.`;
-  return `submit ${item} under a new key${isOne ? '' : ', in order, beginning'} with "replaces":${JSON.stringify(key)}`;
+function newItem({ key, keyOwner, isFifo }: JobFacts, item: string, isOne = true): string {
+  const value = isFifo ? ' with the current value (it arrives after the later jobs of its FIFO lane)' : '';
+  const submit = `submit ${item}${value} under a new key`;
+  if (keyOwner === null) return `${submit}, ${testNewBatch}.`;
+  return `${submit}${isOne ? '' : ', in order, beginning'} with "replaces":${JSON.stringify(key)}`;
 }
 
 function isDuplicate(job: JobFacts, { batchId, isBehind }: Scope): boolean {

@@ -9,7 +9,7 @@ import { isCallback } from '../../engine/model/jobs/callback.ts';
 import { LongWork } from '../../system/clock.ts';
 import { type Judgement, judgeAnswer } from './judge-answer.ts';
 import { judgeInPack } from './judge-in-pack.ts';
-import { bodyOf, readLastResponses } from './queries.ts';
+import { bodyOf, findBeyondHold, readLastResponses } from './queries.ts';
 
 /** Fields that take the place of the stored ones, for the upstream with this name. */
 type TermsOf = (upstream: string) => Partial<Upstream & RunTerms> | undefined;
@@ -22,7 +22,10 @@ export async function findChangedByJudgement(
   termsOf?: TermsOf,
 ): Promise<Set<string>> {
   const results = jobIds.length === 0 ? [] : await judgeResponses(database, tenant, jobIds, termsOf);
-  return new Set(results.flatMap((each) => (typeof each === 'object' ? each.jobId : [])));
+  const verdicts = results.filter((each) => typeof each === 'object');
+  const toHold = verdicts.filter(({ to }) => to === 'held').map(({ jobId }) => jobId);
+  const staying = await findBeyondHold(database, toHold);
+  return new Set(verdicts.map(({ jobId }) => jobId).filter((id) => !staying.has(id)));
 }
 
 /** Pass at most a few hundred jobs. One that no response has decided is left out. */

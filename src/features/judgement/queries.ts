@@ -22,6 +22,13 @@ export function readLastResponses(database: Database, tenant: string, jobIds: re
   ]);
 }
 
+/** Picks the jobs that stay as they are if a judgement would hold them. */
+export async function findBeyondHold(database: Database, jobIds: readonly string[]): Promise<Set<string>> {
+  const text = `select id from ${fn}.jobs_beyond_hold($1) id`;
+  const rows = jobIds.length === 0 ? [] : await database.query<{ id: string }>(text, [jobIds]);
+  return new Set(rows.map(({ id }) => id));
+}
+
 /** null: none is stored. */
 export async function bodyOf(
   database: Database,

@@ -49,8 +49,7 @@ create function fn.failing_lanes(u sluice.upstreams, p_tenant text, p_calls int)
 returns table (partition_key text, tenant text, since timestamptz, jobs uuid[], jobs_since timestamptz[],
                moved_at timestamptz, is_target boolean, refused_since timestamptz)
 language sql stable as $$
-  select a.partition_key, a.tenant, f.since, f.jobs[:10], f.jobs_since[:10],
-         greatest(a.target_changed_at, case when a.base_url is null then u.target_changed_at end), r.scope <> '',
+  select a.partition_key, a.tenant, f.since, f.jobs[:10], f.jobs_since[:10], fn.moved_at(u, a), r.scope <> '',
          (select fn.refused_since(t) from fn.target('upstream', u.name, nullif(r.scope, '')) t)
     from (select j.lane_id, min(j.since) as since,
                  array_agg(j.id order by j.since desc) filter (where j.calls >= p_calls) as jobs,

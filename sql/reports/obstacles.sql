@@ -185,8 +185,7 @@ declare
   v record;
 begin
   select j.upstream, a.base_url is not null as is_own,
-         greatest(a.target_changed_at, case when a.base_url is null then u.target_changed_at end,
-                  '-infinity') as moved_at
+         coalesce(fn.moved_at(u, a), '-infinity') as moved_at
     into v
     from sluice.jobs j join sluice.upstreams u on u.name = j.upstream collate "C"
     left join lateral fn.account(j.upstream, nullif(j.partition_key, '')) a on true

@@ -23,6 +23,8 @@ const spec = JSON.parse(
 spec.paths['/v1/batches'].post.responses[200].content['application/json'].schema = {
   $ref: '#/components/schemas/DryRunAnswer',
 };
+// The document allows a string too, for the sake of other generators.
+spec.components.schemas.DryRunAnswer.properties.batch_id.const = null;
 
 const { files } = await generateApi({
   spec,

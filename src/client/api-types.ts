@@ -5206,13 +5206,13 @@ export interface Upstream {
     /**
      * The job's whole path, without its query. `*` matches any text within one segment
      * @maxLength 200
-     * @pattern ^\/[^?#\s]*$
+     * @pattern ^/[^?#\s]*$
      */
     path: string;
     /**
      * Points to the array in `body`; `""` is the whole body. A job can share a call if the array has one element
      * @maxLength 512
-     * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
      */
     items: string;
     /**
@@ -5231,7 +5231,7 @@ export interface Upstream {
     /**
      * Points to the text or number that identifies an element. No call has the same value twice
      * @maxLength 512
-     * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
      */
     key?: string;
     /** An item whose element has no value at `key` is an ordinary call. Default: it is rejected */
@@ -5256,25 +5256,25 @@ export interface Upstream {
       /**
        * Points to an array in the response. `""` is the whole body
        * @maxLength 512
-       * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
        */
       list: string;
       /**
        * Points to the value in an element that repeats the job's `key`. A segment `*` matches any member or index
        * @maxLength 512
-       * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
        */
       key?: string;
       /**
        * Points to the value in the job's element that `key` repeats. Default: the `key` of the entry
        * @maxLength 512
-       * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
        */
       request_key?: string;
       /**
        * Points to the job's position in the request, from 0. Without `key` and `index`, an element has the position of its job
        * @maxLength 512
-       * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
        */
       index?: string;
       /**
@@ -5365,7 +5365,7 @@ export interface Upstream {
     /**
      * The job's whole path, without its query. `*` matches any text within one segment
      * @maxLength 200
-     * @pattern ^\/[^?#\s]*$
+     * @pattern ^/[^?#\s]*$
      */
     path: string;
     /** Conditions on the job's body, as in a rule. Use them if one path both creates and updates */
@@ -5385,7 +5385,7 @@ export interface Upstream {
     /**
      * Points to the unique reference of the record in the job's body
      * @maxLength 512
-     * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+     * @pattern ^(?:/(?:[^~/]|~[01])*)+$
      */
     key: string;
     /**
@@ -5396,13 +5396,13 @@ export interface Upstream {
     /**
      * Points to the array of records in the response; `""` is the whole body. Default: the response is one record
      * @maxLength 512
-     * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
      */
     list?: string;
     /**
      * Points to the reference in a record. Default: `key`
      * @maxLength 512
-     * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+     * @pattern ^(?:/(?:[^~/]|~[01])*)+$
      */
     record_key?: string;
     /**
@@ -5441,7 +5441,7 @@ export interface Upstream {
   reconcile: {
     /**
      * Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that
-     * @pattern ^\/
+     * @pattern ^/
      */
     path: string;
     /**
@@ -5602,7 +5602,7 @@ export interface Upstream {
     /**
      * The whole path after `base_url`, without the query. `*` matches any characters, also `/`
      * @maxLength 200
-     * @pattern ^\/[^?#\s]*$
+     * @pattern ^/[^?#\s]*$
      */
     path: string;
     /**
@@ -5913,13 +5913,13 @@ export interface UpstreamDefinitionInput {
     /**
      * The job's whole path, without its query. `*` matches any text within one segment
      * @maxLength 200
-     * @pattern ^\/[^?#\s]*$
+     * @pattern ^/[^?#\s]*$
      */
     path: string;
     /**
      * Points to the array in `body`; `""` is the whole body. A job can share a call if the array has one element
      * @maxLength 512
-     * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
      */
     items: string;
     /**
@@ -5938,7 +5938,7 @@ export interface UpstreamDefinitionInput {
     /**
      * Points to the text or number that identifies an element. No call has the same value twice
      * @maxLength 512
-     * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
      */
     key?: string;
     /** An item whose element has no value at `key` is an ordinary call. Default: it is rejected */
@@ -5963,25 +5963,25 @@ export interface UpstreamDefinitionInput {
       /**
        * Points to an array in the response. `""` is the whole body
        * @maxLength 512
-       * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
        */
       list: string;
       /**
        * Points to the value in an element that repeats the job's `key`. A segment `*` matches any member or index
        * @maxLength 512
-       * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
        */
       key?: string;
       /**
        * Points to the value in the job's element that `key` repeats. Default: the `key` of the entry
        * @maxLength 512
-       * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
        */
       request_key?: string;
       /**
        * Points to the job's position in the request, from 0. Without `key` and `index`, an element has the position of its job
        * @maxLength 512
-       * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
        */
       index?: string;
       /**
@@ -6072,7 +6072,7 @@ export interface UpstreamDefinitionInput {
     /**
      * The job's whole path, without its query. `*` matches any text within one segment
      * @maxLength 200
-     * @pattern ^\/[^?#\s]*$
+     * @pattern ^/[^?#\s]*$
      */
     path: string;
     /** Conditions on the job's body, as in a rule. Use them if one path both creates and updates */
@@ -6092,7 +6092,7 @@ export interface UpstreamDefinitionInput {
     /**
      * Points to the unique reference of the record in the job's body
      * @maxLength 512
-     * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+     * @pattern ^(?:/(?:[^~/]|~[01])*)+$
      */
     key: string;
     /**
@@ -6103,13 +6103,13 @@ export interface UpstreamDefinitionInput {
     /**
      * Points to the array of records in the response; `""` is the whole body. Default: the response is one record
      * @maxLength 512
-     * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
      */
     list?: string;
     /**
      * Points to the reference in a record. Default: `key`
      * @maxLength 512
-     * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+     * @pattern ^(?:/(?:[^~/]|~[01])*)+$
      */
     record_key?: string;
     /**
@@ -6148,7 +6148,7 @@ export interface UpstreamDefinitionInput {
   reconcile?: {
     /**
      * Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that
-     * @pattern ^\/
+     * @pattern ^/
      */
     path: string;
     /**
@@ -6309,7 +6309,7 @@ export interface UpstreamDefinitionInput {
     /**
      * The whole path after `base_url`, without the query. `*` matches any characters, also `/`
      * @maxLength 200
-     * @pattern ^\/[^?#\s]*$
+     * @pattern ^/[^?#\s]*$
      */
     path: string;
     /**
@@ -6529,13 +6529,13 @@ export interface UpstreamPatchInput {
         /**
          * The job's whole path, without its query. `*` matches any text within one segment
          * @maxLength 200
-         * @pattern ^\/[^?#\s]*$
+         * @pattern ^/[^?#\s]*$
          */
         path: string;
         /**
          * Points to the array in `body`; `""` is the whole body. A job can share a call if the array has one element
          * @maxLength 512
-         * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+         * @pattern ^(?:/(?:[^~/]|~[01])*)*$
          */
         items: string;
         /**
@@ -6554,7 +6554,7 @@ export interface UpstreamPatchInput {
         /**
          * Points to the text or number that identifies an element. No call has the same value twice
          * @maxLength 512
-         * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+         * @pattern ^(?:/(?:[^~/]|~[01])*)*$
          */
         key?: string;
         /** An item whose element has no value at `key` is an ordinary call. Default: it is rejected */
@@ -6579,25 +6579,25 @@ export interface UpstreamPatchInput {
           /**
            * Points to an array in the response. `""` is the whole body
            * @maxLength 512
-           * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+           * @pattern ^(?:/(?:[^~/]|~[01])*)*$
            */
           list: string;
           /**
            * Points to the value in an element that repeats the job's `key`. A segment `*` matches any member or index
            * @maxLength 512
-           * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+           * @pattern ^(?:/(?:[^~/]|~[01])*)*$
            */
           key?: string;
           /**
            * Points to the value in the job's element that `key` repeats. Default: the `key` of the entry
            * @maxLength 512
-           * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+           * @pattern ^(?:/(?:[^~/]|~[01])*)*$
            */
           request_key?: string;
           /**
            * Points to the job's position in the request, from 0. Without `key` and `index`, an element has the position of its job
            * @maxLength 512
-           * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+           * @pattern ^(?:/(?:[^~/]|~[01])*)*$
            */
           index?: string;
           /**
@@ -6666,7 +6666,7 @@ export interface UpstreamPatchInput {
         /**
          * The job's whole path, without its query. `*` matches any text within one segment
          * @maxLength 200
-         * @pattern ^\/[^?#\s]*$
+         * @pattern ^/[^?#\s]*$
          */
         path: string;
         /** Conditions on the job's body, as in a rule. Use them if one path both creates and updates */
@@ -6686,7 +6686,7 @@ export interface UpstreamPatchInput {
         /**
          * Points to the unique reference of the record in the job's body
          * @maxLength 512
-         * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+         * @pattern ^(?:/(?:[^~/]|~[01])*)+$
          */
         key: string;
         /**
@@ -6697,13 +6697,13 @@ export interface UpstreamPatchInput {
         /**
          * Points to the array of records in the response; `""` is the whole body. Default: the response is one record
          * @maxLength 512
-         * @pattern ^(?:\/(?:[^~/]|~[01])*)*$
+         * @pattern ^(?:/(?:[^~/]|~[01])*)*$
          */
         list?: string;
         /**
          * Points to the reference in a record. Default: `key`
          * @maxLength 512
-         * @pattern ^(?:\/(?:[^~/]|~[01])*)+$
+         * @pattern ^(?:/(?:[^~/]|~[01])*)+$
          */
         record_key?: string;
         /**
@@ -6847,7 +6847,7 @@ export interface UpstreamPatchInput {
         /**
          * The whole path after `base_url`, without the query. `*` matches any characters, also `/`
          * @maxLength 200
-         * @pattern ^\/[^?#\s]*$
+         * @pattern ^/[^?#\s]*$
          */
         path: string;
         /**

@@ -100,10 +100,8 @@ export type BatchAnswer = z.output<typeof batchAnswerSchema>;
 export const dryRunAnswerSchema = batchAnswerSchema
   .extend({
     dry_run: z.literal(true).describe('Nothing was stored'),
-    // openapi-fetch drops a member whose only type is null.
-    batch_id: z
-      .null()
-      .meta({ description: 'There is none: nothing was stored', type: ['string', 'null'], const: null }),
+    // openapi-fetch drops a member whose only type is null, and orval 7 cannot compile a constant null.
+    batch_id: z.null().meta({ description: 'There is none: nothing was stored', type: ['string', 'null'] }),
     replayed: z.literal(false).describe('A dry run is never a replay'),
     eta: etaSchema.nullable().describe('When the batch would end if it were submitted now'),
     packing: z

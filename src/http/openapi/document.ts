@@ -71,7 +71,7 @@ export function describeRoutes(app: FastifyInstance, extra: { paths: object; web
       const described: Converted = jsonSchemaTransformObject(document);
       const paths = { ...withPathParametersFirst(withTenantHeader(described.paths)), ...extra.paths };
       const tidied = withoutNoise(withoutUnused({ ...described, ...extra, paths }));
-      return withOpenResponses(withAbsentNulls(withOptionalBodies(tidied)));
+      return withOpenResponses(withAbsentNulls(withOptionalBodies(withPlainSlashes(tidied))));
     },
   });
 }
@@ -171,6 +171,14 @@ function withoutNoise(document: Record<string, unknown>): Record<string, unknown
     };
   });
   return tidied as Record<string, unknown>;
+}
+
+/** Only a literal in JavaScript must escape a slash. openapi-zod-client writes such a literal, and escapes each slash again. */
+function withPlainSlashes(document: Converted): Converted {
+  const plain = (pattern: string) => pattern.replace(/\\./g, (escaped) => (escaped === '\\/' ? '/' : escaped));
+  return JSON.parse(JSON.stringify(document), (name, value) =>
+    name === 'pattern' && typeof value === 'string' ? plain(value) : value,
+  );
 }
 
 /** Responses and callbacks gain members over time, so a client that validates them must accept unknown ones. */

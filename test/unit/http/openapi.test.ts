@@ -134,6 +134,11 @@ t.test("an upstream's redirects and errors fit the responses of the gateway", as
   }
 });
 
+t.test('the document has no form from which a known generator makes invalid code', async (t) => {
+  t.notMatch(text, /"pattern":\s*"[^"]*\\\\\//, 'openapi-zod-client escapes an escaped slash again');
+  t.notMatch(text, /"const":\s*null/, 'orval 7 declares it as a value, and uses it as a type');
+});
+
 // turkerdev/fastify-type-provider-zod#188: dates and transforms come out as {}.
 t.test('no field of an answer is without a type, but those that may be any JSON', async (t) => {
   const anyJson = /\/(body|definition)$/;

@@ -54,7 +54,7 @@ begin
        and (a.code in ('accepted', 'listed') or a.code = 'not_applied' and a.pack_id is null) is not true;
 end $$;
 
--- Picks the jobs that a judgement cannot hold, because they lack their batch or their queue, or another job has their key.
+-- Picks the jobs that a judgement cannot hold: they lack their batch or their queue, or another job has their key.
 create function fn.jobs_beyond_hold(p_jobs uuid[]) returns setof uuid language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin

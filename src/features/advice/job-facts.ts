@@ -56,7 +56,7 @@ export interface JobFacts {
   readonly isDefined: boolean;
   /** No call has ever reached its address. */
   readonly isUnreached?: boolean;
-  readonly apiHasKeys: boolean;
+  readonly idempotencyHeader: string | null;
 }
 
 export type Closed = 'overtaken' | 'dismissed' | 'erased' | 'cancelled' | 'deleted';

@@ -81,7 +81,7 @@ export function isNewItem(send: Send): boolean {
 function chooseSend(job: JobFacts, jobs: number): Send {
   const isRefused = job.reason === 'rejected_by_upstream' && (job.status ?? 0) < 500;
   const keepsError = hasLastingError(job, jobs) || (job.isThrottledAlone && jobs <= maxSearches);
-  if (job.hasStoredError || (keepsError && job.apiHasKeys)) {
+  if (job.hasStoredError || (keepsError && job.idempotencyHeader !== null)) {
     if (job.hasUnknownOutcome && !job.hasStoredError) return { is: job.keyOwner === null ? 'resubmit' : 'replace' };
     return isRefused || job.hadFreshKey ? { is: 'correct', freshKey: true } : { is: 'fresh_key' };
   }

@@ -57,7 +57,7 @@ const factsText = `
          ${fn}.unreached_detail(job.id) ? 'is_unreached' as "isUnreached",
          job.fresh_keys > 0 as "hadFreshKey", job.retried_at is not null as "wasRetried", job.tenant, job.upstream, job.queue,
          api.name is not null and queue.name is not null as "isDefined",
-         api.definition ->> 'idempotency_header' is not null as "apiHasKeys",
+         api.definition ->> 'idempotency_header' as "idempotencyHeader",
          api.definition ? 'lookups' and not ${fn}.is_left_undecided(job.id, api.lookups_changed_at) as "mayLookUp",
          exists (select from sluice.reconciliations q
                   where q.job_id = job.id and q.verdict = 'absent' and q.at > job.retried_at) as "hasFailedAfterAbsence",

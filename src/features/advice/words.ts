@@ -19,14 +19,21 @@ const closings: Readonly<Record<Closed, string>> = {
 const preparations: Readonly<Record<string, string>> = {
   missing_secret: 'Give the workers the missing secret first.',
   unknown_account: 'Put the missing account first.',
-  upstream_changed: 'If base_url was changed by mistake, change it back first.',
+  upstream_changed: 'If base_url or the idempotency header was changed by mistake, change it back first.',
 };
 
 const testNewBatch = 'then poll and test the new batch, because this one keeps its advice';
-const notResent = 'This batch has not sent these items, because an earlier batch has their jobs.';
 const exampleLookup = JSON.stringify({
   lookups: [
-    { method: 'POST', path: '/orders', key: '/ref', get: '/orders?ref={key}', list: '/orders', absent_after_s: 600 },
+    {
+      method: 'POST',
+      path: '/orders',
+      key: '/ref',
+      get: '/orders?ref={key}',
+      list: '/data',
+      record_key: '/ref',
+      absent_after_s: 600,
+    },
   ],
 });
 const maxMessageLength = 160;
@@ -58,6 +65,7 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
       return say(
         `${who} ${closings[step.why]}.`,
         doubt,
+        step.why === 'overtaken' && 'If the later job lacks some of its changes, they need a new item.',
         act && say('While it is held, it blocks its batch, and may block later jobs. To end it:', act),
       );
     }
@@ -81,14 +89,19 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
     case 'poll_again':
       return describePoll(job, scope, requests);
     case 'look_only':
-      return say(whatHappened(job, scope), warnings(job), forSomeOnly(scope, requests), describeLookup(job, requests));
+      return say(
+        whatHappened(job, scope),
+        warnings(job),
+        forSomeOnly(scope, requests),
+        describeLookup(job, scope, requests),
+      );
     case 'search':
       return describeSearch(step.ifAbsent, job, scope, requests);
     case 'retry_pack':
       return say(
         `Job ${jobId} is held with its whole pack.`,
         warnings(job),
-        safeUntil(step.proof),
+        safeUntil(step.proof, job),
         'Any retry of fewer jobs can apply them twice. Once the API works again, send the same pack:',
         act,
       );
@@ -96,7 +109,7 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
       return say(
         whatHappened(job, scope),
         warnings(job),
-        safeUntil(step.proof),
+        safeUntil(step.proof, job),
         forSomeOnly(scope, requests),
         leadToSend(step, job, requests),
         howToSend(step, job, scope, requests),
@@ -134,12 +147,15 @@ function describePoll(job: JobFacts, scope: Scope, { act, ifFound }: Requests): 
   );
 }
 
-function describeLookup(job: JobFacts, { act }: Requests): Words {
+function describeLookup(job: JobFacts, { jobs, inDoubt }: Scope, { act }: Requests): Words {
   const lead =
     act?.when === null
       ? 'Let'
       : `${act?.when === 'cause_fixed' ? 'Once the cause is fixed' : 'If you still want the work done'}, let`;
   return say(
+    inDoubt > 0 &&
+      inDoubt < jobs &&
+      `This step is for the ${inDoubt} in doubt, and the next poll advises on the others.`,
     `A call may have taken effect. ${lead} Sluice look for ${act?.idempotency_key === undefined ? 'each record' : `the record of ${JSON.stringify(job.key)}`}, and send a call${act?.body.fresh_key ? ' under a new key' : ''} only if its record is surely absent:`,
     act,
     // The replacement of a rejected job would be sent without a search.
@@ -158,8 +174,8 @@ function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: R
     scope.inDoubt > 1 && `${numberOfJobs(scope.inDoubt)} are in doubt, so decide one at a time.`,
     scope.inDoubt > 1 &&
       job.lacksLookups &&
-      `If these are creates, Sluice can search instead. Adapt ${exampleLookup} for a PATCH of /admin/upstreams/${job.upstream}, which sends nothing, and poll again.`,
-    isDuplicate(job, scope) && notResent,
+      `If these are creates, Sluice can search instead. Adapt ${exampleLookup} for a PATCH of /admin/upstreams/${job.upstream}, which sends nothing, and poll again. "key" points to your reference in the job's body, "record_key" to it in a found record, and "list" to the found records.`,
+    describeDuplicate(job, scope),
     `Job ${job.jobId} (key ${JSON.stringify(job.key)}) ${isCorrection ? 'replaces a call that ' : ''}may have taken effect.`,
     isRedirect && `The rule {"status":${status},"then":"success"} declares a success.`,
     warnings(job),
@@ -180,7 +196,7 @@ function whatHappened(job: JobFacts, scope: Scope): Words {
   const who =
     subject(job, scope.jobs).replace(/^j/, 'J') +
     (job.isPassed && scope.jobs === 1 ? ` (key ${JSON.stringify(job.key)})` : '');
-  const notSent = isDuplicate(job, scope) && notResent;
+  const notSent = describeDuplicate(job, scope);
   const isOne = scope.jobs === 1;
   if (state === 'cancelled')
     return say(notSent, `${who} ${isOne ? 'was cancelled with its' : 'were cancelled with their'} batch.`);
@@ -212,10 +228,10 @@ function forSomeOnly({ jobs }: Scope, { act }: Requests): string | false {
   );
 }
 
-function safeUntil(proof: Proof): string | false {
+function safeUntil(proof: Proof, { idempotencyHeader }: JobFacts): string | false {
   return (
     'untilMs' in proof &&
-    `The API knows the keys until ${new Date(proof.untilMs).toISOString()}, so a retry is safe until then.`
+    `If the API honours the header ${idempotencyHeader}, it knows the keys until ${new Date(proof.untilMs).toISOString()}, so a retry is safe until then. If it does not, correct idempotency_header first.`
   );
 }
 
@@ -244,11 +260,13 @@ function newItem({ key, keyOwner, isFifo }: JobFacts, item: string, isOne = true
   const value = isFifo ? ' with the current value (it arrives after the later jobs of its FIFO lane)' : '';
   const submit = `submit ${item}${value} under a new key`;
   if (keyOwner === null) return `${submit}, ${testNewBatch}.`;
-  return `${submit}${isOne ? '' : ', in order, beginning'} with "replaces":${JSON.stringify(key)}`;
+  const which = isOne ? ', and give that item' : '. Keep the order of such items, and give each its old key, as in';
+  return `${submit}${which} "replaces":${JSON.stringify(key)}`;
 }
 
-function isDuplicate(job: JobFacts, { batchId, isBehind }: Scope): boolean {
-  return !isBehind && batchId !== null && batchId !== job.batchId;
+function describeDuplicate(job: JobFacts, { batchId, isBehind }: Scope): string | false {
+  const isDuplicate = !isBehind && batchId !== null && batchId !== job.batchId;
+  return isDuplicate && 'This batch has not sent these items, because they are duplicates of jobs in an earlier batch.';
 }
 
 function subject({ jobId }: JobFacts, jobs: number): string {

@@ -99,7 +99,8 @@ export function findRecord(
     return hasFurtherPage(answer) ? unclear(' with an empty page, which is not the whole result') : absent;
   }
   const [record, second] = records.filter((each) => asKey(jsonAt(each, [record_key])?.[0]) === reference);
-  if (record === undefined) return unclear(`, but no record in it has the job's reference at "${record_key}"`);
+  if (record === undefined)
+    return unclear(`, but no record in it has the job's reference at "${record_key}" (record_key)`);
   return second === undefined ? { verdict: 'applied', record } : { verdict: 'several' };
 }
 

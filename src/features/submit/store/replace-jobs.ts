@@ -114,7 +114,8 @@ function whyNot(job: ReplacedJob): string | null {
   if (replacedBy !== null) return `the job ${jobId} was replaced by the job ${replacedBy} already; replace that one`;
   if (state === 'running') return `the job ${jobId} is running; try again when it has ended`;
   if (state === 'succeeded') return `the job ${jobId} has succeeded`;
-  if (job.isOvertaken) return `the job ${jobId} is overtaken by a later job of its ordering key`;
+  if (job.isOvertaken)
+    return `the job ${jobId} is overtaken by a later job of its ordering key; submit the current value without "replaces"`;
   return state === null ? `the job ${jobId} has been deleted after its retention` : null;
 }
 

@@ -29,7 +29,7 @@ const failed: JobFacts = {
   hasFailedAgain: false,
   hadFreshKey: false,
   isDefined: true,
-  apiHasKeys: true,
+  idempotencyHeader: 'Idempotency-Key',
 };
 const refused = { reason: 'rejected_by_upstream', status: 422 };
 const doubt = { isInDoubt: true, proof: { is: 'same_key', untilMs: 0 } } as const;
@@ -56,7 +56,7 @@ const cases: [name: string, facts: Partial<JobFacts>, jobs: number, step: string
   ['again in doubt', { ...again, ...doubt }, 1, 'search', /If not: .*"fresh_key"/],
   ['again, unknown', { ...again, ...doubt, hasUnknownOutcome: true }, 1, 'search', /If not: submit/],
   ['again under a fresh key', { ...again, hadFreshKey: true }, 1, 'correct', /"replaces"/],
-  ['again without keys', { ...again, apiHasKeys: false }, 1, 'correct', /retry If/],
+  ['again without keys', { ...again, idempotencyHeader: null }, 1, 'correct', /retry If/],
   ['operation failed again', { ...again, ...refused, status: 200 }, 1, 'correct', /"fresh_key":true/],
   ['503 again', { ...again, status: 503 }, 1, 'retry', /retry$/],
   ['502 again', { ...again, ...doubt, status: 502 }, 20, 'search', /fresh_key/],

@@ -32,10 +32,18 @@ export function close(target: Target, call: Call, cause: Cause): void {
   // Calls that were in flight together count as one refusal.
   if (target.in_row === 0 || roleOf(call, target) !== 'early') target.in_row += 1;
   const until = nowMs + Math.min(longestMs, delayMs ?? backoff(target.in_row, call.random01));
-  if (until > target.until)
+  if (until > endOfWait(target, call))
     Object.assign(target, { until, reason, status: row.status, header, job_id: jobId, at: nowMs });
   target.ramp = 1;
   target.memory.wave = undefined;
+}
+
+/** A wait that has begun later than this is from before the database's clock was set back (sql/duties/clock-steps.sql). */
+const maxAheadMs = 2_000;
+
+/** When the stored wait ends, by the present clock. */
+function endOfWait({ at, until }: Target, { nowMs, admittedMs }: Call): number {
+  return at > nowMs + maxAheadMs ? nowMs + until - Math.max(at, admittedMs) : until;
 }
 
 interface Cause {

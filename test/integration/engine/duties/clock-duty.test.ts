@@ -146,3 +146,14 @@ t.test('a change from before the step excuses no 401', async (t) => {
   await settle((await claim(1)).jobs, stoppedLane);
   t.strictSame(await database.query('select state from sluice.stops'), [{ state: 'stopped' }]);
 });
+
+t.test('a Retry-After holds if it arrives between the step and its repair', async (t) => {
+  const { after, claim, settle, setClock } = await setup(t);
+  await after(0, 1);
+  await settle((await claim(1)).jobs, throttledFor(1_000));
+  await after(2, 0);
+  const { jobs } = await claim(1);
+  await setClock(Date.parse('2050-06-10T11:30:02Z') * 1_000);
+  await settle(jobs, throttledFor(600_000));
+  t.strictSame([await after(-3_600), await after(590), await after(11)], [0, 0, 1]);
+});

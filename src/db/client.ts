@@ -98,11 +98,14 @@ export class Client extends pg.Client {
   }
 }
 
-/** A host that has no address may be a part of the password. */
+/** A host or a database that does not exist may be a part of the password. */
 function withoutPassword(error: Error, url: DatabaseUrl): Error {
-  if (!('hostname' in error) || !mayHaveSplitPassword(currentUrl(url))) return error;
-  const message = `the host of the database URL was not found; the URL ${encodingRule}`;
-  return Object.assign(new Error(message), { code: codeOf(error) });
+  if (!mayHaveSplitPassword(currentUrl(url))) return error;
+  const hidden = (what: string, code: string) => Object.assign(new Error(`${what}; the URL ${encodingRule}`), { code });
+  if ('hostname' in error) return hidden('the host of the database URL was not found', codeOf(error));
+  const quotesDatabase = meaningOf(error) === 'lasting' && /database\b.*@/s.test(error.message);
+  // invalid_catalog_name
+  return quotesDatabase ? hidden('the server refuses the database of the URL', '3D000') : error;
 }
 
 function addressOf({ name, port }: DatabaseHost): { host: string; port: number } {

@@ -7,6 +7,7 @@ import { inTransaction } from '../../../src/db/transaction.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { testLogger } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
+import { testServer } from '../../support/test-server.ts';
 import { startTlsProxy } from '../../support/tls-proxy.ts';
 
 const logger = testLogger();
@@ -103,4 +104,11 @@ t.test('behind a pooler, nothing depends on the session', async (t) => {
   await t.rejects(database.query('select 1 / 0'), { code: '22012' });
   t.same(await database.query('select 2 as n'), [{ n: 2 }], 'an error ends its transaction');
   t.equal(await findRoute(connectionString), 'direct', 'the server itself is no pooler');
+});
+
+t.test('an unknown database that may be a part of the password stays out of the error', async (t) => {
+  const url = Object.assign(new URL(await testServer()), { pathname: '/sesame@db/jobs' });
+  const error = await new Client({ connectionString: url.href }).connect().catch((error) => error);
+  t.match(error, { message: /%40/, code: '3D000' });
+  t.notMatch(error.stack, /sesame/);
 });

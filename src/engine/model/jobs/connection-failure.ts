@@ -84,7 +84,8 @@ export const maxHeaderKiB = 64;
 /** Why Sluice could not read a response that did arrive. undefined: the attempt has another error. */
 export function unreadableResponse(error: string | null): string | undefined {
   if (error?.includes('UND_ERR_HEADERS_OVERFLOW')) return `their headers have over ${maxHeaderKiB} KiB`;
-  const invalid = /^Response does not match the HTTP|^bad (response|upgrade) \(UND_ERR|NGHTTP2_PROTOCOL_ERROR/;
+  const invalid =
+    /^Response does not match the HTTP|^bad (response|upgrade) \(UND_ERR|NGHTTP2_PROTOCOL_ERROR|UND_ERR_RES_CONTENT_LENGTH_MISMATCH/;
   return invalid.test(error ?? '') ? 'they are not valid HTTP' : undefined;
 }
 

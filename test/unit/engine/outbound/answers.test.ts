@@ -230,6 +230,7 @@ t.test('an API whose responses cannot be read is not said to be down', async (t)
     [answer(200, '', [`x-a: ${'a'.repeat(65_536)}`]), /^Sluice cannot read the responses of api: .* over 64 KiB/],
     [answer(200, '', ['no name: 1']), /^Sluice cannot read .* not valid HTTP .*header/],
     ['SSH-2.0-OpenSSH_9.7\r\n', /not valid HTTP/],
+    ['HTTP/1.1 200 OK\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\nab', /not valid HTTP/],
     ['HTTP/1.1 101 Switching\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n', /not valid HTTP/],
     ['', /^api is down/],
   ] as const) {

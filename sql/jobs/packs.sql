@@ -36,26 +36,6 @@ create function fn.seal_without_pack(p_job uuid, p_last_call int) returns uuid l
      and not p.is_repeatable and a.outcome <> 'rejected' and fn.may_be_handled(a)
 $$;
 
--- The time from which a person's retry (p_retried) lets a job's key count as young. The retry of a sealed pack within
--- `key_ttl_s` is advised as safe, so it is no decision to risk a double, and the key goes on ageing.
-create function fn.key_decided_at(p_job uuid, p_upstream text, p_sealed uuid, p_retried timestamptz) returns timestamptz
-language sql stable as $$
-  select case when p_sealed is null or p_retried is null then p_retried
-              else fn.sealed_key_decided_at(p_job, p_upstream, p_sealed, p_retried) end
-$$;
-
-create function fn.sealed_key_decided_at(p_job uuid, p_upstream text, p_sealed uuid, p_retried timestamptz)
-returns timestamptz language plpgsql stable as $$
-declare
-  first_call timestamptz := (
-    select min(a.started_at) from sluice.attempts a where a.job_id = p_job and a.pack_id = p_sealed);
-  key_ttl interval := (
-    select (u.definition ->> 'key_ttl_s')::float8 * interval '1 second'
-      from sluice.upstreams u where u.name = p_upstream collate "C");
-begin
-  return case when p_retried <= first_call + key_ttl then least(p_retried, first_call) else p_retried end;
-end $$;
-
 -- A refused pack is split, and `pack_cap` limits the next pack of each job. This copies the cap to the next job of the
 -- same ordering key, until one succeeds. Otherwise, each new value of a bad record would spoil a full pack. It waits
 -- for no lock, because a lost cap only costs calls.

@@ -22,6 +22,7 @@ begin
 end $$;
 
 -- Whether the sealed pack of a job could go again as it was: its entry is unchanged, and each job is sealed and held.
+-- If its last retry has made no call, the claim has found another obstacle, such as a limit that it no longer fits.
 create function fn.is_pack_held_whole(p_job uuid) returns boolean language plpgsql stable
 set sluice.plan = 'lookups' as $$
 declare
@@ -29,6 +30,7 @@ declare
   pack sluice.packs := (select p from sluice.packs p where p.id = job.sealed_pack);
   v_entries jsonb := fn.upstream_of_job(p_job) -> 'packs';
 begin
+  if job.retried_at > (select max(a.started_at) from sluice.attempts a where a.job_id = p_job) then return false; end if;
   return (fn.hash_of_entry(fn.pack_entry_of(job, v_entries)) = pack.entry_hash) is true and not exists (
     select from unnest(pack.job_ids) m (id)
      where (select j.sealed_pack from sluice.jobs j where j.id = m.id) is distinct from pack.id

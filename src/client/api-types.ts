@@ -1504,7 +1504,7 @@ export interface DismissDeadLettersInput {
      * @format uuid
      */
     like_job?: string;
-    /** Only jobs whose retry under the same key is proven to apply no call twice. It skips a job behind another dead letter of its ordering key, or behind an unsafe one of its FIFO lane */
+    /** Only jobs whose retry under the same key is proven to apply no call twice. It skips a job behind another dead letter of its ordering key, or behind an unsafe one of its FIFO lane. It takes a held pack only together with `pack_id` */
     safe_to_retry?: true;
   };
   /**
@@ -4287,7 +4287,7 @@ export interface RedriveInput {
      * @format uuid
      */
     like_job?: string;
-    /** Only jobs whose retry under the same key is proven to apply no call twice. It skips a job behind another dead letter of its ordering key, or behind an unsafe one of its FIFO lane */
+    /** Only jobs whose retry under the same key is proven to apply no call twice. It skips a job behind another dead letter of its ordering key, or behind an unsafe one of its FIFO lane. It takes a held pack only together with `pack_id` */
     safe_to_retry?: true;
   };
   /**

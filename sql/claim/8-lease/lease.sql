@@ -57,8 +57,7 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
        cross join lateral (
          select x.epoch, x.calls, x.attempts_used as "attemptsUsed", x.throttles, x.outcome_unknown as "outcomeUnknown",
                 case when x.first_sent_at is not null
-                     then fn.age_ms(fn.key_age_start(x.job_id, x.first_sent_at, fn.key_decided_at(
-                            j.id, j.upstream, j.sealed_pack, j.key_age_from)), start.at)
+                     then fn.age_ms(fn.key_age_start(x.job_id, x.first_sent_at, j.key_age_from), start.at)
                 end as "firstSentAgeMs",
                 case when x.outcome_unknown and own.needs_calls
                      then fn.age_ms(fn.last_doubt_at(x.job_id), start.at) end as "doubtAgeMs",

@@ -42,8 +42,8 @@ export function requestsOf(step: Step, job: JobFacts, scope: Scope): Requests {
       return { act: isNewItem(step) ? undefined : retry(step, job, scope, when), giveUp: giveUp(scope) };
     }
     case 'retry_pack': {
-      const act = post(redrive, unlessUnwanted('cause_fixed'), { filter: { pack_id: step.proof.packId } });
-      return { act, giveUp: giveUp(one) };
+      const filter = { pack_id: step.proof.packId, safe_to_retry: true };
+      return { act: post(redrive, unlessUnwanted('cause_fixed'), { filter }), giveUp: giveUp(one) };
     }
     case 'look_only': {
       const when = unlessUnwanted(needsFixBeforeLookup(step.ifAbsent, job) ? 'cause_fixed' : null);

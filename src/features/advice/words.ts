@@ -102,7 +102,7 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
         `Job ${jobId} is held with its whole pack.`,
         warnings(job),
         safeUntil(step.proof, job),
-        'Any retry of fewer jobs can apply them twice. Once the API works again, send the same pack:',
+        'Any other retry can apply its jobs twice. Once the API works again, send the same pack:',
         act,
       );
     default:
@@ -260,7 +260,7 @@ function newItem({ key, keyOwner, isFifo }: JobFacts, item: string, isOne = true
   const value = isFifo ? ' with the current value (it arrives after the later jobs of its FIFO lane)' : '';
   const submit = `submit ${item}${value} under a new key`;
   if (keyOwner === null) return `${submit}, ${testNewBatch}.`;
-  const which = isOne ? ', and give that item' : '. Keep the order of such items, and give each its old key, as in';
+  const which = isOne ? ' with' : '. Keep the order of such items, and give each its old key, as in';
   return `${submit}${which} "replaces":${JSON.stringify(key)}`;
 }
 

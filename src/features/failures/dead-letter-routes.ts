@@ -104,6 +104,7 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: RetryDependenc
         strict: deps.strict,
         freshKey: request.body.fresh_key,
         lookOnly: request.body.look_only,
+        isProven: request.body.filter?.safe_to_retry,
       });
       const done = await act(deps, request, 'retry', action);
       return { redriven: done.changed, ...showCounts(done) };

@@ -32,7 +32,7 @@ const filterSchema = z.strictObject({
     .literal(true)
     .optional()
     .describe(
-      'Only jobs whose retry under the same key is proven to apply no call twice. It skips a job behind another dead letter of its ordering key, or behind an unsafe one of its FIFO lane',
+      'Only jobs whose retry under the same key is proven to apply no call twice. It skips a job behind another dead letter of its ordering key, or behind an unsafe one of its FIFO lane. It takes a held pack only together with `pack_id`',
     ),
 });
 

@@ -23,6 +23,7 @@ interface RetryOptions {
   readonly strict?: boolean | undefined;
   readonly freshKey?: boolean;
   readonly lookOnly?: boolean | undefined;
+  readonly isProven?: boolean | undefined;
   /** Skips the held jobs of a sealed pack unless it retries them all, because they would go under a new key. */
   readonly keepsPacks?: boolean;
 }
@@ -77,11 +78,11 @@ function namesDoubts({ jobIds, packId, states, inDoubt }: JobFilter): boolean {
 }
 
 function retryEach(
-  { database, tenant, filter, freshKey = false, lookOnly, dryRun }: Retry,
+  { database, tenant, filter, freshKey = false, lookOnly, isProven, dryRun }: Retry,
   jobIds: readonly string[],
 ): Promise<RetryOutcome[]> {
   const request = { tenant, jobIds, from: retryableIn(filter), freshKey, lookOnly, dismissed: false, dryRun };
-  return retryJobs(database, { ...request, skipsRepeated: filter.jobIds == null });
+  return retryJobs(database, { ...request, isProven, skipsRepeated: filter.jobIds == null });
 }
 
 /** Picks the jobs whose unsafe call the retry could repeat. A job that it skips anyway is none of them. */

@@ -62,6 +62,8 @@ export interface RetryRequest {
   readonly freshKey: boolean;
   /** Sends a call only after a lookup has proven that its record is absent. */
   readonly lookOnly?: boolean | undefined;
+  /** The retry is proven safe, so it is no decision to risk a double. A held pack then goes again as it was, or is held again. */
+  readonly isProven?: boolean | undefined;
   /** A stored error allows the fresh key despite an unknown outcome, because a person has decided about this one job. */
   readonly escapesStoredError?: boolean;
   /** Whether jobs that a person has dismissed are sent again too. */
@@ -86,7 +88,7 @@ export async function retryJobs(database: Database, request: RetryRequest): Prom
     // An erased job is dismissed. This reads after the lock, for which an erasure may have made the retry wait.
     const erased = request.dismissed ? await findErased(client, request.jobIds) : [];
     const repeated = await findRepeated(client, request.skipsRepeated ? jobs : []);
-    const { freshKey, lookOnly = false } = request;
+    const { freshKey, lookOnly = false, isProven = false } = request;
     const searchable = await findSearchable(client, lookOnly ? jobs.map(({ id }) => id) : []);
     const clear = jobs.filter(({ id, reason, isUnknown, hasStoredError, replacedBy }) => {
       const needsOwnKey =
@@ -105,7 +107,8 @@ export async function retryJobs(database: Database, request: RetryRequest): Prom
     else if (lanes.size > 0) {
       const lost = Object.fromEntries(await findLostOperations(client, [...lanes.keys()]));
       if (Object.keys(lost).length > 0) await client.query(`select ${fn}.adopt_operations($1)`, [JSON.stringify(lost)]);
-      await client.query(moveText, [[...lanes.keys()], [...lanes.values()], freshKey, lookOnly], 'retry-jobs');
+      const values = [[...lanes.keys()], [...lanes.values()], freshKey, lookOnly, isProven];
+      await client.query(moveText, values, 'retry-jobs');
       if (isOrdered) await client.query(`select ${fn}.return_to_order($1::uuid[])`, [[...lanes.keys()]]);
     }
     for (const { id, state } of clear) if (lanes.has(id)) outcomes.set(id, { kind: 'retried', from: state });
@@ -256,6 +259,7 @@ function fingerprintOf(row: typeof jobsTable.$inferSelect): { readonly print: st
  * `is_noted`: such a job keeps its `outcome_unknown` as it was, because one search can end the doubt about a 503.
  * `is_unknown` is about the key that the job goes on with, so a fresh key ($3) has no such call.
  * `look_only` ($4) also takes a job out of its sealed pack, and removes the marks of an earlier retry.
+ * `repeats_pack`: a proven retry ($5) of a held pack needs no lookup, and leaves no mark of a decision.
  */
 const moveText = `
   with clock as materialized (select ${fn}.at_us(${fn}.clock_us()) as now),
@@ -269,18 +273,20 @@ const moveText = `
   gone as materialized (
     select x.job_id, x.lane_id, x.epoch, x.calls, x.first_sent_at, known.polls, known.inherited_at, lookup.sent_at,
            plan.is_unknown, plan.resumes, x.was_held or not (plan.is_unknown or plan.resumes) as renewed,
-           x.was_held or not (plan.keeps_key_age or plan.resumes) as restarts_key_age,
+           not known.repeats_pack and (x.was_held or not (plan.keeps_key_age or plan.resumes)) as restarts_key_age,
            x.outcome_unknown and not $3 or plan.is_unknown and not plan.resumes as is_noted
       from (select * from ended union all select * from held) x
      cross join lateral (
        select j as job, ${fn}.own_doubt(j.id, x.outcome_unknown) as doubt, ${fn}.inherited_doubt_at(j.id) as inherited_at,
               ${fn}.retry_polls(j, x.reason) as polls,
+              $5 and not $4 and x.was_held and j.sealed_pack is not null as repeats_pack,
               j.asks_first and x.first_sent_at is not null as was_asking
          from sluice.jobs j where j.id = x.job_id offset 0) known
       left join lateral (
        select s.sent_at
          from (select coalesce(x.first_sent_at, ${fn}.last_doubt_at(x.job_id), known.inherited_at) as sent_at
-                where not known.polls and (known.was_asking or known.doubt is not null or known.inherited_at is not null)
+                where not known.polls and not known.repeats_pack
+                  and (known.was_asking or known.doubt is not null or known.inherited_at is not null)
                offset 0) s
         where $4 or ${fn}.may_look_up(known.job, s.sent_at)) lookup on true
      cross join lateral (

@@ -3,7 +3,7 @@
  * It remembers what it has learned of each ordering key and FIFO lane, so that no page reads the earlier pages again.
  */
 import { fn } from '../../db/functions.ts';
-import { holdsAlone } from '../../engine/decisions/outcome/repeat-proof.ts';
+import { holdsAlone, type Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { findLastDoubts, proveRepeats } from '../../engine/io/jobs/repeats.ts';
 import { type ActionResult, idsOf } from '../actions/act-on-jobs.ts';
 import type { SelectedJob } from '../jobs/lists.ts';
@@ -91,9 +91,14 @@ export class SafeRetries {
   /** Returns the jobs without a proof. */
   async #blockUnproven(ids: readonly string[]): Promise<string[]> {
     const proofs = await proveRepeats(this.#selection.database, ids);
-    const unproven = ids.filter((id) => !holdsAlone(proofs.get(id)));
+    const unproven = ids.filter((id) => !this.#holds(proofs.get(id)));
     await this.#block(unproven);
     return unproven;
+  }
+
+  /** If the request leaves out a job of its pack, the claim holds the others again (`isProven` in retry-jobs.ts). */
+  #holds(proof: Proof | undefined): boolean {
+    return holdsAlone(proof) || (proof?.is === 'same_pack' && proof.packId === this.#selection.filter.packId);
   }
 
   async #block(ids: readonly string[]): Promise<void> {

@@ -16,7 +16,7 @@ export type Proof =
   /** Its method, `supersede` or the definition says that a second call does no harm. */
   | { readonly is: 'repeatable' }
   | { readonly is: 'same_key'; readonly untilMs: number }
-  /** This holds only for one retry of all jobs of the pack, while `fn.is_pack_held_whole`. */
+  /** This holds only for a retry with its `pack_id` and `safe_to_retry`, which helps while `fn.is_pack_held_whole`. */
   | { readonly is: 'same_pack'; readonly untilMs: number; readonly packId: string };
 
 /** A job, and its calls that may have taken effect. */

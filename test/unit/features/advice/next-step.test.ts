@@ -51,7 +51,7 @@ const cases: [name: string, facts: Partial<JobFacts>, jobs: number, step: string
   ['unsafe, with a lookup', { ...unsafe, isSearchable: true }, 30, 'look_only', /"J"\},"look_only":true\}$/],
   ['young keys, with a lookup', { ...doubt, isSearchable: true }, 1, 'retry', /retry$/],
   ['omitted 2xx', { ...refused, status: 201, proof: null, succeedsIfJudged: 'once_listed' }, 3, 'judge', /B\/judge$/],
-  ['stored error', { hasStoredError: true }, 3, 'fresh_key', /"in_doubt":false\},"fresh_key":true\}$/],
+  ['stored error', { hasStoredError: true }, 3, 'fresh_key', /"in_doubt":false\},"fresh_key":true\} The redrive needs/],
   ['same error again', again, 1, 'fresh_key', /retry \{"fresh_key":true\}$/],
   ['again in doubt', { ...again, ...doubt }, 1, 'search', /If not: .*"fresh_key"/],
   ['again, unknown', { ...again, ...doubt, hasUnknownOutcome: true }, 1, 'search', /If not: submit/],

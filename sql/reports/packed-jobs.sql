@@ -29,8 +29,9 @@ declare
   job sluice.jobs := (select j from sluice.jobs j where j.id = p_job);
   pack sluice.packs := (select p from sluice.packs p where p.id = job.sealed_pack);
   v_entries jsonb := fn.upstream_of_job(p_job) -> 'packs';
+  last_call_at timestamptz := (select max(a.started_at) from sluice.attempts a where a.job_id = p_job);
 begin
-  if job.retried_at > (select max(a.started_at) from sluice.attempts a where a.job_id = p_job) then return false; end if;
+  if job.retried_at > last_call_at then return false; end if;
   return (fn.hash_of_entry(fn.pack_entry_of(job, v_entries)) = pack.entry_hash) is true and not exists (
     select from unnest(pack.job_ids) m (id)
      where (select j.sealed_pack from sluice.jobs j where j.id = m.id) is distinct from pack.id

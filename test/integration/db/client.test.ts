@@ -109,6 +109,7 @@ t.test('behind a pooler, nothing depends on the session', async (t) => {
 t.test('an unknown database that may be a part of the password stays out of the error', async (t) => {
   const url = Object.assign(new URL(await testServer()), { pathname: '/sesame@db/jobs' });
   const error = await new Client({ connectionString: url.href }).connect().catch((error) => error);
-  t.match(error, { message: /%40/, code: '3D000' });
+  t.match(error.message, /%40/);
+  t.equal(error.code, '3D000');
   t.notMatch(error.stack, /sesame/);
 });

@@ -20,12 +20,12 @@ for (const rest of ['/sesame@db', '/sesame@db:5432/jobs', ',sesame/x@db/jobs', '
   t.test(`a host that may be a part of the password stays out of the error: ${rest}`, async (t) => {
     for (const error of await connectErrors(t, `postgresql://me:a@open${rest}`)) {
       t.notMatch(inspect(error, { depth: 9 }).replace(/^\s+at .*$/gm, ''), /open|sesame/);
-      t.match(error.message, '%40');
+      t.match(error.message, /%40/);
       t.equal(meaningOf(error), 'passing', 'the host may be right, and appear later');
     }
   });
 }
 
 t.test('any other unknown host is named', async (t) => {
-  for (const error of await connectErrors(t, 'postgresql://me:a%40b@misspelt/jobs')) t.match(error.message, 'misspelt');
+  for (const error of await connectErrors(t, 'postgresql://me:a%40b@misspelt/jobs')) t.match(error.message, /misspelt/);
 });

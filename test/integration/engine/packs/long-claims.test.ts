@@ -14,7 +14,7 @@ for (const [kind, failure] of [
     await store.add(...Array.from({ length: 100 }, (_, at) => element(`record-${at}`)));
     await store.work(failure);
     await store.later();
-    const reads = await readsOver(store, 0, async () => t.match(await store.claim(), [{ job: { step: 'pack' } }]));
+    const reads = await readsOver(store, 0, async () => t.equal((await store.claim())[0]!.job.pack?.riders.length, 99));
     t.ok(reads.attempts < 220, `${reads.attempts} rows of attempts`);
   });
 }
@@ -26,7 +26,10 @@ t.test('a long claim ends after one sealed pack', async (t) => {
   await store.later();
   await store.database.query(`create or replace function ${fn}.is_long_claim() returns boolean return true`);
   const { jobs, more } = await claimJobs(store.database, { workerId: store.workerId, slots: 20 });
-  t.match(jobs, { length: 1, 0: { pack: { isSealed: true, riders: { length: 1 } } } });
+  t.strictSame(
+    jobs.map(({ pack }) => [pack?.isSealed, pack?.riders.length]),
+    [[true, 1]],
+  );
   t.equal(more, true);
 });
 

@@ -72,9 +72,14 @@ for (const { concurrency, refusalMs } of [
   const title = `jobs that always get a 401 after ${refusalMs} ms cause at most two more token requests (slots: ${concurrency})`;
   t.test(title, async (t) => {
     const count = concurrency === 1 ? 100 : 300;
+    // Two bad tries in a row rightly stop the lane. Tries skip the jobs that the worker is still returning, so the jobs 45 and 35 can
+    // follow each other. The order of arrival therefore decides which jobs are bad.
+    const arrivals = new Map<number, number>();
     const { stage, issued } = await setup(t, {
       async reply({ job }) {
-        if (job % 10 !== 5 || job >= count) return {};
+        const nth = arrivals.get(job) ?? arrivals.size;
+        arrivals.set(job, nth);
+        if (nth % 10 !== 5 || nth >= count) return {};
         await clock.sleep(refusalMs);
         return { status: 401 };
       },

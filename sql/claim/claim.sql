@@ -85,7 +85,8 @@ create function fn.about_claim(c fn.claim_state, p_began_ms float8, p_next_us bi
 $$;
 
 -- The state of a claim that has taken nothing. Its size is null if the worker has lost its lease.
-create function fn.new_claim(p_request jsonb, p_now timestamptz) returns fn.claim_state language plpgsql stable as $$
+-- It is volatile, so that it reads the lease anew if it has waited for the lock of a takeover.
+create function fn.new_claim(p_request jsonb, p_now timestamptz) returns fn.claim_state language plpgsql as $$
 declare
   -- For one claim. The gateway bounds the calls that are open, so every ticket may start.
   k_max_tickets constant int := 2048;

@@ -53,3 +53,19 @@ t.test('when a newer version takes over the database, a worker claims nothing mo
     message: new RegExp(`needs version 99.0.0 or later, and this is version ${version}`),
   });
 });
+
+t.test('a claim that has waited for the takeover sees that its lease is gone', async (t) => {
+  const store = await useClaims(t);
+  await store.putUpstream('api', {});
+  await store.addJobs({ count: 1 });
+  const waiting = `select from pg_locks where relation = 'sluice.workers'::regclass and not granted`;
+  const { claim } = await inTransaction(store.database, async (client) => {
+    await client.query('lock table sluice.workers');
+    await client.query('delete from sluice.workers');
+    const claim = store.claim(1);
+    await eventually('the claim waits', async () => (await client.query(waiting)).length > 0);
+    return { claim };
+  });
+  const { leaseLost, jobs } = await claim;
+  t.strictSame({ leaseLost, jobs: jobs.length }, { leaseLost: true, jobs: 0 });
+});

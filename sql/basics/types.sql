@@ -365,6 +365,7 @@ create type fn.outcome as (
   counts_as_sent boolean, -- its Effect (src/engine/decisions/outcome/effect.ts) is not `none`
   unknown boolean,        -- the effect of the call is unknown
   unused boolean,         -- the call surely never left, so its permit goes back
+  missed boolean,         -- that is because its permit ran out
   verdict text,           -- the result of a lookup
   is_uncounted boolean,   -- that lookup brings the job no nearer to a hold
   has_answer boolean,     -- the response is to be stored
@@ -395,6 +396,8 @@ create type fn.ended as (
   charges text,           -- what it has charged to which windows (book.sql); null: nothing
   costs jsonb,            -- what the call has cost, by rate limit, if the response says it
   unused boolean,         -- the call surely never left
+  missed boolean,         -- that is because its permit ran out
+  booked_for timestamptz,
   sent_at timestamptz, ended_at timestamptz,  -- not before the real times, unless `sent_at` is `admitted_at`
   status int,
   is_throttled boolean,   -- by the API itself (fn.is_api_throttle)

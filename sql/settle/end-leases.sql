@@ -15,7 +15,7 @@ begin
               o.outcome, o.verdict, o.next, o.state, o.reason, o.evidence, o.status, o.delay_ms, o.charged, o.costs,
               o.unused, o.retry_after_ms, o.capped, o.truncated, o.sha256, o.error, o.code, o.excerpt, o.message,
               o.rule, o.content_type, o.headers, o.missing, o.suspect, o.seals, o.pack_cap, o.pack_list,
-              o.has_answer, o.asks_first, o.longest_ms, fn.next_state_after(r, o) as goes_to,
+              o.has_answer, o.asks_first, o.longest_ms, o.missed, fn.next_state_after(r, o) as goes_to,
               case when o.time_left_ms is not null then fn.latest_repeat(r, o, p_now) end as latest_repeat,
               r.calls + (o.outcome is not null)::int as calls, r.throttles + (o.charged = 'throttle')::int as throttles,
               r.attempts_used + (o.charged = 'attempt')::int as attempts_used,
@@ -48,8 +48,9 @@ begin
       sent_at => j.sent_at, ended_at => j.ended_at, status => j.status, pack_id => j.pack_id, seals => j.seals,
       pack_cap => j.pack_cap, latest_at => j.latest_repeat, is_cancelled => j.is_cancelled and j.goes_to <> 'held',
       patient_at => p_now + j.longest_ms * interval '1 millisecond', is_excused => j.is_excused,
-      is_throttled => fn.is_api_throttle(j.outcome, j.code, j.verdict, j.status),
-      failed_for => case when j.state = 'succeeded' then p_now - j.failing_since end)), '{}') as ended,
+      is_throttled => fn.is_api_throttle(j.outcome, j.code, j.verdict, j.status), missed => j.missed,
+      booked_for => j.booked_for, failed_for => case when j.state = 'succeeded' then p_now - j.failing_since end
+    )), '{}') as ended,
     bool_or(j.verdict is not null or j.asks_first is not null) as has_questions,
     fn.end_jobs(array_agg(fn.new_done_job(
       job_id => j.job_id, state => j.state, reason => j.reason, evidence => j.evidence, epoch => j.epoch,

@@ -62,12 +62,13 @@ export class Outcomes {
     const { calls, closures, meter, settler, journal, logger } = this.#parts;
     const { job, permit } = call;
     const noted = this.#responses.note(call.target, permit.checkTimes(outcome));
-    const row = job.token === undefined ? noted : { ...noted, tokenVersion: job.token.version };
-    if (row.permitUnused && row.asksFirst === undefined && job.permitMs !== null && !permit.isWithdrawn) {
-      // A prefetched job has only waited too long for its slot.
-      if (!job.prefetched) meter.expired();
+    let row = job.token === undefined ? noted : { ...noted, tokenVersion: job.token.version };
+    if (row.permitUnused && permit.check?.isInTime === false) {
       journal.permitsExpired(1);
+      // A prefetched job has only waited too long for its slot.
+      if (!job.prefetched) row = asMissed(row);
     }
+    if (row.missedPermit) meter.expired();
     journal.callEnded(job, row);
     if (job.counted) this.#awaited.add(row);
     // The database gives out more jobs of an upstream until it has the outcome that stops them.
@@ -176,4 +177,8 @@ export class Outcomes {
       'attempt',
     );
   }
+}
+
+function asMissed(row: SettleRow): SettleRow {
+  return { ...row, missedPermit: true, ...(row.jobRows && { jobRows: row.jobRows.map(asMissed) }) };
 }

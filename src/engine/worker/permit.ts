@@ -30,6 +30,8 @@ type Terms = Pick<ClaimedJob, 'permitMs' | 'startsAtMs' | 'writeGapMs' | 'token'
 export class Permit {
   /** The call must not leave before this time of the monotonic clock. */
   readonly startsAtMs: number;
+  /** The result of `maySend`, with the permit that the call needed. undefined: it was not checked, or was withdrawn. */
+  check: { readonly isInTime: boolean; readonly neededMs: number } | undefined;
   readonly #terms: Terms;
   readonly #admission: Admission;
   readonly #target: string;
@@ -106,7 +108,9 @@ export class Permit {
     const { clock, lastWrites } = this.#admission;
     const nowMs = clock.monotonicMs();
     if (nowMs < this.#gapEndsAtMs) this.recall();
-    if (!this.#isValidAt(nowMs)) return false;
+    if (this.isWithdrawn) return false;
+    this.check = { isInTime: this.#isValidAt(nowMs), neededMs: nowMs - this.claimedAtMs - this.bookedWaitMs };
+    if (!this.check.isInTime) return false;
     if (this.#terms.writeGapMs !== null) {
       lastWrites.note(this.#target, nowMs);
       // The write follows in this tick, but the process can lose its processor before it.
@@ -123,7 +127,7 @@ export class Permit {
   #isValidAt(nowMs: number): boolean {
     const { clock, databaseTime, heartbeat, startedAtMs, startedWallMs } = this.#admission;
     const { permitMs, token } = this.#terms;
-    if (this.isWithdrawn || !heartbeat.hasLeaseSince(startedAtMs) || nowMs < this.startsAtMs) return false;
+    if (!heartbeat.hasLeaseSince(startedAtMs) || nowMs < this.startsAtMs) return false;
     if (token?.usableUntilMs != null && nowMs >= databaseTime.earliestMs(token.usableUntilMs)) return false;
     // The longer time counts: the monotonic clock stops while a machine is suspended, and the wall clock can be set back.
     return permitMs === null || Math.max(nowMs - startedAtMs, clock.wallMs() - startedWallMs) < permitMs;

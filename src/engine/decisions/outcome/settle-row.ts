@@ -79,6 +79,8 @@ interface EndedLease extends Settlement {
   readonly isOfRun?: boolean;
   /** The call surely never left, so the permit goes back to its windows. */
   readonly permitUnused: boolean;
+  /** Its permit ran out, although it was not recalled and had its slot at once. */
+  readonly missedPermit?: true;
   /** What the call has cost, by rate limit. null: the response does not say it. */
   readonly costs: Costs | null;
   /** The quota that the response reports, or null. */

@@ -210,6 +210,7 @@ create type fn.visit as (
   member fn.member, flow fn.flow, gate fn.gate,
   windows fn.locked_window[],  -- as they were before the visit
   wanted_permit_ms float8,   -- the permit that the worker needs
+  longer_permits jsonb,   -- as in fn.claim_state
   now_us bigint,
   has_several_lanes boolean,
   front_time float8,      -- the virtual time of its first lane
@@ -264,7 +265,7 @@ create type fn.allowance as (
   bookings int,           -- how many of the jobs have a slot, and so may start later
   lanes int,              -- how many lanes share these jobs
   lead float8,            -- how far the next lane is ahead; null: there is none
-  packing fn.packing, takes_riders boolean,
+  packing fn.packing, takes_riders boolean, pack_bytes bigint,
   tickets uuid[]          -- in a lane of tickets: those that this claim may take; null: it is a lane of jobs
 );
 
@@ -313,6 +314,7 @@ create type fn.claim_state as (
   worker_id uuid,
   claim_id uuid,          -- identifies the prefetched jobs until the worker starts them
   permit_ms float8,       -- how long the worker needs from the claim to the start of a call
+  longer_permits jsonb,   -- LongerPermits (src/engine/io/claim/claim-jobs.ts); null: no permit was missed
   beat fn.beat,
   size int,               -- all slots of the worker
   upstream_slots int,     -- the most slots of one upstream
@@ -326,6 +328,7 @@ create type fn.claim_state as (
   lane_loads jsonb, slow jsonb, -- `lanes` and `slow` of Shares (src/engine/io/claim/claim-jobs.ts)
   full_targets text[],    -- targets that have filled their memory for responses (slow-lanes.sql); null: none
   bytes bigint,           -- memory for request bodies; the first job may be larger
+  pack_bytes bigint,      -- a larger pack would miss its permit; null: none is known to
   takes_riders boolean,   -- false: each pack has only one job, unless it is sealed
   memory jsonb,           -- what the worker keeps between its claims: its buckets, its slots' times, its recent checks
   first_due sluice.lane_groups,  -- as the claim has read it, without a lock

@@ -95,6 +95,7 @@ begin
   v_claim.worker_id := p_request ->> 'workerId';
   v_claim.claim_id := p_request ->> 'claimId';
   v_claim.permit_ms := p_request ->> 'permitMs';
+  v_claim.longer_permits := p_request -> 'longerPermits';
   v_claim.beat.length_us := (p_request #>> '{beat,lengthMs}')::float8 * 1000;
   v_claim.beat.lead_us := (p_request #>> '{beat,leadMs}')::float8 * 1000;
   v_claim.free := p_request ->> 'slots';
@@ -109,6 +110,7 @@ begin
     v_claim.full_targets := array(select jsonb_array_elements_text(p_request -> 'fullTargets'));
   end if;
   v_claim.bytes := p_request ->> 'bytes';
+  v_claim.pack_bytes := p_request ->> 'packBytes';
   v_claim.takes_riders := coalesce((p_request ->> 'takesRiders')::boolean, true);
   v_claim.memory := p_request -> 'memory';
   -- A claim that reads many more lanes can outlast its own permits.

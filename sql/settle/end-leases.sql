@@ -47,10 +47,9 @@ begin
       tracked => j.counted, cost => j.cost, charges => j.charges, costs => j.costs, unused => j.unused,
       sent_at => j.sent_at, ended_at => j.ended_at, status => j.status, pack_id => j.pack_id, seals => j.seals,
       pack_cap => j.pack_cap, latest_at => j.latest_repeat, is_cancelled => j.is_cancelled and j.goes_to <> 'held',
-      patient_at => p_now + j.longest_ms * interval '1 millisecond', is_excused => j.is_excused,
-      is_throttled => fn.is_api_throttle(j.outcome, j.code, j.verdict, j.status), missed => j.missed,
-      booked_for => j.booked_for, failed_for => case when j.state = 'succeeded' then p_now - j.failing_since end
-    )), '{}') as ended,
+      patient_at => p_now + j.longest_ms * interval '1 millisecond', is_excused => j.is_excused, missed => j.missed,
+      is_throttled => fn.is_api_throttle(j.outcome, j.code, j.verdict, j.status), booked_for => j.booked_for,
+      failed_for => case when j.state = 'succeeded' then p_now - j.failing_since end)), '{}') as ended,
     bool_or(j.verdict is not null or j.asks_first is not null) as has_questions,
     fn.end_jobs(array_agg(fn.new_done_job(
       job_id => j.job_id, state => j.state, reason => j.reason, evidence => j.evidence, epoch => j.epoch,

@@ -68,6 +68,7 @@ begin
   needs_claim := fn.check_new_orders(v_now);
   if summary.has_repeats or summary.has_recovered then perform fn.book_repeats(ended, v_now); end if;
   if summary.has_recovered then needs_claim := fn.release_repeats(ended, v_now) or needs_claim; end if;
+  if summary.has_missed then perform fn.give_back_starts(ended); end if;
   ids := to_json(settled);
 end $$;
 
@@ -140,7 +141,8 @@ end $$;
 -- need none of this, which their outcomes show without a query.
 -- `has_recovered`: a job has succeeded after a failure. `has_repeats`: a failed job needs the budget for repeats.
 create function fn.settle_side_effects(
-  p_ended fn.ended[], p_now timestamptz, out jobs uuid[], out has_recovered boolean, out has_repeats boolean
+  p_ended fn.ended[], p_now timestamptz, out jobs uuid[], out has_recovered boolean, out has_repeats boolean,
+  out has_missed boolean
 ) language plpgsql as $$
 declare
   returned bigint[];  -- lanes with a job that waits again
@@ -156,8 +158,10 @@ begin
          array_agg(distinct x.lane_id) filter (where x.tracked),
          array_agg(distinct x.lane_id) filter (where x.charges is not null and (x.unused or x.costs is not null)),
          count(x.charges) > 0, bool_or(x.pack_id is not null and (x.unused or x.seals is not null or x.pack_cap > 0)),
-         bool_or(x.is_throttled), coalesce(array_agg(x.job_id), '{}'), count(x.failed_for) > 0, count(x.latest_at) > 0
-    into returned, tracked, corrected, has_charges, has_packs, has_throttles, jobs, has_recovered, has_repeats
+         bool_or(x.is_throttled), coalesce(array_agg(x.job_id), '{}'), count(x.failed_for) > 0, count(x.latest_at) > 0,
+         bool_or(x.missed)
+    into returned, tracked, corrected, has_charges, has_packs, has_throttles, jobs, has_recovered, has_repeats,
+         has_missed
     from unnest(p_ended) x;
   if has_charges and has_throttles then
     select array_agg(x.job_id), corrected || array_agg(distinct x.lane_id) into refunded, corrected

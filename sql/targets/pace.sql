@@ -98,6 +98,25 @@ begin
   end loop;
 end $$;
 
+-- A call that has missed its permit gives its start back, unless something has moved the pace since. So its job need
+-- not wait a whole gap. A locked row is skipped, because it is being moved. The new version keeps a settle that has
+-- read the old start from writing it back.
+create function fn.give_back_starts(p_ended fn.ended[]) returns void language plpgsql as $$
+declare
+  k_rounding constant interval := '1 millisecond';  -- of a start that has passed through the controller
+begin
+  update sluice.targets paced
+     set last_start_at = paced.last_start_at - interval '1 second' / paced.per_second, version = txid_current()
+   where paced.ctid = any (array(
+     select t.ctid from unnest(p_ended) e
+       join sluice.lanes l on l.id = any (array[e.lane_id])
+       join sluice.lane_groups g on g.id = any (array[e.group_id])
+       join sluice.targets t
+         on t.name = g.upstream and t.partition_key in ('', fn.partition_scope(l.partition_key)) and t.kind = 'upstream'
+      where e.missed and e.rides is null and t.last_start_at between e.booked_for and e.booked_for + k_rounding
+        for update of t skip locked));
+end $$;
+
 -- The row of a target with its pace under today's definitions. `per_second` is null if its calls are not spaced.
 create function fn.pace_of(p_member fn.member, p_scope text, p_now timestamptz) returns sluice.targets
 language plpgsql stable as $$

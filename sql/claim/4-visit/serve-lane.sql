@@ -10,6 +10,11 @@ declare
   judged fn.judged_lane := fn.new_judged_lane(gate => p_visit.gate, windows => '{}', now_us => p_visit.now_us);
   taken fn.lane_result;
 begin
+  if p_visit.longer_permits is not null then
+    p_visit := fn.with_longer_permit(p_visit, p_lane);
+    p_shared := fn.with_permit(p_shared, (p_visit.gate).permit_ms);
+    judged.gate := p_visit.gate;
+  end if;
   for nth in 1 .. cardinality(p_shared) loop
     continue when p_shared[nth].waiters is null;
     p_shared[nth] := fn.keep_room(p_shared[nth], p_visit.flow, p_lane, fn.lane_time_unit(p_shared), p_visit.now_us);
@@ -47,6 +52,19 @@ begin
     perform fn.close_judged_lane(p_visit, p_lane, judged, taken);
   end if;
   return taken;
+end $$;
+
+-- The visit for one lane, with the permit that the worker asks for after a miss of this lane or its group.
+create function fn.with_longer_permit(v fn.visit, l sluice.lanes) returns fn.visit language plpgsql as $$
+declare
+  wanted_ms float8 := greatest(
+    (v.longer_permits -> 'groups' -> l.group_id::text)::float8, (v.longer_permits -> 'lanes' -> l.id::text)::float8);
+begin
+  if wanted_ms > v.wanted_permit_ms then
+    v.wanted_permit_ms := wanted_ms;
+    v.gate.permit_ms := (fn.judge_windows(v.windows, v.now_us, wanted_ms)).permit_ms;
+  end if;
+  return v;
 end $$;
 
 create function fn.nothing_taken(p_windows fn.locked_window[]) returns fn.lane_result language sql immutable as $$

@@ -42,6 +42,7 @@ begin
     allowance.packing := p_member.packing;
   end if;
   allowance.takes_riders := p_claim.takes_riders;
+  allowance.pack_bytes := p_claim.pack_bytes;
 
   for nth in 1 .. cardinality(lanes) loop
     lane := lanes[nth];
@@ -108,7 +109,7 @@ begin
   gate.tracks_in_flight := gate.tracks_in_flight or p_member.tracks_in_flight;
   return fn.new_visit(
     member => p_member, flow => p_flow, gate => gate, windows => p_windows, wanted_permit_ms => p_claim.permit_ms,
-    now_us => p_now_us);
+    longer_permits => p_claim.longer_permits, now_us => p_now_us);
 end $$;
 
 create function fn.nothing_served(v fn.visit, s fn.slot_shares) returns fn.flow_result language sql immutable as $$

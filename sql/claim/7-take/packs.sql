@@ -34,7 +34,7 @@ begin
   pack.riders := '{}';
   if p_allowance.takes_riders and (p_gate.choice).payload = 'jobs' then
     pack := fn.with_riders(
-      pack, leader, v_element, p_gate, p_allowance.packing, p_room.windows,
+      pack, leader, v_element, p_gate, p_allowance, p_room.windows,
       fn.room_for_pack(p_room, p_taken, p_booking.start_us), fn.at_us(coalesce(p_booking.start_us, p_now_us)));
   end if;
   if pack.riders <> '{}' then
@@ -73,7 +73,7 @@ $$;
 -- costs. The jobs of a split pack stay among themselves, so that they make no other job's pack smaller.
 -- p_room: the most that the call may cost in each window.
 create function fn.with_riders(
-  p_pack fn.pack, leader sluice.jobs, p_element fn.pack_element, p_gate fn.gate, p_packing fn.packing,
+  p_pack fn.pack, leader sluice.jobs, p_element fn.pack_element, p_gate fn.gate, p_allowance fn.allowance,
   p_windows fn.locked_window[], p_room bigint[], p_start timestamptz
 ) returns fn.pack language plpgsql as $$
 declare
@@ -109,11 +109,12 @@ begin
            is not distinct from (leader.method, leader.path, leader.timeout_ms, leader.supersede,
                                  leader.payload_version, leader.pack_cap, leader.headers::jsonb)
        and j.sealed_pack is null and not j.body_is_text and not fn.is_callback(j.key_source, j.idempotency_key)
-       and not j.asks_first and not fn.must_go_alone(r, p_packing)
+       and not j.asks_first and not fn.must_go_alone(r, p_allowance.packing)
      order by r.rank, r.seq
        for update of r skip locked
   loop
     exit when read_bytes > max_bytes + k_spare_bytes or read_bytes > 0 and clock_timestamp() > v_ends;
+    exit when p_pack.bytes + octet_length(rider.body) > p_allowance.pack_bytes;
     read_bytes := read_bytes + coalesce(octet_length(rider.body), 0);
     element := fn.pack_element_of(rider.body, v_items, v_key);
     -- The bodies must be equal outside their arrays, and a key may occur only once in a pack.

@@ -197,6 +197,6 @@ export function leaseOf({ jobId, epoch }: Lease): string {
   return `${jobId}/${epoch}`;
 }
 
-function bytesOf({ job: { body, pack } }: ClaimedCall): number {
+export function bytesOf({ job: { body, pack } }: ClaimedCall): number {
   return (body?.length ?? 0) + (pack?.riders.reduce((sum, rider) => sum + rider.body!.length, 0) ?? 0);
 }

@@ -1,6 +1,7 @@
 /**
- * Opens connections shortly before a full rate window has room again, so that a handshake costs no quota. It watches the
- * routes of recent calls. Only while one of them needs slow handshakes does it ask the database how many calls come next.
+ * Opens connections shortly before a full rate window has room again or a pace has its next start, so that a handshake costs
+ * no quota and delays no call. It watches the routes of recent calls. Only while one of them needs slow handshakes does it ask
+ * the database which calls come next.
  * A wrong forecast costs connections, and has no effect on any job.
  */
 import type { Database } from '../../db/database.ts';
@@ -17,7 +18,7 @@ const stepMs = 50;
 const earlyMs = 3 * stepMs;
 /** The longest pause, because a settle or a change of a limit can open a window earlier than forecast. */
 const maxPauseMs = 250;
-/** If calls are further apart, a handshake takes about a hundredth of the period or less. */
+/** If calls without a pace are further apart, a handshake takes about a hundredth of the period or less. */
 const forgetMs = 30_000;
 /** Bounds the work of one forecast. Further sources connect after their permit. */
 const maxSources = 256;
@@ -32,35 +33,29 @@ export interface ConnectAheadOptions {
 
 interface Watched extends Omit<CallSource, 'aheadMs'> {
   readonly spares: SpareConnections;
-  readonly calledAtMs: number;
+  readonly untilMs: number;
 }
 
 export class ConnectAhead {
   readonly #options: ConnectAheadOptions;
   readonly #watched = new Map<number, Watched>();
   readonly #wake: WakeSignal;
-  #slowest = { handshakeMs: 0, atMs: -Infinity };
 
   constructor(options: ConnectAheadOptions) {
     this.#options = options;
     this.#wake = new WakeSignal(options.clock);
   }
 
-  /** The permit that a call needs if no connection is open at its start. 0: no route needs slow handshakes. */
-  get permitMs(): number {
-    const { handshakeMs, atMs } = this.#slowest;
-    return this.#options.clock.monotonicMs() - atMs < forgetMs ? 2 * handshakeMs : 0;
-  }
-
   /** A call uses this route. The next jobs of its group will probably use it too. */
   called(job: ClaimedJob, upstreamVersion: number | undefined, spares: SpareConnections): void {
-    if (job.permitMs === null || upstreamVersion === undefined) return;
+    if ((job.permitMs === null && job.writeGapMs === null) || upstreamVersion === undefined) return;
     const { groupId } = job;
     const key = keyOf(job);
     const laneId = key < 0 ? job.laneId : null;
     if (this.#watched.size >= maxSources && !this.#watched.has(key)) return;
     if (this.#watched.size === 0) this.#wake.set();
-    this.#watched.set(key, { groupId, laneId, upstreamVersion, spares, calledAtMs: this.#options.clock.monotonicMs() });
+    const untilMs = this.#options.clock.monotonicMs() + (job.writeGapMs ?? 0) + forgetMs;
+    this.#watched.set(key, { groupId, laneId, upstreamVersion, spares, untilMs });
   }
 
   /** Opens a connection for a booked call while it waits for its start. */
@@ -91,21 +86,20 @@ export class ConnectAhead {
     const sources: (CallSource & { readonly spares: SpareConnections })[] = [];
     for (const [key, watched] of this.#watched) {
       const { handshakeMs } = watched.spares;
-      if (askedAtMs - watched.calledAtMs > forgetMs) this.#watched.delete(key);
+      if (askedAtMs > watched.untilMs) this.#watched.delete(key);
       else if (handshakeMs !== null) sources.push({ ...watched, aheadMs: handshakeMs + earlyMs });
     }
     if (sources.length === 0) return maxPauseMs;
-    this.#slowest = { handshakeMs: Math.max(...sources.map(({ aheadMs }) => aheadMs - earlyMs)), atMs: askedAtMs };
     const takenBefore = new Map(sources.map(({ spares }) => [spares, spares.taken + spares.booked]));
     const forecasts = await forecastCalls(database, sources, freeSlots());
     if (signal.aborted) return 0;
-    const expected = new Map<SpareConnections, number>();
-    for (const [i, { spares }] of sources.entries()) {
-      expected.set(spares, (expected.get(spares) ?? 0) + forecasts[i]!.calls);
+    for (const [spares, before] of takenBefore) {
+      const own = forecasts.filter((_, nth) => sources[nth]!.spares === spares);
+      const calls = own.reduce((sum, forecast) => sum + forecast.calls, 0);
+      const pacedAtMs = own.flatMap(({ pacedInMs }) => pacedInMs.map((inMs) => askedAtMs + inMs));
+      // The forecast may include calls that were admitted since it was asked for.
+      spares.expect(calls - (spares.taken + spares.booked - before), pacedAtMs);
     }
-    // The forecast may include calls that were admitted since it was asked for.
-    for (const [spares, calls] of expected)
-      spares.expect(calls - (spares.taken + spares.booked - takenBefore.get(spares)!));
     return pauseAfter(forecasts);
   }
 }

@@ -15,14 +15,14 @@ import { type ClaimedJob, jobsOfCall } from '../model/jobs/job.ts';
 import type { AnswerMemory } from './answer-memory.ts';
 import { chooseBeat } from './beat.ts';
 import type { TimedClaim } from './claim-loop.ts';
-import { type ClaimedCall, type ClaimedCalls, leaseOf } from './claimed-calls.ts';
+import { bytesOf, type ClaimedCall, type ClaimedCalls, leaseOf } from './claimed-calls.ts';
 import type { Closures } from './closures.ts';
-import type { ConnectAhead } from './connect-ahead.ts';
 import { DatabaseTime } from './database-time.ts';
 import type { Heartbeat } from './heartbeat.ts';
 import type { JobRunner } from './job-runner.ts';
 import type { KnownUpstreams } from './known-upstreams.ts';
 import { LastWrites } from './last-writes.ts';
+import { MissedPermits } from './missed-permits.ts';
 import { type GroupLoad, nextClaim } from './next-claim.ts';
 import type { Valve } from './outcomes.ts';
 import { Permit } from './permit.ts';
@@ -56,13 +56,13 @@ export interface DispatcherParts {
   readonly tickets: Tickets;
   readonly tokens: TokenLoop;
   readonly jobRunner: JobRunner;
-  readonly connectAhead: ConnectAhead;
 }
 
 export class Dispatcher {
   readonly #parts: DispatcherParts;
   readonly #databaseTime = new DatabaseTime();
   readonly #lastWrites = new LastWrites();
+  readonly #missed = new MissedPermits();
   #claimMemory: ClaimMemory = {};
   /** The targets that the last claim left out. */
   #fullTargets: readonly string[] = [];
@@ -94,12 +94,14 @@ export class Dispatcher {
     });
     if (demand === null) return null;
     const takesJobs = demand.slots > 0 || demand.groups.length > 0;
-    const permitMs = Math.max(meter.permitMs, this.#parts.connectAhead.permitMs);
+    const { permitMs } = meter;
     return {
       workerId,
       slots: demand.slots,
       groups: demand.groups,
       permitMs,
+      longerPermits: () => this.#missed.permits,
+      timelyBytes: this.#missed.maxBytes,
       beat: chooseBeat(permitMs, !recalls?.isListening || clock.monotonicMs() < this.#shortUntilMs),
       bytes: takesJobs ? bytes : Infinity,
       takesRiders: (valve?.maxJobs ?? Infinity) === Infinity,
@@ -119,7 +121,7 @@ export class Dispatcher {
 
   /** Starts the calls of a claim without waiting for them. */
   dispatch(claim: TimedClaim): void {
-    const { calls, closures, settler, jobRunner, logger } = this.#parts;
+    const { calls, closures, settler, jobRunner, logger, clock } = this.#parts;
     this.#learnFrom(claim);
     // Where claims follow a rhythm, a write directly after one does not meet the next at the same window.
     if (claim.jobs.length >= manyRows || claim.nextIsBeat) settler.flush();
@@ -129,10 +131,14 @@ export class Dispatcher {
     for (const { job, permit } of calls) if (isClaimed(job) || job.pack?.riders.some(isClaimed)) permit.abort();
     const isClosed = closures.since(claim.startedAtMs);
     const admitted: ClaimedCall[] = [];
+    let bytes = 0;
     for (const call of this.#toCalls(claim)) {
+      bytes += bytesOf(call);
       if (this.#isClosed || isClosed(call)) settler.add(returnUnstarted(call.job));
       else admitted.push(call);
     }
+    const nowMs = clock.monotonicMs();
+    this.#missed.claimed(claim.jobs, bytes, nowMs - claim.startedAtMs, nowMs);
     if (this.#isClosed || claim.jobs.length === 0) return;
     jobRunner.markBooked(admitted);
     calls.add(admitted);
@@ -193,6 +199,12 @@ export class Dispatcher {
     if (claim.wantsToken) tokens.wake();
   }
 
+  #noteCheck(job: ClaimedJob, hasRunOut: boolean, neededMs: number): void {
+    const { clock, meter } = this.#parts;
+    if (hasRunOut) this.#missed.missed(job, neededMs, clock.monotonicMs());
+    else this.#missed.sent(job, neededMs, clock.monotonicMs(), meter.permitMs);
+  }
+
   #toCalls(claim: TimedClaim): ClaimedCall[] {
     const { clock, heartbeat, meter, leaseSeconds } = this.#parts;
     const { startedAtMs, startedWallMs } = claim;
@@ -204,7 +216,8 @@ export class Dispatcher {
     return claim.jobs.map((job) => {
       const upstream = upstreams.get(job.routedFrom ?? job.upstream);
       const target = targetOf(job, claim.partitioned);
-      const permit = new Permit(job, admission, target);
+      // The delay of a prefetched job is its wait for a slot.
+      const permit = new Permit(job, admission, target, job.prefetched ? undefined : this.#noteCheck.bind(this, job));
       return {
         job,
         lease: leaseOf(job),

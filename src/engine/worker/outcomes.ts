@@ -59,16 +59,15 @@ export class Outcomes {
 
   /** Returns the row that will be written. */
   ended(call: ClaimedCall, outcome: SettleRow): SettleRow {
-    const { calls, closures, meter, settler, journal, logger } = this.#parts;
+    const { calls, closures, settler, journal, logger } = this.#parts;
     const { job, permit } = call;
     const noted = this.#responses.note(call.target, permit.checkTimes(outcome));
     let row = job.token === undefined ? noted : { ...noted, tokenVersion: job.token.version };
-    if (row.permitUnused && permit.check?.isInTime === false) {
+    if (row.permitUnused && permit.hasRunOut) {
       journal.permitsExpired(1);
       // A prefetched job has only waited too long for its slot.
       if (!job.prefetched) row = asMissed(row);
     }
-    if (row.missedPermit) meter.expired();
     journal.callEnded(job, row);
     if (job.counted) this.#awaited.add(row);
     // The database gives out more jobs of an upstream until it has the outcome that stops them.

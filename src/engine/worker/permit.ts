@@ -27,18 +27,23 @@ export interface Admission {
 
 type Terms = Pick<ClaimedJob, 'permitMs' | 'startsAtMs' | 'writeGapMs' | 'token'>;
 
+/** Gets the result of the last check, and the permit that the call needed. */
+type OnCheck = (hasRunOut: boolean, neededMs: number) => void;
+
 export class Permit {
   /** The call must not leave before this time of the monotonic clock. */
   readonly startsAtMs: number;
-  /** The result of `maySend`, with the permit that the call needed. undefined: it was not checked, or was withdrawn. */
-  check: { readonly isInTime: boolean; readonly neededMs: number } | undefined;
+  /** The last check has failed, although the permit was not withdrawn. */
+  hasRunOut = false;
   readonly #terms: Terms;
   readonly #admission: Admission;
   readonly #target: string;
+  readonly #onCheck: OnCheck | undefined;
   #state: 'granted' | 'recalled' | 'aborted' = 'granted';
   #endWait: (() => void) | undefined;
 
-  constructor(terms: Terms, admission: Admission, target: string) {
+  constructor(terms: Terms, admission: Admission, target: string, onCheck?: OnCheck) {
+    this.#onCheck = onCheck;
     this.#terms = terms;
     this.#admission = admission;
     this.#target = target;
@@ -109,8 +114,9 @@ export class Permit {
     const nowMs = clock.monotonicMs();
     if (nowMs < this.#gapEndsAtMs) this.recall();
     if (this.isWithdrawn) return false;
-    this.check = { isInTime: this.#isValidAt(nowMs), neededMs: nowMs - this.claimedAtMs - this.bookedWaitMs };
-    if (!this.check.isInTime) return false;
+    this.hasRunOut = !this.#isValidAt(nowMs);
+    this.#onCheck?.(this.hasRunOut, nowMs - this.claimedAtMs - this.bookedWaitMs);
+    if (this.hasRunOut) return false;
     if (this.#terms.writeGapMs !== null) {
       lastWrites.note(this.#target, nowMs);
       // The write follows in this tick, but the process can lose its processor before it.
@@ -135,7 +141,7 @@ export class Permit {
 
   /**
    * The times of a call end its count in a rate window early. They are too low if the machine was suspended. Such a call gets
-   * the start 0, which means "not measured". A paced call also reports the end of its gap.
+   * the start 0, which means "not measured". A paced call also reports how late it was.
    */
   checkTimes(row: SettleRow): SettleRow {
     const { permitMs, writeGapMs } = this.#terms;
@@ -144,6 +150,6 @@ export class Permit {
     const lostMs = clock.wallMs() - startedWallMs - (clock.monotonicMs() - startedAtMs);
     if (lostMs > wallClockErrorMs) return { ...row, sentAfterMs: 0 };
     const lateMs = startedAtMs + row.sentAfterMs - this.startsAtMs;
-    return writeGapMs === null ? row : { ...row, gapEndsAfterMs: lateMs + writeGapMs };
+    return writeGapMs === null ? row : { ...row, pacedWrite: { lateMs, gapMs: writeGapMs } };
   }
 }

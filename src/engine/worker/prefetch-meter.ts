@@ -9,8 +9,6 @@ const marginMs = 15;
 const longestClaimMs = 5_000;
 /** Permits follow the 80th percentile of the recent claims. Longer permits would leave quota unused. */
 const recentClaims = 15;
-/** Permits grow by a factor after a claim whose permits expired, and shrink again after each other claim. */
-const stretch = { growth: 1.5, decay: 0.95, max: longestClaimMs / marginMs };
 /** Jobs that a process leases beyond its slots. */
 export const maxPrefetched = 1_024;
 /**
@@ -45,10 +43,6 @@ export class PrefetchMeter {
   readonly #groups = new Map<number, Activity>();
   #recentMs: number[] = [];
   #claimMs = 0;
-  /** Prefetches do not grow with it, because more of them would expire. */
-  #stretch = 1;
-  /** Permits have expired since the last claim. */
-  #expired = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -58,14 +52,6 @@ export class PrefetchMeter {
   claimed(tookMs: number): void {
     this.#recentMs = [Math.min(longestClaimMs, tookMs), ...this.#recentMs].slice(0, recentClaims);
     this.#claimMs = this.#recentMs.toSorted((a, b) => b - a)[Math.floor(this.#recentMs.length / 5)]!;
-    const factor = this.#expired ? stretch.growth : stretch.decay;
-    this.#stretch = Math.min(stretch.max, Math.max(1, this.#stretch * factor));
-    this.#expired = false;
-  }
-
-  /** A permit ran out although its job had a slot at once. */
-  expired(): void {
-    this.#expired = true;
   }
 
   /** A call starts. */
@@ -86,7 +72,7 @@ export class PrefetchMeter {
 
   /** From the claim to the start of the call: a claim, a wait for the slot as long as the next claim, and the margins. */
   get permitMs(): number {
-    return 2 * Math.min(longestClaimMs, (this.#claimMs + marginMs) * this.#stretch);
+    return 2 * Math.min(longestClaimMs, this.#claimMs + marginMs);
   }
 
   /** How long a job without a rate limit may wait for its slot. It reserves no quota, so it gets twice the time. */

@@ -197,7 +197,6 @@ export class WorkerPool {
       settler: this.#settler,
       tickets: this.#tickets,
       tokens: this.#tokens,
-      connectAhead: this.#connectAhead,
     });
     options.recalls?.onRecall((recall) => closures.heard(recall));
   }

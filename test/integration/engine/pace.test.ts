@@ -139,7 +139,7 @@ t.test('the next start of any worker keeps the gap after a call that has left la
   await store.putLimit('minute', { limit: 100, per: 60, upstreams: ['api'] });
   await store.addJobs({ count: 2 });
   const [late] = (await store.claim(1)).jobs;
-  await store.settle([late!], { gapEndsAfterMs: 100 + late!.writeGapMs! });
+  await store.settle([late!], { pacedWrite: { lateMs: 100, gapMs: late!.writeGapMs! } });
   await store.wait(0.7);
   const [next] = (await store.claim(1, await newWorker(store.database))).jobs;
   t.equal(Math.round(next!.startsAtMs! - late!.startsAtMs!), 709);

@@ -71,8 +71,8 @@ interface EndedLease extends Settlement {
   readonly ifRefused: IfRefused | null;
   /** Of a call that failed or was refused: how long ago the target last accepted a call of this worker. */
   readonly acceptedAgoMs?: number;
-  /** Of a paced call: when the gap after its real write ends, counted from its booked start. */
-  readonly gapEndsAfterMs?: number;
+  /** Of a paced call: how long after its booked start it was written, and the least gap that the pace then had. */
+  readonly pacedWrite?: { readonly lateMs: number; readonly gapMs: number };
   /** Of the OAuth token of the call, if it had one. */
   readonly tokenVersion?: number;
   /** It is a call of `sluice run` without a service, for which a person waits. */

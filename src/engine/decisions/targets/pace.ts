@@ -59,8 +59,10 @@ export function adjustPace(target: Target, calls: readonly Call[]): boolean {
 /** Only its own worker knows that a call has left late. If the next start is not booked yet, other workers can keep that gap too. */
 function followLateCalls(target: Target, calls: readonly Call[], spacingMs: number): void {
   for (const { bookedMs, row, nowMs } of calls) {
-    if (bookedMs == null || row.gapEndsAfterMs === undefined || bookedMs > nowMs + aheadMs) continue;
-    target.last_start_at = Math.max(target.last_start_at ?? 0, bookedMs + row.gapEndsAfterMs - spacingMs);
+    if (bookedMs == null || row.pacedWrite === undefined || bookedMs > nowMs + aheadMs) continue;
+    // The pace may have risen during the call.
+    const gapEndsMs = bookedMs + row.pacedWrite.lateMs + Math.min(row.pacedWrite.gapMs, spacingMs);
+    target.last_start_at = Math.max(target.last_start_at ?? 0, gapEndsMs - spacingMs);
   }
 }
 

@@ -24,6 +24,9 @@ export interface ClaimRequest {
    * How long it takes from the claim to the start of a call. Permits last at least as long, where the limit allows it.
    */
   readonly permitMs?: number;
+  readonly longerPermits?: () => LongerPermits | undefined;
+  /** The most body bytes that arrive within their permits. Unlike `bytes`, it also bounds a new pack. */
+  readonly timelyBytes?: number | undefined;
   /** undefined: the claim books only the next starts of a pace. */
   readonly beat?: Beat;
   /** Memory that the worker has for bodies, in bytes; it gets one job at least. */
@@ -36,6 +39,12 @@ export interface ClaimRequest {
   readonly fullTargets?: () => readonly string[];
   /** Of the live calls that wait in this worker (`live/tickets.ts`). undefined: there are none. */
   readonly tickets?: () => readonly string[];
+}
+
+/** The milliseconds that replace `permitMs` after a miss, by id (`worker/missed-permits.ts`). */
+export interface LongerPermits {
+  readonly groups: Record<number, number>;
+  readonly lanes: Record<number, number>;
 }
 
 /** A claim books the starts until `leadMs` after the next multiple of `lengthMs` (sql/windows/beat.sql). Both together are at most 250. */
@@ -183,14 +192,16 @@ async function renewAddresses(
 
 /** As `fn.new_claim` reads it. */
 function requestJson(request: ClaimRequest, claimId: string): string {
-  const { workerId, slots, groups = [], permitMs = 0, memory = {} } = request;
+  const { workerId, slots, groups = [], permitMs = 0, timelyBytes, memory = {} } = request;
   const byGroup = (field: keyof GroupSlots) => Object.fromEntries(groups.map((group) => [group.groupId, group[field]]));
-  const bytes = Math.floor(Math.max(1, Math.min(usualBytes, request.bytes ?? usualBytes)));
+  const bytes = Math.floor(Math.max(1, Math.min(usualBytes, request.bytes ?? Infinity, timelyBytes ?? Infinity)));
   return JSON.stringify({
     workerId,
     claimId,
     slots,
     permitMs,
+    longerPermits: request.longerPermits?.(),
+    packBytes: timelyBytes,
     beat: request.beat,
     bytes,
     takesRiders: request.takesRiders,

@@ -20,12 +20,16 @@ const recentHandshakes = 64;
 export const maxSilentMs = 250;
 /** A handshake can outlast its permit. If its job then returned too late, the next connection waits as long as so many handshakes. */
 const patientHandshakes = 10;
+/** Any replica may get the next start of a pace. One that has prepared so often in vain leaves the starts to the others. */
+const maxWastedUnderPace = 16;
 
 interface Spare {
   /** null: it has failed. */
   readonly opening: Promise<Socket | null>;
   /** undefined: it is still opening. */
   socket?: Socket;
+  /** An estimate, while it is still opening. */
+  opensAtMs: number;
   /** It is closed as soon as it opens, unless a call has taken it. */
   isAbandoned?: boolean;
 }
@@ -44,10 +48,13 @@ export class SpareConnections {
   readonly #given = new Map<Socket, () => boolean>();
   #handshakesMs: number[] = [];
   #lastCount = 0;
-  /** A used connection has closed since the last response. */
+  /** Since the last response, a used connection has closed, or a call has had to open its own. */
   #isWanted = false;
   /** A spare connection was wasted since then, and no call was booked. */
   #hasGivenUp = false;
+  /** Spare connections that have closed in silence since the last call, and how many may. */
+  #wasted = 0;
+  #mayWaste = 0;
   /** An unused connection was closed since the last response. */
   #hasClosedUnused = false;
   #isClosed = false;
@@ -63,9 +70,13 @@ export class SpareConnections {
     return this.#savesMs(minHandshakeMs) ? Math.min(...this.#handshakesMs) : null;
   }
 
-  /** Prepares for this many more calls. A surplus is closed only at the second time, because admitted calls may be on their way. */
-  expect(calls: number): void {
-    const count = this.#openFor(this.booked + Math.max(0, calls));
+  /**
+   * Prepares for this many more calls. A surplus is closed only at the second time, because admitted calls may be on their way.
+   * @param pacedAtMs the start times of the paced calls among them
+   */
+  expect(calls: number, pacedAtMs: readonly number[] = []): void {
+    if (calls > 0) this.#mayWaste = pacedAtMs.length > 0 ? maxWastedUnderPace : 0;
+    const count = this.#openFor(this.booked + Math.max(0, calls), pacedAtMs);
     this.#trim(Math.max(count, this.#lastCount));
     this.#lastCount = count;
   }
@@ -76,7 +87,7 @@ export class SpareConnections {
     this.#hasGivenUp = false;
     for (const spare of this.#spares) spare.isAbandoned = false;
     const minMs = keepsGap ? minHandshakeInGapMs : minHandshakeMs;
-    if (this.#savesMs(minMs)) this.#openFor(this.booked, minMs);
+    if (this.#savesMs(minMs)) this.#openFor(this.booked, [], minMs);
     return () => {
       this.booked -= 1;
     };
@@ -85,8 +96,10 @@ export class SpareConnections {
   /** A connection for a call: a spare one, or else a new one. */
   async take(): Promise<Socket> {
     this.taken += 1;
+    this.#wasted = 0;
     const spares = [...this.#spares];
     const spare = spares.find(({ socket }) => socket !== undefined) ?? spares[0];
+    this.#isWanted ||= spare === undefined;
     if (spare === undefined) return this.#give(await this.#open());
     this.#spares.delete(spare);
     const socket = await spare.opening;
@@ -108,12 +121,25 @@ export class SpareConnections {
   }
 
   /** Returns how many spare connections these calls need. */
-  #openFor(calls: number, minMs = minHandshakeMs): number {
+  #openFor(calls: number, pacedAtMs: readonly number[], minMs = minHandshakeMs): number {
     const used = [...this.#given.values()].filter((wasUsed) => wasUsed()).length;
     const idle = Math.max(0, used - this.#callsInProgress());
-    const count = Math.max(0, calls - idle);
+    const needed = Math.max(0, calls - idle);
+    const count = needed + this.#countTooEarly(needed, pacedAtMs);
     while (this.#spares.size < count && this.#savesMs(minMs)) this.#add();
     return count;
+  }
+
+  /** The spare connections that will close before a start can use them, as when another replica has got their call. */
+  #countTooEarly(calls: number, pacedAtMs: readonly number[]): number {
+    const latestFirst = pacedAtMs.toSorted((one, other) => other - one);
+    let unserved = calls;
+    let tooEarly = 0;
+    for (const { opensAtMs } of this.#spares) {
+      if (opensAtMs + maxSilentMs < (latestFirst[unserved - 1] ?? -Infinity)) tooEarly += 1;
+      else unserved -= 1;
+    }
+    return tooEarly;
   }
 
   /** Whether a spare connection would now save a call this much time. */
@@ -131,6 +157,7 @@ export class SpareConnections {
 
   #add(): void {
     const spare: Spare = {
+      opensAtMs: this.#clock.monotonicMs() + Math.min(...this.#handshakesMs),
       opening: this.#open().then(
         (socket) => this.#hold(spare, socket),
         () => {
@@ -145,12 +172,14 @@ export class SpareConnections {
   /** Keeps a connection that has opened, unless a call already waits for it. */
   #hold(spare: Spare, socket: Socket): Socket {
     spare.socket = socket.on('error', () => undefined);
+    spare.opensAtMs = this.#clock.monotonicMs();
     if (this.#spares.has(spare) && spare.isAbandoned) this.#drop(spare);
     if (this.#spares.has(spare))
       this.#afterSilence(socket, maxSilentMs, () => {
         if (!this.#spares.has(spare)) return;
         this.#drop(spare);
-        this.#giveUp();
+        this.#wasted += 1;
+        if (this.#wasted > this.#mayWaste) this.#giveUp();
       });
     return socket;
   }
@@ -189,6 +218,7 @@ export class SpareConnections {
     this.#afterSilence(socket, Math.max(maxSilentMs, patientMs), () => {
       if (wasUsed()) return;
       this.#hasClosedUnused = true;
+      this.#hasGivenUp = false;
       socket.destroy();
     });
     return socket;

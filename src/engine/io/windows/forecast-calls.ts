@@ -1,4 +1,4 @@
-/** Asks the database how many calls its rate windows will admit in the next moments; sql/reports/forecast.sql counts them. */
+/** Asks the database how many calls its windows and paces will admit in the next moments; sql/reports/forecast.sql counts them. */
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 
@@ -15,6 +15,8 @@ export interface CallSource {
 
 export interface Forecast {
   readonly calls: number;
+  /** When the paced ones among them start. */
+  readonly pacedInMs: readonly number[];
   /** When the next opening is within `aheadMs`; 0 or less: it is already. null: no opening is known. */
   readonly askInMs: number | null;
 }
@@ -32,7 +34,7 @@ export function forecastCalls(
     ahead_ms: aheadMs,
   }));
   return database.query<Forecast>(
-    `select calls, ask_in_ms as "askInMs" from ${fn}.forecast_calls($1::jsonb, $2::int)`,
+    `select calls, paced_in_ms as "pacedInMs", ask_in_ms as "askInMs" from ${fn}.forecast_calls($1::jsonb, $2::int)`,
     [JSON.stringify(rows), maxCalls],
   );
 }

@@ -109,3 +109,13 @@ t.test('the forecast adds up the windows of accounts, and counts no more jobs th
   await fill();
   t.same([await forecast(100), await forecast(300), await forecast(800)], [[0], [2], [4]]);
 });
+
+t.test('the forecast counts the starts of a pace once, also beyond the burst of a bucket', async (t) => {
+  const { store, forecast, fill } = await setup(t);
+  await store.putUpstream('api', { pace: 'even' });
+  await store.putLimit('all', { limit: 5, per: 1, algorithm: 'token_bucket', burst: 1, upstreams: ['api'] });
+  await store.addJobs({ count: 2, partitionKey: 'a' });
+  await store.addJobs({ count: 20, partitionKey: 'b' });
+  await fill();
+  t.same([await forecast(100), await forecast(300), await forecast(700)], [[0], [1], [3]]);
+});

@@ -152,3 +152,21 @@ t.test('a call that keeps a gap gets a connection, also if the handshake is shor
   spares.book(true)();
   t.equal(sockets.length, 2);
 });
+
+t.test('under a pace, a connection that closes before the next start is replaced, for a while', async (t) => {
+  const { server, spares, open } = await setup(t);
+  const nowMs = systemClock.monotonicMs();
+  spares.expect(1, [nowMs]);
+  await open(1);
+  spares.expect(1, [nowMs]);
+  t.equal(server.handshakes(), 1 + 1);
+  spares.expect(1, [nowMs + 3_600_000]);
+  await open(2);
+  server.endSilence();
+  await open(0);
+  spares.expect(15, Array(15).fill(nowMs));
+  await open(15);
+  server.endSilence();
+  await open(0);
+  t.equal(spares.handshakeMs, null, 'another replica gets the starts');
+});

@@ -107,6 +107,6 @@ t.test('a call goes back at once if its gap outlasts its permit, or another call
 
 t.test('a paced call reports when the gap after its real write ends', async (t) => {
   const row = { sentAfterMs: 32 } as Parameters<Permit['checkTimes']>[0];
-  t.equal(setup().paced(20).checkTimes(row).gapEndsAfterMs, 42);
-  t.equal(setup().permit.checkTimes(row).gapEndsAfterMs, undefined);
+  t.same(setup().paced(20).checkTimes(row).pacedWrite, { lateMs: 12, gapMs: 30 });
+  t.equal(setup().permit.checkTimes(row).pacedWrite, undefined);
 });

@@ -31,15 +31,6 @@ t.test('a group without calls is forgotten, also while the worker claims for oth
   t.same(meter.groups, []);
 });
 
-t.test('permits that expire together lengthen the next ones only once', async (t) => {
-  const meter = new PrefetchMeter(systemClock);
-  meter.claimed(10);
-  t.equal(meter.permitMs, 50);
-  for (let job = 0; job < 32; job += 1) meter.expired();
-  meter.claimed(10);
-  t.equal(meter.permitMs, 75);
-});
-
 function setup({ cheap = false } = {}) {
   const time = { nowMs: 0 };
   const meter = new PrefetchMeter({ ...systemClock, monotonicMs: () => time.nowMs });
@@ -64,16 +55,6 @@ t.test('slow calls that end together cause no prefetch', async (t) => {
   time.nowMs += 10;
   for (let call = 0; call < 3; call += 1) meter.ended(groupId);
   t.equal(meter.prefetchSize(groupId), 0);
-});
-
-t.test('expired permits do not make prefetches larger', async (t) => {
-  const { time, meter } = setup();
-  time.nowMs += 10;
-  for (let call = 0; call < 32; call += 1) meter.ended(groupId);
-  t.equal(meter.prefetchSize(groupId), 40);
-  meter.expired();
-  meter.claimed(10);
-  t.equal(meter.prefetchSize(groupId), 40);
 });
 
 t.test('where that is cheap, twice as many jobs are prefetched, and more with growing speed', async (t) => {

@@ -1,0 +1,131 @@
+/**
+ * Makes the try after a missed permit differ from the one that missed, whatever the delay was. Without this, a lane could
+ * miss for ever, because a miss spends nothing. Only a group's own calls end its trace, so a busy neighbour cannot.
+ *
+ * 1. The next permits last as long as the call would have needed. The claim grants half a period at most.
+ * 2. If it grants less than that, and large bodies use up the permit, the next claims take fewer bytes.
+ *
+ * A handshake that outlasts even half a period leaves its connection to the next try (`outbound/spare-connections.ts`).
+ */
+import type { LongerPermits } from '../io/claim/claim-jobs.ts';
+import type { ClaimedJob } from '../model/jobs/job.ts';
+
+/** The next call may be slower than the measured one. */
+const headroom = 1.5;
+/** One miss asks for no more than this, or twice its permit, because a frozen process needs no long permits afterwards. */
+const maxFirstNeedMs = 1_000;
+/** A group's permits suit its slowest call in this span and the one before. A span lasts until the group's next call after it. */
+const spanMs = 1_000;
+/** Each claim carries the traces. If more lanes miss than this, they keep the traces of their groups alive. */
+const maxTraces = 256;
+/** Half of the shortest period. Only the end of a fixed window cuts a permit shorter, and the next window mends that. */
+const lowestCapMs = 500;
+/** Fewer bytes would not make a claim faster. */
+const smallClaimBytes = 64 * 1024;
+/** Claims get their usual size back if the group that needs small ones has had no job for this time. */
+const keepSizeMs = 60_000;
+
+type Job = Pick<ClaimedJob, 'groupId' | 'laneId' | 'permitMs'>;
+
+interface GroupTrace {
+  readonly sinceMs: number;
+  /** The permit for the slowest call since then, and for that of the span before. */
+  readonly currentMs: number;
+  readonly previousMs: number;
+}
+
+interface ClaimSize {
+  readonly bytes: number;
+  /** How long the bodies of a claim may take. */
+  readonly budgetMs: number;
+  /** The group whose permits need this, and the time of its last job. */
+  readonly groupId: number;
+  readonly neededAtMs: number;
+}
+
+export class MissedPermits {
+  /** New lanes of a group probably have the same delay. */
+  readonly #groups = new Map<number, GroupTrace>();
+  /** Until a lane's next call leaves, because its next turn may come after many calls of other lanes. */
+  readonly #lanes = new Map<number, number>();
+  /** It applies to all lanes, because the calls of a claim arrive together. */
+  #size: ClaimSize | undefined;
+  /** The part of a claim's time that fewer bytes cannot save, such as the way to the database. */
+  #smallClaimMs = 0;
+
+  /** undefined: the usual permits suffice. */
+  get permits(): LongerPermits | undefined {
+    if (this.#groups.size + this.#lanes.size === 0) return undefined;
+    const groups = [...this.#groups].map(([id, trace]) => [id, permitOf(trace)]);
+    return { groups: Object.fromEntries(groups), lanes: Object.fromEntries(this.#lanes) };
+  }
+
+  /** For the bodies of one claim. undefined: as usual. */
+  get maxBytes(): number | undefined {
+    return this.#size?.bytes;
+  }
+
+  /** @param neededMs the permit with which the call would have left */
+  missed({ groupId, laneId, permitMs }: Job, neededMs: number, nowMs: number): void {
+    if (permitMs === null) return;
+    const wantedMs = Math.ceil(headroom * Math.min(neededMs, Math.max(maxFirstNeedMs, 2 * permitMs)));
+    const currentMs = Math.max(wantedMs, permitOf(this.#groups.get(groupId)));
+    remember(this.#groups, groupId, { sinceMs: nowMs, currentMs, previousMs: 0 });
+    remember(this.#lanes, laneId, currentMs);
+  }
+
+  /** A call has left in time. @param usualMs the permit that the worker asks for without a trace */
+  sent({ groupId, laneId }: Job, neededMs: number, nowMs: number, usualMs: number): void {
+    this.#lanes.delete(laneId);
+    const last = this.#groups.get(groupId);
+    if (last === undefined) return;
+    const wantedMs = Math.ceil(headroom * neededMs);
+    const trace =
+      nowMs - last.sinceMs < spanMs
+        ? { ...last, currentMs: Math.max(last.currentMs, wantedMs) }
+        : { sinceMs: nowMs, currentMs: wantedMs, previousMs: last.currentMs };
+    if (permitOf(trace) > usualMs) this.#groups.set(groupId, trace);
+    else this.#groups.delete(groupId);
+  }
+
+  /** A claim has brought these calls, whose bodies have so many bytes. */
+  claimed(jobs: readonly Job[], bytes: number, tookMs: number, nowMs: number): void {
+    if (bytes < smallClaimBytes / 2) this.#smallClaimMs = tookMs;
+    const bodiesMs = tookMs - this.#smallClaimMs;
+    const bytesWithin = (budgetMs: number) =>
+      Math.max(smallClaimBytes, Math.floor(bytes * Math.min(2, budgetMs / Math.max(1, bodiesMs))));
+    const cramped = bodiesMs > 0 ? jobs.find((job) => this.#isCramped(job, bodiesMs)) : undefined;
+    if (cramped !== undefined) {
+      const budgetMs = this.#msForBodies(cramped) / 4;
+      this.#size = { bytes: bytesWithin(budgetMs), budgetMs, groupId: cramped.groupId, neededAtMs: nowMs };
+    } else if (this.#size !== undefined) {
+      const size = this.#size;
+      const neededAtMs = jobs.some(({ groupId }) => groupId === size.groupId) ? nowMs : size.neededAtMs;
+      const grown = { ...size, bytes: Math.max(size.bytes, bytesWithin(size.budgetMs)), neededAtMs };
+      this.#size = nowMs - neededAtMs < keepSizeMs ? grown : undefined;
+    }
+  }
+
+  /** Whether the job's permit cannot grow, and the bodies took over half of their time. */
+  #isCramped(job: Job, bodiesMs: number): boolean {
+    const wantedMs = Math.max(permitOf(this.#groups.get(job.groupId)), this.#lanes.get(job.laneId) ?? 0);
+    if (job.permitMs === null || job.permitMs >= wantedMs) return false;
+    const leftMs = this.#msForBodies(job);
+    return leftMs > 0 && bodiesMs > leftMs / 2;
+  }
+
+  #msForBodies({ permitMs }: Job): number {
+    return Math.max(lowestCapMs, permitMs ?? 0) - this.#smallClaimMs;
+  }
+}
+
+function permitOf(trace: GroupTrace | undefined): number {
+  return trace === undefined ? 0 : Math.max(trace.currentMs, trace.previousMs);
+}
+
+/** Drops the trace with the oldest miss if there are too many. */
+function remember<Trace>(traces: Map<number, Trace>, id: number, trace: Trace): void {
+  traces.delete(id);
+  traces.set(id, trace);
+  if (traces.size > maxTraces) traces.delete(traces.keys().next().value!);
+}

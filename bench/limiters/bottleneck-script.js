@@ -3,7 +3,8 @@
  * when their time is over or its parent is gone. As plain JavaScript, it starts in a fifth of the time.
  */
 import { once } from 'node:events';
-import { request } from 'node:http';
+import http from 'node:http';
+import https from 'node:https';
 import { Bottleneck } from '../../tools/exports/bottleneck.js';
 
 /** Enough that Bottleneck always has a call waiting. */
@@ -11,14 +12,15 @@ const callers = 16;
 
 process.once('disconnect', () => process.exit());
 process.send('ready');
-/** @type {[{ url: string, forMs: number, minTime: number, maxConcurrent: number | null }]} */
-const [{ url, forMs, ...limits }] = await once(process, 'message');
+/** @type {[{ url: string, ca?: string, forMs: number, minTime: number, maxConcurrent: number | null }]} */
+const [{ url, ca, forMs, ...limits }] = await once(process, 'message');
 setTimeout(() => process.exit(), forMs);
 
 const bottleneck = new Bottleneck(limits);
+const { request } = url.startsWith('https:') ? https : http;
 let number = 0;
 const call = async () => {
-  const [response] = await once(request(`${url}/calls/${number++}`, { method: 'POST' }).end(), 'response');
+  const [response] = await once(request(`${url}/calls/${number++}`, { method: 'POST', ca }).end(), 'response');
   await once(response.resume(), 'end');
 };
 const caller = async () => {

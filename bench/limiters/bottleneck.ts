@@ -7,7 +7,7 @@ import type { Server } from './servers.ts';
 import { overtimeMs, sum, traceOf } from './trace.ts';
 
 /** A multiple of the gap between calls at exactly the quota. It is wide enough for nginx without a burst. */
-const gap = 1.06;
+export const gap = 1.06;
 
 export async function prepareBottleneck(scope: Scope, server: Server, seconds: number): Promise<Prepared<Rival>> {
   const maxConcurrent = server.stated.max_in_flight ?? null;

@@ -1,18 +1,30 @@
 /** Makes a server on loopback look distant and gives it TLS. All bytes are delayed; the TCP handshake is not. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { createServer as createTlsServer } from 'node:tls';
+import { createServer as createTlsServer, type SecureVersion } from 'node:tls';
 import { createAuthority } from '../../test/support/certificates.ts';
 import type { Scope } from '../../test/support/scope.ts';
 
 export const authority = createAuthority();
 
+interface Options {
+  /** The two round trips of TLS 1.2 take as long as those of TCP and TLS 1.3 together. */
+  readonly maxVersion?: SecureVersion;
+  readonly onConnection?: () => void;
+}
+
 /** Gives the `https` URL under which `url` is reached. */
-export async function makeDistant(scope: Scope, url: string, roundTripMs: number): Promise<string> {
+export async function makeDistant(
+  scope: Scope,
+  url: string,
+  roundTripMs: number,
+  { onConnection, ...tls }: Options = {},
+): Promise<string> {
   const plainPort = Number(new URL(url).port);
-  const secure = createTlsServer(authority.issue('127.0.0.1'), (near) => relay(near, plainPort, 0));
+  const secure = createTlsServer({ ...authority.issue('127.0.0.1'), ...tls }, (near) => relay(near, plainPort, 0));
   const securePort = await listen(scope, secure);
   const distant = createServer({ allowHalfOpen: true }, (near) => relay(near, securePort, roundTripMs / 2));
+  if (onConnection) distant.on('connection', onConnection);
   return `https://127.0.0.1:${await listen(scope, distant)}`;
 }
 

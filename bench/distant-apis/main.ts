@@ -1,0 +1,67 @@
+/**
+ * Sluice beside Bottleneck at distant APIs with TLS, small quotas and no burst. The log of nginx is the judge. Needs a build,
+ * the tools, and nginx in the PATH: `node --import tsx bench/distant-apis/main.ts --help`. Exits with 1 if a case fails.
+ */
+import { resolve } from 'node:path';
+import { Command } from 'commander';
+import { systemClock as clock } from '../../src/system/clock.ts';
+import { OwnScope } from '../../test/support/scope.ts';
+import { wholeNumber } from '../plan.ts';
+import { onStage } from '../stage.ts';
+import { type Case, cases, inWords } from './cases.ts';
+import { type Calls, type Outcome, prepare } from './measure.ts';
+
+/** Keeps the calls of the cases apart. */
+const staggerMs = 430;
+
+const program = new Command('bench/distant-apis/main.ts')
+  .option('--dist <folder>', "the `dist` folder of the build to measure (default: this checkout's)")
+  .option('--seconds <n>', 'length of a case', wholeNumber(1), 60)
+  .option('--cases <numbers>', 'separated by commas (default: all)', (text) => text.split(',').map(wholeNumber(1)))
+  .option('--together <n>', 'cases that run side by side', wholeNumber(1), 3)
+  .addHelpText('after', `\nCases:\n${cases.map(inWords).join('\n')}`);
+const {
+  dist,
+  seconds,
+  together,
+  cases: numbers,
+} = program.parse().opts<{ dist?: string; seconds: number; together: number; cases?: number[] }>();
+const chosen = numbers
+  ? [...new Set(numbers)].map((n) => cases[n - 1] ?? program.error(`there is no case ${n}`))
+  : cases;
+
+// Each nginx waits for this process's exit.
+process.setMaxListeners(0);
+
+let passed = 0;
+await onStage(Math.ceil(chosen.length * (seconds / 60 + 2)), async (stage) => {
+  if (dist !== undefined) stage.dist = resolve(dist);
+  console.log('Each pair of figures is Sluice/Bottleneck.');
+  for (let first = 0; first < chosen.length; first += together) {
+    const round = chosen.slice(first, first + together);
+    const scope = new OwnScope();
+    const close = () => scope.close((error) => console.error('while taking down:', error));
+    stage.onClose(close);
+    // All processes of a round are ready before its first call.
+    const runs = await Promise.all(round.map((each) => prepare(stage, scope, each, seconds)));
+    await Promise.all(runs.map(async (run, i) => report(round[i]!, await clock.sleep(i * staggerMs).then(run))));
+    await close();
+  }
+});
+console.log(`${passed} of ${chosen.length} cases pass`);
+process.exitCode = passed === chosen.length ? 0 : 1;
+
+function report(each: Case, { sluice, bottleneck, neighbour, missedPermits }: Outcome): void {
+  const checks = {
+    accepted: sluice.accepted >= 0.95 * bottleneck.accepted - 1 && bottleneck.accepted > 0,
+    refused: sluice.refused <= bottleneck.refused + 2,
+    firstMs: sluice.firstMs <= bottleneck.firstMs + 1000,
+  };
+  if (Object.values(checks).every(Boolean)) passed += 1;
+  const pair = (key: keyof Calls) => `${key} ${sluice[key]}/${bottleneck[key]}`;
+  const judged = Object.entries(checks).map(([key, ok]) => `${pair(key as keyof Calls)} ${ok ? 'ok' : 'FAILS'}`);
+  const beside = neighbour ? [`neighbour's calls ${neighbour.accepted}`] : [];
+  console.log(
+    [inWords(each), ...judged, `missed permits ${missedPermits}`, pair('connections'), ...beside].join(' | '),
+  );
+}

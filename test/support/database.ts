@@ -10,6 +10,7 @@ import { type FaultPoints, noFaultPoints } from '../../src/system/fault-points.t
 import { eventually } from './eventually.ts';
 import { assertInvariants, findBroken, type Invariant } from './invariants.ts';
 import { testLogger } from './log.ts';
+import type { Scope } from './scope.ts';
 import { templateName, testServer } from './test-server.ts';
 
 export interface TestDatabase {
@@ -75,7 +76,7 @@ export async function createTestDatabase(t: Test, options: TestDatabaseOptions =
 }
 
 /** A database with nothing in it, dropped when `t` ends. */
-export async function createEmptyDatabase(t: Test): Promise<{ connectionString: string }> {
+export async function createEmptyDatabase(t: Scope): Promise<{ connectionString: string }> {
   const server = await testServer();
   const connectionString = await copyDatabase(server, 'template0');
   t.teardown(() => dropDatabase(server, connectionString));

@@ -37,7 +37,7 @@ interface Connection {
 
 export interface TcpProxyOptions {
   /** How long what comes now takes to pass, each way. Default: no time. */
-  readonly delayMs?: () => number;
+  readonly delayMs?: (bytes: number) => number;
 }
 
 /** A proxy in front of the server that `connectionString` names; ended when `t` ends. */
@@ -144,11 +144,11 @@ export async function startTcpProxy(
 }
 
 /** Passes everything on in the order in which it came, each piece after its delay. */
-function delayed(delayMs: () => number): Transform {
+function delayed(delayMs: (bytes: number) => number): Transform {
   let last = Promise.resolve();
   return new Transform({
     transform(piece, _encoding, next) {
-      const due = systemClock.sleep(delayMs());
+      const due = systemClock.sleep(delayMs(piece.length));
       const before = last;
       last = due.then(() => before).then(() => void this.push(piece));
       next();

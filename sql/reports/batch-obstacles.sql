@@ -72,7 +72,13 @@ create function fn.lanes_of_jobs(p_jobs uuid[], out lanes fn.lane_ref[], out sta
     from (select j.lane_id, (array_agg(j.id order by j.seq))[1] as job_id, min(s.state) as state
             from unnest(p_jobs) i (id)
            cross join lateral (select * from sluice.jobs y where y.id = i.id offset 0) j
-           cross join lateral fn.waiting_state(j.id, j.lane_id, j.rank, j.seq) s
+           cross join lateral (
+             select * from fn.waiting_state(j.id, j.lane_id, j.rank, j.seq)
+             union all
+             -- In a standstill, a job is claimed most of the time.
+             select 'due' from sluice.missed_permits m
+              where m.lane_id = j.lane_id and fn.is_lasting(m)
+                and (select true from sluice.running_jobs r where r.job_id = j.id)) s
            group by j.lane_id) x
 $$;
 

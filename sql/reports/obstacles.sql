@@ -16,6 +16,7 @@ begin
       union all select * from fn.find_pauses(p_lanes)
       union all select * from fn.find_in_lanes(p_lanes, p_now)
       union all select * from fn.find_in_targets(p_lanes, p_tenant, p_now)
+      union all select * from fn.find_standstills(p_lanes, p_now)
       union all select * from fn.find_unsent(p_lanes, p_now)
       union all select * from fn.find_in_windows(p_lanes, p_now)),
     -- One finding for each account. The lowest `rank` gives the details, and different `variant`s stay apart.

@@ -10,7 +10,7 @@
 -- p_request: SettleRequest (src/engine/io/settle/settle-jobs.ts).
 create function fn.settle(
   p_request jsonb, outcomes fn.outcome[], p_bodies bytea[], p_changes jsonb,
-  out ids json, out state text, out needs_claim boolean
+  out ids json, out state text, out needs_claim boolean, out standstills jsonb
 ) language plpgsql
 set sluice.plan = 'lookups generic' as $$
 declare
@@ -69,6 +69,7 @@ begin
   if summary.has_repeats or summary.has_recovered then perform fn.book_repeats(ended, v_now); end if;
   if summary.has_recovered then needs_claim := fn.release_repeats(ended, v_now) or needs_claim; end if;
   if summary.has_missed then perform fn.give_back_starts(ended); end if;
+  if summary.has_missed or summary.had_missed then standstills := fn.count_missed_permits(ended, v_now); end if;
   ids := to_json(settled);
 end $$;
 
@@ -140,9 +141,10 @@ end $$;
 -- Corrects the rate windows, wakes lanes that may now go on, and applies cancels that came during a call. Most calls
 -- need none of this, which their outcomes show without a query.
 -- `has_recovered`: a job has succeeded after a failure. `has_repeats`: a failed job needs the budget for repeats.
+-- `has_missed`: a call has missed its permit. `had_missed`: an earlier call of one of these lanes has.
 create function fn.settle_side_effects(
   p_ended fn.ended[], p_now timestamptz, out jobs uuid[], out has_recovered boolean, out has_repeats boolean,
-  out has_missed boolean
+  out has_missed boolean, out had_missed boolean
 ) language plpgsql as $$
 declare
   returned bigint[];  -- lanes with a job that waits again
@@ -159,9 +161,10 @@ begin
          array_agg(distinct x.lane_id) filter (where x.charges is not null and (x.unused or x.costs is not null)),
          count(x.charges) > 0, bool_or(x.pack_id is not null and (x.unused or x.seals is not null or x.pack_cap > 0)),
          bool_or(x.is_throttled), coalesce(array_agg(x.job_id), '{}'), count(x.failed_for) > 0, count(x.latest_at) > 0,
-         bool_or(x.missed)
+         bool_or(x.missed),
+         exists (select from sluice.missed_permits m where m.lane_id = any (array_agg(x.lane_id)))
     into returned, tracked, corrected, has_charges, has_packs, has_throttles, jobs, has_recovered, has_repeats,
-         has_missed
+         has_missed, had_missed
     from unnest(p_ended) x;
   if has_charges and has_throttles then
     select array_agg(x.job_id), corrected || array_agg(distinct x.lane_id) into refunded, corrected

@@ -389,6 +389,23 @@ export const stops = sluice.table('stops', {
   probeSeconds: integer('probe_s'),
 });
 
+/** The permits that a lane has missed in a row (sql/settle/missed-permits.sql). Its next call deletes the row. */
+export const missedPermits = sluice.table(
+  'missed_permits',
+  {
+    laneId: bigint('lane_id', { mode: 'number' }).primaryKey(),
+    groupId: integer('group_id').notNull(),
+    misses: bigint('misses', { mode: 'number' }).notNull(),
+    firstAt: instant('first_at').notNull(),
+    lastAt: instant('last_at').notNull(),
+    /** The longest time from a claim to the settle of its miss. */
+    trySeconds: doublePrecision('try_s').notNull(),
+    /** The jobs that were first in the lane at the last miss. */
+    nextJobs: uuid('next_jobs').array().notNull(),
+  },
+  (t) => [index('missed_permits_group').on(t.groupId, t.lastAt)],
+);
+
 export const lanes = sluice.table(
   'lanes',
   {

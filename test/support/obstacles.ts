@@ -19,6 +19,7 @@ export const examples: { readonly [Is in Obstacle['is']]: ObstacleOf<Is> } = {
   restored: { ...service, is: 'restored' },
   no_workers: { ...service, is: 'no_workers', host: null },
   no_slots: { ...api, is: 'no_slots', queue: 'default', workers: 2, slots: 8, kept: 0, needed: null },
+  missed_permits: { ...api, is: 'missed_permits', queue: 'default', misses: 12 },
   process_limit: { ...limit, is: 'process_limit', limit: 10, per: 1 },
   paused: { ...api, is: 'paused', by: null, reason: null, is_zero: false },
   stop: { ...refusal, is: 'stop', refused: false, of_account: false, jobs: 5, has_untried: true },

@@ -273,12 +273,16 @@ export class Settler {
   }
 
   async #write(rows: readonly SettleRow[]): Promise<void> {
-    const { database, workerId, memory, onSettled, onNextInOrder } = this.#options;
+    const { database, workerId, memory, logger, onSettled, onNextInOrder } = this.#options;
     let reaction: Reaction | undefined;
     const onReaction = (decided: Reaction) => {
       reaction = decided;
     };
-    const settled = await settleJobs(database, workerId, rows, { onReaction, onNextInOrder });
+    const settled = await settleJobs(database, workerId, rows, {
+      onReaction,
+      onNextInOrder,
+      onStandstill: (lane) => logger.warn(lane, 'calls keep missing their permits; the overview has the remedy'),
+    });
     this.#writing = [];
     memory.give(rows.reduce((bytes, row) => bytes + bodyBytesOf(row), 0));
     const isSettled = (row: SettleRow): boolean => row.jobRows?.some(isSettled) ?? settled.has(row.jobId);

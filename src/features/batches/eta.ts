@@ -167,6 +167,7 @@ function delaysStart({ is }: Obstacle): boolean {
     case 'stop':
     case 'paused':
     case 'restored':
+    case 'missed_permits':
     case 'no_workers':
     case 'commits_hang':
     case 'disk_full':

@@ -140,7 +140,7 @@ export interface WindowFacts {
 export function explainWait(facts: WaitFacts): Explanation {
   switch (facts.state) {
     case 'running':
-      return { runnable: false, position: null, waitingOn: [leaseWait(facts)] };
+      return { runnable: false, position: null, waitingOn: [leaseWait(facts), ...standstillWaits(facts)] };
     case 'held':
       return { runnable: false, position: positionOf(facts), waitingOn: [heldWait(facts)] };
     case 'scheduled':
@@ -193,6 +193,11 @@ function leaseWait({ lease, calls, nowUs, doubt }: WaitFacts): Wait {
     ? `its worker has lost the lease on ${request}; it is taken back within seconds`
     : `${request} is under way; the lease is renewed for as long as its worker lives`;
   return wait('lease', lease?.workerId ?? null, { untilUs, detail });
+}
+
+/** In a standstill, a job is claimed most of the time. */
+function standstillWaits(facts: WaitFacts): Wait[] {
+  return facts.obstacles.filter(({ is }) => is === 'missed_permits').flatMap((each) => waitOf(each, facts) ?? []);
 }
 
 function heldWait({ reason, doubt, advice }: WaitFacts): Wait {
@@ -294,6 +299,8 @@ function waitOf(obstacle: Obstacle, facts: WaitFacts): Wait | null {
       const taken = `all ${slots} slots of ${workers} worker${workers === 1 ? '' : 's'} are taken${kept === 0 ? '' : ' or kept for other work'}`;
       return wait('slot', null, { detail: needed === null ? taken : `${taken}; ${slotAdvice(obstacle)}` });
     }
+    case 'missed_permits':
+      return { ...is('window'), name: null };
     case 'process_limit':
       return is('window');
     case 'paused':

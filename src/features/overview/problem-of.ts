@@ -74,6 +74,11 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
       const last = since === null ? '' : ` The last one, on ${host}, stopped at ${timeOfDay(since, now)}.`;
       return { kind: 'no_workers', needs_action: true, advice: `Start a worker with "sluice serve".${last}` };
     }
+    case 'missed_permits': {
+      const advice =
+        'A permit lasts at most half the period of a rate limit. Give the limit a longer period if the API allows it, or move the workers closer to PostgreSQL.';
+      return { kind: 'not_starting', needs_action: true, advice, queue: obstacle.queue, cure: seeWorkers };
+    }
     case 'paused': {
       const needsForm = obstacle.is_zero || obstacle.partitions > 1;
       return {

@@ -156,7 +156,9 @@ function failover(at: Date, now: Date): Problem {
 function notStarting(snapshot: Snapshot): Problem[] {
   const { live } = snapshot.workers;
   const lacks = snapshot.obstacles.filter((each) => each.is === 'no_slots');
+  const standstills = snapshot.obstacles.filter((each) => each.is === 'missed_permits');
   return snapshot.waiting.flatMap(({ queue, upstream, jobs, eligible_since }) => {
+    if (standstills.some((each) => each.name === upstream && each.queue === queue)) return [];
     const lack = lacks.find((each) => each.name === upstream && each.queue === queue);
     const wait = lack && snapshot.slot_waits?.find((each) => each.upstream === upstream && each.queue === queue);
     const since = eligible_since && (wait?.since ?? eligible_since);

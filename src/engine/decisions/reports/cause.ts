@@ -34,6 +34,8 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
     }
     case 'process_limit':
       return `Calls wait for the rate limit ${name}, which allows each process ${obstacle.limit} per ${obstacle.per} s.`;
+    case 'missed_permits':
+      return `Calls to ${name}${words} do not leave: they have missed ${obstacle.misses.toLocaleString('en-US')} permits in a row.`;
     case 'paused':
       return `The ${obstacle.kind === 'limit' ? 'rate limit' : obstacle.kind} ${name} is paused${words}.`;
     case 'stop':

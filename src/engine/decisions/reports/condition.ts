@@ -63,6 +63,7 @@ export function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
     case 'commits_hang':
     case 'disk_full':
     case 'outcomes_unwritten':
+    case 'missed_permits':
     case 'no_workers':
       return is('waiting');
     case 'no_token':
@@ -198,7 +199,8 @@ export function unfinishedCondition(
   obstacles: readonly Obstacle[],
   now: Date,
 ): Condition {
-  const inTheWay = scheduled + ready > 0 ? obstacleOfBatch(obstacles, now) : null;
+  const hasWaiting = scheduled + ready > 0 || obstacles.some(({ is }) => is === 'missed_permits');
+  const inTheWay = hasWaiting ? obstacleOfBatch(obstacles, now) : null;
   if (inTheWay !== null) return inTheWay;
   if (held > 0) return condition(scheduled + ready + running > 0 ? status : 'held', heldCause(held));
   if (following > 0) {

@@ -86,6 +86,8 @@ interface Details {
   };
   /** The workers have used up their buckets of a limit with the scope `process`, as of their last renewals. */
   process_limit: { readonly limit: number; readonly per: number };
+  /** No call of a lane in `queue` leaves, because each permit runs out first (sql/reports/standstills.sql). */
+  missed_permits: { readonly queue: string; readonly misses: number };
   /** `is_zero`: it is a limit of 0. */
   paused: { readonly by: string | null; readonly reason: string | null; readonly is_zero: boolean };
   stop: Refusal & {
@@ -169,6 +171,7 @@ export function traitsOf(obstacle: Obstacle): Traits {
       return { blocks: true, ends: 'unknown' };
     case 'disk_full':
     case 'outcomes_unwritten':
+    case 'missed_permits':
     case 'failing':
       return { blocks: false, ends: 'unknown' };
     case 'no_token':

@@ -96,6 +96,7 @@ function stateOf(obstacle: Obstacle, now: Date): UpstreamState | WindowState {
     case 'commits_hang':
     case 'disk_full':
     case 'outcomes_unwritten':
+    case 'missed_permits':
     case 'no_workers':
     case 'no_slots':
     case 'process_limit':

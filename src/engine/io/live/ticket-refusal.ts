@@ -77,6 +77,7 @@ function reasonToRefuse(obstacle: Obstacle): 'stopped' | 'paused' | 'unreachable
     case 'commits_hang':
     case 'disk_full':
     case 'outcomes_unwritten':
+    case 'missed_permits':
     case 'no_workers':
     case 'no_slots':
     case 'process_limit':

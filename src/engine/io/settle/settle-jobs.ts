@@ -26,6 +26,13 @@ const maxConflicts = 4;
 /** Longer bodies are not sent on the chance that the controller has nothing to decide. */
 const maxBytesOnChance = 262_144;
 
+/** A lane whose calls keep missing their permits. */
+export interface Standstill {
+  readonly upstream: string;
+  readonly queue: string;
+  readonly missed_permits: number;
+}
+
 export interface SettleOptions {
   /** For the reaper: write only if the worker's lease has expired. */
   readonly onlyExpired?: boolean;
@@ -33,6 +40,8 @@ export interface SettleOptions {
   readonly onReaction?: (reaction: Reaction) => void;
   /** Called after the write, if a job that waited for its ordering key or its repeat may be able to start. */
   readonly onNextInOrder?: (() => void) | undefined;
+  /** Called after the write, in one replica, when a standstill begins. */
+  readonly onStandstill?: (lane: Standstill) => void;
   /** For the jitter of cooldowns. Default: `Math.random`. */
   readonly random?: () => number;
 }
@@ -101,6 +110,7 @@ async function writeRows(
   }
   if (reaction !== undefined) options.onReaction?.(reaction);
   if (result.needs_claim) options.onNextInOrder?.();
+  for (const lane of result.standstills ?? []) options.onStandstill?.(lane);
   return new Set(result.ids);
 }
 
@@ -121,6 +131,7 @@ interface SettleRequest {
 interface Result {
   readonly ids: readonly string[] | null;
   readonly state: string | null;
+  readonly standstills?: readonly Standstill[] | null;
   readonly needs_claim?: boolean | null;
 }
 

@@ -1,0 +1,42 @@
+-- A *standstill* is a lane whose calls keep missing their permits (sql/settle/missed-permits.sql), while it has jobs
+-- and nothing else holds it.
+
+-- For fn.obstacles. A reference without a tenant and a partition stands for a whole upstream.
+create function fn.find_standstills(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding
+language sql stable as $$
+  select f.* from (
+    select m as series from unnest(p_lanes) l join sluice.missed_permits m on m.lane_id = any (array[l.id])
+     where fn.is_lasting(m)
+    union all
+    select newest.m from unnest(p_lanes) l join sluice.lane_groups g on g.upstream = l.upstream collate "C"
+     cross join lateral (select m from sluice.missed_permits m where m.group_id = g.id and fn.is_lasting(m)
+                          order by m.last_at desc limit 20) newest
+     where l.tenant is null and l.partition_key is null) s
+   cross join lateral fn.standstill_finding(s.series, p_now) f
+$$;
+
+create function fn.standstill_finding(m sluice.missed_permits, p_now timestamptz) returns setof fn.finding
+language plpgsql stable as $$
+declare
+  refs fn.lane_ref[];
+begin
+  if not fn.series_goes_on(m, p_now) then return; end if;
+  if not exists (select from fn.first_jobs(m.lane_id, 1))
+     and not exists (select from sluice.running_jobs r where r.lane_id = m.lane_id) then
+    return;
+  end if;
+  refs := fn.lane_refs(array[m.lane_id]);
+  -- The try that is under way can itself fill a window or take a start, so these are no holds.
+  if exists (select from (select * from fn.find_in_service(p_now)
+                          union all select * from fn.find_pauses(refs)
+                          union all select * from fn.find_in_lanes(refs, p_now)
+                          union all select * from fn.find_in_targets(refs, null, p_now)
+                          union all select * from fn.find_in_windows(refs, p_now)) f
+              where f."is" in ('restored', 'no_workers', 'paused', 'stop', 'no_token', 'cooldown')) then
+    return;
+  end if;
+  return query select * from fn.new_finding(
+    'missed_permits', 'upstream', refs[1].upstream, refs[1].partition_key,
+    jsonb_build_object('queue', refs[1].queue, 'misses', m.misses),
+    since => m.first_at, variant => refs[1].queue, rank => fn.ms_of(m.first_at));
+end $$;

@@ -1,0 +1,59 @@
+-- Counts the permits that a lane misses in a row, in all replicas. sql/reports/standstills.sql reports a long series.
+-- A settle comes here only if one of its calls has missed its permit, or one of its lanes has a series.
+
+-- Returns the lanes whose standstill begins now, for the log; null: none. It takes the last locks of a settle.
+create function fn.count_missed_permits(p_ended fn.ended[], p_now timestamptz) returns jsonb language plpgsql as $$
+declare
+  lane record;
+  series sluice.missed_permits;
+  was_lasting boolean;
+  begun jsonb;
+begin
+  for lane in
+    select e.lane_id, e.group_id, bool_or(e.unused is not true) as has_called,
+           count(*) filter (where e.missed and e.rides is null) as misses, (array_agg(e.job_id))[:10] as jobs,
+           min(e.admitted_at) as admitted_at
+      from unnest(p_ended) e where e.missed or e.unused is not true group by 1, 2 order by 1
+  loop
+    delete from sluice.missed_permits m where m.lane_id = lane.lane_id
+       and (lane.has_called or not fn.series_goes_on(m, lane.admitted_at));
+    continue when lane.has_called;
+    was_lasting := (select fn.is_lasting(m) from sluice.missed_permits m where m.lane_id = lane.lane_id for update);
+    insert into sluice.missed_permits as m (lane_id, group_id, misses, first_at, last_at, try_s, next_jobs)
+    values (lane.lane_id, lane.group_id, lane.misses, p_now, p_now, date_part('epoch', p_now - lane.admitted_at),
+            lane.jobs || array(select r.job_id from fn.first_jobs(lane.lane_id, 10) r))
+        on conflict (lane_id) do update
+       set misses = m.misses + excluded.misses, last_at = greatest(m.last_at, p_now),
+           try_s = greatest(m.try_s, excluded.try_s), next_jobs = excluded.next_jobs
+    returning * into series;
+    if fn.is_lasting(series) and was_lasting is not true then
+      select coalesce(begun, '[]')
+             || jsonb_build_object('upstream', r.upstream, 'queue', r.queue, 'missed_permits', series.misses)
+        into begun from unnest(fn.lane_refs(array[lane.lane_id])) r;
+    end if;
+  end loop;
+  return begun;
+end $$;
+
+create function fn.is_lasting(m sluice.missed_permits) returns boolean language sql immutable as $$
+  select m.misses >= 3 and m.last_at - m.first_at >= interval '30 seconds'
+$$;
+
+-- Whether the lane has only missed permits until p_at. A miss gives its quota back, so the next try follows at once.
+-- After a longer break, something else has held the lane, unless it took turns with lanes that keep missing too.
+create function fn.series_goes_on(m sluice.missed_permits, p_at timestamptz) returns boolean
+language plpgsql stable as $$
+declare
+  v_tried_at timestamptz := p_at - (2 * m.try_s + 1) * interval '1 second';  -- an earlier miss would be known by now
+  v_break_at timestamptz := v_tried_at - interval '5 seconds';
+begin
+  return (m.last_at > v_break_at
+          or exists (select from sluice.missed_permits x
+                      where x.group_id = m.group_id and x.last_at > v_break_at and x.first_at < x.last_at))
+     -- Releases up to 1.5.0 end no series, so only the attempts show their calls.
+     and not exists (select from sluice.attempts a
+                      where a.job_id = any (m.next_jobs) and a.ended_at >= m.first_at and a.sent_at is not null)
+     -- A long call has left, and is not settled yet.
+     and not exists (select from sluice.running_jobs r
+                      where r.lane_id = m.lane_id and coalesce(r.booked_for, r.admitted_at) < v_tried_at);
+end $$;

@@ -40,3 +40,10 @@ begin
     jsonb_build_object('queue', refs[1].queue, 'misses', m.misses),
     since => m.first_at, variant => refs[1].queue, rank => fn.ms_of(m.first_at));
 end $$;
+
+-- Whether any running job may only be about to miss its permit.
+create function fn.has_claims_in_standstill() returns boolean language plpgsql stable as $$
+begin
+  if not exists (select from sluice.missed_permits m where fn.is_lasting(m)) then return false; end if;
+  return exists (select from sluice.running_jobs r join sluice.missed_permits m using (lane_id) where fn.is_lasting(m));
+end $$;

@@ -29,6 +29,8 @@ export interface JobCount {
   /** How many a receipt has ended before their first call. */
   readonly uncalled?: number;
   readonly superseded?: number;
+  /** They are running, but may be in a lane that keeps missing its permits. */
+  readonly mayStandStill?: boolean;
 }
 
 const countColumns =
@@ -36,7 +38,9 @@ const countColumns =
 
 /** In one snapshot. A state occurs at most twice: with and without `own`. */
 export function countBatchJobs(database: Database, batchId: string): Promise<JobCount[]> {
-  const text = `select ${countColumns} from ${fn}.count_batch_jobs($1::uuid) c`;
+  const text = `select ${countColumns},
+    case c.state when 'running' then ${fn}.has_claims_in_standstill() else false end as "mayStandStill"
+    from ${fn}.count_batch_jobs($1::uuid) c`;
   return database.query<JobCount>(text, [batchId], 'count-batch-jobs');
 }
 

@@ -48,7 +48,7 @@ export async function getBatch(
   const batch = await requireBatch(database, tenant, batchId);
   const counts = await countBatchJobs(database, batchId);
   const counted = withCounts(batch, counts);
-  const waits = await readWaits(database, counted);
+  const waits = await readWaits(database, counted, counts);
   const failures = await readFailures(database, counted);
   const superseded = counts.reduce((sum, count) => sum + (count.superseded ?? 0), 0);
   return {
@@ -104,10 +104,10 @@ export const noObstacles: Obstacles = { obstacles: [], now: new Date(0) };
 type Waits = Obstacles & Pick<BatchProgress, 'heldBy' | 'following' | 'waitsForPerson'>;
 
 /** What the unfinished jobs wait for. Reads nothing for a batch that has ended. */
-async function readWaits(database: Database, batch: CountedBatch): Promise<Waits> {
+async function readWaits(database: Database, batch: CountedBatch, counts: readonly JobCount[]): Promise<Waits> {
   const { batchId, jobs } = batch;
-  const { obstacles, now } =
-    jobs.scheduled + jobs.ready > 0 ? await readBatchObstacles(database, batchId) : noObstacles;
+  const mayWait = jobs.scheduled + jobs.ready > 0 || counts.some((count) => count.mayStandStill);
+  const { obstacles, now } = mayWait ? await readBatchObstacles(database, batchId) : noObstacles;
   const active = countActive(batch);
   return {
     obstacles,

@@ -3,6 +3,7 @@ import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { readUpstreamObstacles } from '../../../../src/engine/io/reports/read-obstacles.ts';
 import { neverLeft } from '../../../support/claims.ts';
+import { strictly } from '../../../support/patterns.ts';
 import { useSteppedClaims } from '../../../support/stepped-claims.ts';
 
 const missed = { ...neverLeft, missedPermit: true } as const;
@@ -34,7 +35,7 @@ t.test('a standstill begins after 30 s of misses, and ends with the next call', 
   await store.tryFor(32);
   t.notOk(await store.report(), 'recalls do not count');
   await store.tryFor(4);
-  t.match(await store.report(), { name: 'api', queue: 'default', misses: 9 });
+  t.match(await store.report(), strictly({ name: 'api', queue: 'default', misses: 9 }));
   const { jobs } = await store.claim(3);
   t.ok(await store.report(), 'also while all jobs are claimed');
   await store.settle(jobs.slice(0, 1));

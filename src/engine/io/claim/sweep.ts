@@ -9,7 +9,16 @@ import { NIL as beforeAll } from 'uuid';
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import { anyOf, inSeconds, orm } from '../../../db/orm.ts';
-import { lanes, parkedJobs, rateLimits, rateWindows, readyJobs, runningJobs, stops } from '../../../db/schema.ts';
+import {
+  lanes,
+  missedPermits,
+  parkedJobs,
+  rateLimits,
+  rateWindows,
+  readyJobs,
+  runningJobs,
+  stops,
+} from '../../../db/schema.ts';
 import { inTransaction } from '../../../db/transaction.ts';
 
 /** The position in the tables. At the end of a table, it starts again. */
@@ -58,6 +67,7 @@ export async function sweepLanes(
       .delete(lanes)
       .where(and(anyOf(id, idsOf(idle)), ...noJobs))
       .returning({ id });
+    if (swept.length > 0) await db.delete(missedPermits).where(anyOf(missedPermits.laneId, idsOf(swept)));
     return swept.length;
   });
 }

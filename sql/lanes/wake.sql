@@ -105,6 +105,17 @@ begin
     from flow f where x.id = any (f.lanes);
 end $$;
 
+-- A lane whose only job comes back rejoins level with the last lane, and may win that tie each time. So after a missed
+-- permit, it steps just behind. Otherwise, a job that always misses could take every turn.
+create function fn.step_back_after_miss(p_ended fn.ended[]) returns void language plpgsql as $$
+declare
+  k_step constant float8 := 1e-6;
+  v_lanes bigint[] := array(select e.lane_id from unnest(p_ended) e where e.missed);
+begin
+  update sluice.lanes x set virtual_time = x.virtual_time + k_step
+   where x.id = any (array(select l.id from sluice.lanes l where l.id = any (v_lanes) for no key update skip locked));
+end $$;
+
 -- Opens the lanes of a group whose time has come, a limited number in each claim.
 create function fn.open_due_lanes(p_group int, p_now timestamptz) returns void language plpgsql
 set sluice.plan = 'no_sorts' as $$

@@ -82,12 +82,14 @@ create function fn.forecast_pace(
   out key text, out next_ms float8, out gap_ms float8, out calls int
 ) language plpgsql stable as $$
 begin
-  select named.key, greatest(0, (fn.us_of(p.next_at) - p_now_us) / 1000.0, (p_promised ->> named.key)::float8),
-         1000 / p.per_second
+  select x.key, greatest(0, (fn.us_of(t.last_start_at) - p_now_us) / 1000.0 + x.gap_ms, (p_promised ->> x.key)::float8),
+         x.gap_ms
     into key, next_ms, gap_ms
-    from fn.paces_in_force(fn.at_us(p_now_us)) p
-   cross join lateral (select concat_ws(' ', 'pace', p.upstream, p.partition_key)) named (key)
-   where p.upstream = g.upstream and p.partition_key in ('', fn.partition_scope(l.partition_key))
+    from unnest(array['', fn.partition_scope(l.partition_key)]) scope
+   -- fn.paces_in_force would read the paces of all accounts.
+   cross join lateral fn.target('upstream', g.upstream, scope) t
+   cross join lateral (select concat_ws(' ', 'pace', t.name, t.partition_key), 1000 / t.per_second) x (key, gap_ms)
+   where t.pace_since is not null and t.pace_until > fn.at_us(p_now_us)
    order by 2 desc, 3 desc limit 1;
   calls := floor((p_ahead_ms - next_ms) / gap_ms) + 1;
 end $$;

@@ -111,10 +111,13 @@ begin
      select t.ctid from unnest(p_ended) e
        join sluice.lanes l on l.id = any (array[e.lane_id])
        join sluice.lane_groups g on g.id = any (array[e.group_id])
-       join sluice.targets t
-         on t.name = g.upstream and t.partition_key in ('', fn.partition_scope(l.partition_key)) and t.kind = 'upstream'
-      where e.missed and e.rides is null and t.last_start_at between e.booked_for and e.booked_for + k_rounding
-        for update of t skip locked));
+      cross join unnest(array['', fn.partition_scope(l.partition_key)]) scope
+      cross join lateral (
+        select x.ctid from sluice.targets x
+         where x.name = g.upstream collate "C" and x.partition_key = scope collate "C" and x.kind = 'upstream'
+           and x.last_start_at between e.booked_for and e.booked_for + k_rounding
+           for update skip locked) t
+      where e.missed and e.rides is null));
 end $$;
 
 -- The row of a target with its pace under today's definitions. `per_second` is null if its calls are not spaced.

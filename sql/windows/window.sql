@@ -61,8 +61,11 @@ declare
   v_charged_us bigint := fn.window_charged_us(r, now_us, permit_ms);
 begin
   if r."limit" is null then return w; end if;
-  -- Notes the longest open permit. If a sliding window's newest slot ends after this charge, that can be an older one.
-  w.permit_ms := greatest(ceil(permit_ms), case when (w.head + 1) * w.width_us > v_charged_us then w.permit_ms end);
+  -- Notes the longest open permit. That can be an older one: in a sliding window if its newest slot ends after this
+  -- charge, and in another window while it counts a call.
+  w.permit_ms := greatest(ceil(permit_ms), case
+    when (w.head + 1) * w.width_us > v_charged_us or w.algorithm <> 'sliding_window' and w.used > 0 then w.permit_ms
+  end);
   return fn.window_add(w, r, v_charged_us, cost);
 end $$;
 

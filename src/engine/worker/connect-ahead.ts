@@ -20,6 +20,8 @@ const earlyMs = 3 * stepMs;
 const maxPauseMs = 250;
 /** If calls without a pace are further apart, a handshake takes about a hundredth of the period or less. */
 const forgetMs = 30_000;
+/** A paced call is awaited for its gap too. No stated pace has a longer one. */
+const maxGapMs = 60_000;
 /** Bounds the work of one forecast. Further sources connect after their permit. */
 const maxSources = 256;
 
@@ -54,7 +56,7 @@ export class ConnectAhead {
     const laneId = key < 0 ? job.laneId : null;
     if (this.#watched.size >= maxSources && !this.#watched.has(key)) return;
     if (this.#watched.size === 0) this.#wake.set();
-    const untilMs = this.#options.clock.monotonicMs() + (job.writeGapMs ?? 0) + forgetMs;
+    const untilMs = this.#options.clock.monotonicMs() + Math.min(job.writeGapMs ?? 0, maxGapMs) + forgetMs;
     this.#watched.set(key, { groupId, laneId, upstreamVersion, spares, untilMs });
   }
 

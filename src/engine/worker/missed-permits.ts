@@ -91,6 +91,8 @@ export class MissedPermits {
   /** A claim has brought these calls, whose bodies have so many bytes. */
   claimed(jobs: readonly Job[], bytes: number, tookMs: number, nowMs: number): void {
     if (bytes < smallClaimBytes / 2) this.#smallClaimMs = tookMs;
+    // That may have been one slow claim, and no small claim need follow that corrects it.
+    else if (this.#smallClaimMs >= lowestCapMs) this.#smallClaimMs = 0;
     const bodiesMs = tookMs - this.#smallClaimMs;
     const bytesWithin = (budgetMs: number) =>
       Math.max(smallClaimBytes, Math.floor(bytes * Math.min(2, budgetMs / Math.max(1, bodiesMs))));
@@ -110,8 +112,7 @@ export class MissedPermits {
   #isCramped(job: Job, bodiesMs: number): boolean {
     const wantedMs = Math.max(permitOf(this.#groups.get(job.groupId)), this.#lanes.get(job.laneId) ?? 0);
     if (job.permitMs === null || job.permitMs >= wantedMs) return false;
-    const leftMs = this.#msForBodies(job);
-    return leftMs > 0 && bodiesMs > leftMs / 2;
+    return bodiesMs > this.#msForBodies(job) / 2;
   }
 
   #msForBodies({ permitMs }: Job): number {

@@ -65,3 +65,27 @@ t.test('a new pack has no more bytes than arrive in time', async (t) => {
   const [usual] = await store.claim({ slots: 1, bytes: 3 * body.length });
   t.same([small.pack.riders.length, usual.pack.riders.length], [2, 6]);
 });
+
+t.test('a lone job that misses each permit leaves turns to the other lanes', async (t) => {
+  const store = await setup(t, { pace: 'even' }, { limit: 1, per: 1 });
+  await store.addJobs({ count: 1, partitionKey: 'stuck' });
+  await store.addJobs({ count: 5, partitionKey: 'healthy' });
+  const turns = [];
+  for (let turn = 0; turn < 6; turn++) {
+    const [job] = await store.claim();
+    turns.push(job.partitionKey);
+    await store.settle([job], job.partitionKey === 'stuck' ? missed : {});
+    await store.wait(1.2);
+  }
+  t.ok(turns.filter((key) => key === 'healthy').length >= 2, turns.join());
+});
+
+for (const algorithm of ['token_bucket', 'fixed_window']) {
+  t.test(`a ${algorithm} remembers a long permit after a short one, so that a pause waits for it`, async (t) => {
+    const store = await setup(t, {}, { limit: 100, per: 10, algorithm });
+    await store.addJobs({ count: 2 });
+    await store.claim({ slots: 1, permitMs: 1_500 });
+    await store.claim({ slots: 1 });
+    t.same(await store.database.query('select permit_ms from sluice.rate_windows'), [{ permit_ms: 1_500 }]);
+  });
+}

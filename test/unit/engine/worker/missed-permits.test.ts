@@ -68,7 +68,8 @@ t.test('claims keep their size where a smaller one would not help', async (t) =>
   const missed = afterMiss(1_000);
   missed.claimed([{ ...job, permitMs: 3 }], megabyte, 20, 0);
   t.equal(missed.maxBytes, undefined, 'at the end of a fixed window');
-  missed.claimed([], 0, 540, 0);
-  missed.claimed([capped], megabyte, 900, 0);
+  missed.claimed([capped], 100, 540, 0);
   t.equal(missed.maxBytes, undefined, 'with a very distant database');
+  missed.claimed([capped], 16 * megabyte, 1_000, 0);
+  t.equal(missed.maxBytes, 2 * megabyte, 'but one slow claim does not excuse large ones');
 });

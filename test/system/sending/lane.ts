@@ -43,9 +43,11 @@ export class Lane {
     await this.#client.putUpstream(this.name, await this.#startApi(scope), {
       pace,
       timeout_ms: hangMs,
+      // By the time of a retry, the neighbour's quick claims have made the permits short again.
+      retry: { base_ms: 3_000, cap_ms: 3_000 },
       proxy: route === 'tunnel',
       ...(route !== 'plain' && { tls: { ca: authority.ca } }),
-      ...(jobsPerCall > 1 && { packs: [pack] }),
+      ...(jobsPerCall > 1 && { packs: [{ ...pack, max_bytes: 8_000_000 }] }),
     });
     await this.#putLimit(this.case);
     await this.#client.call('POST', `/admin/upstreams/${this.name}/pause`);

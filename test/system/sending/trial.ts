@@ -21,6 +21,8 @@ export interface Outcome {
 }
 
 const nearby: Case = { ...usual, route: 'plain', calls: 100 };
+/** The first claims of a process are slow, and their long permits would hide a fault. */
+const leadCalls = 40;
 /** Reports cost processor time, which the lanes need. */
 const reportsEveryMs = 3_000;
 
@@ -39,7 +41,7 @@ export async function runTrial(scope: Scope, each: Case, tolerance: Tolerance, s
   const neighbour = each.hasNeighbour ? await new Lane(client, 'neighbour', nearby).prepare(scope) : undefined;
   link.slowDown();
   await neighbour?.resume();
-  if (neighbour) await eventually('the neighbour is busy', () => neighbour.arrivals.length >= 5);
+  if (neighbour) await eventually('the neighbour is busy', () => neighbour.arrivals.length >= leadCalls);
   const missedBefore = await countMissedPermits(stage);
   await lane.resume();
 

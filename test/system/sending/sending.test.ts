@@ -1,0 +1,40 @@
+/** A lane with jobs and quota keeps sending, whatever makes it miss a permit. */
+import t from 'tap';
+import { bySize, seedsUpTo } from '../../support/size.ts';
+import { type Case, drawCase, inWords, namedCases, usual } from './cases.ts';
+import { findExcess, findStandstill } from './judge.ts';
+import { runTrial } from './trial.ts';
+
+/** A bound for hanging, but less than the gap of a minute that some cases would wait in vain. */
+const tolerance = { waitMs: 50_000, travelMs: 50_000 };
+/** Overloaded cores cause misses too. */
+const missesPerJob = 10;
+
+/** These also show their fault on busy cores. */
+const sturdyCases = ['large-bodies', 'slower-handshake', 'raised-limit'];
+const named = Object.entries(namedCases);
+const drawnCases = seedsUpTo(40).map((seed): [string, Case] => [`seed ${seed}`, drawCase(seed)]);
+const cases = bySize({ small: named.filter(([name]) => sturdyCases.includes(name)), full: [...named, ...drawnCases] });
+
+t.test('the judge tells a wait for quota from a standstill, and finds a broken bound', async (t) => {
+  const each = { ...usual, limit: 1, per: 10 };
+  const strict = { waitMs: 1_000, travelMs: 0 };
+  t.equal(findStandstill(each, [0], strict, 10_000), undefined);
+  t.match(findStandstill(each, [0], strict, 13_000), /call 2 had quota/);
+  t.match(findStandstill(usual, [900, 1_800, 2_700], strict), /less than half/);
+  t.equal(findExcess(each, [0, 10_001], strict), undefined);
+  t.match(findExcess(each, [0, 10_001, 19_000], strict), /broken bound/);
+});
+
+t.test('a healthy lane keeps sending', async (t) => {
+  t.jobs = 3;
+  for (const [name, each] of cases) {
+    t.test(`${name}: ${inWords(each)}`, async (t) => {
+      const { faults, arrivals, missedPermits, neighbourCalls } = await runTrial(t, each, tolerance);
+      t.strictSame(faults, []);
+      t.ok(arrivals.length >= each.calls, `${arrivals.length} calls arrive`);
+      const jobs = each.calls * each.jobsPerCall + neighbourCalls;
+      t.ok(missedPermits <= missesPerJob * jobs, `${jobs} jobs miss ${missedPermits} permits`);
+    });
+  }
+});

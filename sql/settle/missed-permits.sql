@@ -48,8 +48,9 @@ declare
   v_break_at timestamptz := v_tried_at - interval '5 seconds';
 begin
   return (m.last_at > v_break_at
-          or exists (select from sluice.missed_permits x
-                      where x.group_id = m.group_id and x.last_at > v_break_at and x.first_at < x.last_at))
+          or exists (select from sluice.lane_groups own join sluice.lane_groups g on g.upstream = own.upstream
+                       join sluice.missed_permits x on x.group_id = g.id
+                      where own.id = m.group_id and x.last_at > v_break_at))
      -- Releases up to 1.5.0 end no series, so only the attempts show their calls.
      and not exists (select from sluice.attempts a
                       where a.job_id = any (m.next_jobs) and a.ended_at >= m.first_at and a.sent_at is not null)

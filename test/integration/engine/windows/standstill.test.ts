@@ -75,3 +75,13 @@ t.test('a call of a release that counts no misses ends it', async (t) => {
   await store.settle(await store.claimOne());
   t.notOk(await store.report());
 });
+
+t.test('lanes that miss in turns have one, although each waits long for its next try', async (t) => {
+  const store = await setup(t);
+  for (const queue of ['b', 'c']) {
+    await store.putQueue(queue, {});
+    for (const partitionKey of ['x', 'y']) await store.addJobs({ count: 3, queue, partitionKey });
+  }
+  await store.tryFor(100);
+  t.ok(await store.report());
+});

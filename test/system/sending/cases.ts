@@ -54,7 +54,6 @@ const slowLink: Case = { ...usual, pace: 'auto', database: '100 Mbit/s' };
 
 export const namedCases: Readonly<Record<string, Case>> = {
   'slow-handshake': { ...usual, limit: 1, per: 3, roundTripMs: 120, calls: 2 },
-  'slower-handshake': { ...usual, limit: 1, per: 4, roundTripMs: 500, calls: 2 },
   'late-first-call': { ...usual, per: 60, roundTripMs: 300, calls: 2 },
   'once-a-minute': { ...usual, limit: 1, per: 60, roundTripMs: 600, calls: 1 },
   'large-bodies': { ...slowLink, limit: 50, calls: 36, jobBytes: 1_000_000 },

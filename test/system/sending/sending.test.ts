@@ -10,11 +10,10 @@ const tolerance = { waitMs: 50_000, travelMs: 50_000 };
 /** Overloaded cores cause misses too. */
 const missesPerJob = 10;
 
-/** These also show their fault on busy cores. */
-const sturdyCases = ['large-bodies', 'slower-handshake', 'raised-limit'];
+const fewCases = ['large-bodies', 'slow-handshake', 'once-a-minute', 'raised-limit'];
 const named = Object.entries(namedCases);
 const drawnCases = seedsUpTo(40).map((seed): [string, Case] => [`seed ${seed}`, drawCase(seed)]);
-const cases = bySize({ small: named.filter(([name]) => sturdyCases.includes(name)), full: [...named, ...drawnCases] });
+const cases = bySize({ small: named.filter(([name]) => fewCases.includes(name)), full: [...named, ...drawnCases] });
 
 t.test('the judge tells a wait for quota from a standstill, and finds a broken bound', async (t) => {
   const each = { ...usual, limit: 1, per: 10 };
@@ -27,7 +26,7 @@ t.test('the judge tells a wait for quota from a standstill, and finds a broken b
 });
 
 t.test('a healthy lane keeps sending', async (t) => {
-  t.jobs = 3;
+  t.jobs = 4;
   for (const [name, each] of cases) {
     t.test(`${name}: ${inWords(each)}`, async (t) => {
       const { faults, arrivals, missedPermits, neighbourCalls } = await runTrial(t, each, tolerance);

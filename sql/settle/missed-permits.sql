@@ -29,7 +29,7 @@ begin
     if fn.is_lasting(series) and was_lasting is not true then
       select coalesce(begun, '[]')
              || jsonb_build_object('upstream', r.upstream, 'queue', r.queue, 'missed_permits', series.misses)
-        into begun from unnest(fn.lane_refs(array[lane.lane_id])) r;
+        into begun from sluice.lane_groups r where r.id = lane.group_id;
     end if;
   end loop;
   return begun;

@@ -11,8 +11,8 @@ import { onStage } from '../stage.ts';
 import { type Case, cases, inWords } from './cases.ts';
 import { type Calls, type Outcome, prepare } from './measure.ts';
 
-/** Keeps the calls of the cases apart. */
-const staggerMs = 430;
+/** Keeps the first calls of the cases apart, for which new processes need a whole core. */
+const staggerMs = 4_430;
 
 const program = new Command('bench/distant-apis/main.ts')
   .option('--dist <folder>', "the `dist` folder of the build to measure (default: this checkout's)")

@@ -18,8 +18,11 @@ const minHandshakeInGapMs = 1;
 const recentHandshakes = 64;
 /** How long an open connection may wait for its first request. */
 export const maxSilentMs = 250;
-/** A handshake can outlast its permit. If its job then returned too late, the next connection waits as long as so many handshakes. */
-const patientHandshakes = 10;
+/**
+ * A handshake can outlast its permit. Its connection then waits for the job's next try as long as so many handshakes, and longer
+ * if the last one has waited in vain.
+ */
+const patientHandshakes = { atFirst: 2, again: 10 };
 /** Any replica may get the next start of a pace. One that has prepared so often in vain leaves the starts to the others. */
 const maxWastedUnderPace = 16;
 
@@ -213,7 +216,8 @@ export class SpareConnections {
       this.#given.delete(socket);
       if (wasUsed()) [this.#isWanted, this.#hasGivenUp] = [true, false];
     });
-    const patientMs = this.#hasClosedUnused ? patientHandshakes * Math.min(...this.#handshakesMs) : 0;
+    const handshakes = this.#hasClosedUnused ? patientHandshakes.again : patientHandshakes.atFirst;
+    const patientMs = handshakes * Math.min(...this.#handshakesMs);
     // The permit may have expired. undici would then keep the connection for seconds, and can pass it over.
     this.#afterSilence(socket, Math.max(maxSilentMs, patientMs), () => {
       if (wasUsed()) return;

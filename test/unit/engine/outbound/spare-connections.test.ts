@@ -96,7 +96,7 @@ t.test('a connection that has outlasted its permit is closed after its silence, 
   const late = { mayStillSend: () => false };
   t.equal(await call(late), 'permit_expired');
   await open(1);
-  server.endSilence();
+  server.endSilence(Infinity);
   await open(0);
   t.equal(await call(late), 'permit_expired');
   server.endSilence();
@@ -105,10 +105,10 @@ t.test('a connection that has outlasted its permit is closed after its silence, 
 
 t.test('no connection stays silent for good', async (t) => {
   const { server, call, open } = await setup(t);
-  for (const afterMs of [250, Infinity]) {
+  for (let round = 0; round < 2; round++) {
     t.equal(await call({ mayStillSend: () => false }), 'permit_expired');
     await open(1);
-    server.endSilence(afterMs);
+    server.endSilence(Infinity);
     await open(0);
   }
 });
@@ -117,7 +117,7 @@ t.test('the very first connection is closed after its silence too', async (t) =>
   const server = await setupDistantServer(t, { keepsConnections: false });
   t.equal((await server.send({ url: server.url, mayStillSend: () => false })).kind, 'permit_expired');
   await eventually('its silence is timed', () => server.silent() === 1 && server.timed() === 1);
-  server.endSilence();
+  server.endSilence(Infinity);
   await t.resolves(eventually('it is closed', () => server.silent() === 0));
 });
 

@@ -21,7 +21,9 @@ export async function makeDistant(
   { onConnection, ...tls }: Options = {},
 ): Promise<string> {
   const plainPort = Number(new URL(url).port);
-  const secure = createTlsServer({ ...authority.issue('127.0.0.1'), ...tls }, (near) => relay(near, plainPort, 0));
+  const secure = createTlsServer({ ALPNProtocols: ['http/1.1'], ...authority.issue('127.0.0.1'), ...tls }, (near) =>
+    relay(near, plainPort, 0),
+  );
   const securePort = await listen(scope, secure);
   const distant = createServer({ allowHalfOpen: true }, (near) => relay(near, securePort, roundTripMs / 2));
   if (onConnection) distant.on('connection', onConnection);

@@ -34,6 +34,19 @@ end $$;
 -- The unfinished jobs of a batch that are throttled alone, among the p_max with the most throttles.
 create function fn.throttled_alone(p_batch uuid, p_max int) returns uuid[] language plpgsql stable
 set sluice.plan = 'lookups no_bitmaps' as $$
+begin
+  return array(
+    select most.job_id
+      from (select c.job_id from fn.called_jobs_near(p_batch) c
+             where c.throttles >= fn.many_throttles() and fn.is_in_batch(c.job_id, p_batch)
+             order by c.throttles desc limit p_max) most
+     where fn.throttled_alone_since(most.job_id) is not null);
+end $$;
+
+-- A sample of the unfinished jobs that have made a call, and whose ids allow that they are in this batch.
+create function fn.called_jobs_near(p_batch uuid) returns table (job_id uuid, calls int, throttles int)
+language plpgsql stable set sluice.plan = 'lookups no_bitmaps' as $$
+#variable_conflict use_column
 declare
   k_max_called constant int := 5000;
   ends record := fn.ends_of_batch(p_batch);
@@ -42,22 +55,15 @@ begin
     ends.first_id := '00000000-0000-0000-0000-000000000000';
     ends.last_id := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
   end if;
-  return array(
-    select most.job_id
-      from (select c.job_id
-              from (select s.job_id, s.throttles
-                      from (select job_id, throttles, calls, outcome_unknown from sluice.running_jobs
-                            union all
-                            select job_id, throttles, calls, outcome_unknown from sluice.parked_jobs
-                             where state = 'scheduled'
-                            union all
-                            select job_id, throttles, calls, outcome_unknown from sluice.ready_jobs) s
-                     where (s.calls > 0 or s.outcome_unknown)::int = 1
-                       and s.job_id between ends.first_id and ends.last_id
-                     limit k_max_called) c
-             where c.throttles >= fn.many_throttles() and fn.is_in_batch(c.job_id, p_batch)
-             order by c.throttles desc limit p_max) most
-     where fn.throttled_alone_since(most.job_id) is not null);
+  return query
+    select s.job_id, s.calls::int, s.throttles::int
+      from (select job_id, throttles, calls, outcome_unknown from sluice.running_jobs
+            union all
+            select job_id, throttles, calls, outcome_unknown from sluice.parked_jobs where state = 'scheduled'
+            union all
+            select job_id, throttles, calls, outcome_unknown from sluice.ready_jobs) s
+     where (s.calls > 0 or s.outcome_unknown)::int = 1 and s.job_id between ends.first_id and ends.last_id
+     limit k_max_called;
 end $$;
 
 -- A throttled job keeps its position, so an ordinary limit rarely refuses it so often while others pass.

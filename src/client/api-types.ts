@@ -814,13 +814,15 @@ export interface BatchProgress {
    * @format uuid
    */
   callback_of?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
+  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and the `conclusion` of a poll says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
+  /** What to do next. null: pause, and poll again. `success`: all went well. `action_required`: take the step in `advice`, and poll again. `failure`: stop polling; some calls may have taken effect, and `advice` or `condition` says what was not done. It can change later, when someone acts or a lane heals */
+  conclusion: "success" | "action_required" | "failure" | null;
   /** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
   condition: Condition;
-  /** The batch is `processing`, and each unfinished job is held, waits behind a held job, is paused, or is in a stopped lane. Stop polling, and read `condition.cause` and `advice`. A stopped lane may still heal by itself */
+  /** The batch is `processing`, and each unfinished job is held, waits behind a held job, is paused, or is in a stopped lane. `condition.cause` says why. A stopped lane may still heal by itself */
   waits_for_person: boolean;
-  /** The next step, for people. All went well if it is absent and the condition is `completed` */
+  /** For people: the next step, a warning, or what was not done. Absent: there is nothing to say */
   advice?: string;
   /** The actions in `advice`, for programs. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
   advised_requests?: AdvisedRequest[];
@@ -1021,7 +1023,7 @@ export interface BatchSummary {
    * @format uuid
    */
   callback_of?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
+  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and the `conclusion` of a poll says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
   /** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
   condition: Condition;
@@ -1815,7 +1817,7 @@ export interface EndedAgainCallback {
   batch_id: string;
   /** The tenant of the batch; absent: the tenant `default` */
   tenant?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
+  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and the `conclusion` of a poll says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
   /**
    * When it was stored
@@ -1900,7 +1902,7 @@ export interface EndedCallback {
   batch_id: string;
   /** The tenant of the batch; absent: the tenant `default` */
   tenant?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
+  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and the `conclusion` of a poll says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
   /**
    * When it was stored
@@ -3212,7 +3214,7 @@ export interface NeedsActionCallback {
   batch_id: string;
   /** The tenant of the batch; absent: the tenant `default` */
   tenant?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
+  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and the `conclusion` of a poll says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
   status: "incomplete" | "processing" | "completed" | "cancelled";
   /**
    * When it was stored

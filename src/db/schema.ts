@@ -629,6 +629,8 @@ export const batches = sluice.table(
     inheritedSeq: bigint('inherited_seq', { mode: 'number' }),
     /** Its duplicates whose job had succeeded at another address. */
     elsewhere: integer('elsewhere').notNull().default(0),
+    /** Sluice has closed its silent stream, so items may be missing. */
+    isAbandoned: boolean('is_abandoned').notNull().default(false),
   },
   (t) => [
     uniqueIndex('batches_request_key').on(t.tenant, t.requestKey).where(sql`${t.requestKey} is not null`),

@@ -4,13 +4,14 @@ import { holdsAlone } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { proveRepeats } from '../../engine/io/jobs/repeats.ts';
 import type { JobFacts } from './job-facts.ts';
 import { nextStep, type Step } from './next-step.ts';
+import { combineOutlooks, type Finding, outlookOfManyFailures, outlookOfStep } from './outlook.ts';
 import { findClosedJob, findFailuresOfBatch, type Group, readFacts, readGroupsOf } from './read-facts.ts';
-import { say, type Words } from './say.ts';
+import { say } from './say.ts';
 import { describeRetryOfAll, describeStep } from './words.ts';
 
 export type { Group };
 
-export interface Advice extends Words {
+export interface Advice extends Finding {
   readonly step: Step;
   /** The step is for this job, which comes first in an order. */
   readonly stepJobId?: string;
@@ -57,8 +58,10 @@ export async function adviseOnGroups(
     if (step === null) return null;
     const suitsRetryOfAll = deciding[at]!.earlier === undefined && suitsOneRetry(group, job, step, sharesOrder);
     const firstId = findFirstInOrder(group, deciding[at]!, job, step);
-    if (firstId === null) return { step, ...describeStep(step, job, { ...group, batchId }), suitsRetryOfAll };
-    return { ...adviseOnFirst(factsOf(firstId), batchId), suitsRetryOfAll };
+    const outlook = outlookOfStep(step, job);
+    if (firstId === null) return { step, outlook, ...describeStep(step, job, { ...group, batchId }), suitsRetryOfAll };
+    const first = adviseOnFirst(factsOf(firstId), batchId);
+    return { ...first, outlook: combineOutlooks([outlook, first.outlook]), suitsRetryOfAll };
   });
 }
 
@@ -91,7 +94,7 @@ function adviseOnFirst(facts: JobFacts, batchId: string | null): Omit<Advice, 's
   const step = nextStep(job);
   if (step === null) return { step: { is: 'none', why: 'deleted' }, ...pollAgain(job.batchId) };
   const scope = { batchId, jobs: 1, inDoubt: 1, isBehind: true };
-  return { step, ...describeStep(step, job, scope), stepJobId: job.jobId };
+  return { step, ...describeStep(step, job, scope), stepJobId: job.jobId, outlook: outlookOfStep(step, job) };
 }
 
 /** null: the job needs no person. The caller has checked its tenant. */
@@ -106,24 +109,30 @@ export async function adviseOnJob(database: Database, jobId: string): Promise<Ad
  * The first step for the held and ended jobs of a batch. null: each of them, or its last replacement, has succeeded.
  * @param mayFailMore it has unfinished jobs, so a retry of all causes could select a failure that nothing has checked
  */
-export async function adviseOnBatch(database: Database, batchId: string, mayFailMore = false): Promise<Words | null> {
-  const seeFailures = `Each cause has its next step in GET /v1/batches/${batchId}/failures`;
+export async function adviseOnBatch(database: Database, batchId: string, mayFailMore = false): Promise<Finding | null> {
+  const seeFailures = async (why: string): Promise<Finding> => ({
+    ...say(why, `Each cause has its next step in GET /v1/batches/${batchId}/failures`),
+    outlook: await outlookOfManyFailures(database, batchId),
+  });
   const failures = await findFailuresOfBatch(database, batchId, maxFailures + 1);
   if (failures.length > maxFailures)
-    return say(`More than ${maxFailures.toLocaleString('en-US')} jobs have not succeeded.`, seeFailures);
+    return seeFailures(`More than ${maxFailures.toLocaleString('en-US')} jobs have not succeeded.`);
   const groups = failures.length === 0 ? [] : await readGroupsOf(database, failures);
-  if (groups.length > maxCauses) return say(`The failures have ${groups.length} causes.`, seeFailures);
+  if (groups.length > maxCauses) return seeFailures(`The failures have ${groups.length} causes.`);
   const advice = await adviseOnGroups(database, batchId, groups);
   if (groups.length > 1 && !mayFailMore && advice.every((each) => each?.suitsRetryOfAll))
-    return describeRetryOfAll(batchId, failures.length, groups.length);
+    return { ...describeRetryOfAll(batchId, failures.length, groups.length), outlook: 'open_step' };
+  const outlook = combineOutlooks(advice.map((each) => each?.outlook ?? 'goes_on'));
   const open = advice
     .filter((each) => each !== null)
     .filter(({ step, requests }) => step.is !== 'none' || requests.length > 0);
   const [first] = open.toSorted((a, b) => effortOf(a) - effortOf(b));
-  if (first !== undefined) return say(open.length > 1 && `This is one of ${open.length} causes in /failures.`, first);
+  if (first !== undefined)
+    return { ...say(open.length > 1 && `This is one of ${open.length} causes in /failures.`, first), outlook };
   const closedJob = await findClosedJob(database, batchId);
   if (closedJob === null && failures.length === 0) return null;
-  const closed = say(advice[0], closedJob !== null && (await adviseOnJob(database, closedJob)));
+  const ofClosed = closedJob === null ? null : await adviseOnJob(database, closedJob);
+  const closed = { ...say(advice[0], ofClosed), outlook: combineOutlooks([outlook, ofClosed?.outlook]) };
   return closed.text === '' ? pollAgain(batchId) : closed;
 }
 
@@ -135,6 +144,6 @@ function effortOf({ step, requests }: Advice): number {
   return mayNeverEnd ? 2 : 1;
 }
 
-export function pollAgain(batchId: string): Words {
-  return say(`A job has just changed. Poll again: GET /v1/batches/${batchId}`);
+export function pollAgain(batchId: string): Finding {
+  return { ...say(`A job has just changed. Poll again: GET /v1/batches/${batchId}`), outlook: 'goes_on' };
 }

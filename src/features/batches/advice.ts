@@ -1,53 +1,111 @@
 /** The advice of a poll: the next step for its jobs (src/features/advice), and what concerns the batch as a whole. Pure. */
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
 import { pollAgain } from '../advice/advise.ts';
+import { combineOutlooks, type Finding, type Outlook } from '../advice/outlook.ts';
 import { post } from '../advice/requests.ts';
-import { type Part, say, type Words } from '../advice/say.ts';
+import { type Part, say } from '../advice/say.ts';
 import type { BatchProgress } from './get-batch.ts';
 
 /** undefined: the batch needs nothing. */
-export function adviceFor(batch: BatchProgress): Words | undefined {
-  const { batchId, jobs, counts, condition, obstacles, waitsForPerson } = batch;
-  const path = `/v1/batches/${batchId}`;
-  const sentences: Part[] = [];
-  if (batch.sendingBatch)
-    return say(
-      'The jobs of its duplicates belong to another batch, and go on. To stop all jobs of that batch:',
-      post(`/v1/batches/${batch.sendingBatch}/cancel`, 'not_wanted'),
+export function adviceFor(batch: BatchProgress): Finding | undefined {
+  if (batch.sendingBatch) return adviseOnDuplicates(batch);
+  const findings = [
+    adviseOnStream(batch),
+    adviseOnDuplicates(batch),
+    adviseOnWait(batch),
+    batch.jobAdvice,
+    reportUnsentItems(batch),
+    warnOfTries(batch),
+    batch.suspectAdvice,
+  ].filter((each) => each != null);
+  if (findings.length === 0) return undefined;
+  return finding(combineOutlooks(findings.map(({ outlook }) => outlook)), ...findings);
+}
+
+function adviseOnStream({ batchId, status, stream, counts }: BatchProgress): Finding | undefined {
+  if (stream === null || stream === 'writing' || status === 'cancelled') return undefined;
+  const broke = `The stream broke off after ${counts.total.toLocaleString('en-US')} of its items.`;
+  const sendAsNew =
+    'Send it again as a new batch, and test that one. Keep the keys of the items, and leave out the stored items that had no key, because they would be sent twice.';
+  if (stream === 'abandoned') return finding('final', broke, 'Sluice has closed it since.', sendAsNew);
+  const close = say('If you do not want the other items:', post(`/v1/batches/${batchId}/close`, 'not_wanted'));
+  if (stream === 'broken') return finding('final', broke, 'It had no Idempotency-Key.', sendAsNew, close);
+  return finding('open_step', broke, 'Send the same lines again under the same Idempotency-Key.', close);
+}
+
+/** A cancel does not end the jobs of a batch's duplicates. */
+function adviseOnDuplicates({ status, jobs, sendingBatch, areDuplicatesStuck }: BatchProgress): Finding | undefined {
+  const outlook = areDuplicatesStuck ? 'open_step' : 'goes_on';
+  if (sendingBatch)
+    return finding(
+      outlook,
+      `The jobs of its duplicates belong to another batch, and ${areDuplicatesStuck ? 'wait for a person there' : 'go on'}. To stop all jobs of that batch:`,
+      post(`/v1/batches/${sendingBatch}/cancel`, 'not_wanted'),
     );
-  if (batch.status === 'cancelled' && jobs.scheduled + jobs.ready + jobs.running > 0)
-    sentences.push('Some jobs of its duplicates have not ended yet.');
-  if (waitsForPerson && condition.state === 'paused')
-    sentences.push('The jobs go on when an administrator ends the pause.');
-  else if (waitsForPerson && condition.state === 'stopped') {
+  if (status !== 'cancelled' || jobs.scheduled + jobs.ready + jobs.running === 0) return undefined;
+  return finding(
+    outlook,
+    'Some jobs of its duplicates have not ended yet.',
+    areDuplicatesStuck && 'They wait for a person, and /v1/jobs/{job_id}/explain says why.',
+  );
+}
+
+function adviseOnWait(batch: BatchProgress): Finding | undefined {
+  const { batchId, jobs, condition, obstacles, blockingBatch } = batch;
+  if (!batch.waitsForPerson) return undefined;
+  if (condition.state === 'paused') return finding('open_step', 'The jobs go on when an administrator ends the pause.');
+  if (condition.state === 'stopped') {
     // A resume opens only the lanes of the batch's own jobs.
-    const stopped = obstacles.some(({ is }) => is === 'stop') ? batchId : (batch.blockingBatch ?? batchId);
-    sentences.push(
+    const stopped = obstacles.some(({ is }) => is === 'stop') ? batchId : (blockingBatch ?? batchId);
+    return finding(
+      'open_step',
       'A stopped lane may still heal by itself. Otherwise, correct the cause and',
       post(`/v1/batches/${stopped}/resume`, 'cause_fixed'),
     );
-  } else if (waitsForPerson && jobs.held === 0) {
-    const where = batch.blockingBatch ? `/v1/batches/${batch.blockingBatch}` : '/v1/jobs?state=held';
-    sentences.push(`A held job of another batch is in the way, and that batch has the next step: GET ${where}`);
-  } else if (waitsForPerson && !batch.jobAdvice) sentences.push(pollAgain(batchId));
-  if (batch.jobAdvice) sentences.push(batch.jobAdvice);
-  if (counts.rejected + counts.conflict > 0)
-    sentences.push(`Sluice has not accepted every item. See "refused" in GET ${path}/failures`);
-  if (batch.elsewhere > 0) {
-    sentences.push(
-      `This batch has not sent ${numberOfJobs(batch.elsewhere)} that had succeeded at another base_url. If the API has only moved, do nothing. If it is another system, submit those items under new keys, then poll and test the new batch, because this one keeps its advice.`,
+  }
+  if (jobs.held === 0) {
+    const where = blockingBatch ? `/v1/batches/${blockingBatch}` : '/v1/jobs?state=held';
+    return finding(
+      'open_step',
+      `A held job of another batch is in the way, and that batch has the next step: GET ${where}`,
     );
   }
-  if (batch.refusedPoll) {
-    const { jobId, status } = batch.refusedPoll;
-    sentences.push(
-      `The poll of an operation has got a ${status}. If operation_path in GET /v1/jobs/${jobId} is wrong, correct follow.get, and the next polls use it.`,
-    );
-  }
-  if (batch.throttledAlone)
-    sentences.push(
-      `Job ${batch.throttledAlone} gets only 429s, although other calls have succeeded. See "failing" in GET ${path}/failures`,
-    );
-  if (batch.suspectAdvice) sentences.push(batch.suspectAdvice);
-  return sentences.length === 0 ? undefined : say(...sentences);
+  if (!batch.jobAdvice) return pollAgain(batchId);
+  // The advice for jobs names only one of those that were dismissed, which may not be the held one.
+  if (batch.jobAdvice.outlook !== 'final') return undefined;
+  return finding(
+    'open_step',
+    `A held job still needs a decision or a cancel: GET /v1/batches/${batchId}/items?state=held`,
+  );
+}
+
+function reportUnsentItems({ batchId, counts, elsewhere }: BatchProgress): Finding | undefined {
+  return finding(
+    'final',
+    counts.rejected + counts.conflict > 0 &&
+      `Sluice has not accepted every item. See "refused" in GET /v1/batches/${batchId}/failures`,
+    elsewhere > 0 &&
+      `This batch has not sent ${numberOfJobs(elsewhere)} that had succeeded at another base_url. If the API has only moved, do nothing. If it is another system, submit those items under new keys, then poll and test the new batch, because this one keeps its advice.`,
+  );
+}
+
+/** A warning opens no step, because Sluice still tries these jobs. */
+function warnOfTries(batch: BatchProgress): Finding | undefined {
+  const { batchId, refusedPoll, failedLookup, throttledAlone } = batch;
+  return finding(
+    'final',
+    batch.doublesWarning,
+    refusedPoll &&
+      `The poll of an operation has got a ${refusedPoll.status}. If operation_path in GET /v1/jobs/${refusedPoll.jobId} is wrong, correct follow.get, and the next polls use it.`,
+    failedLookup &&
+      `The lookup for job ${failedLookup.jobId} has got a ${failedLookup.status}, and Sluice looks again. If that status stays, check "get" in the upstream's lookups, and whether its credentials may read there.`,
+    throttledAlone &&
+      `Job ${throttledAlone} gets only 429s, although other calls have succeeded. See "failing" in GET /v1/batches/${batchId}/failures`,
+  );
+}
+
+/** undefined: no part applies. */
+function finding(outlook: Outlook, ...parts: readonly Part[]): Finding | undefined {
+  const words = say(...parts);
+  return words.text === '' ? undefined : { ...words, outlook };
 }

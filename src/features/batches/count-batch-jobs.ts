@@ -64,14 +64,26 @@ export async function findThrottledAlone(database: Database, batchId: string): P
   return (await database.query<{ id: string | null }>(text, [batchId], 'find-throttled-alone'))[0]!.id;
 }
 
-/** The POSTs and PATCHes that were sent again after a call in doubt. */
-export async function countRepeatedJobs(database: Database, batchId: string): Promise<number> {
-  const [row] = await database.query<{ jobs: number }>(
-    `select ${fn}.count_repeated_jobs($1::uuid) as jobs`,
-    [batchId],
+/** What `fn.poll_warnings` has found. */
+export interface Warnings {
+  readonly riskyJob: string | null;
+  readonly failedLookup: RefusedPoll | null;
+}
+
+interface Repeats {
+  /** The POSTs and PATCHes that were sent again after a call in doubt. */
+  readonly repeated: number;
+  readonly warnings: Warnings | null;
+}
+
+/** One statement reads both, so that the warnings cost a healthy batch no round trip. */
+export async function readRepeats(database: Database, batchId: string, withWarnings: boolean): Promise<Repeats> {
+  const [row] = await database.query<Repeats>(
+    `select ${fn}.count_repeated_jobs($1::uuid) as repeated, case when $2 then ${fn}.poll_warnings($1) end as warnings`,
+    [batchId, withWarnings],
     'count-repeated-jobs',
   );
-  return row!.jobs;
+  return row!;
 }
 
 export async function countFollowingJobs(database: Database, batchId: string): Promise<number> {

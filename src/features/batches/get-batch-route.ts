@@ -40,15 +40,15 @@ const headers = z.looseObject({
 });
 
 const description = [
-  'Poll until `status` is not `processing` or `waits_for_person` is true. With `?wait=30`, each request waits up to ' +
-    '30 seconds for the end. The status `completed` only means that no job is left, so read `condition`:',
+  '`conclusion` says what to do next:',
   '',
-  '- `condition.state` is `completed`: nothing has failed, and no item was refused.',
-  '- It is `completed_with_failures`: `GET /v1/batches/{batch_id}/failures` groups the failed jobs and the refused ' +
-    'items by cause. Submit a corrected call under a new key, with the old key in `replaces`. ' +
-    'A rejected item has no job, so it can keep its key.',
-  '- `waits_for_person` is true: `condition.cause` says why, and `/failures` lists the held jobs. ' +
-    '**The call of a held job may have taken effect.** Look for its record at the API before you retry it.',
+  '- null: pause for a second, and poll again. With `?wait=30`, each request waits up to 30 seconds for the end.',
+  '- `success`: all went well. The status `completed` only means that no job is left.',
+  '- `action_required`: take the step in `advice`, and poll again. A program reads `advised_requests`. ' +
+    '**The call of a held job may have taken effect,** so retry only as the advice says.',
+  '- `failure`: stop polling. Some calls may have taken effect, and `advice` or `condition` says what was not done.',
+  '',
+  '`GET /v1/batches/{batch_id}/failures` groups the failed jobs and the refused items by cause.',
   '',
   '`GET /v1/batches/{batch_id}/answers` returns what the API responded to each call.',
 ].join('\n');

@@ -16,15 +16,16 @@ import { readBlownFuse } from '../../engine/io/jobs/stopped-lanes.ts';
 import { type Obstacles, readBatchObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { adviseOnBatch, pollAgain } from '../advice/advise.ts';
+import { type Finding, outlookOfSuspects } from '../advice/outlook.ts';
 import type { Words } from '../advice/say.ts';
 import { adviseOnSuspectsOf } from '../advice/suspects.ts';
 import { type CountedBatch, withCounts } from './batch-status.ts';
+import { goesOnByItself } from './conclusion.ts';
 import {
   areJobsStuck,
   countBatchJobs,
   countFollowingJobs,
   countJobsOfBatches,
-  countRepeatedJobs,
   countUnreplacedFailures,
   findBatchOfJob,
   findRefusedPoll,
@@ -33,10 +34,14 @@ import {
   type JobCount,
   noFailures,
   type RefusedPoll,
+  readRepeats,
+  type Warnings,
 } from './count-batch-jobs.ts';
+import { readDoublesWarning } from './doubles-warning.ts';
 import { type Eta, estimateBatch } from './estimate.ts';
 import { readBatch, readBatches, type StoredBatch } from './read-batches.ts';
 import { type Callbacks, readCallbacks } from './read-callbacks.ts';
+import { withReplacements } from './replacements.ts';
 
 /** Throws a ProblemError `not_found`, also for a batch of another tenant. */
 export async function getBatch(
@@ -51,6 +56,7 @@ export async function getBatch(
   const waits = await readWaits(database, counted, counts);
   const failures = await readFailures(database, counted);
   const superseded = counts.reduce((sum, count) => sum + (count.superseded ?? 0), 0);
+  const { repeated, warnings } = await readRepeats(database, batchId, withAdvice && countActive(counted) > 0);
   return {
     ...counted,
     ...waits,
@@ -58,9 +64,9 @@ export async function getBatch(
     superseded,
     condition: conditionOf(counted, waits, failures),
     callbacks: await readCallbacks(database, tenant, batch.batchId),
-    repeated: await countRepeatedJobs(database, batchId),
+    repeated,
     eta: await readEta(database, tenant, counted, waits),
-    ...(withAdvice && (await readAdvice(database, tenant, { ...counted, ...waits, superseded }, counts))),
+    ...(withAdvice && (await readAdvice(database, tenant, { ...counted, ...waits, superseded }, counts, warnings))),
   };
 }
 
@@ -86,13 +92,19 @@ export interface BatchProgress extends CountedBatch {
   readonly following: number;
   /** The last poll of such a job, if the API has refused it. */
   readonly refusedPoll?: RefusedPoll | null;
+  /** The same for the last lookup of a job in doubt. */
+  readonly failedLookup?: RefusedPoll | null;
+  /** For a job whose repeats may each store another record. */
+  readonly doublesWarning?: Words | null;
   /** A job that gets only 429s while other calls succeed. */
   readonly throttledAlone?: string | null;
   /** The next step for its held and unsuccessful jobs. */
-  readonly jobAdvice?: Words | null;
-  readonly suspectAdvice?: Words | null;
+  readonly jobAdvice?: Finding | null;
+  readonly suspectAdvice?: Finding | null;
   /** Of a cancelled batch: the batch in which the jobs of its duplicates go on. */
   readonly sendingBatch?: string | null;
+  /** Of a cancelled batch: the unfinished jobs of its duplicates wait for a person. */
+  readonly areDuplicatesStuck?: boolean;
   /** If it waits for a person: the batch of an earlier job that is in its way. */
   readonly blockingBatch?: string | null;
   /** When the batch is expected to end; null: it has ended, or the time is unknown. */
@@ -114,7 +126,7 @@ async function readWaits(database: Database, batch: CountedBatch, counts: readon
     now,
     heldBy: heldByOf(obstacles) ?? (jobs.held > 0 ? await readBlownFuse(database, batchId) : null),
     following: active === 0 ? 0 : Math.min(active, await countFollowingJobs(database, batchId)),
-    waitsForPerson: await isStuck(database, batch),
+    waitsForPerson: batch.status === 'processing' && (await isStuck(database, batch)),
   };
 }
 
@@ -151,6 +163,7 @@ async function readAdvice(
   tenant: string,
   batch: CountedBatch & Waits & Pick<BatchProgress, 'superseded'>,
   counts: readonly JobCount[],
+  warnings: Warnings | null,
 ): Promise<Partial<BatchProgress>> {
   const { batchId, jobs, suspects, obstacles, following, waitsForPerson } = batch;
   const blocker =
@@ -158,12 +171,17 @@ async function readAdvice(
   const mayBeThrottled =
     jobs.scheduled > following || obstacles.some(({ is }) => is === 'cooldown' || is === 'probing');
   const outlivesCancel = batch.cancelledAt !== null && countActive(batch) > 0;
+  const ofJobs = await readJobAdvice(database, batch, counts, batch.superseded);
+  const restsOnReplacements = ofJobs !== null && ofJobs.outlook !== 'open_step' && !goesOnByItself(batch);
   return {
+    failedLookup: warnings?.failedLookup ?? null,
+    doublesWarning: warnings?.riskyJob ? await readDoublesWarning(database, warnings.riskyJob) : null,
     refusedPoll: following === 0 ? null : await findRefusedPoll(database, batchId),
     throttledAlone: mayBeThrottled ? await findThrottledAlone(database, batchId) : null,
-    jobAdvice: await readJobAdvice(database, batch, counts, batch.superseded),
-    suspectAdvice: suspects > 0 ? await adviseOnSuspectsOf(database, tenant, batchId, suspects) : null,
+    jobAdvice: restsOnReplacements ? await withReplacements(database, tenant, batchId, ofJobs) : ofJobs,
+    suspectAdvice: suspects > 0 ? await readSuspectAdvice(database, tenant, batch) : null,
     sendingBatch: outlivesCancel ? await findSendingBatch(database, batchId) : null,
+    areDuplicatesStuck: outlivesCancel && (await isStuck(database, batch)),
     blockingBatch: blocker ? await findBatchOfJob(database, tenant, blocker) : null,
   };
 }
@@ -174,7 +192,7 @@ async function readJobAdvice(
   batch: CountedBatch,
   counts: readonly JobCount[],
   superseded: number,
-): Promise<Words | null> {
+): Promise<Finding | null> {
   const { batchId, jobs } = batch;
   const unsuccessful = jobs.failed + jobs.held + jobs.expired + jobs.cancelled - superseded;
   if (unsuccessful === 0 && !counts.some(({ state, uncalled = 0 }) => state === null || uncalled > 0)) return null;
@@ -184,8 +202,15 @@ async function readJobAdvice(
   return withCounts(batch, await countBatchJobs(database, batchId)).status === 'completed' ? null : pollAgain(batchId);
 }
 
-async function isStuck(database: Database, { batchId, status, jobs }: CountedBatch): Promise<boolean> {
-  if (status !== 'processing' || jobs.running > 0) return false;
+async function readSuspectAdvice(database: Database, tenant: string, batch: CountedBatch & Waits): Promise<Finding> {
+  const { batchId, suspects } = batch;
+  const advice = await adviseOnSuspectsOf(database, tenant, batchId, suspects);
+  const outlook = goesOnByItself(batch) ? 'goes_on' : await outlookOfSuspects(database, batchId, suspects, advice);
+  return { ...advice, outlook };
+}
+
+async function isStuck(database: Database, { batchId, jobs }: CountedBatch): Promise<boolean> {
+  if (jobs.running > 0) return false;
   const waiting = jobs.scheduled + jobs.ready;
   return waiting === 0 || areJobsStuck(database, batchId, waiting);
 }

@@ -15,6 +15,11 @@ export interface StoredBatch {
   readonly cancelledAt: Date | null;
   /** The batch comes from a stream that has not ended, so more items may follow. */
   readonly incomplete: boolean;
+  /**
+   * `resumable` and `broken`: its stream broke off, with and without a request key. `abandoned`: Sluice has closed it
+   * since. null: the batch has all the items that its sender wants.
+   */
+  readonly stream: 'writing' | 'resumable' | 'broken' | 'abandoned' | null;
   /** Its duplicates whose job had succeeded at another `base_url`. */
   readonly elsewhere: number;
   /** Items by verdict. */
@@ -36,6 +41,10 @@ export const batchColumns = `
   b.id as "batchId", b.correlation_id as "correlationId", b.created_at as "createdAt", b.cancelled_at as "cancelledAt",
   b.name, b.elsewhere, ${batchUpstreams} as upstreams, ${reportedBatch} as "callbackOf",
   exists (select 1 from sluice.batch_streams s where s.batch_id = b.id) as incomplete,
+  case when b.is_abandoned then 'abandoned'
+       else (select case when s.held_until > clock_timestamp() then 'writing'
+                         when b.request_key is not null then 'resumable' else 'broken' end
+               from sluice.batch_streams s where s.batch_id = b.id) end as stream,
   json_build_object('total', b.total, 'accepted', b.accepted, 'duplicate', b.duplicate, 'conflict', b.conflict,
                     'rejected', b.rejected) as counts`;
 

@@ -8,6 +8,7 @@ import { issueSchema, problemSchema } from '../../http/problem-details.ts';
 import { count, instant, jobMessage, jobState, jobsByState, keySource, sample } from '../../http/schemas.ts';
 import { advisedRequestsSchema } from '../advice/schemas.ts';
 import { jobSummarySchema } from '../jobs/schemas.ts';
+import { conclusions } from './conclusion.ts';
 
 /** A batch can report `needs_action` every minute. */
 export const maxShownCallbacks = 20;
@@ -55,7 +56,7 @@ export const etaSchema = z
 const batchStatus = z
   .enum(['incomplete', 'processing', 'completed', 'cancelled'])
   .describe(
-    '`incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and `condition` says whether all went well; a `held` ' +
+    '`incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and the `conclusion` of a poll says whether all went well; a `held` ' +
       'job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ' +
       'ready or running',
   );
@@ -149,17 +150,25 @@ export const batchProgressSchema = z
   .object({
     ...identity,
     status: batchStatus,
+    conclusion: z
+      .enum(conclusions)
+      .nullable()
+      .describe(
+        'What to do next. null: pause, and poll again. `success`: all went well. `action_required`: take the step in ' +
+          '`advice`, and poll again. `failure`: stop polling; some calls may have taken effect, and `advice` or ' +
+          '`condition` says what was not done. It can change later, when someone acts or a lane heals',
+      ),
     condition: conditionSchema,
     waits_for_person: z
       .boolean()
       .describe(
         'The batch is `processing`, and each unfinished job is held, waits behind a held job, is paused, or is in a ' +
-          'stopped lane. Stop polling, and read `condition.cause` and `advice`. A stopped lane may still heal by itself',
+          'stopped lane. `condition.cause` says why. A stopped lane may still heal by itself',
       ),
     advice: z
       .string()
       .optional()
-      .describe('The next step, for people. All went well if it is absent and the condition is `completed`'),
+      .describe('For people: the next step, a warning, or what was not done. Absent: there is nothing to say'),
     advised_requests: advisedRequestsSchema.optional(),
     created_at: instant.describe('When it was stored'),
     completed_at: instant.nullable().describe('When the last of its jobs ended'),
@@ -233,6 +242,7 @@ export const batchProgressSchema = z
     examples: [
       {
         ...summaryExample,
+        conclusion: null,
         completed_at: null,
         jobs: sample.jobs,
         answers: { kept: 1, incomplete: 0 },

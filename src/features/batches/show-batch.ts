@@ -4,6 +4,7 @@ import { showAdvice } from '../advice/say.ts';
 import { showSummary as showJob } from '../jobs/show-job.ts';
 import { adviceFor } from './advice.ts';
 import type { CountedBatch } from './batch-status.ts';
+import { conclusionOf } from './conclusion.ts';
 import type { Eta } from './estimate.ts';
 import type { BatchProgress } from './get-batch.ts';
 import type { BatchSummary } from './lists.ts';
@@ -13,6 +14,7 @@ export function showProgress(batch: BatchProgress): z.output<typeof batchProgres
   const advice = adviceFor(batch);
   return {
     ...showCounts(batch),
+    conclusion: conclusionOf(batch, advice),
     name: batch.name,
     upstreams: [...batch.upstreams],
     condition: batch.condition,

@@ -26,8 +26,8 @@ const description = [
   '   { "defaults": { "upstream": "practice", "method": "POST", "path": "/charges" },',
   '     "items": [ { "idempotency_key": "order-1", "body": { "amount": 5 } } ] }',
   '   ```',
-  '4. **Poll** `GET /v1/batches/{batch_id}` until `status` is not `processing` or `waits_for_person` is true. ' +
-    'All went well if `condition.state` is `completed` and there is no `advice`.',
+  '4. **Poll** `GET /v1/batches/{batch_id}` while `conclusion` is null. `success`: all went well. ' +
+    '`action_required`: take the step in `advice`, and poll again. `failure`: stop, and read `advice`.',
   '5. **Inspect** how much of the limit is used: `GET /admin/rate-windows/{limit}`.',
   '',
   'Send bodies with `Content-Type: application/json`. If the service has API keys, send `Authorization: Bearer …`.',

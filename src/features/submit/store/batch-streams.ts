@@ -6,7 +6,7 @@
  * Invariant: a batch is incomplete exactly while it has a row in batch_streams. Lock order: batches, batch_streams.
  */
 
-import { and, eq, inArray, lt, lte, sql } from 'drizzle-orm';
+import { and, eq, lte, sql } from 'drizzle-orm';
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import { clockTime, hex, inSeconds, orm } from '../../../db/orm.ts';
@@ -109,7 +109,8 @@ export async function releaseStream(database: Database, batchId: string, holder:
 }
 
 /** Returned by each statement that ends a stream, so that the batch gets its callback. */
-const noteClosed = { noted: sql.raw(`${fn}.note_change('batch_closed', array[batch_id])`) };
+const noteClosedText = `${fn}.note_change('batch_closed', array[batch_id])`;
+const noteClosed = { noted: sql.raw(noteClosedText) };
 
 /** Ends the batch after its last line. false: this stream did not hold the batch. */
 export async function endStream(database: Database, batchId: string, holder: string): Promise<boolean> {
@@ -122,19 +123,23 @@ export async function closeStream(database: Database, batchId: string): Promise<
   await orm(database).delete(streams).where(eq(streams.batchId, batchId)).returning(noteClosed);
 }
 
-/** Ends at most `max` streams that were silent for this time. Returns how many. */
+/** Ends at most `max` streams that were silent for this time, and marks their batches as abandoned. Returns how many. */
 export async function closeSilentStreams(
   database: Database,
   { silentSeconds, max }: { silentSeconds: number; max: number },
 ): Promise<number> {
-  const silent = orm(database)
-    .select({ batchId: streams.batchId })
-    .from(streams)
-    .where(lt(streams.heldUntil, inSeconds(-silentSeconds)))
-    .orderBy(streams.heldUntil)
-    .limit(max)
-    .for('update', { skipLocked: true });
-  return (await orm(database).delete(streams).where(inArray(streams.batchId, silent)).returning(noteClosed)).length;
+  const closed = await database.query(
+    `with silent as (
+       select b.id from sluice.batch_streams s join sluice.batches b on b.id = s.batch_id
+        where s.held_until < clock_timestamp() - make_interval(secs => $1::float8)
+        order by s.held_until limit $2
+          for no key update of b skip locked for update of s skip locked),
+     marked as (update sluice.batches b set is_abandoned = true where b.id = any (array(select id from silent)))
+     delete from sluice.batch_streams s where s.batch_id in (select id from silent)
+     returning ${noteClosedText}`,
+    [silentSeconds, max],
+  );
+  return closed.length;
 }
 
 function heldBy(batchId: string, holder: string) {

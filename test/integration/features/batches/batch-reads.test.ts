@@ -59,6 +59,7 @@ t.test('a batch counts its jobs by state, those of its duplicates too, each once
   t.same(figures, {
     batch_id: body.batch_id,
     status: 'processing',
+    conclusion: null,
     waits_for_person: false,
     created_at: batch.created_at,
     completed_at: null,

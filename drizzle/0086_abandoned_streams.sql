@@ -1,0 +1,1 @@
+ALTER TABLE "sluice"."batches" ADD COLUMN "is_abandoned" boolean DEFAULT false NOT NULL;

@@ -1,0 +1,60 @@
+-- Facts for the `conclusion` of a batch: whether a step is open where its advice only points elsewhere
+-- (src/features/advice/outlook.ts). Indexes used: done_jobs_closed, batch_items_duplicates.
+
+-- Whether a batch has a failure other than a job that was cancelled or has expired without a doubt.
+create function fn.has_open_failure(p_batch uuid) returns boolean language plpgsql stable
+set sluice.plan = 'lookups no_bitmaps' as $$
+declare
+  ends record := fn.ends_of_batch(p_batch);
+begin
+  return exists (
+    select from fn.failures_between(ends.first_id, ends.last_id) f
+     where case when fn.is_open_failure(f) then fn.is_in_batch(f.job_id, p_batch) end
+    union all
+    -- Only a replacement inherits a doubt. Starting from those saves a read for each job of a cancelled batch.
+    select from sluice.done_jobs d
+     cross join lateral (select from fn.failures() x where x.job_id = d.replaced_by offset 0) f
+     where d.replaced_by between ends.first_id and ends.last_id and d.reason <> 'superseded'
+       and fn.is_in_batch(d.replaced_by, p_batch) and fn.inherited_doubt_at(d.replaced_by) is not null
+    union all
+    select from fn.duplicate_failures(p_batch) f
+     where fn.is_open_failure(f) or fn.inherited_doubt_at(f.job_id) is not null);
+end $$;
+
+create function fn.is_open_failure(f fn.failure) returns boolean language sql stable as $$
+  select f.state in ('failed', 'held') or f.outcome_unknown
+      or f.may_have_unrefused_call and fn.own_doubt(f.job_id, false) is not null
+$$;
+
+-- Up to p_max last replacements of a batch's jobs that are in other batches, and have no clear success.
+create function fn.open_replacements(p_batch uuid, p_max int) returns table (job_id uuid, batch_id uuid, state text)
+language plpgsql stable set sluice.plan = 'lookups' as $$
+declare
+  ends record := fn.ends_of_batch(p_batch);
+begin
+  if not exists (select from sluice.done_jobs d where d.replaced_by is not null and d.reason <> 'superseded') then
+    return;
+  end if;
+  return query
+    with replaced as (
+      select d.job_id from sluice.done_jobs d
+       where d.job_id between ends.first_id and ends.last_id and fn.is_closed(d) and d.replaced_by is not null
+         and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = p_batch
+      union all
+      select i.job_id from fn.duplicated_jobs(p_batch) i
+       where (select d.replaced_by from sluice.done_jobs d where d.job_id = i.job_id) is not null
+      offset 0)
+    select l.job_id, l.batch_id,
+           case when fn.is_held(l.job_id) then 'held'
+                when done.state = 'succeeded' then 'suspect'
+                when done.dismissed_at is not null then 'dismissed'
+                when done.job_id is not null then 'ended'
+                when (select true from sluice.running_jobs x where x.job_id = l.job_id) then 'running'
+                else 'waiting' end
+      from replaced r
+     cross join lateral fn.last_replacement(r.job_id) l
+      left join lateral (select x.job_id, x.state, x.dismissed_at from sluice.done_jobs x
+                          where x.job_id = l.job_id offset 0) done on true
+     where l.result = 'open' and l.batch_id <> p_batch
+     limit p_max;
+end $$;

@@ -1,0 +1,32 @@
+-- Finds examples for the warnings that a poll gives while Sluice still tries a job (src/features/batches/advice.ts).
+-- It reads only unfinished jobs that have made a call, and only a sample of those.
+
+-- `riskyJob`: each of its repeats may store another record. `failedLookup`: the API has refused a job's last lookup.
+create function fn.poll_warnings(p_batch uuid) returns json language plpgsql stable
+set sluice.plan = 'lookups no_bitmaps' as $$
+declare
+  k_sample constant int := 50;
+begin
+  return (
+    with called as materialized (select * from fn.called_jobs_near(p_batch))
+    select json_build_object(
+      'riskyJob',
+      (select j.id
+         from (select c.job_id
+                 from (select * from called x where x.calls - x.throttles > 1
+                        order by x.calls - x.throttles desc offset 0) c
+                where fn.is_in_batch(c.job_id, p_batch) limit k_sample) most
+         join sluice.jobs j on j.id = most.job_id
+        cross join lateral fn.last_failed_call(j.id) a
+        where j.operation is null and fn.risky_status(j, a.status) is not null
+        limit 1),
+      'failedLookup',
+      (select json_build_object('jobId', c.job_id, 'status', q.status)
+         from (select x.job_id from called x where fn.is_in_batch(x.job_id, p_batch) limit k_sample) c
+        cross join lateral (select * from sluice.reconciliations x
+                             where x.job_id = c.job_id order by x.epoch desc limit 1) q
+        where q.verdict in ('unclear', 'throttled') and q.status >= 300 and q.status <> 429
+          and (select j.operation is null from sluice.jobs j where j.id = c.job_id)
+          and not exists (select from sluice.attempts a where a.job_id = c.job_id and a.epoch > q.epoch)
+        limit 1)));
+end $$;

@@ -1,0 +1,74 @@
+/** Whether a piece of advice leaves something to do at its batch. A poll derives its `conclusion` from this. */
+import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
+import type { JobFacts } from './job-facts.ts';
+import type { Step } from './next-step.ts';
+import type { Words } from './say.ts';
+
+/** `goes_on`: another poll will know more. `final`: the advice only reports, offers, or leads to a new batch. */
+export type Outlook = 'open_step' | 'goes_on' | 'final';
+
+export interface Finding extends Words {
+  readonly outlook: Outlook;
+}
+
+/** A poll groups no more suspects than these, and otherwise leaves their steps to `/failures`. */
+const maxSuspects = 1_000;
+
+export function combineOutlooks(outlooks: ReadonlyArray<Outlook | undefined>): Outlook {
+  if (outlooks.includes('open_step')) return 'open_step';
+  return outlooks.includes('goes_on') ? 'goes_on' : 'final';
+}
+
+export function outlookOfStep(step: Step, { state }: Pick<JobFacts, 'state'>): Outlook {
+  switch (step.is) {
+    case 'search':
+    case 'judge':
+    case 'dismiss':
+      return 'open_step';
+    case 'retry':
+    case 'correct':
+    case 'fresh_key':
+    case 'replace':
+    case 'retry_pack':
+    case 'look_only':
+    case 'poll_again':
+      // These are only offered, in case the calls are still wanted.
+      return state === 'cancelled' || state === 'expired' ? 'final' : 'open_step';
+    case 'see_replacement':
+      return 'goes_on';
+    case 'none':
+    case 'resubmit':
+    case 'correction_unsent':
+      return state === 'held' ? 'open_step' : 'final';
+  }
+}
+
+/** For a batch with so many failures that only `/failures` has their steps. */
+export async function outlookOfManyFailures(database: Database, batchId: string): Promise<Outlook> {
+  // A retry may have taken all failures since they were read.
+  const [row] = await database.query<{ outlook: Outlook }>(
+    `select case when ${fn}.has_open_failure($1) then 'open_step'
+                 when ${fn}.first_failures($1, 1) = '{}' then 'goes_on' else 'final' end as outlook`,
+    [batchId],
+  );
+  return row!.outlook;
+}
+
+/** A step is open if the advice asks for a judgement, or if `/failures` can propose a rule. */
+export async function outlookOfSuspects(
+  database: Database,
+  batchId: string,
+  suspects: number,
+  advice: Words,
+): Promise<Outlook> {
+  if (advice.requests.length > 0 || suspects > maxSuspects) return 'open_step';
+  const groups = await database.query<{ lacksRule: boolean }>(
+    `select g.rules_at is not null and g.decided is null as "lacksRule"
+       from ${fn}.suspect_groups(null, $1, '-infinity', $2) g`,
+    [batchId, maxSuspects],
+  );
+  // A judgement has come since the count.
+  if (groups.length === 0) return 'goes_on';
+  return groups.some(({ lacksRule }) => lacksRule) ? 'open_step' : 'final';
+}

@@ -1,0 +1,85 @@
+/** Follows the replaced jobs of a batch into other batches, because their outlook is that of their replacements. */
+import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
+import { adviseOnGroups } from '../advice/advise.ts';
+import { type Finding, outlookOfSuspects } from '../advice/outlook.ts';
+import { readGroupsOf } from '../advice/read-facts.ts';
+import { say } from '../advice/say.ts';
+import { adviseOnSuspectsOf } from '../advice/suspects.ts';
+
+/** A row of `fn.open_replacements`. */
+interface Replacement {
+  readonly jobId: string;
+  readonly batchId: string;
+  readonly state: 'waiting' | 'running' | 'held' | 'suspect' | 'dismissed' | 'ended';
+}
+
+/** These bound the cost of a poll. */
+const maxReplacements = 1_000;
+const maxCauses = 20;
+
+/** @param advice for the jobs of the batch, which has no open step so far */
+export async function withReplacements(
+  database: Database,
+  tenant: string,
+  batchId: string,
+  advice: Finding,
+): Promise<Finding> {
+  const all = await database.query<Replacement>(
+    `select distinct r.job_id as "jobId", r.batch_id as "batchId", r.state from ${fn}.open_replacements($1, $2) r order by 1`,
+    [batchId, maxReplacements],
+  );
+  if (all.length === 0) return advice;
+  const inState = (...states: Replacement['state'][]) => all.filter(({ state }) => states.includes(state));
+  const failures = await examineFailures(database, inState('ended'));
+  const open =
+    inState('held')[0] ??
+    failures.open ??
+    (await findOpenSuspect(database, tenant, inState('suspect'))) ??
+    (inState('running').length === 0 ? await findStuck(database, inState('waiting')) : undefined);
+  const goesOn = failures.haveChanged || inState('waiting', 'running').length > 0;
+  if (open === undefined) return { ...advice, outlook: goesOn ? 'goes_on' : 'final' };
+  const read = `GET /v1/batches/${open.batchId}`;
+  const pointer = !advice.text.endsWith(read) && `The batch of a replacement has the next step: ${read}`;
+  return { ...say(advice, pointer), outlook: 'open_step' };
+}
+
+/** `haveChanged`: someone has acted on one of them since it was read, which must not look like the end. */
+async function examineFailures(
+  database: Database,
+  ended: readonly Replacement[],
+): Promise<{ open?: Replacement | undefined; haveChanged?: boolean }> {
+  if (ended.length === 0) return {};
+  const groups = await readGroupsOf(database, idsOf(ended));
+  if (groups.length > maxCauses) return { open: ended[0] };
+  const advice = await adviseOnGroups(database, null, groups);
+  const open = groups.find((_, at) => advice[at]?.outlook === 'open_step');
+  if (open !== undefined) return { open: ended.find(({ jobId }) => jobId === open.firstId) ?? ended[0] };
+  const final = groups.filter((_, at) => advice[at]?.outlook === 'final');
+  return { haveChanged: final.reduce((sum, { jobs }) => sum + jobs, 0) < ended.length };
+}
+
+/** The first one stands for all. */
+async function findOpenSuspect(
+  database: Database,
+  tenant: string,
+  suspects: readonly Replacement[],
+): Promise<Replacement | undefined> {
+  const [first] = suspects;
+  if (first === undefined) return undefined;
+  const advice = await adviseOnSuspectsOf(database, tenant, first.batchId, suspects.length);
+  return (await outlookOfSuspects(database, first.batchId, suspects.length, advice)) === 'final' ? undefined : first;
+}
+
+async function findStuck(database: Database, waiting: readonly Replacement[]): Promise<Replacement | undefined> {
+  if (waiting.length === 0) return undefined;
+  const [row] = await database.query<{ areStuck: boolean }>(
+    `select ${fn}.are_stuck($1, ${fn}.at_us(${fn}.clock_us())) as "areStuck"`,
+    [idsOf(waiting)],
+  );
+  return row!.areStuck ? waiting[0] : undefined;
+}
+
+function idsOf(replacements: readonly Replacement[]): string[] {
+  return replacements.map(({ jobId }) => jobId);
+}

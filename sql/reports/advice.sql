@@ -138,3 +138,46 @@ begin
      group by j.upstream, j.method, d.evidence, d.suspect -> 'rule'
      order by count(*) desc limit p_max);
 end $$;
+
+-- When the latest call ended that may have taken effect, of this job or of one that it replaces. null: it has no call.
+create function fn.last_possible_effect_at(p_job uuid) returns timestamptz language plpgsql stable
+set sluice.plan = 'lookups' as $$
+declare
+  v_called_at timestamptz;
+begin
+  with recursive chain as (
+    select p_job as job_id
+     union
+    select d.job_id from chain c
+     cross join lateral (select x.job_id from sluice.done_jobs x
+                          where x.replaced_by = c.job_id and x.reason <> 'superseded' offset 0) d)
+  select max(greatest(a.ended_at, a.late_at)) into v_called_at
+    from chain c
+   cross join lateral (
+     select x.ended_at, x.late_at from fn.calls_without_evidence(c.job_id) x
+      -- Only the worker's flag has the doubt about an operation, or about a pack's 5xx.
+      where not fn.is_refused(x) or x.code = 'accepted'
+         or x.pack_id is not null and x.status >= 500 and fn.may_be_handled(x)
+     offset 0) a;
+  return coalesce(greatest(v_called_at, fn.inherited_doubt_at(p_job)),
+                  (select max(a.ended_at) from sluice.attempts a where a.job_id = p_job));
+end $$;
+
+-- Picks the ordered failures that can be retried together without a question: no other failure comes before them, and
+-- no later job has passed them. They are sorted by position, so the first one can also go alone.
+create function fn.free_in_order(p_jobs uuid[]) returns uuid[] language plpgsql stable strict as $$
+begin
+  return array(
+    with failure as (
+      select u.id, u.id in (select fn.passed_jobs(p_jobs)) as is_in_the_way from unnest(p_jobs) u (id)
+       union all
+      select a.id, true from fn.failures_ahead(p_jobs, 1) a (id)
+       union all
+      select a.id, true from fn.fifo_failures_before(p_jobs) a (id)
+       union all
+      select a.id, true from unnest(fn.earlier_doubts(p_jobs)) a (id) where a.id not in (select unnest(p_jobs))),
+    in_order as (
+      select f.id, o.position, bool_or(f.is_in_the_way) over (partition by o.order_id order by o.position) as is_tied
+        from failure f cross join lateral fn.order_of_job(f.id) o)
+    select o.id from in_order o where not o.is_tied order by o.position, o.id);
+end $$;

@@ -7,7 +7,8 @@
 create function fn.failing_groups(p_jobs uuid[], p_max int)
 returns table (upstream text, status int, message text, jobs int, in_doubt int, first_at timestamptz,
                gives_up_at timestamptz, job_id uuid, key text, was_sent boolean, waits_at_conflict boolean,
-               repeated_status int, method text, is_throttled boolean, holds_replacement boolean, is_fifo boolean)
+               repeated_status int, method text, is_throttled boolean, holds_replacement boolean, is_fifo boolean,
+               tenant text)
 language plpgsql stable set sluice.plan = 'lookups' as $$
 begin
   return query
@@ -17,7 +18,7 @@ begin
              fn.cause(j.id, null, a.status, a.words) as cause,
              fn.own_doubt(j.id, s.outcome_unknown) is not null or j.inherited_doubt_at is not null as in_doubt,
              a.status is not distinct from 409 and fn.waits_at_conflict(j.id) as waits,
-             fn.risky_status(j, a.status) as repeats, j.method
+             fn.risky_status(j, a.status) as repeats, j.method, j.tenant
         from unnest(p_jobs) u (id)
        cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
         left join lateral fn.failing_state(j.id, j.lane_id, j.rank, j.seq) s on true
@@ -34,7 +35,7 @@ begin
     select g.upstream::text, g.status::int, g.words, g.size::int, g.doubts::int, g.since,
            fn.gives_up_at(g.id, g.failing_since), g.id, g.idempotency_key::text, g.outcome <> 'not_sent', g.waits,
            g.repeats, g.method::text, g.is_alone, fn.holds_replacement(g.id, g.outcome_unknown, null),
-           exists (select from fn.fifo_job(g.id))
+           exists (select from fn.fifo_job(g.id)), g.tenant::text
       from grouped g
      order by g.size desc, g.since, g.id
      limit p_max;

@@ -10,7 +10,8 @@ create function fn.failure_groups(p_tenant text, p_batch uuid, p_max int, p_jobs
 returns table (upstream text, state text, reason text, status int, jobs int, "firstAt" timestamptz, "lastAt" timestamptz, "jobId" uuid,
                message text, "amidSuccesses" boolean, "isOneRecord" boolean, code text, "forSeconds" int,
                "isOvertaken" boolean, "retryPolls" boolean, "operationEnded" boolean, "inDoubt" int, doubts uuid[],
-               earlier uuid[], "firstId" uuid, head uuid, "followsOutsider" boolean, passed uuid, "hasFifo" boolean)
+               earlier uuid[], "firstId" uuid, head uuid, "followsOutsider" boolean, passed uuid, "hasFifo" boolean,
+               kinds json)
 language plpgsql stable set sluice.plan = 'indexes no_sorts' as $$
 declare
   v_ordered uuid[] := coalesce(p_jobs, fn.ordered_failures(p_tenant, p_batch));
@@ -40,6 +41,9 @@ begin
              (max(k.last_id))[1] as job_id, (min(k.first_id))[1] as first_id, string_agg(k.ordered, ',') as ordered,
              sum(k.in_doubt)::int as in_doubt, bool_or(k.has_fifo) as has_fifo,
              array_remove(array_agg(k.oldest[2]::uuid order by k.oldest), null) as doubts,
+             json_agg(json_build_object('id', coalesce(k.oldest[2]::uuid, k.first_id[1]), 'jobs', k.jobs,
+                                        'hadNoEffect', k.kind is null, 'ordered', string_to_array(k.ordered, ','))
+                      order by k.first_id) as kinds, count(*) > 1 as is_mixed,
              not (k.is_overtaken or k.is_cancelled_alone or k.is_repeated) as is_wanted
         from by_doubt k
        group by k.cause, k.state, k.is_cancelled_alone, k.is_repeated, k.is_overtaken),
@@ -67,7 +71,8 @@ begin
            -- retryPolls leaves out the reason `upstream_changed`, whose group mixes jobs with and without operations.
            g.is_overtaken, f.reason = 'operation_unknown' and j.operation is not null, a.accepted_status is not null,
            g.in_doubt, g.doubts, coalesce(fn.earlier_doubts(string_to_array(g.ordered, ',')::uuid[]), '{}'),
-           coalesce(h.first_in_order, g.first_id), h.head, h.follows_outsider is true, h.passed, g.has_fifo
+           coalesce(h.first_in_order, g.first_id), h.head, h.follows_outsider is true, h.passed, g.has_fifo,
+           case when g.is_mixed then g.kinds end
       from grouped g left join heads h on h.first_id = g.first_id
      cross join lateral (select * from sluice.jobs x where x.id = g.job_id and x.tenant = p_tenant offset 0) j
      cross join lateral (select * from fn.failures() x where x.job_id = g.job_id offset 0) f

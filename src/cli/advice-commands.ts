@@ -14,6 +14,7 @@ const conditions: Readonly<Record<NonNullable<AdvisedRequest['when']>, string>> 
   cause_fixed: 'Once the cause is fixed',
   still_wanted: 'If still wanted',
   record_absent_and_still_wanted: 'If the record is missing, and still wanted',
+  record_absent_and_cause_fixed: 'If the record is missing, and the cause is fixed',
   not_wanted: 'If no longer wanted',
 };
 
@@ -30,9 +31,12 @@ export function adviceLines({ advice, advised_requests = [] }: Advised, caller: 
 /** A request stays a request unless a command does exactly the same. */
 function toCommand(request: AdvisedRequest, caller: Caller): string {
   const words = toArguments(request);
-  if (words !== undefined) return `sluice ${batchArguments(words.map(quoteForShell).join(' '), caller)}`;
+  const named = request.headers?.['Sluice-Tenant'];
+  const tenant = typeof named === 'string' && named !== 'default' ? named : caller.tenant;
+  if (words !== undefined) return `sluice ${batchArguments(words.map(quoteForShell).join(' '), { tenant })}`;
+  const header = named === undefined || tenant === undefined ? '' : `(with "Sluice-Tenant: ${tenant}") `;
   const { method, path, body } = request;
-  return `${method} ${path}${Object.keys(body).length === 0 ? '' : ` ${JSON.stringify(body)}`}`;
+  return `${header}${method} ${path}${Object.keys(body).length === 0 ? '' : ` ${JSON.stringify(body)}`}`;
 }
 
 function toArguments({ path, body, idempotency_key: key }: AdvisedRequest): string[] | undefined {

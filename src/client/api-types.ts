@@ -279,10 +279,16 @@ export interface AdvisedRequest {
     | "cause_fixed"
     | "still_wanted"
     | "record_absent_and_still_wanted"
+    | "record_absent_and_cause_fixed"
     | "not_wanted"
     | null;
   /** The key of the job that `when` asks about. Absent: many jobs */
   idempotency_key?: string;
+  /**
+   * Present if `when` needs an absent record. A search before this time proves no absence, because the API may still store the record
+   * @format date-time
+   */
+  search_after?: string;
 }
 
 /** The answer to one item */

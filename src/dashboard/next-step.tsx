@@ -1,5 +1,5 @@
 /** The step that the service has chosen, in words for a page with buttons. Its advice has the request, and is folded away. */
-import { type Advised, advisedRetry } from '../client/advice/advised-retry.ts';
+import { type Advised, advisedRetry, needsNoSearch } from '../client/advice/advised-retry.ts';
 import type { FailureGroup } from '../client/api-types.ts';
 import { retryPollsNote } from '../client/held-jobs.ts';
 import { link } from './route.ts';
@@ -52,6 +52,8 @@ function summarise(advised: Advised): string | null {
   const { step = 'none' } = advised;
   const isRetry = step === 'retry' || step === 'correct';
   if (isRetry && advisedRetry(advised) === undefined) return null;
+  if (step === 'search' && advised.advised_requests?.some(needsNoSearch))
+    return `${stepWords.search} Some of these jobs need no search.`;
   if (!stepWords[step] || !asksIfWanted(advised)) return stepWords[step];
   return isRetry ? ifStillWanted : `${stepWords[step]} ${ifStillWanted}`;
 }

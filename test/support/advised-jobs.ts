@@ -5,7 +5,7 @@ import { useLookedUpJobs } from './looked-up-jobs.ts';
 export async function useAdvisedJobs(t: Test, upstream = {}) {
   const definition = { packs: [], lookups: [], outage: null, retry: { max_attempts: 1 }, ...upstream };
   const store = await useLookedUpJobs(t, definition, {}, { app: { strict: true } });
-  const inject = (method, url, payload?) => store.app.app.inject({ method, url, payload });
+  const inject = (method, url, payload?, headers = {}) => store.app.app.inject({ method, url, payload, headers });
   /** Reads the batch of the job with this name. */
   const poll = async (name: string, path = '') =>
     (await store.get(`/v1/batches/${(await store.job(name)).batch_id}${path}`)).body;
@@ -20,8 +20,8 @@ export async function useAdvisedJobs(t: Test, upstream = {}) {
       );
     },
     async follow(name: string, when: string | null) {
-      const { method, path, body } = (await poll(name)).advised_requests.find((each) => each.when === when);
-      const response = await inject(method, path, body);
+      const { method, path, body, headers } = (await poll(name)).advised_requests.find((each) => each.when === when);
+      const response = await inject(method, path, body, headers);
       t.ok(response.statusCode < 300, path, { body: response.body });
       return response.json();
     },

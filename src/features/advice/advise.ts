@@ -6,6 +6,7 @@ import type { JobFacts } from './job-facts.ts';
 import { nextStep, type Step } from './next-step.ts';
 import { combineOutlooks, type Finding, outlookOfManyFailures, outlookOfStep } from './outlook.ts';
 import { findClosedJob, findFailuresOfBatch, type Group, readFacts, readGroupsOf } from './read-facts.ts';
+import { adviseOnSafePart } from './safe-part.ts';
 import { say } from './say.ts';
 import { describeRetryOfAll, describeStep } from './words.ts';
 
@@ -51,7 +52,7 @@ export async function adviseOnGroups(
   const others = distinct([...groups.map(({ passed }) => passed), ...deciding.map(({ own }) => own)]);
   const facts = await readFacts(database, [...heads, ...others], heads, proofs);
   const sharesOrder = groups.some(({ head }) => head !== null);
-  return groups.map((group, at) => {
+  const advice = groups.map((group, at): Advice | null => {
     const factsOf = (id: string): JobFacts => ({ ...facts.get(id)!, ...(id === group.passed && { isPassed: true }) });
     const job = factsOf(deciding[at]!.own);
     const step = ['scheduled', 'ready', 'running'].includes(job.state) ? null : nextStep(job, group.jobs);
@@ -63,6 +64,11 @@ export async function adviseOnGroups(
     const first = adviseOnFirst(factsOf(firstId), batchId);
     return { ...first, outlook: combineOutlooks([outlook, first.outlook]), suitsRetryOfAll };
   });
+  for (const [at, each] of advice.entries()) {
+    if (each?.step.is === 'search')
+      advice[at] = { ...each, ...say(each, await adviseOnSafePart(database, batchId, groups[at]!)) };
+  }
+  return advice;
 }
 
 function distinct(ids: ReadonlyArray<string | null | undefined>): string[] {
@@ -139,7 +145,7 @@ export async function adviseOnBatch(database: Database, batchId: string, mayFail
 /** What Sluice can decide comes first. A refused item may never succeed, nor a cancelled one be wanted, so these must hide no step. */
 function effortOf({ step, requests }: Advice): number {
   if (step.is === 'judge' || requests.some(({ when }) => when === null)) return 0;
-  if (requests.at(-1)?.when === 'still_wanted') return 3;
+  if (step.is !== 'search' && requests.at(-1)?.when === 'still_wanted') return 3;
   const mayNeverEnd = step.is === 'correct' || step.is === 'look_only' || requests.length === 0;
   return mayNeverEnd ? 2 : 1;
 }

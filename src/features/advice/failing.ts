@@ -1,6 +1,7 @@
 /** The advice for jobs that Sluice still tries. It has no retry, and names the way out of an error that stays. Pure. */
 import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { lastingFailure } from '../../engine/model/jobs/connection-failure.ts';
+import { describeHoldRule } from './doubles.ts';
 import { receipt } from './requests.ts';
 import { say, type Words } from './say.ts';
 
@@ -8,6 +9,7 @@ import { say, type Words } from './say.ts';
 export interface FailingFacts {
   readonly in_doubt: number;
   readonly upstream: string;
+  readonly tenant: string;
   readonly key: string;
   readonly method: string;
   readonly message: string | null;
@@ -22,16 +24,15 @@ export interface FailingFacts {
 }
 
 export function adviseOnFailing(job: FailingFacts, proof: Proof | undefined): Words {
-  const { upstream, key, method, repeated_status: status } = job;
+  const { upstream, key, repeated_status: status } = job;
   if (job.waits_at_conflict)
     return say(
       'The API is probably still working on an earlier call with the same key. Sluice waits for its result, so send nothing.',
     );
   if (status !== null) {
-    const rule = JSON.stringify({ ...(status !== 504 && { method }), status, then: 'hold' });
     return say(
       `Each repeat after a ${status} can store another record, so look for the record of ${JSON.stringify(key)} at the API now.`,
-      `${status === 504 ? 'To stop the repeats' : 'If there are several'}, put ${rule} first in the rules of ${upstream}.`,
+      describeHoldRule(job, status),
       afterSearch(job),
     );
   }

@@ -5,7 +5,9 @@ import type { JobState } from '../../engine/model/jobs/job.ts';
 export interface JobFacts {
   readonly jobId: string;
   readonly batchId: string;
+  readonly tenant: string;
   readonly key: string;
+  readonly method: string;
   readonly upstream: string;
   readonly queue: string;
   readonly isFifo?: boolean;
@@ -44,6 +46,12 @@ export interface JobFacts {
   /** A later job of its order may take effect before its retry (sql/reports/passed-jobs.sql). */
   readonly isPassed: boolean;
   readonly wasRetried: boolean;
+  /** It has failed or is held after a call that a person's last retry has sent. */
+  readonly hasFailedRetry?: boolean;
+  /** The ISO time before which a search proves no absence. undefined: no call has had an effect. */
+  readonly searchAfter?: string | undefined;
+  /** The 5xx after which each of its repeats may have stored a record (`fn.risky_status`). */
+  readonly repeatedStatus?: number | null;
   /** This forbids a fresh key, except after a stored error. */
   readonly hasUnknownOutcome: boolean;
   readonly hasStoredError: boolean;

@@ -13,6 +13,7 @@ import {
 import { findSearchable } from '../../engine/io/jobs/look-only.ts';
 import { findChangedByJudgement } from '../judgement/judge-responses.ts';
 import type { JobFacts } from './job-facts.ts';
+import { readSearchTimes } from './search-times.ts';
 
 /** Failures with one cause (`fn.failure_groups`). */
 export interface Group {
@@ -31,6 +32,18 @@ export interface Group {
   /** The first failure of an order in which a job of this group is passed. */
   readonly passed: string | null;
   readonly hasFifo?: boolean;
+  /** null: all its jobs are of one kind. */
+  readonly kinds?: readonly Kind[] | null;
+}
+
+/** The jobs of a group whose calls went alike (`fn.kind_of_doubt`). */
+export interface Kind {
+  /** The oldest. If its repeat is safe, all repeats are. */
+  readonly id: string;
+  readonly jobs: number;
+  readonly hadNoEffect: boolean;
+  /** The jobs with an ordering key or a FIFO queue. null: none. */
+  readonly ordered: readonly string[] | null;
 }
 
 const factsText = `
@@ -52,6 +65,9 @@ const factsText = `
            and call.status = (select a.status from sluice.attempts a
                                where a.job_id = job.id and a.ended_at <= job.retried_at
                                order by a.number desc limit 1)) is true as "hasFailedAgain",
+         (call.ended_at >= job.retried_at and ${stateOfRows} in ('failed', 'held')) is true as "hasFailedRetry",
+         (select ${fn}.risky_status(x, call.status) from sluice.jobs x
+           where x.id = job.id and call.number > 1) as "repeatedStatus", job.method,
          case when done.reason = 'throttled_too_long' then ${fn}.throttled_alone_since(job.id) end
            is not null as "isThrottledAlone",
          ${fn}.unreached_detail(job.id) ? 'is_unreached' as "isUnreached",
@@ -78,7 +94,6 @@ const factsText = `
     left join lateral (select * from sluice.attempts a where a.job_id = job.id order by a.number desc limit 1) call on true`;
 
 interface Row extends Omit<JobFacts, 'proof' | 'isSearchable' | 'succeedsIfJudged'> {
-  readonly tenant: string;
   readonly mayLookUp: boolean | null;
   readonly hasNewDefinition: boolean | null;
   readonly isPackWhole: boolean;
@@ -104,6 +119,8 @@ export async function readFacts(
     database,
     rows.filter(({ state }) => state === 'failed' || state === 'held'),
   );
+  const mayHaveRecord = rows.filter(({ jobId, isInDoubt }) => isInDoubt || proofs.get(jobId)?.is !== 'no_effect');
+  const searchTimes = await readSearchTimes(database, idsOf(mayHaveRecord));
   const facts = new Map<string, JobFacts>();
   for (const row of rows) {
     const proof = proofs.get(row.jobId) ?? null;
@@ -111,6 +128,7 @@ export async function readFacts(
       ...row,
       proof: proof?.is === 'same_pack' && !row.isPackWhole ? null : proof,
       isSearchable: searchable.has(row.jobId),
+      searchAfter: searchTimes.get(row.jobId),
       succeedsIfJudged: judgements.get(row.jobId) ?? null,
     });
   }
@@ -139,7 +157,8 @@ function idsOf(rows: readonly Row[]): string[] {
 /** The groups of these jobs of one tenant, in the order of their acceptance. */
 export function readGroupsOf(database: Database, jobIds: readonly string[]): Promise<Group[]> {
   return database.query<Group>(
-    `select g."firstId", g.jobs, g."inDoubt", g.doubts, g.earlier, g.head, g."followsOutsider", g.passed, g."hasFifo"
+    `select g."firstId", g.jobs, g."inDoubt", g.doubts, g.earlier, g.head, g."followsOutsider", g.passed, g."hasFifo",
+            g.kinds
        from ${fn}.failure_groups((select j.tenant from sluice.jobs j where j.id = ($1::uuid[])[1]) collate "default",
                                  null, cardinality($1), $1) g
       order by g."firstId"`,
@@ -150,6 +169,11 @@ export function readGroupsOf(database: Database, jobIds: readonly string[]): Pro
 export async function findFailuresOfBatch(database: Database, batchId: string, max: number): Promise<string[]> {
   const text = `select ${fn}.first_failures($1, $2) as ids`;
   return (await database.query<{ ids: string[] }>(text, [batchId, max]))[0]!.ids;
+}
+
+export async function findFreeInOrder(database: Database, jobIds: readonly string[]): Promise<string[]> {
+  if (jobIds.length === 0) return [];
+  return (await database.query<{ ids: string[] }>(`select ${fn}.free_in_order($1) as ids`, [jobIds]))[0]!.ids;
 }
 
 export async function findClosedJob(database: Database, batchId: string): Promise<string | null> {

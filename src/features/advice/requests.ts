@@ -17,6 +17,8 @@ export interface Scope {
 export interface Requests {
   /** Absent: the step is a read or a new item. */
   readonly act?: AdvisedRequest | undefined;
+  /** No `when` has all the questions of `act`, so only the words offer it. */
+  readonly isActUnlisted?: boolean;
   readonly ifFound?: AdvisedRequest | undefined;
   readonly giveUp?: AdvisedRequest | undefined;
 }
@@ -26,6 +28,13 @@ type When = AdvisedRequest['when'];
 const redrive = '/admin/dead-letter/redrive';
 
 export function requestsOf(step: Step, job: JobFacts, scope: Scope): Requests {
+  const requests = chooseRequests(step, job, scope);
+  const asksIfWanted = requests.act?.when?.endsWith('still_wanted') === true;
+  const mayRepeatEffect = step.is === 'search' || (job.isInDoubt && step.is !== 'poll_again');
+  return { ...requests, isActUnlisted: asksIfWanted && mayRepeatEffect && wasRetriedInVain(job) };
+}
+
+function chooseRequests(step: Step, job: JobFacts, scope: Scope): Requests {
   const one = { ...scope, jobs: 1 };
   const mayBeUnwanted = job.state === 'cancelled' || job.state === 'expired' || job.isPassed;
   const unlessUnwanted = (when: When): When => (mayBeUnwanted ? 'still_wanted' : when);
@@ -43,7 +52,7 @@ export function requestsOf(step: Step, job: JobFacts, scope: Scope): Requests {
     }
     case 'retry_pack': {
       const filter = { pack_id: step.proof.packId, safe_to_retry: true };
-      return { act: post(redrive, unlessUnwanted('cause_fixed'), { filter }), giveUp: giveUp(one) };
+      return { act: inTenant(job, post(redrive, unlessUnwanted('cause_fixed'), { filter })), giveUp: giveUp(one) };
     }
     case 'look_only': {
       const when = unlessUnwanted(needsFixBeforeLookup(step.ifAbsent, job) ? 'cause_fixed' : null);
@@ -51,10 +60,13 @@ export function requestsOf(step: Step, job: JobFacts, scope: Scope): Requests {
       return { act: { ...plain, body: { ...plain.body, look_only: true } }, giveUp: giveUp(scope) };
     }
     case 'search': {
-      const when = mayBeUnwanted ? 'record_absent_and_still_wanted' : 'record_absent';
+      const ifWanted = wasRetriedInVain(job) ? 'record_absent_and_cause_fixed' : 'record_absent';
+      const when = mayBeUnwanted ? 'record_absent_and_still_wanted' : ifWanted;
       return {
         ifFound: step.ifFound === 'receipt' ? receipt(job) : onJobs('dismiss', job, one, 'record_exists'),
-        act: isNewItem(step.ifAbsent) ? undefined : retry(step.ifAbsent, job, one, when),
+        act: isNewItem(step.ifAbsent)
+          ? undefined
+          : { ...retry(step.ifAbsent, job, one, when), search_after: job.searchAfter },
         giveUp: giveUp(one),
       };
     }
@@ -85,9 +97,18 @@ export function requestsOf(step: Step, job: JobFacts, scope: Scope): Requests {
 }
 
 /** Whether the lookup cannot leave, or would only lead to the same failure again. */
-function needsFixBeforeLookup(ifAbsent: Send, { isDefined, reason, hasFailedAfterAbsence }: JobFacts): boolean {
-  if (!isDefined || reason === 'missing_secret' || reason === 'unknown_account') return true;
-  return hasFailedAfterAbsence && ifAbsent.is !== 'fresh_key';
+function needsFixBeforeLookup(ifAbsent: Send, job: JobFacts): boolean {
+  if (!job.isDefined || lacksCredentials(job)) return true;
+  return (job.hasFailedAfterAbsence || wasRetriedInVain(job)) && ifAbsent.is !== 'fresh_key';
+}
+
+/** Unless a person removes the cause, the next retry would end as the last one has. */
+export function wasRetriedInVain(job: JobFacts): boolean {
+  return job.hasFailedRetry === true || (job.wasRetried && lacksCredentials(job));
+}
+
+function lacksCredentials({ reason }: JobFacts): boolean {
+  return reason === 'missing_secret' || reason === 'unknown_account';
 }
 
 function retry(send: Send, job: JobFacts, scope: Scope, when: When): AdvisedRequest {
@@ -97,7 +118,7 @@ function retry(send: Send, job: JobFacts, scope: Scope, when: When): AdvisedRequ
   if (scope.jobs === 1 || state !== 'failed' || hasUnknownOutcome || (scope.batchId ?? batchId) !== batchId)
     return { ...onJob('retry', job, when), body: { fresh_key: true } };
   const filter = { ...(scope.batchId !== null && { batch_id: batchId }), ...filterOf(job, scope) };
-  return post(redrive, when, { filter, fresh_key: true });
+  return inTenant(job, post(redrive, when, { filter, fresh_key: true }));
 }
 
 /** A held job that is only dismissed would keep its batch and its FIFO lane waiting. */
@@ -108,8 +129,9 @@ function abandon(job: JobFacts, scope: Scope): AdvisedRequest {
 function onJobs(action: 'retry' | 'dismiss', job: JobFacts, scope: Scope, when: When): AdvisedRequest {
   if (scope.jobs === 1) return onJob(action, job, when);
   const ofDeadLetters = action === 'retry' ? redrive : '/admin/dead-letter/dismiss';
-  const path = scope.batchId === null ? ofDeadLetters : `/v1/batches/${scope.batchId}/${action}`;
-  return post(path, when, { filter: filterOf(job, scope) });
+  const body = { filter: filterOf(job, scope) };
+  if (scope.batchId === null) return inTenant(job, post(ofDeadLetters, when, body));
+  return post(`/v1/batches/${scope.batchId}/${action}`, when, body);
 }
 
 /** `like_job` selects exactly the group whose jobs were checked. */
@@ -122,9 +144,15 @@ function onJob(action: 'retry' | 'dismiss' | 'cancel', { jobId, key }: JobFacts,
 }
 
 /** Also encodes the characters that a shell would read. */
-export function receipt({ key }: Pick<JobFacts, 'key'>): AdvisedRequest {
+export function receipt({ key, tenant }: Pick<JobFacts, 'key' | 'tenant'>): AdvisedRequest {
   const encoded = encodeURIComponent(key).replace(/[!'()*]/g, (sign) => `%${sign.charCodeAt(0).toString(16)}`);
-  return { method: 'PUT', path: `/v1/receipts?key=${encoded}`, body: {}, when: 'record_exists', idempotency_key: key };
+  const path = `/v1/receipts?key=${encoded}`;
+  return inTenant({ tenant }, { method: 'PUT', path, body: {}, when: 'record_exists', idempotency_key: key });
+}
+
+/** A path without an id would otherwise act on the jobs of the sender's tenant. */
+function inTenant({ tenant }: Pick<JobFacts, 'tenant'>, request: AdvisedRequest): AdvisedRequest {
+  return { ...request, headers: { 'Sluice-Tenant': tenant } };
 }
 
 export function judge(batchId: string, when: When): AdvisedRequest {

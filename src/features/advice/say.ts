@@ -18,7 +18,9 @@ function toWords(part: string | AdvisedRequest | Words): Words {
   if (typeof part === 'string') return { text: part, requests: [] };
   if ('text' in part) return part;
   const body = Object.keys(part.body).length === 0 ? '' : ` ${JSON.stringify(part.body)}`;
-  return { text: `${part.method} ${part.path}${body}`, requests: [part] };
+  const tenant = part.headers?.['Sluice-Tenant'] ?? 'default';
+  const header = tenant === 'default' ? '' : `(with "Sluice-Tenant: ${tenant}") `;
+  return { text: `${header}${part.method} ${part.path}${body}`, requests: [part] };
 }
 
 export function showAdvice({ text, requests }: Words): { advice: string; advised_requests: AdvisedRequest[] } {

@@ -1,5 +1,6 @@
 /** A next step in the API: its name, and its requests. */
 import { z } from 'zod';
+import { instant } from '../../http/schemas.ts';
 
 export const stepSchema = z
   .enum([
@@ -42,6 +43,7 @@ const advisedRequestSchema = z
         'cause_fixed',
         'still_wanted',
         'record_absent_and_still_wanted',
+        'record_absent_and_cause_fixed',
         'not_wanted',
       ])
       .nullable()
@@ -49,12 +51,24 @@ const advisedRequestSchema = z
         'Send the request only if this is true. null: it is safe and useful without a question. Later releases may add values; send no request whose `when` you do not know',
       ),
     idempotency_key: z.string().optional().describe('The key of the job that `when` asks about. Absent: many jobs'),
+    search_after: instant
+      .optional()
+      .describe(
+        'Present if `when` needs an absent record. A search before this time proves no absence, because the API may still store the record',
+      ),
   })
   .meta({
     id: 'AdvisedRequest',
     description: 'An action that the advice names',
     examples: [
-      { method: 'PUT', path: '/v1/receipts?key=inv-4', body: {}, when: 'record_exists', idempotency_key: 'inv-4' },
+      {
+        method: 'PUT',
+        path: '/v1/receipts?key=inv-4',
+        headers: { 'Sluice-Tenant': 'default' },
+        body: {},
+        when: 'record_exists',
+        idempotency_key: 'inv-4',
+      },
     ],
   });
 

@@ -2,9 +2,10 @@
 import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
 import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
+import { describeHoldRule } from './doubles.ts';
 import type { Closed, JobFacts } from './job-facts.ts';
 import type { Send, Step } from './next-step.ts';
-import { post, type Requests, requestsOf, type Scope } from './requests.ts';
+import { post, type Requests, requestsOf, type Scope, wasRetriedInVain } from './requests.ts';
 import { say, type Words } from './say.ts';
 
 const closings: Readonly<Record<Closed, string>> = {
@@ -40,13 +41,16 @@ const maxMessageLength = 160;
 
 export function describeStep(step: Step, job: JobFacts, scope: Scope): Words {
   const requests = requestsOf(step, job, scope);
-  return say(
+  const words = say(
     scope.isBehind && 'The oldest failure of an ordering key or FIFO queue comes first.',
     scope.isBehind && scope.batchId !== job.batchId && `The advice of its batch ${job.batchId} may cover more jobs.`,
     describeAction(step, job, scope, requests),
     requests.giveUp && say('If you no longer want the call:', requests.giveUp),
     scope.batchId !== null && requests.act?.path.startsWith('/admin/') && describeAdminScope(step),
   );
+  return requests.isActUnlisted
+    ? { ...words, requests: words.requests.filter((each) => each !== requests.act) }
+    : words;
 }
 
 /** The reader of a batch may have only the scopes `submit` and `read`. */
@@ -100,6 +104,7 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
     case 'retry_pack':
       return say(
         `Job ${jobId} is held with its whole pack.`,
+        quoteRetry(job),
         warnings(job),
         safeUntil(step.proof, job),
         'Any other retry can apply its jobs twice. Once the API works again, send the same pack:',
@@ -141,17 +146,17 @@ function describePoll(job: JobFacts, scope: Scope, { act, ifFound }: Requests): 
       say(
         'If the API has forgotten the operation, look for its record. If it is there:',
         ifFound,
-        'If not:',
+        `If not, even after ${job.searchAfter}:`,
         newItem(job, 'the item'),
       ),
   );
 }
 
-function describeLookup(job: JobFacts, { jobs, inDoubt }: Scope, { act }: Requests): Words {
+function describeLookup(job: JobFacts, { jobs, inDoubt }: Scope, { act, isActUnlisted }: Requests): Words {
   const lead =
     act?.when === null
       ? 'Let'
-      : `${act?.when === 'cause_fixed' ? 'Once the cause is fixed' : 'If you still want the work done'}, let`;
+      : `${act?.when === 'cause_fixed' ? 'Once the cause is fixed' : 'If you still want the work done'}, ${isActUnlisted ? 'fix the cause and ' : ''}let`;
   return say(
     inDoubt > 0 &&
       inDoubt < jobs &&
@@ -162,7 +167,7 @@ function describeLookup(job: JobFacts, { jobs, inDoubt }: Scope, { act }: Reques
     act?.when === 'cause_fixed' &&
       job.hasFailedAgain &&
       job.reason !== 'rejected_by_upstream' &&
-      `If the item itself is wrong and has no record, ${newItem(job, 'a corrected one')}`,
+      `If the item itself is wrong and has no record after ${job.searchAfter}, ${newItem(job, 'a corrected one')}`,
   );
 }
 
@@ -177,22 +182,38 @@ function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: R
       `If these are creates, Sluice can search instead. Adapt ${exampleLookup} for a PATCH of /admin/upstreams/${job.upstream}, which sends nothing, and poll again. "key" points to your reference in the job's body, "record_key" to it in a found record, and "list" to the found records.`,
     describeDuplicate(job, scope),
     `Job ${job.jobId} (key ${JSON.stringify(job.key)}) ${isCorrection ? 'replaces a call that ' : ''}may have taken effect.`,
+    quoteRetry(job),
     isRedirect && `The rule {"status":${status},"then":"success"} declares a success.`,
     warnings(job),
     job.hasStoredError && 'The API replays a stored error for its key.',
     job.state === 'held' && status !== null && status < 300 && `Its ${status} does not prove that nothing was stored.`,
-    'Look for its record at the API, which may need ten minutes to finish.',
+    `Look for its record at the API, which may store it until ${job.searchAfter}.`,
     isCorrection && 'A receipt does not send the correction.',
     'If it is there:',
     requests.ifFound,
-    requests.act?.when === 'record_absent_and_still_wanted' ? 'If not, and you still want the call:' : 'If not:',
+    `${listConditions(job, requests).join(', and ')}:`,
     // A redirect does not say that the item is wrong.
     (isRedirect && requests.act) || howToSend(ifAbsent, job, { ...scope, jobs: 1 }, requests),
   );
 }
 
+function listConditions(job: JobFacts, { act }: Requests): string[] {
+  const conditions = ['If not by then'];
+  if (act !== undefined && wasRetriedInVain(job)) conditions.push('the cause is fixed');
+  if (act?.when === 'record_absent_and_still_wanted') conditions.push('you still want the call');
+  return conditions;
+}
+
+function quoteRetry(job: JobFacts): string | false {
+  return job.hasFailedRetry === true && `The last retry got ${job.status ?? 'no response'}${quoteMessage(job)}.`;
+}
+
+function quoteMessage({ message }: JobFacts): string {
+  return message === null ? '' : `: ${JSON.stringify([...message].slice(0, maxMessageLength).join(''))}`;
+}
+
 function whatHappened(job: JobFacts, scope: Scope): Words {
-  const { state, status, message, reason } = job;
+  const { state, status, reason } = job;
   const who =
     subject(job, scope.jobs).replace(/^j/, 'J') +
     (job.isPassed && scope.jobs === 1 ? ` (key ${JSON.stringify(job.key)})` : '');
@@ -201,9 +222,11 @@ function whatHappened(job: JobFacts, scope: Scope): Words {
   if (state === 'cancelled')
     return say(notSent, `${who} ${isOne ? 'was cancelled with its' : 'were cancelled with their'} batch.`);
   if (state === 'expired') return say(notSent, `${who} expired.`);
-  if (state === 'held') return say(notSent, `${who} ${isOne ? 'is' : 'are'} held.`);
-  const said = message === null ? '' : `: ${JSON.stringify([...message].slice(0, maxMessageLength).join(''))}`;
-  return say(notSent, `${who} failed ${job.hasFailedAgain ? 'again ' : ''}with ${status ?? reason}${said}.`);
+  if (state === 'held') return say(notSent, `${who} ${isOne ? 'is' : 'are'} held.`, quoteRetry(job));
+  return say(
+    notSent,
+    `${who} failed ${job.hasFailedAgain ? 'again ' : ''}with ${status ?? reason}${quoteMessage(job)}.`,
+  );
 }
 
 /** What a person must know before any retry. */
@@ -211,7 +234,17 @@ function warnings(job: JobFacts): Words {
   return say(
     job.isPassed &&
       `A later job of its FIFO queue or ordering key may have taken effect, and a retry would arrive after it. If both change one record, the retry writes the older value. /v1/jobs?queue=${job.queue}&upstream=${job.upstream} lists the jobs, and /v1/jobs/{job_id} has the body of each.`,
+    warnOfDoubles(job),
     preparationFor(job),
+  );
+}
+
+function warnOfDoubles(job: JobFacts): Words | null {
+  const { repeatedStatus: status, key } = job;
+  if (status == null) return null;
+  return say(
+    `Each repeat after a ${status} can store another record, so count the records of ${JSON.stringify(key)} at the API.`,
+    describeHoldRule(job, status),
   );
 }
 
@@ -242,7 +275,7 @@ function leadToSend(send: Send, job: JobFacts, { act }: Requests): string {
   if (!asks && send.is === 'correct' && send.freshKey)
     return 'The old key may be spent. Once any other cause is fixed, use a new one:';
   if (!asks) return 'Once that is fixed, retry:';
-  return job.state === 'failed'
+  return job.state === 'failed' || wasRetriedInVain(job)
     ? 'If you still want the call, fix the cause and retry:'
     : 'If you still want the calls, retry:';
 }

@@ -45,6 +45,18 @@ t.test('an advised request becomes a command if its condition is known, and a co
   ]);
 });
 
+t.test('a command and a request keep the tenant of their headers', async (t) => {
+  const headers = { 'Sluice-Tenant': 'shop' };
+  const requests = [
+    { ...post('/v1/receipts?key=a', 'record_exists'), idempotency_key: 'a', headers },
+    { ...post('/admin/dead-letter/redrive', null), headers },
+  ];
+  t.same((await linesOf('Decide.', requests)).slice(1), [
+    '    If the record exists: sluice job receipt a --tenant shop',
+    '    Now: (with "Sluice-Tenant: shop") POST /admin/dead-letter/redrive',
+  ]);
+});
+
 t.test('run proposes --retry only if the service advises a plain retry', async (t) => {
   const run = { calls: { unit: 'row', numberOf: (index: number) => index + 2 }, options: {} };
   const rows = { first: (_: number, state: string) => (state === 'failed' ? [0] : []), count: () => 0 };

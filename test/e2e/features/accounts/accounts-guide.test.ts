@@ -53,6 +53,11 @@ t.test(
     variables.clear();
     variables.set('KEY', key);
     const sluice = new SluiceClient({ baseUrl: url, apiKey: key });
+    const receipt = await fetch(`${url}/v1/receipts?key=unknown`, {
+      method: 'PUT',
+      headers: { authorization: `Bearer ${key}`, 'Sluice-Tenant': 'shop-app' },
+    });
+    t.equal(receipt.status, 404, 'the key may send receipts');
 
     t.match(await run(1), strictly({ tenant: 'shop-app', written_by: 'application' }));
     const { batch_id, items } = await run(2);

@@ -1,0 +1,8 @@
+/** The rule that ends repeats which may each store a record (`fn.risky_status`). Pure. */
+export function describeHoldRule(
+  { upstream, method }: { readonly upstream: string; readonly method: string },
+  status: number,
+): string {
+  const rule = JSON.stringify({ ...(status !== 504 && { method }), status, then: 'hold' });
+  return `${status === 504 ? 'To stop the repeats' : 'If there are several'}, put ${rule} first in the rules of ${upstream}.`;
+}

@@ -6,6 +6,7 @@ import { beginStream, closeSilentStreams, releaseStream } from '../../../../src/
 import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
 import { created, listing, lookup, order } from '../../../support/looked-up-jobs.ts';
 import { response } from '../../../support/packed-jobs.ts';
+import { strictly } from '../../../support/patterns.ts';
 import { countStatements } from '../../../support/statement-counts.ts';
 
 async function setup(t: Test, upstream = {}) {
@@ -41,7 +42,7 @@ t.test('a failed job requires an action, also behind a duplicate, until it is di
   await s.add(order('a'));
   await s.work(response(422));
   const again = await s.batch(order('a'), order('b'));
-  t.match(await s.read(again), { advice: /failed with 422/ });
+  t.match(await s.read(again), strictly({ advice: /failed with 422/ }));
   t.equal((await s.read(again)).conclusion, null);
   await s.work(created);
   const both = async () => [await s.conclusion('a'), (await s.read(again)).conclusion];
@@ -69,7 +70,10 @@ t.test('a replaced job concludes as its last replacement does', async (t) => {
   await s.define({ paused: false });
   await s.work(response(422));
   await s.act('a2', 'dismiss');
-  t.match(await s.poll('a'), { conclusion: 'action_required', advice: new RegExp(`${(await s.job('b2')).batch_id}$`) });
+  t.match(
+    await s.poll('a'),
+    strictly({ conclusion: 'action_required', advice: new RegExp(`${(await s.job('b2')).batch_id}$`) }),
+  );
   await s.act('b2', 'dismiss');
   t.equal(await s.conclusion('a'), 'failure');
   await s.add(order('a3', { replaces: 'a2' }), order('b3', { replaces: 'b2' }));
@@ -125,21 +129,27 @@ t.test('a broken stream succeeds after a requested close, but not after an autom
     await releaseStream(s.database, batchId, holder);
     return s.read(batchId);
   };
-  t.match(await breakStream(null), { conclusion: 'failure', advice: /as a new batch/ });
+  t.match(await breakStream(null), strictly({ conclusion: 'failure', advice: /as a new batch/ }));
   const [closed, silent] = [await breakStream('closed'), await breakStream('silent')];
-  t.match(closed, {
-    conclusion: 'action_required',
-    advice: /same Idempotency-Key/,
-    advised_requests: [{ when: 'not_wanted' }],
-  });
+  t.match(
+    closed,
+    strictly({
+      conclusion: 'action_required',
+      advice: /same Idempotency-Key/,
+      advised_requests: [{ when: 'not_wanted' }],
+    }),
+  );
   await s.send(closed.advised_requests[0].path, {});
   await closeSilentStreams(s.database, { silentSeconds: 0, max: 10 });
   t.equal((await s.read(closed.batch_id)).conclusion, 'success');
-  t.match(await s.read(silent.batch_id), {
-    status: 'completed',
-    conclusion: 'failure',
-    advice: /Sluice has closed it/,
-  });
+  t.match(
+    await s.read(silent.batch_id),
+    strictly({
+      status: 'completed',
+      conclusion: 'failure',
+      advice: /Sluice has closed it/,
+    }),
+  );
 });
 
 for (const [status, calls] of [

@@ -2,17 +2,39 @@
  * The dashboard shows the last eight characters of an id, as in `#60a79900`, and commands accept that form. Any other text, and a
  * short id without a match, is returned unchanged, so that the service refuses it as usual.
  */
-import type { SluiceClient } from '../client/index.ts';
+import { type SluiceClient, SluiceError } from '../client/index.ts';
 import { UsageError } from './run-client-command.ts';
+
+const uuid = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
 export function fullBatchId(client: SluiceClient, given: string, signal: AbortSignal): Promise<string> {
   return fullId(given, 'batch_id', (search) => client.listBatches({ search, signal }));
 }
 
-/** Finds the newest job with this key, or else the job with this id. */
-export async function findJob(client: SluiceClient, key: string, signal: AbortSignal): Promise<string> {
-  for await (const { job_id } of client.listJobs({ idempotency_key: key }, { signal })) return job_id;
-  return fullJobId(client, key, signal);
+/** Finds the newest job with this key, or the job with this id. A key can be the id of another job, and then it refuses. */
+export async function findJob(client: SluiceClient, given: string, signal: AbortSignal): Promise<string> {
+  const byId = await fullJobId(client, given, signal);
+  for await (const { job_id: byKey } of client.listJobs({ idempotency_key: given }, { signal })) {
+    if (byKey === byId || !(await isJobId(client, byId, signal))) return byKey;
+    const otherForm = byId === given ? byId.slice(-8) : byId;
+    throw new UsageError([
+      `${given} is the id of one job and the key of another; give one of these instead:`,
+      `${otherForm} for the job with this id`,
+      `${byKey} for the job with this key`,
+    ]);
+  }
+  return byId;
+}
+
+async function isJobId(client: SluiceClient, text: string, signal: AbortSignal): Promise<boolean> {
+  if (!uuid.test(text)) return false;
+  try {
+    await client.getJob(text, { signal });
+    return true;
+  } catch (error) {
+    if (error instanceof SluiceError && error.status === 404) return false;
+    throw error;
+  }
 }
 
 export function fullJobId(client: SluiceClient, given: string, signal: AbortSignal): Promise<string> {

@@ -18,6 +18,6 @@ export function longerRetryFor(group: FailureGroup): { readonly for_s: number } 
 function wasUnavailable({ reason, status, code, message }: FailureGroup): boolean {
   if (reason === 'throttled_too_long') return status === 503;
   if (reason !== 'attempts_exhausted') return false;
-  if (status === null) return !lastingFailure(message ?? '') && !unreadableResponse(message);
+  if (status === null) return !lastingFailure(message ?? '') && !unreadableResponse({ status, error: message });
   return code === 'unavailable' || (status >= 500 && !lastingErrors.has(status));
 }

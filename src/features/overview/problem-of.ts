@@ -124,7 +124,7 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
     }
     case 'outage': {
       const isLong = isLongOutage(obstacle, now);
-      const advice = unreadableResponse(obstacle.error)
+      const advice = unreadableResponse(obstacle)
         ? 'The calls may have taken effect. Check the scheme and port of base_url, and any proxy in front of the API.'
         : `${isLong ? "Check the API's status and the network. " : ''}Sluice tries single calls until it is back.`;
       return { kind: 'cooling', needs_action: isLong, advice, fix: resume(obstacle) };

@@ -51,7 +51,7 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
     case 'unsent':
       return `Sluice cannot connect to ${name}${words}: ${lastingFailure(obstacle.error)?.cause ?? obstacle.error}.`;
     case 'outage': {
-      const unreadable = unreadableResponse(obstacle.error);
+      const unreadable = unreadableResponse(obstacle);
       if (unreadable) return `Sluice cannot read the responses of ${name}${words}: ${unreadable} (${obstacle.error}).`;
       return `${name} is down${words}: many calls in a row have failed${because(obstacle.status, obstacle.error)}.${addressHint(obstacle, obstacle.error)}`;
     }

@@ -81,8 +81,15 @@ export function lastingFailure(error: string): LastingFailure | undefined {
 /** Node's default of 16 KiB is too little for the cookies and security policies of some APIs. */
 export const maxHeaderKiB = 64;
 
-/** Why Sluice could not read a response that did arrive. undefined: the attempt has another error. */
-export function unreadableResponse(error: string | null): string | undefined {
+interface FailedCall {
+  readonly status: number | null;
+  readonly error: string | null;
+}
+
+/** Why Sluice could not read the head of a response that did arrive. undefined: the attempt has another error. */
+export function unreadableResponse({ status, error }: FailedCall): string | undefined {
+  // A body that breaks off causes the same errors, but a status shows that the server speaks HTTP.
+  if (status !== null) return undefined;
   if (error?.includes('UND_ERR_HEADERS_OVERFLOW')) return `their headers have over ${maxHeaderKiB} KiB`;
   const invalid =
     /^Response does not match the HTTP|^bad (response|upgrade) \(UND_ERR|NGHTTP2_PROTOCOL_ERROR|UND_ERR_RES_CONTENT_LENGTH_MISMATCH/;

@@ -241,6 +241,22 @@ t.test('an API whose responses cannot be read is not said to be down', async (t)
   }
 });
 
+t.test('an API whose 502 has a broken body is down', async (t) => {
+  const { send } = setupSender(t);
+  for (const rest of [
+    'content-length: 100\r\n\r\nshort',
+    'transfer-encoding: chunked\r\n\r\nff\r\nshort',
+    'transfer-encoding: chunked\r\n\r\nno size\r\n',
+  ]) {
+    const response = `HTTP/1.1 502 Bad Gateway\r\nconnection: close\r\n${rest}`;
+    const upstream = await rawUpstream(t, ({ socket }) => socket.end(response));
+    const result = await send({ url: upstream.url() });
+    const call = result.kind === 'answered' && { status: result.answer.status, error: result.bodyError };
+    const outage = { is: 'outage', name: 'api', until: null, partitions: 0, partition_keys: [], ...call };
+    t.match(causeOf(outage as unknown as Obstacle, new Date()), strictly(/^api is down.*502/));
+  }
+});
+
 t.test('a head too large to read is no answer', async (t) => {
   const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200, '', [`x-a: ${'a'.repeat(100_000)}`])));
   const { send } = setupSender(t);

@@ -1,12 +1,10 @@
 /** Which jobs a retry could apply twice. The command line and the dashboard say so before they send one again. */
+import { holdsBeforeCall } from '../system/job-values.ts';
 import type { BatchRetried } from './api-types.ts';
-
-/** These reasons hold a job before its call. */
-const beforeTheCall = ['unknown_account', 'missing_secret'];
 
 /** @param reason why the job is held */
 export function mayHaveTakenEffect(reason: string | null | undefined): boolean {
-  return !beforeTheCall.includes(reason ?? '');
+  return !holdsBeforeCall.includes(reason ?? '');
 }
 
 export const cancelledInDoubtNote =
@@ -48,7 +46,7 @@ export async function countInDoubt<F extends Selection>(
 ): Promise<number> {
   if ((filter.state ?? 'held') !== 'held' || !mayHaveTakenEffect(filter.reason) || filter.in_doubt === false) return 0;
   let jobs = await count({ ...filter, state: 'held' });
-  for (const reason of filter.reason === undefined ? beforeTheCall : []) {
+  for (const reason of filter.reason === undefined ? holdsBeforeCall : []) {
     if (jobs > 0) jobs -= await count({ ...filter, state: 'held', reason });
   }
   return Math.max(0, jobs);

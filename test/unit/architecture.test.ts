@@ -218,10 +218,12 @@ t.test('every database function that is called exists, and each is called', asyn
   );
 });
 
-t.test('the client brings nothing of the service along but the clock', async (t) => {
+t.test('the client brings nothing of the service along but the clock and the values of jobs', async (t) => {
+  const shared = ['src/system/clock.ts', 'src/system/job-values.ts'];
+  t.same(bySource.get('src/system/job-values.ts')?.imports, []);
   for (const { path, imports } of src.filter((source) => partOf(source.path) === 'client')) {
     t.same(
-      imports.filter((each) => partOf(each) !== 'client' && each !== 'src/system/clock.ts'),
+      imports.filter((each) => partOf(each) !== 'client' && !shared.includes(each)),
       [],
       path,
     );

@@ -3,6 +3,7 @@
  *
  * Invariant: missing knowledge is no proof. So a case that this file does not know costs a search, and never a double.
  */
+import { holdsBeforeCall } from '../../../system/job-values.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import { isUnsafeMethod, repeatRisk } from './effect.ts';
@@ -45,9 +46,6 @@ export interface EarlierCalls extends Pick<ClaimedJob, 'method' | 'supersede' | 
   /** Each 2xx or redirect that has counted as a failure, although no rule says so. */
   readonly unexplained: readonly number[];
 }
-
-/** These holds say nothing about an earlier call. */
-const holdsBeforeCall: readonly string[] = ['missing_secret', 'unknown_account'];
 
 /** null: there is no proof. @param upstream undefined: it is deleted */
 export function proveRepeat(job: EarlierCalls, upstream: Upstream | undefined): Proof | null {

@@ -33,14 +33,19 @@ begin
      where j.id = a.job_id) is true;
 end $$;
 
--- Whether these rules say `retry` to this status, and neither `hold` nor `success`, whatever else the response has.
+-- Whether these rules say `retry` to this status, or deny an effect in another way, whatever else the response has.
+-- Both lists name what is harmless, so a member or a meaning that a later release adds is no proof.
 create function fn.surely_retries(p_rules jsonb, p_method text, p_status int) returns boolean
 language sql immutable as $$
   select r.rule ->> 'then' = 'retry'
     from jsonb_array_elements(p_rules) with ordinality r (rule, nth)
+   cross join lateral (
+     select coalesce(r.rule -> 'status', case r.rule ->> 'then' when 'follow' then '"2xx"'::jsonb end) as statuses,
+            r.rule - '{method,status,then,retry_after,retry_after_ms,probe_s}'::text[] = '{}' as surely_matches,
+            r.rule ->> 'then' in ('retry', 'fail', 'unavailable', 'throttle', 'stop') as denies_effect) x
    where coalesce(r.rule -> 'method' @> to_jsonb(p_method), true)
-     and coalesce(r.rule -> 'status' @> any (array[to_jsonb(p_status), to_jsonb(p_status / 100 || 'xx')]), true)
-     and (r.rule ->> 'then' in ('hold', 'success') or not r.rule ?| '{header,body,contains}')
+     and coalesce(x.statuses @> any (array[to_jsonb(p_status), to_jsonb(p_status / 100 || 'xx')]), true)
+     and (x.surely_matches or not x.denies_effect)
    order by r.nth
    limit 1
 $$;

@@ -89,14 +89,12 @@ declare
   doubt text := fn.own_doubt(p_job, p_is_noted);
   job sluice.jobs;
   v_upstream jsonb;
-  is_repeatable boolean;
 begin
   if doubt is null or p_reason = 'rejected_by_upstream' then return false; end if;
   if doubt = 'unknown' then return true; end if;
   select * into job from sluice.jobs j where j.id = p_job;
-  v_upstream := (select u.definition from sluice.upstreams u where u.name = job.upstream collate "C");
-  is_repeatable := job.supersede or fn.pack_entry_of(job, v_upstream -> 'packs') -> 'repeatable' = 'true';
-  if is_repeatable or job.method not in ('POST', 'PATCH') then return false; end if;
+  if not fn.is_unsafe_method(job.method) or job.supersede or fn.has_repeatable_entry(p_job) then return false; end if;
+  v_upstream := fn.upstream_of_job(p_job);
   -- With keys, the definition can only declare a repeat under the same key safe.
   if v_upstream ->> 'idempotency_header' is not null then return true; end if;
   if v_upstream ->> 'on_unknown' = 'resend' then return false; end if;
@@ -112,7 +110,7 @@ declare
   doubt text := fn.own_doubt(j.id, p_is_noted);
 begin
   if doubt = 'unknown' then return true; end if;
-  if doubt is null or j.method not in ('POST', 'PATCH') then return false; end if;
+  if doubt is null or not fn.is_unsafe_method(j.method) then return false; end if;
   return exists (
     select from sluice.upstreams u
      where u.name = j.upstream collate "C" and u.definition ->> 'idempotency_header' is not null

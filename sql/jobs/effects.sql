@@ -15,6 +15,11 @@ create function fn.effect_of(a sluice.attempts) returns text language sql immuta
   end
 $$;
 
+-- Whether a method is not idempotent, as in `isUnsafeMethod`.
+create function fn.is_unsafe_method(p_method text) returns boolean language sql immutable as $$
+  select p_method in ('POST', 'PATCH')
+$$;
+
 -- Whether the API may know the idempotency key of this call.
 create function fn.may_be_handled(a sluice.attempts) returns boolean language sql immutable as $$
   select fn.effect_of(a) not in ('none', 'turned_away')

@@ -1,6 +1,7 @@
 /**
- * What a call has done at the API, and whether its job may be sent again. Every decision and every advice asks here.
- * `fn.effect_of` in sql/jobs/effects.sql reads the same effect from a stored attempt.
+ * What a call has done at the API, and whether the worker may repeat a call that is in doubt. `repeat-proof.ts` builds on this for
+ * a person's retry. In sql/jobs, `fn.effect_of` reads the effect from a stored attempt, and doubts.sql decides about replacements.
+ * The tests `effect` and `repeats` in test/integration/engine/twins keep them in agreement.
  *
  * Invariant: only evidence about this job ends a doubt. Without it, Sluice reports no success, and repeats no call that has a risk.
  */
@@ -51,7 +52,7 @@ export function mayActTwice(terms: RepeatTerms, method: Method): boolean {
   return (terms.idempotency_header === null || terms.mayIgnoreKeys === true) && isUnsafeMethod(method);
 }
 
-/** Whether the method is not idempotent (RFC 9110, 9.2.2). */
+/** Unsafe to repeat: not idempotent (RFC 9110, 9.2.2). The RFC's own word "unsafe" would include PUT and DELETE. */
 export function isUnsafeMethod(method: Method): boolean {
   return method === 'POST' || method === 'PATCH';
 }

@@ -1,0 +1,204 @@
+/**
+ * Four places say whether a call may go again: the worker (effect.ts), a person's retry (repeat-proof.ts), doubts.sql and proofs.sql.
+ * Their questions differ, so their answers are not equal. These tests give them the same drawn calls and definitions, and check what
+ * must follow from one answer to the other.
+ */
+import fc from 'fast-check';
+import t from 'tap';
+import { fn } from '../../../../src/db/functions.ts';
+import { isUnsafeMethod, keyMayBeForgotten } from '../../../../src/engine/decisions/outcome/effect.ts';
+import { holdsAlone } from '../../../../src/engine/decisions/outcome/repeat-proof.ts';
+import { findFollowRule, findRuling, forMethod } from '../../../../src/engine/decisions/outcome/rules.ts';
+import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
+import { findUnsafeRepeats, proveRepeats } from '../../../../src/engine/io/jobs/repeats.ts';
+import { meanings } from '../../../../src/engine/model/definitions/rule.ts';
+import { methods } from '../../../../src/system/job-values.ts';
+import { claimedJob, upstream } from '../../../support/claimed-job.ts';
+import { passTime } from '../../../support/counted-clock.ts';
+import { createTestDatabase } from '../../../support/database.ts';
+import { element, entry, lost, response, usePackedJobs } from '../../../support/packed-jobs.ts';
+import { seed } from '../../../support/seed.ts';
+
+const oneOf = fc.constantFrom;
+const dayMs = 86_400_000;
+
+const unsent = { kind: 'not_sent', code: 'ECONNREFUSED', error: 'refused' };
+const toResult = (call) => ({ lost, unsent })[call] ?? response(call);
+const calls = fc.oneof(oneOf('lost', 500, 502), oneOf('unsent', 302, 303, 307, 408, 409, 422, 429, 503));
+const terms = {
+  idempotency_header: oneOf(null, 'Idempotency-Key'),
+  on_unknown: oneOf(null, null, 'hold', 'resend'),
+  retry_statuses: oneOf(null, null, [500], [502, 503]),
+  rules: oneOf([], [], ...['retry', 'retry', 'fail', 'hold'].map((then) => [{ status: 500, then }])),
+  packs: oneOf([entry], [{ ...entry, repeatable: true }]),
+};
+const cases = fc.record({
+  definition: fc.record(terms),
+  change: fc.record(terms, { requiredKeys: [] }),
+  jobs: fc.array(
+    fc.record({ kind: oneOf(...methods, 'POST', 'POST', 'supersede', 'packed'), calls: fc.tuple(calls, calls) }),
+    { minLength: 10, maxLength: 10 },
+  ),
+});
+
+type Store = Awaited<ReturnType<typeof usePackedJobs>>;
+type Answers = Awaited<ReturnType<typeof askAll>>[number];
+type Claim = (answers: Answers) => boolean;
+
+const laws: Record<string, [given: Claim, follows: Claim]> = {
+  'a job in doubt has a call that the API has not refused': [(a) => a.doubt !== null, (a) => a.hasUnrefusedCall],
+  'a job that the worker holds is in doubt for everyone': [
+    (a) => a.state === 'held',
+    (a) => a.holdsReplacement && !a.isAllowed && !holdsAlone(a.proof),
+  ],
+  'what the worker is about to repeat, a person may repeat': [
+    (a) => a.moment === 'after a call' && a.state === 'scheduled' && a.kind !== 'packed',
+    (a) => holdsAlone(a.proof),
+  ],
+  'strict mode allows each retry that has a proof': [(a) => holdsAlone(a.proof), (a) => a.isAllowed],
+  'calls without an effect would pass the most careful worker': [
+    (a) => a.proof?.is === 'no_effect',
+    (a) => !a.wouldBeHeld && !a.holdsReplacement,
+  ],
+  'a proof that rests on the key frees no replacement, and the key goes on ageing': [
+    (a) => a.proof?.is === 'same_key',
+    (a) => a.holdsReplacement && a.keepsKeyAge && !a.isKeyForgotten,
+  ],
+  'after an error, SQL trusts no key that the worker has given up': [
+    (a) => a.doubt === 'error' && a.isKeyForgotten,
+    (a) => !a.keepsKeyAge,
+  ],
+  'a replacement goes ahead in doubt only if a retry with a new key may': [
+    (a) => a.moment === 'after a call' && a.doubt !== null && !a.holdsReplacement,
+    (a) => a.isAllowedWithFreshKey,
+  ],
+  'SQL knows each method that is unsafe to repeat': [(a) => isUnsafeMethod(a.method), (a) => a.isUnsafeMethod],
+  'SQL knows no other such method': [(a) => a.isUnsafeMethod, (a) => isUnsafeMethod(a.method)],
+};
+
+t.test('all who decide about a repeat agree', async (t) => {
+  const store = await usePackedJobs(t, { outage: null, key_ttl_s: dayMs / 1000 });
+  const all: Answers[] = [];
+  for (const drawn of fc.sample(cases, { seed, numRuns: 16 })) all.push(...(await play(store, drawn)));
+  for (const [law, [given, follows]] of Object.entries(laws)) {
+    const met = all.filter(given);
+    t.ok(met.length > 0, `has cases: ${law}`);
+    t.strictSame(met.filter((each) => !follows(each)).slice(0, 3), [], law);
+  }
+});
+
+/** Makes up to two calls for each job, changes the definition, and lets the keys expire. Asks after each step. */
+async function play(store: Store, { definition, change, jobs: drawn }): Promise<Answers[]> {
+  const jobs = drawn.map((job, nth) => ({ ...job, key: `<${store.ids.size + nth}>`, definition, got: [] }));
+  await store.define(definition);
+  await store.add(...jobs.map(toItem));
+  const answers: Answers[] = [];
+  for (const round of [0, 1]) {
+    await store.database.query('delete from sluice.targets');
+    await store.later();
+    await store.work(({ names }) => {
+      const sent = jobs.filter(({ key }) => names.includes(key));
+      for (const job of sent) job.got = [...job.got, sent[0].calls[round]];
+      return toResult(sent[0].calls[round]);
+    });
+    answers.push(...(await askAll(store, jobs, 'after a call')));
+  }
+  await store.send(`/v1/batches/${(await store.job(jobs[0].key)).batch_id}/cancel`);
+  await store.define({ ...definition, ...change });
+  answers.push(...(await askAll(store, jobs, 'after a change', change)));
+  await passTime(store, dayMs + 1);
+  return [...answers, ...(await askAll(store, jobs, 'a day later', change))];
+}
+
+function toItem({ key, kind }) {
+  if (kind === 'packed') return element(key);
+  return {
+    idempotency_key: key,
+    ...(kind === 'supersede' ? { supersede: true, ordering_key: key } : { method: kind }),
+  };
+}
+
+/** It gives `fn.holds_replacement` no reason, because a rejection frees the replacement with only a warning. */
+async function askAll({ database, ids: byKey }: Store, jobs, moment: string, change = {}) {
+  const ids = jobs.map(({ key }) => byKey.get(key));
+  const proofs = await proveRepeats(database, ids);
+  const unsafe = await findUnsafeRepeats(database, ids, false);
+  const unsafeWithFreshKey = await findUnsafeRepeats(database, ids, true);
+  const rows = await database.query(
+    `select j.id, j.method, j.supersede, x.state, ${fn}.is_unsafe_method(j.method) as "isUnsafeMethod",
+            ${fn}.own_doubt(j.id, x.outcome_unknown) as doubt, ${fn}.has_unrefused_call(j.id) as "hasUnrefusedCall",
+            ${fn}.holds_replacement(j.id, x.outcome_unknown, null) as "holdsReplacement",
+            ${fn}.keeps_key_age(j, x.outcome_unknown, x.first_sent_at, now()) as "keepsKeyAge",
+            ${fn}.age_ms(x.first_sent_at, now()) as "firstSentAgeMs"
+       from sluice.jobs j
+       join (select job_id, state::text, outcome_unknown, first_sent_at from sluice.parked_jobs union all
+             select job_id, state::text, outcome_unknown, first_sent_at from sluice.done_jobs) x on x.job_id = j.id
+      where j.id = any ($1)`,
+    [ids],
+  );
+  return rows.map((row) => {
+    const { kind, got, definition } = jobs[ids.indexOf(row.id)];
+    return {
+      ...row,
+      kind,
+      got,
+      definition,
+      change,
+      moment,
+      proof: proofs.get(row.id),
+      isAllowed: !unsafe.includes(row.id),
+      isAllowedWithFreshKey: !unsafeWithFreshKey.includes(row.id),
+      isKeyForgotten: keyMayBeForgotten(row, { key_ttl_s: dayMs / 1000 }),
+      wouldBeHeld: got.some((call) => isHeldWithoutKey(call, definition.rules)),
+    };
+  });
+}
+
+function isHeldWithoutKey(call, rules): boolean {
+  const api = upstream({ idempotency_header: null, rules });
+  return decideSettlement(claimedJob(), api, toResult(call), { random01: 0.5, nowWallMs: 0 }).next.kind === 'held';
+}
+
+const conditions = [{ header: { 'x-busy': '1' } }, { body: { '/busy': true } }, { contains: 'locked' }];
+const rule = fc
+  .tuple(
+    oneOf({}, {}, { method: 'PUT' }, { method: ['POST', 'PATCH'] }),
+    oneOf({}, { status: 500 }, { status: '5xx' }, { status: [502, '4xx'] }),
+    oneOf({}, {}, ...conditions),
+    fc.oneof(
+      oneOf({ then: 'retry' }, { then: 'retry', retry_after: 1, retry_after_ms: 1 }),
+      oneOf(...meanings.map((then) => ({ then })), { then: 'follow', follow: {} }),
+    ),
+  )
+  .map((parts) => Object.assign({}, ...parts));
+
+t.test('SQL is sure of a `retry` rule only if the worker finds no effect in any such response', async (t) => {
+  const { database } = await createTestDatabase(t);
+  const pickSure = async (lists: object[][]) => {
+    const text = `select rules from jsonb_array_elements($1) rules where ${fn}.surely_retries(rules, 'POST', 500)`;
+    return (await database.query(text, [JSON.stringify(lists)])).map(({ rules }) => rules);
+  };
+  const responses = [[], [{}, { 'x-busy': '1' }], [{ busy: true }], ['locked']].map((rest) => response(500, ...rest));
+  const sure = await pickSure(fc.sample(fc.array(rule, { maxLength: 4 }), { seed, numRuns: 2_000 }));
+  const wrong = sure.filter((list) => {
+    const { rules } = forMethod({ rules: list }, 'POST');
+    return responses.some(({ answer }) => {
+      const meaning = findFollowRule(rules, answer, 500) === null ? findRuling(rules, answer)?.meaning : 'follow';
+      return [undefined, 'success', 'hold', 'follow'].includes(meaning);
+    });
+  });
+  t.ok(sure.length > 100);
+  t.strictSame(wrong.slice(0, 3), []);
+
+  const retry = { status: 500, then: 'retry' };
+  const unknown = [[{ ...retry, new_condition: 1 }], [{ contains: 'a', then: 'new_meaning' }, retry]];
+  t.strictSame(await pickSure(unknown), [], 'what SQL does not know is no proof');
+  const harmless = [
+    [
+      { contains: 'a', then: 'follow' },
+      { contains: 'a', then: 'fail' },
+      { ...retry, retry_after: 1 },
+    ],
+  ];
+  t.strictSame(await pickSure(harmless), harmless);
+});

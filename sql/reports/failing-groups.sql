@@ -47,7 +47,7 @@ create function fn.risky_status(j sluice.jobs, p_status int) returns int languag
 declare
   statuses int[];
 begin
-  if j.method not in ('POST', 'PATCH') or j.supersede then return null; end if;
+  if not fn.is_unsafe_method(j.method) or j.supersede then return null; end if;
   if p_status = 504 and (select count(*) from sluice.attempts a where a.job_id = j.id and a.status = 504) > 1 then
     return 504;
   end if;

@@ -1,4 +1,6 @@
 /** The requests that carry out a next step, each with the condition under which it is right. Pure. */
+
+import { holdsBeforeCall } from '../../system/job-values.ts';
 import type { JobFacts } from './job-facts.ts';
 import { isNewItem, type Send, type Step } from './next-step.ts';
 import type { AdvisedRequest } from './schemas.ts';
@@ -108,7 +110,7 @@ export function wasRetriedInVain(job: JobFacts): boolean {
 }
 
 function lacksCredentials({ reason }: JobFacts): boolean {
-  return reason === 'missing_secret' || reason === 'unknown_account';
+  return holdsBeforeCall.includes(reason ?? '');
 }
 
 function retry(send: Send, job: JobFacts, scope: Scope, when: When): AdvisedRequest {

@@ -8,9 +8,8 @@ import { instant, sample } from '../../http/schemas.ts';
 import { adviseOnFailing, type FailingFacts } from '../advice/failing.ts';
 import { showAdvice } from '../advice/say.ts';
 import { advisedRequestsSchema } from '../advice/schemas.ts';
+import { maxGroups } from './max-groups.ts';
 
-/** More causes than a person would read. */
-const maxGroups = 100;
 /** Each job costs a read of its attempts, and the masking of its message. */
 const maxJobs = 1_000;
 
@@ -53,7 +52,7 @@ export const failingSchema = z.object({
     .array(failingGroupSchema)
     .optional()
     .describe(
-      'Unfinished jobs whose calls fail, and that Sluice still tries. A 429 counts only at an API with keys, after ten in a row while other calls succeeded. The largest groups first, at most 100. Only a batch has this member',
+      `Unfinished jobs whose calls fail, and that Sluice still tries. A 429 counts only at an API with keys, after ten in a row while other calls succeeded. The largest groups first, at most ${maxGroups}. Only a batch has this member`,
     ),
   failing_sampled: z
     .boolean()

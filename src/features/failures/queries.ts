@@ -5,6 +5,7 @@ import { fn } from '../../db/functions.ts';
 import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
 import type { Group } from '../advice/advise.ts';
+import { maxGroups } from './max-groups.ts';
 import type { RetryableState } from './retry-jobs.ts';
 
 /** Failures with the same cause. */
@@ -52,9 +53,6 @@ export interface SuspectGroup extends Suspect {
   readonly hasRule: boolean;
   readonly label: string | null;
 }
-
-/** More causes than a person would read. */
-const maxGroups = 100;
 
 /** The largest groups first. @param batchId null: all dead letters of the tenant */
 export function readFailureGroups(database: Database, tenant: string, batchId: string | null): Promise<FailureGroup[]> {

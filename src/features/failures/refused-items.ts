@@ -5,9 +5,8 @@ import { fn } from '../../db/functions.ts';
 import { inDoubtOfRows, jobRows } from '../../engine/io/jobs/job-state.ts';
 import { advisedRequestsSchema } from '../advice/schemas.ts';
 import type { BatchProgress } from '../batches/get-batch.ts';
+import { maxGroups } from './max-groups.ts';
 
-/** More causes than a person would read. */
-const maxGroups = 100;
 /** Each item costs the parsing of its errors. */
 const maxGrouped = 100_000;
 

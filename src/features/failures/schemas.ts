@@ -12,6 +12,7 @@ import { throttleRuleFor } from './disguised-refusal.ts';
 import { failingSchema } from './failing-jobs.ts';
 import type { Groups } from './failures.ts';
 import { longerRetryFor } from './longer-retry.ts';
+import { maxGroups } from './max-groups.ts';
 import { refusedGroupSchema } from './refused-items.ts';
 
 const groupExample = {
@@ -142,14 +143,14 @@ const suspectGroupSchema = z
 
 export const failureGroupsSchema = z
   .object({
-    items: z.array(failureGroupSchema).describe('The largest groups first, at most 100'),
-    suspects: z.array(suspectGroupSchema).describe('Suspect successes. The largest groups first, at most 100'),
+    items: z.array(failureGroupSchema).describe(`The largest groups first, at most ${maxGroups}`),
+    suspects: z.array(suspectGroupSchema).describe(`Suspect successes. The largest groups first, at most ${maxGroups}`),
     ...failingSchema.shape,
     refused: z
       .array(refusedGroupSchema)
       .optional()
       .describe(
-        'The items that were not accepted, up to the first 100,000. The largest groups first, at most 100. Only a batch has this member',
+        `The items that were not accepted, up to the first 100,000. The largest groups first, at most ${maxGroups}. Only a batch has this member`,
       ),
   })
   .meta({

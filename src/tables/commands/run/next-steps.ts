@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { areHeldForPolls, areHeldOvertaken, needsOtherCommand } from '../../../cli/failure-lines.ts';
 import { advisedRetry, allowsPlainRetry } from '../../../client/advice/advised-retry.ts';
 import type { BatchProgress, FailureGroup } from '../../../client/index.ts';
+import { maxGroups } from '../../../features/failures/max-groups.ts';
 import { hasRows } from '../../submission/submission.ts';
 import { errorAdvice } from '../local/error-advice.ts';
 import type { FirstFailures } from '../local/first-calls.ts';
@@ -25,15 +26,13 @@ const notAboutTheRow = [401, 402, 403, 405, 407, 408, 421, 423, 425, 426, 429];
 const overtakenHeld =
   'Later calls have overtaken them, so they cannot be sent again. Add --held-done if they took effect.';
 
-/** `/failures` lists no more causes. One that it leaves out may need a search. */
-const maxCauses = 100;
-
 export function nextSteps(
   { calls, local, options }: Run,
   { batch, rows }: Outcome,
   groups: readonly FailureGroup[],
 ): NextSteps {
-  const hasAllCauses = groups.length < maxCauses;
+  // A cause that `/failures` leaves out may need a search.
+  const hasAllCauses = groups.length < maxGroups;
   // If the first calls all fail, the cause is rather in the command. A group with a rule may be a throttle.
   const refusals = hasAllCauses && hasRows(calls) && !local?.gaveUp.aborted ? groups.filter(isRefusal) : [];
   // A corrected row is a new call, which needs the search first. Rows know their status, but not their cause.

@@ -37,7 +37,11 @@ t.test('a group gets no retry if one of its jobs has lost its repeatable entry',
   await s.lose(element('contact'), element('order', { path: '/bulk/orders' }));
   t.strictSame(await s.advised('contact'), ['cause_fixed: retry all']);
   await s.define({ packs: [{ ...entry, path: '/bulk/contacts', repeatable: true }, entry] });
-  t.strictSame(await s.advised('contact'), ['record_exists: receipts order', 'record_absent: retry order']);
+  t.strictSame(await s.advised('contact'), [
+    'record_exists: receipts order',
+    'record_absent: retry order',
+    'cause_fixed: retry contact',
+  ]);
 });
 
 for (const [obstacle, arrange] of Object.entries({

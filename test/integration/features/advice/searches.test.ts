@@ -63,16 +63,17 @@ for (const [name, upstream, seconds] of [
   ['no setting', {}, 600],
   ['absent_after_s', { lookups: [lookup] }, 60],
   ['the lookup of another path', { lookups: [{ ...lookup, path: '/other' }] }, 600],
-  ['a longer follow.for_s', { lookups: [lookup], rules: following({ for_s: 900 }).rules }, 900],
+  ['a longer follow.for_s', { rules: following({ for_s: 900 }).rules }, 900],
 ] as const) {
   t.test(`with ${name}, a search counts ${seconds} s after a call that may have taken effect`, async (t) => {
     const s = await useAdvisedJobs(t);
-    await s.add(order('a'));
-    await s.work(response(303));
+    await s.lose(order('first'));
+    // No lookup decides an inherited doubt, so the search stays one by hand.
+    await s.add(order('a', { replaces: 'first' }));
     const calledMs = await databaseNowMs(s);
     await s.follow('a', 'record_absent');
     await s.after(30, expired);
-    await s.inject('PATCH', '/admin/upstreams/api', upstream);
+    await s.define(upstream);
     const {
       advice,
       advised_requests: [found, absent],

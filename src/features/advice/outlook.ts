@@ -1,8 +1,8 @@
 /** Whether a piece of advice leaves something to do at its batch. A poll derives its `conclusion` from this. */
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
 import type { JobFacts } from './job-facts.ts';
 import type { Step } from './next-step.ts';
+import { surveyFailures, surveySuspects } from './read-outlook.ts';
 import type { Words } from './say.ts';
 
 /** `goes_on`: another poll will know more. `final`: the advice only reports, offers, or leads to a new batch. */
@@ -46,13 +46,10 @@ export function outlookOfStep(step: Step, { state }: Pick<JobFacts, 'state'>): O
 
 /** For a batch with so many failures that only `/failures` has their steps. */
 export async function outlookOfManyFailures(database: Database, batchId: string): Promise<Outlook> {
+  const { hasOpen, hasAny } = await surveyFailures(database, batchId);
+  if (hasOpen) return 'open_step';
   // A retry may have taken all failures since they were read.
-  const [row] = await database.query<{ outlook: Outlook }>(
-    `select case when ${fn}.has_open_failure($1) then 'open_step'
-                 when ${fn}.first_failures($1, 1) = '{}' then 'goes_on' else 'final' end as outlook`,
-    [batchId],
-  );
-  return row!.outlook;
+  return hasAny ? 'final' : 'goes_on';
 }
 
 /** A step is open if the advice asks for a judgement, or if `/failures` can propose a rule. */
@@ -63,11 +60,7 @@ export async function outlookOfSuspects(
   advice: Words,
 ): Promise<Outlook> {
   if (advice.requests.length > 0 || suspects > maxSuspects) return 'open_step';
-  const groups = await database.query<{ lacksRule: boolean }>(
-    `select g.rules_at is not null and g.decided is null as "lacksRule"
-       from ${fn}.suspect_groups(null, $1, '-infinity', $2) g`,
-    [batchId, maxSuspects],
-  );
+  const groups = await surveySuspects(database, batchId, maxSuspects);
   // A judgement has come since the count.
   if (groups.length === 0) return 'goes_on';
   return groups.some(({ lacksRule }) => lacksRule) ? 'open_step' : 'final';

@@ -1,11 +1,18 @@
 /** Says in one word what the caller of a poll does next. Pure. */
-import type { Finding } from '../advice/outlook.ts';
-import type { BatchProgress } from './get-batch.ts';
 
-export const conclusions = ['success', 'action_required', 'failure'] as const;
+import type { Condition } from '../../engine/decisions/reports/condition.ts';
+import type { Finding } from '../advice/outlook.ts';
+import type { CountedBatch } from './batch-status.ts';
+
+type Conclusion = 'success' | 'action_required' | 'failure';
+
+interface Facts extends Pick<CountedBatch, 'status' | 'stream'> {
+  readonly condition: Condition;
+  readonly waitsForPerson: boolean;
+}
 
 /** null: poll again. @param advice of this batch, from `adviceFor` */
-export function conclusionOf(batch: BatchProgress, advice: Finding | undefined): (typeof conclusions)[number] | null {
+export function conclusionOf(batch: Facts, advice: Finding | undefined): Conclusion | null {
   if (goesOnByItself(batch)) return null;
   if (advice === undefined) {
     if (batch.condition.state === 'completed') return 'success';
@@ -22,7 +29,7 @@ export function conclusionOf(batch: BatchProgress, advice: Finding | undefined):
   }
 }
 
-export function goesOnByItself(batch: Pick<BatchProgress, 'status' | 'waitsForPerson' | 'stream'>): boolean {
+export function goesOnByItself(batch: Omit<Facts, 'condition'>): boolean {
   if (batch.status === 'incomplete') return batch.stream === 'writing';
   return batch.status === 'processing' && !batch.waitsForPerson;
 }

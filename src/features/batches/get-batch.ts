@@ -17,6 +17,7 @@ import { type Obstacles, readBatchObstacles } from '../../engine/io/reports/read
 import { ProblemError } from '../../system/errors.ts';
 import { adviseOnBatch, pollAgain } from '../advice/advise.ts';
 import { type Finding, outlookOfSuspects } from '../advice/outlook.ts';
+import { withReplacements } from '../advice/replacements.ts';
 import type { Words } from '../advice/say.ts';
 import { adviseOnSuspectsOf } from '../advice/suspects.ts';
 import { type CountedBatch, withCounts } from './batch-status.ts';
@@ -41,7 +42,6 @@ import { readDoublesWarning } from './doubles-warning.ts';
 import { type Eta, estimateBatch } from './estimate.ts';
 import { readBatch, readBatches, type StoredBatch } from './read-batches.ts';
 import { type Callbacks, readCallbacks } from './read-callbacks.ts';
-import { withReplacements } from './replacements.ts';
 
 /** Throws a ProblemError `not_found`, also for a batch of another tenant. */
 export async function getBatch(

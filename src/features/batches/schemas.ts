@@ -8,7 +8,6 @@ import { issueSchema, problemSchema } from '../../http/problem-details.ts';
 import { count, instant, jobMessage, jobState, jobsByState, keySource, sample } from '../../http/schemas.ts';
 import { advisedRequestsSchema } from '../advice/schemas.ts';
 import { jobSummarySchema } from '../jobs/schemas.ts';
-import { conclusions } from './conclusion.ts';
 
 /** A batch can report `needs_action` every minute. */
 export const maxShownCallbacks = 20;
@@ -151,7 +150,7 @@ export const batchProgressSchema = z
     ...identity,
     status: batchStatus,
     conclusion: z
-      .enum(conclusions)
+      .enum(['success', 'action_required', 'failure'])
       .nullable()
       .describe(
         'What to do next. null: pause, and poll again. `success`: all went well. `action_required`: take the step in ' +

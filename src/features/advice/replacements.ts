@@ -1,18 +1,11 @@
 /** Follows the replaced jobs of a batch into other batches, because their outlook is that of their replacements. */
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
-import { adviseOnGroups } from '../advice/advise.ts';
-import { type Finding, outlookOfSuspects } from '../advice/outlook.ts';
-import { readGroupsOf } from '../advice/read-facts.ts';
-import { say } from '../advice/say.ts';
-import { adviseOnSuspectsOf } from '../advice/suspects.ts';
-
-/** A row of `fn.open_replacements`. */
-interface Replacement {
-  readonly jobId: string;
-  readonly batchId: string;
-  readonly state: 'waiting' | 'running' | 'held' | 'suspect' | 'dismissed' | 'ended';
-}
+import { adviseOnGroups } from './advise.ts';
+import { type Finding, outlookOfSuspects } from './outlook.ts';
+import { readGroupsOf } from './read-facts.ts';
+import { areStuck, type Replacement, readOpenReplacements } from './read-outlook.ts';
+import { say } from './say.ts';
+import { adviseOnSuspectsOf } from './suspects.ts';
 
 /** These bound the cost of a poll. */
 const maxReplacements = 1_000;
@@ -25,10 +18,7 @@ export async function withReplacements(
   batchId: string,
   advice: Finding,
 ): Promise<Finding> {
-  const all = await database.query<Replacement>(
-    `select distinct r.job_id as "jobId", r.batch_id as "batchId", r.state from ${fn}.open_replacements($1, $2) r order by 1`,
-    [batchId, maxReplacements],
-  );
+  const all = await readOpenReplacements(database, batchId, maxReplacements);
   if (all.length === 0) return advice;
   const inState = (...states: Replacement['state'][]) => all.filter(({ state }) => states.includes(state));
   const failures = await examineFailures(database, inState('ended'));
@@ -73,11 +63,7 @@ async function findOpenSuspect(
 
 async function findStuck(database: Database, waiting: readonly Replacement[]): Promise<Replacement | undefined> {
   if (waiting.length === 0) return undefined;
-  const [row] = await database.query<{ areStuck: boolean }>(
-    `select ${fn}.are_stuck($1, ${fn}.at_us(${fn}.clock_us())) as "areStuck"`,
-    [idsOf(waiting)],
-  );
-  return row!.areStuck ? waiting[0] : undefined;
+  return (await areStuck(database, idsOf(waiting))) ? waiting[0] : undefined;
 }
 
 function idsOf(replacements: readonly Replacement[]): string[] {

@@ -1,0 +1,40 @@
+/** Reads the facts for `outlook.ts` and `replacements.ts`. Most SQL functions are in sql/reports/outlook.sql. */
+import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
+
+/** A row of `fn.open_replacements`. */
+export interface Replacement {
+  readonly jobId: string;
+  readonly batchId: string;
+  readonly state: 'waiting' | 'running' | 'held' | 'suspect' | 'dismissed' | 'ended';
+}
+
+export function readOpenReplacements(database: Database, batchId: string, max: number): Promise<Replacement[]> {
+  return database.query<Replacement>(
+    `select distinct r.job_id as "jobId", r.batch_id as "batchId", r.state
+       from ${fn}.open_replacements($1, $2) r order by 1`,
+    [batchId, max],
+  );
+}
+
+/** Whether none of these waiting jobs can go on without a person. */
+export async function areStuck(database: Database, jobIds: readonly string[]): Promise<boolean> {
+  const text = `select ${fn}.are_stuck($1, ${fn}.at_us(${fn}.clock_us())) as "areStuck"`;
+  return (await database.query<{ areStuck: boolean }>(text, [jobIds]))[0]!.areStuck;
+}
+
+type Survey = Readonly<Record<'hasOpen' | 'hasAny', boolean>>;
+
+export async function surveyFailures(database: Database, batchId: string): Promise<Survey> {
+  const text = `select ${fn}.has_open_failure($1) as "hasOpen", ${fn}.first_failures($1, 1) <> '{}' as "hasAny"`;
+  return (await database.query<Survey>(text, [batchId]))[0]!;
+}
+
+/** One row for each group. */
+export function surveySuspects(database: Database, batchId: string, max: number): Promise<{ lacksRule: boolean }[]> {
+  return database.query<{ lacksRule: boolean }>(
+    `select g.rules_at is not null and g.decided is null as "lacksRule"
+       from ${fn}.suspect_groups(null, $1, '-infinity', $2) g`,
+    [batchId, max],
+  );
+}

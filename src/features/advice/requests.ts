@@ -62,7 +62,7 @@ function chooseRequests(step: Step, job: JobFacts, scope: Scope): Requests {
       return { act: { ...plain, body: { ...plain.body, look_only: true } }, giveUp: giveUp(scope) };
     }
     case 'search': {
-      const ifWanted = wasRetriedInVain(job) ? 'record_absent_and_cause_fixed' : 'record_absent';
+      const ifWanted = wasRetriedInVain(job) || !job.isDefined ? 'record_absent_and_cause_fixed' : 'record_absent';
       const when = mayBeUnwanted ? 'record_absent_and_still_wanted' : ifWanted;
       return {
         ifFound: step.ifFound === 'receipt' ? receipt(job) : onJobs('dismiss', job, one, 'record_exists'),

@@ -49,6 +49,16 @@ t.test('a job that is held again asks for a fix too', async (t) => {
   t.match((await s.poll('a')).advice, /last retry got no response: "/);
 });
 
+t.test('a retry that a deleted upstream refuses asks for a fix too', async (t) => {
+  const s = await useAdvisedJobs(t, { idempotency_header: 'Idempotency-Key' });
+  await s.add(order('a'));
+  await s.work(response(500));
+  await s.inject('DELETE', '/admin/upstreams/api');
+  const { method, path, body } = (await s.poll('a')).advised_requests[1];
+  t.ok((await s.inject(method, path, body)).statusCode >= 400, 'the retry is refused');
+  t.strictSame(await s.advised('a'), search);
+});
+
 t.test('only the words offer a retry with three questions', async (t) => {
   const s = await useAdvisedJobs(t);
   await s.putQueue('line', { ordering: 'fifo' });

@@ -27,7 +27,8 @@ function adviseOnStream({ batchId, status, stream, counts }: BatchProgress): Fin
   const broke = `The stream broke off after ${counts.total.toLocaleString('en-US')} of its items.`;
   const sendAsNew =
     'Send it again as a new batch, and test that one. Keep the keys of the items, and leave out the stored items that had no key, because they would be sent twice.';
-  if (stream === 'abandoned') return finding('final', broke, 'Sluice has closed it since.', sendAsNew);
+  if (stream === 'abandoned')
+    return finding('final', broke, 'Sluice has closed it since, so the stream needs a new Idempotency-Key.', sendAsNew);
   const close = say('If you do not want the other items:', post(`/v1/batches/${batchId}/close`, 'not_wanted'));
   if (stream === 'broken') return finding('final', broke, 'It had no Idempotency-Key.', sendAsNew, close);
   return finding('open_step', broke, 'Send the same lines again under the same Idempotency-Key.', close);

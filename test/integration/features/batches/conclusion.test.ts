@@ -147,7 +147,7 @@ t.test('a broken stream succeeds after a requested close, but not after an autom
     strictly({
       status: 'completed',
       conclusion: 'failure',
-      advice: /Sluice has closed it/,
+      advice: /Sluice has closed it.*new Idempotency-Key/,
     }),
   );
 });

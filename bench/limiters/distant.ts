@@ -25,9 +25,14 @@ export async function makeDistant(
     relay(near, plainPort, 0),
   );
   const securePort = await listen(scope, secure);
-  const distant = createServer({ allowHalfOpen: true }, (near) => relay(near, securePort, roundTripMs / 2));
+  return `https://127.0.0.1:${await delayPort(scope, securePort, roundTripMs, onConnection)}`;
+}
+
+/** Gives the port under which `port` is this far away. */
+export function delayPort(scope: Scope, port: number, roundTripMs: number, onConnection?: () => void): Promise<number> {
+  const distant = createServer({ allowHalfOpen: true }, (near) => relay(near, port, roundTripMs / 2));
   if (onConnection) distant.on('connection', onConnection);
-  return `https://127.0.0.1:${await listen(scope, distant)}`;
+  return listen(scope, distant);
 }
 
 async function listen(scope: Scope, server: Server): Promise<number> {

@@ -1,13 +1,12 @@
 /** One lane of a trial: a healthy API with its log, and the definitions and jobs that make Sluice call it. */
 import { createServer } from 'node:http';
 import { json } from 'node:stream/consumers';
-import { authority, makeDistant } from '../../../bench/limiters/distant.ts';
+import { authority, delayPort, makeDistant } from '../../../bench/limiters/distant.ts';
 import { systemClock as clock } from '../../../src/system/clock.ts';
 import type { TestClient } from '../../support/client.ts';
 import { hangMs } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
 import type { Scope } from '../../support/scope.ts';
-import { startTcpProxy } from '../../support/tcp-proxy.ts';
 import type { Case, Quota } from './cases.ts';
 
 /** Well below the largest request that Sluice accepts. */
@@ -95,7 +94,6 @@ export class Lane {
     if (connections === 'closed when idle') server.keepAliveTimeout = 4_000;
     const onConnection = () => this.connections++;
     if (route !== 'plain') return makeDistant(scope, url, roundTripMs, { maxVersion: 'TLSv1.2', onConnection });
-    server.on('connection', onConnection);
-    return (await startTcpProxy(scope, url, { delayMs: () => roundTripMs / 2 })).connectionString;
+    return `http://127.0.0.1:${await delayPort(scope, Number(new URL(url).port), roundTripMs, onConnection)}`;
   }
 }

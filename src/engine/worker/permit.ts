@@ -90,7 +90,10 @@ export class Permit {
     if (!(await this.until(this.startsAtMs))) return false;
     // It waits for one gap at most, so that delays cannot add up. If another call leaves first, `maySend` returns this one.
     const gapEndsAtMs = this.#gapEndsAtMs;
-    if (gapEndsAtMs >= this.claimedAtMs + (this.#terms.permitMs ?? Infinity)) this.recall();
+    const { permitMs, writeGapMs } = this.#terms;
+    const outlastsPermit = gapEndsAtMs >= this.claimedAtMs + (permitMs ?? Infinity);
+    // A recall costs a whole gap. So after a shorter wait, the call rather misses its permit, which gives its start back.
+    if (outlastsPermit && gapEndsAtMs - this.startsAtMs > (writeGapMs ?? 0) / 2) this.recall();
     return this.until(gapEndsAtMs);
   }
 

@@ -38,7 +38,7 @@ function setup(terms: Partial<ConstructorParameters<typeof Permit>[0]> = {}) {
     }
     return starts && call.maySend() ? world.nowMs : null;
   };
-  return { world, permit, maySendAt, paced, write };
+  return { world, permit, permitOf, maySendAt, paced, write };
 }
 
 t.test('a call may leave from its start until its permit or its token ends', async (t) => {
@@ -109,4 +109,12 @@ t.test('a paced call reports when the gap after its real write ends', async (t) 
   const row = { sentAfterMs: 32 } as Parameters<Permit['checkTimes']>[0];
   t.same(setup().paced(20).checkTimes(row).pacedWrite, { lateMs: 12, gapMs: 30 });
   t.equal(setup().permit.checkTimes(row).pacedWrite, undefined);
+});
+
+t.test('a call that is a little early for a long gap waits and misses, so that its start goes back', async (t) => {
+  const { world, permitOf, write } = setup();
+  const slow = (atMs: number) => permitOf({ startsAtMs: atMs + 998, permitMs: atMs + 40, writeGapMs: 300 });
+  t.equal(await write(slow(10)), 10);
+  const early = slow(250);
+  t.same([await write(early), early.hasRunOut, world.nowMs], [null, true, 310]);
 });

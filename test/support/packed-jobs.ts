@@ -104,7 +104,7 @@ export async function usePackedJobs(
       for (let more = true; more && calls.length < slots; ) {
         const claim = await claimJobs(database, { workerId, slots: slots - calls.length });
         const known = new KnownUpstreams().read(claim.upstreams);
-        calls.push(...claim.jobs.map((job) => ({ job, upstream: known.get('api')! })));
+        calls.push(...claim.jobs.map((job) => ({ job, upstream: known.get(job.upstream)! })));
         more = claim.more || claim.nextInMs === 0;
       }
       return calls;

@@ -12,8 +12,12 @@ const guards = {
   'it drops the search once the upstream is deleted': [149, 188],
   'it ignores the order of a FIFO lane': [220, 258],
   'it alternates between an unclear lookup and a retry that fails': [162],
+  'it asks only for the record after a retry has met an expired token': [112],
+  'it asks only whether the call is wanted after a retry has failed': [53],
+  'it lets a search begin before a late effect appears': [74, 197],
+  'it names no tenant for a receipt': [197],
 };
-const small = [...new Set([...seedsUpTo(20), ...Object.values(guards).flat()])];
+const small = [...new Set([...seedsUpTo(10), ...Object.values(guards).flat()])];
 const seeds = process.env.SEEDS?.split(',').map(Number) ?? bySize({ small, full: seedsUpTo(300) });
 
 t.test('a program that follows the advice gets each wanted effect once, and in order', async (t) => {

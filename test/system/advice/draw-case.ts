@@ -72,7 +72,21 @@ export function drawCase(seed: number) {
   };
   // Without keys and strict mode, only the advice prevents a double after a deletion. So these cases get more of them.
   if (!drawn.hasKeys && !drawn.isStrict && chance(0.4)) drawn.events.push('delete the upstream');
-  return drawn;
+  // A late effect appears within `absent_after_s`, or within ten minutes if the user has stated no time.
+  const longestLagS = drawn.lookups === 'none' || drawn.lookups === 'prove no absence' ? 599 : 59;
+  // A token that expires right after a lost call is the hardest case without keys, and would be rare.
+  const isFirstCallLost = !drawn.hasKeys && drawn.items[0]!.faults[0]!.acts === false;
+  return {
+    ...drawn,
+    /** After so many writes, each call gets a 403 until the user renews the token. */
+    tokenLasts: chance(isFirstCallLost ? 0.7 : 0.3) ? dice.int(1, isFirstCallLost ? 1 : 3) : null,
+    /** One repair removes the faults of only one item. */
+    hasSeparateCauses: chance(0.3),
+    /** No search shows the effect of a failed call before this time has passed. */
+    lagS: dice.pick([0, 2, longestLagS]),
+    /** An operator of a second tenant, which uses the same keys, sends the advised requests. */
+    hasNeighbour: chance(0.3),
+  };
 }
 
 function drawItems(dice: Dice, order: string, isPacked: boolean): Item[] {

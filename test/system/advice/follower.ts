@@ -1,12 +1,13 @@
 /**
- * A program that sends only `advised_requests`, and reads no text. It looks into the ledger only to answer a `when`.
- * No request lists a new item or a new rule, so `#actByHand` adds these where the service leaves no other way.
+ * A program that follows `conclusion`, sends only `advised_requests`, and reads no text. It searches for a record, or removes
+ * a cause, only if a `when` asks for that. Where it stops, `#actAsPerson` plays its user, and the program then runs again.
  */
 import assert from 'node:assert/strict';
 import type { AdvisedRequest } from '../../../src/client/api-types.ts';
 import { following } from '../../support/operations.ts';
 import type { Item } from './draw-case.ts';
-import { assertNoHarm, assertRecovered, isMissing, isWanted, laterItems, passes } from './oracle.ts';
+import { assertNeighbourUntouched, neighbourHeaders } from './neighbour.ts';
+import { assertNoHarm, assertRecovered, isMissing, isWanted, laterItems } from './oracle.ts';
 import type { Script } from './script.ts';
 
 interface Advised {
@@ -16,6 +17,7 @@ interface Advised {
 
 /** The same request may meet a fault, and then a stored error. One more time without a change by the user is a circle. */
 const maxRepeats = 3;
+/** The bound of the program. A case that reaches it fails. */
 const maxSteps = 30;
 
 export class Follower {
@@ -34,20 +36,30 @@ export class Follower {
     for (let step = 0; step < maxSteps; step++) {
       const polls = await script.poll();
       assertNoHarm(script, polls);
-      const open = polls.filter((poll) => !passes(poll));
-      if (open.length > 0 && (await this.#takeStep(open))) continue;
-      script.log.push(...open.map(({ advice }) => `last advice: ${advice}`));
+      const open = polls.filter(({ conclusion }) => conclusion === 'action_required');
+      const failed = polls.filter(({ conclusion }) => conclusion === 'failure');
+      if (open.length + failed.length === 0) return assertRecovered(script);
+      for (const poll of failed) this.#assertMayFail(poll);
+      if ((await this.#takeStep(open)) || (await this.#actAsPerson(open, failed))) continue;
+      script.log.push(...polls.map(({ conclusion, advice }) => `last advice (${conclusion}): ${advice}`));
       assertRecovered(script);
-      const { order, events } = script.case;
-      const isPlain = order !== 'key' && events.length === 0 && !this.#hasDismissed;
-      return assert(open.length === 0 || !isPlain, 'A batch neither passes nor has a next step.');
+      return assert(open.length === 0, 'A batch requires an action, but has no step.');
     }
     assert.fail('The advice does not end.');
   }
 
+  /** A program stops at `failure`, so this word must hide no repair. */
+  #assertMayFail({ advice, advised_requests = [] }: Advised): void {
+    const { order, events, hasDeadline } = this.#script.case;
+    const mayLoseJob = order === 'key' || events.length > 0 || hasDeadline || this.#hasDismissed;
+    const onlyOffers = advised_requests.every(({ when }) => when === 'still_wanted' || when === 'not_wanted');
+    assert(mayLoseJob && onlyOffers, `A batch concludes failure too early: ${advice}`);
+  }
+
   /** The groups lack some steps of a poll, such as a resume. */
   async #takeStep(polls: readonly Advised[]): Promise<boolean> {
-    return (await this.#follow(await this.#readOtherAdvice())) || (await this.#follow(polls)) || this.#actByHand();
+    if (polls.length === 0) return false;
+    return (await this.#follow(await this.#readOtherAdvice())) || this.#follow(polls);
   }
 
   async #readOtherAdvice(): Promise<Advised[]> {
@@ -65,6 +77,7 @@ export class Follower {
   async #follow(all: readonly Advised[]): Promise<boolean> {
     const script = this.#script;
     for (const { advice, advised_requests = [] } of script.case.readsBackwards ? all.toReversed() : all) {
+      for (const { search_after } of advised_requests) if (search_after) await script.waitUntil(search_after);
       const request = advised_requests.find((each) => this.#isTrue(each));
       if (request === undefined) continue;
       const { method, path, body, when } = request;
@@ -74,20 +87,40 @@ export class Follower {
       if (isCircle && when !== null && script.case.items.some((item) => this.#isWrong(item))) continue;
       script.log.push(`advice: ${advice}`, line);
       assert(!isCircle, 'The advice goes in a circle.');
-      if (when !== null && when !== 'record_exists' && when !== 'not_wanted') await this.#removeCause();
+      if (when?.endsWith('cause_fixed')) await this.#removeCause(this.#itemOf(request));
+      // The user knows of the deletion without a question.
+      if (!script.isDefined && when !== null && when !== 'record_exists' && when !== 'not_wanted')
+        await script.define();
       this.#sent.push(line);
       this.#hasDismissed ||= when === 'not_wanted' || path.endsWith('/dismiss');
-      await script.send(method, path, body);
+      await this.#send(request);
       return true;
     }
     return false;
   }
 
-  #isTrue({ when, idempotency_key }: AdvisedRequest): boolean {
+  /** The operator sends a request as it is given, and names the tenant only after a 404. */
+  async #send({ method, path, body, headers = {} }: AdvisedRequest): Promise<void> {
     const script = this.#script;
-    const item = script.jobs.find(({ key }) => key === idempotency_key)?.item;
+    if (script.case.hasNeighbour) {
+      const given = Object.fromEntries(new Headers(headers));
+      const { code } = await script.send(method, path, body, [404], { ...neighbourHeaders(script), ...given });
+      await assertNeighbourUntouched(script);
+      if (code === undefined) return;
+    }
+    await script.send(method, path, body);
+  }
+
+  #itemOf({ idempotency_key }: AdvisedRequest): Item | undefined {
+    return this.#script.jobs.find(({ key }) => key === idempotency_key)?.item;
+  }
+
+  #isTrue(request: AdvisedRequest): boolean {
+    const script = this.#script;
+    const { when } = request;
+    const item = this.#itemOf(request);
     assert(item !== undefined || !when?.startsWith('record'), 'A condition on a record lacks its key.');
-    const exists = item !== undefined && script.api.ledger.includes(item.name);
+    const exists = item !== undefined && script.api.search(item.name).length > 0;
     const wanted = item === undefined || isWanted(script, item);
     const answers = {
       cause_fixed: true,
@@ -95,20 +128,21 @@ export class Follower {
       record_absent: !exists,
       still_wanted: wanted,
       record_absent_and_still_wanted: !exists && wanted,
+      record_absent_and_cause_fixed: !exists,
       not_wanted: !wanted,
     };
     return when === null || answers[when];
   }
 
-  /** Corrects the definition at once, and the API perhaps later. false: both were right already. */
-  async #removeCause(): Promise<boolean> {
+  /** Corrects the definition at once, and one cause at the API perhaps later. false: no cause is left. */
+  async #removeCause(item?: Item): Promise<boolean> {
     const script = this.#script;
-    const { falseFixes } = script.case;
-    if (this.#fixes > falseFixes) return false;
+    const { api } = script;
+    if (api.faults.size === 0 && !api.isTokenExpired) return false;
     const refusal = { status: 200, body: { '/error': 'not now' }, then: 'fail' };
     const rules = [...following({ for_s: 1_000 }).rules, refusal];
     if (this.#fixes === 0) await script.define({ success_statuses: null, rules });
-    if (this.#fixes === falseFixes) script.api.faults.clear();
+    if (this.#fixes >= script.case.falseFixes) api.repair(item?.name);
     this.#fixes += 1;
     this.#sent = [];
     return true;
@@ -119,9 +153,19 @@ export class Follower {
     return item.alwaysGets !== undefined && script.jobOf(item).key === item.name && !script.givenUp.has(item);
   }
 
-  async #actByHand(): Promise<boolean> {
+  /** Takes the offer after a `failure`, and the steps that no request lists: a wait, a repair, a retry, or a new item. */
+  async #actAsPerson(open: readonly Advised[], failed: readonly Advised[]): Promise<boolean> {
     const script = this.#script;
-    if (await this.#removeCause()) return true;
+    if (script.api.hidesEffect) {
+      await script.wait(script.case.lagS * 1_000);
+      return true;
+    }
+    if ((await this.#takeStep(failed)) || (await this.#removeCause())) return true;
+    return (await this.#follow(open.flatMap(readUnlistedRetry))) || this.#submitAnew();
+  }
+
+  async #submitAnew(): Promise<boolean> {
+    const script = this.#script;
     for (const item of script.case.items.filter((each) => isMissing(script, each))) {
       const { id, key } = script.jobOf(item);
       const { step, step_job_id = id, advised_requests = [] } = await script.send('GET', `/v1/jobs/${id}/explain`);
@@ -146,4 +190,16 @@ export class Follower {
     for (const action of ['cancel', 'dismiss'])
       await this.#script.send('POST', `/v1/jobs/${jobId}/${action}`, {}, [409]);
   }
+}
+
+/** The retry that only the words offer, beside a listed way to give up. */
+function readUnlistedRetry({ advice = '', advised_requests = [] }: Advised): Advised[] {
+  const [, path, body = '{}'] = /POST (\S+\/(?:retry|redrive))(?: (\{\S*\}))?/.exec(advice) ?? [];
+  const giveUp = advised_requests.find(({ when }) => when === 'not_wanted');
+  if (path === undefined || giveUp === undefined || advised_requests.some((each) => each.path === path)) return [];
+  const needsSearch = advised_requests.some(({ when }) => when === 'record_exists');
+  const when = needsSearch ? 'record_absent_and_still_wanted' : 'still_wanted';
+  const [, tenant = 'default'] = /Sluice-Tenant: (\w+)/.exec(advice) ?? [];
+  const headers = { 'Sluice-Tenant': tenant };
+  return [{ advice, advised_requests: [{ ...giveUp, path, headers, body: JSON.parse(body), when }] }];
 }

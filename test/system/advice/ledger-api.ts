@@ -17,19 +17,54 @@ export class LedgerApi {
   readonly faults: Map<string, readonly Fault[]>;
   readonly #operations: Fault[] = [];
   readonly #case: Case;
+  /** The items whose effect no search shows yet, with the time that is left. */
+  readonly #hiddenForMs = new Map<string, number>();
+  #writesLeft: number;
 
   constructor(drawn: Case) {
     this.#case = drawn;
     this.faults = new Map(drawn.items.map(({ name, faults }) => [name, faults]));
+    this.#writesLeft = drawn.tokenLasts ?? Infinity;
+  }
+
+  get hidesEffect(): boolean {
+    return this.#hiddenForMs.size > 0;
+  }
+
+  get isTokenExpired(): boolean {
+    return this.#writesLeft === 0;
+  }
+
+  /** Removes one cause, if possible one that this item has met. */
+  repair(name = ''): void {
+    const [first = ''] = this.faults.keys();
+    if (this.isTokenExpired) this.#writesLeft = Infinity;
+    else if (this.#case.hasSeparateCauses) this.faults.delete(this.faults.has(name) ? name : first);
+    else this.faults.clear();
+  }
+
+  passTime(ms: number): void {
+    for (const [name, leftMs] of this.#hiddenForMs) {
+      if (leftMs > ms) this.#hiddenForMs.set(name, leftMs - ms);
+      else this.#hiddenForMs.delete(name);
+    }
+  }
+
+  search(name: string): string[] {
+    return this.#hiddenForMs.has(name) ? [] : this.ledger.filter((each) => each === name);
   }
 
   respond({ method, key, body }: SentCall, path: string): CallResult {
+    if (this.isTokenExpired) return response(403, { error: 'token expired' });
     if (method === 'GET') return this.#read(path);
+    this.#writesLeft -= 1;
     const inputs: Input[] = JSON.parse(body).inputs;
     const fault = this.#takeFault(inputs);
     const stored = key === undefined ? undefined : this.keys.get(key);
     if (stored !== undefined) return fault === undefined || fault.stores ? stored : this.#show(fault);
     if (fault?.acts ?? fault === undefined) this.ledger.push(...inputs.map(({ id }) => id));
+    const { lagS } = this.#case;
+    if (fault?.acts && lagS > 0) for (const { id } of inputs) this.#hiddenForMs.set(id, lagS * 1_000);
     const success = response(this.#case.omitsStatus ? 201 : 200, { results: inputs });
     const result = fault === undefined ? success : this.#show(fault);
     if (key === undefined) return result;
@@ -61,7 +96,7 @@ export class LedgerApi {
       const truth = acts ? 'done' : 'failed';
       return response(200, { status: this.faults.size > 0 ? (pollSays ?? truth) : truth });
     }
-    const found = this.#case.lookups === 'are unclear' ? ['other'] : this.ledger.filter((name) => name === id);
+    const found = this.#case.lookups === 'are unclear' ? ['other'] : this.search(id!);
     return response(200, { orders: found.map((ref) => ({ ref })) });
   }
 }

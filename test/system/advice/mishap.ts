@@ -1,13 +1,14 @@
 /** Plays a case up to the moment at which the user reads the advice. */
 import assert from 'node:assert/strict';
-import { passTime } from '../../support/counted-clock.ts';
 import { retain } from '../../support/old-rows.ts';
 import type { Event } from './draw-case.ts';
+import { addNeighbour } from './neighbour.ts';
 import type { Script } from './script.ts';
 
 export async function playMishap(script: Script): Promise<void> {
   const { items, isSplit, rounds, isRunAgain, events, lookups } = script.case;
   await script.setUp();
+  if (script.case.hasNeighbour) await addNeighbour(script);
   const parts = isSplit && items.length > 1 ? [items.slice(0, 1), items.slice(1)] : [items];
   for (const part of parts) assert(await script.submit(part), 'Sluice rejects the items.');
   await script.work(rounds ?? undefined);
@@ -57,6 +58,7 @@ async function deleteUpstream(script: Script): Promise<void> {
   await cancelBatches(script);
   if (script.case.hasAccount) await script.send('DELETE', '/admin/upstreams/api/accounts/one', undefined, [404, 409]);
   await script.send('DELETE', '/admin/upstreams/api', undefined, [404, 409]);
+  script.isDefined = false;
 }
 
 function changeKeys(script: Script): Promise<void> {
@@ -64,10 +66,10 @@ function changeKeys(script: Script): Promise<void> {
 }
 
 /** The API keeps its keys for a day, and Sluice for seven. */
-async function passDays({ service, api }: Script, days: number): Promise<void> {
-  await passTime(service, days * 86_400_000);
-  api.keys.clear();
-  if (days > 7) await retain(service.database, { retentionDays: 30, keyRetentionDays: 7 });
+async function passDays(script: Script, days: number): Promise<void> {
+  await script.wait(days * 86_400_000);
+  script.api.keys.clear();
+  if (days > 7) await retain(script.service.database, { retentionDays: 30, keyRetentionDays: 7 });
 }
 
 async function giveUpFirst(script: Script, path: string, body = {}): Promise<void> {

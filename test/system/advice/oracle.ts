@@ -5,6 +5,7 @@ import type { Script } from './script.ts';
 
 interface Poll {
   readonly batch_id: string;
+  readonly conclusion: string;
   readonly condition: { readonly state: string };
   readonly advice?: string;
 }
@@ -15,6 +16,7 @@ export function assertNoHarm({ api: { ledger }, case: drawn, batches }: Script, 
   for (const poll of polls) {
     const hasEffects = batches.get(poll.batch_id)!.every(({ name }) => ledger.includes(name));
     assert(hasEffects || !passes(poll), 'A batch passes without its effects.');
+    assert.equal(poll.conclusion === 'success', passes(poll), 'The two tests of success disagree.');
   }
 }
 
@@ -29,8 +31,8 @@ export function assertRecovered(script: Script): void {
   }
 }
 
-/** The test that the README teaches. */
-export function passes({ condition, advice }: Poll): boolean {
+/** The test of success in programs that do not know `conclusion`. */
+function passes({ condition, advice }: Poll): boolean {
   return condition.state === 'completed' && advice === undefined;
 }
 

@@ -31,6 +31,7 @@ export class Script {
   readonly jobs: Array<{ id: string; key: string; item: Item }> = [];
   /** The user no longer wants these. */
   readonly givenUp = new Set<Item>();
+  isDefined = false;
   #upstream: object = {};
   #deadline: string | undefined;
 
@@ -72,12 +73,18 @@ export class Script {
     await this.service.define(this.#upstream);
     const { hasAccount, tenant } = this.case;
     if (hasAccount) await this.send('PUT', '/admin/upstreams/api/accounts/one', { tenant });
+    this.isDefined = true;
   }
 
   /** Throws if Sluice refuses the request with another status than these. */
-  async send(method: string, url: string, payload?: object, refusals: readonly number[] = []) {
+  async send(
+    method: string,
+    url: string,
+    payload?: object,
+    refusals: readonly number[] = [],
+    headers: Record<string, string> = { 'sluice-tenant': this.case.tenant },
+  ) {
     const { app } = this.case.isStrict ? this.service.strictApp : this.service.app;
-    const headers = { 'sluice-tenant': this.case.tenant };
     const { statusCode, body } = await app.inject({ method, url, payload, headers });
     assert(statusCode < 300 || refusals.includes(statusCode), `Sluice refuses ${method} ${url}: ${body}`);
     return JSON.parse(body || '{}');
@@ -115,11 +122,23 @@ export class Script {
     return this.jobs.findLast((job) => job.item === item)!;
   }
 
-  /** Claims until no call leaves. A stopped lane would try for ever, so a 401 ends it too. */
+  async wait(ms: number): Promise<void> {
+    await passTime(this.service, ms);
+    this.api.passTime(ms);
+  }
+
+  async waitUntil(time: string): Promise<void> {
+    await this.wait(Math.max(0, Date.parse(time) - (await databaseNowMs(this.service))));
+  }
+
+  /**
+   * Claims until no call leaves. A stopped lane would try for ever, so a 401 ends it too.
+   * So does a late effect, because the user must get the chance to search too early.
+   */
   async work(rounds = 60): Promise<void> {
     for (let round = 0, goesOn = true; round < rounds && goesOn; round++) {
       goesOn = false;
-      await passTime(this.service, roundMs);
+      await this.wait(roundMs);
       await this.service.work((call, { path }) => {
         const result = this.api.respond(call, path);
         const status = result.kind === 'answered' ? result.answer.status : result.kind;
@@ -127,16 +146,17 @@ export class Script {
         goesOn ||= status !== 401;
         return result;
       });
+      if (this.api.hidesEffect) return;
     }
   }
 
   /** The polling loop of the README, for all batches. */
   async poll() {
     for (let nth = 0; nth < 20; nth++) {
-      await this.work();
+      if (nth > 0 || !this.api.hidesEffect) await this.work();
       const polls = [];
       for (const id of this.batches.keys()) polls.push(await this.send('GET', `/v1/batches/${id}`));
-      if (polls.every((poll) => poll.status !== 'processing' || poll.waits_for_person)) return polls;
+      if (polls.every(({ conclusion }) => conclusion !== null)) return polls;
     }
     throw new Error('The polling loop does not end.');
   }

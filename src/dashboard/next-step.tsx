@@ -27,6 +27,8 @@ export const ifStillWanted =
   'Retry only if you still want the calls. They arrive after the calls that were sent since, and can overwrite a newer value.';
 
 export function asksIfWanted({ advised_requests = [] }: Advised): boolean {
+  // After a failed retry, only the way to give up is listed.
+  if (advised_requests.length === 1 && advised_requests[0]?.when === 'not_wanted') return true;
   return advised_requests.some(({ when }) => when === 'still_wanted' || when === 'record_absent_and_still_wanted');
 }
 

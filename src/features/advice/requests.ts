@@ -32,8 +32,13 @@ const redrive = '/admin/dead-letter/redrive';
 export function requestsOf(step: Step, job: JobFacts, scope: Scope): Requests {
   const requests = chooseRequests(step, job, scope);
   const asksIfWanted = requests.act?.when?.endsWith('still_wanted') === true;
-  const mayRepeatEffect = step.is === 'search' || (job.isInDoubt && step.is !== 'poll_again');
-  return { ...requests, isActUnlisted: asksIfWanted && mayRepeatEffect && wasRetriedInVain(job) };
+  return { ...requests, isActUnlisted: asksIfWanted && wouldFailAgain(step, job) };
+}
+
+/** A program that is asked only whether it wants the call would send such a retry for ever. */
+function wouldFailAgain(step: Step, job: JobFacts): boolean {
+  if (step.is === 'poll_again') return job.wasRetried && (job.state === 'failed' || job.state === 'held');
+  return step.is !== 'fresh_key' && wasRetriedInVain(job);
 }
 
 function chooseRequests(step: Step, job: JobFacts, scope: Scope): Requests {

@@ -89,3 +89,18 @@ for (const [name, facts, jobs, expected, words] of cases) {
 t.test('a job whose replacement has succeeded needs no step', async (t) => {
   t.equal(nextStep({ ...failed, closed: 'dismissed', ...replaced('passed') }), null);
 });
+
+t.test('after a failed retry, no listed request asks only whether the same call is still wanted', async (t) => {
+  const questions = (facts: Partial<JobFacts>) => {
+    const job = { ...failed, isPassed: true, ...facts };
+    const { text, requests } = describeStep(nextStep(job)!, job, { batchId: 'B', jobs: 1, inDoubt: 0 });
+    t.match(text, /jobs\/J\/retry/);
+    return requests.map(({ when }) => when);
+  };
+  const retried = { wasRetried: true, hasFailedRetry: true };
+  t.strictSame(questions({}), ['still_wanted', 'not_wanted']);
+  t.strictSame(questions(retried), ['not_wanted']);
+  t.strictSame(questions({ ...retried, ...refused }), ['not_wanted']);
+  t.strictSame(questions({ wasRetried: true, proof: { is: 'only_polls' } }), ['not_wanted']);
+  t.strictSame(questions({ ...retried, hasStoredError: true }), ['still_wanted', 'not_wanted'], 'a new key may help');
+});

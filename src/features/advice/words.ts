@@ -187,7 +187,7 @@ function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: R
     warnings(job),
     job.hasStoredError && 'The API replays a stored error for its key.',
     job.state === 'held' && status !== null && status < 300 && `Its ${status} does not prove that nothing was stored.`,
-    `Look for its record at the API, where it may appear as late as ${job.searchAfter}.`,
+    `Look for its record at the API. It may appear as late as ${job.searchAfter}.`,
     isCorrection && 'A receipt does not send the correction.',
     'If it is there:',
     requests.ifFound,

@@ -1,102 +1,87 @@
-/**
- * Sixty jobs change one record, which the API locks while it handles a call. It refuses the other calls with a response from the
- * preset's cases. Claims, decisions and settles are real, and the test moves the clock of the database.
- */
+/** A locked record delays only its own job, and fails none. The API refuses calls with responses from the presets' cases. */
 
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { decideSettlement } from '../../../src/engine/decisions/outcome/settle.ts';
 import { toRow } from '../../../src/engine/io/attempt/attempt-row.ts';
-import { upstreamSchema } from '../../../src/engine/model/definitions/definitions.ts';
-import type { ClaimedJob, JobAt } from '../../../src/engine/model/jobs/job.ts';
+import type { JobAt } from '../../../src/engine/model/jobs/job.ts';
 import { definitionsOf } from '../../support/api-presets.ts';
+import { claimedJob } from '../../support/claimed-job.ts';
 import { useClaims } from '../../support/claims.ts';
-import { answerOf, type PresetCase, presetCases } from '../../support/preset-cases.ts';
-import { sample } from '../../support/size.ts';
-
-const count = 60;
-const slots = 32;
-const [lockMs, refusalMs] = [2_000, 100];
-const longestMs = 1_200_000;
+import { answerOf, type PresetCase, presetCases, upstreamOf } from '../../support/preset-cases.ts';
 
 /** These responses mean only that another write is running. */
 const shortLocks = [
   ['microsoft-graph', 'concurrent changes of a directory'],
   ['monday', 'a locked board'],
+  ['monday', 'a locked board in a 200'],
   ['notion', 'two writes that collide'],
   ['salesforce', 'a locked record'],
   ['salesforce', 'a collection with only locked records'],
+  ['salesforce', 'a composite call with only a locked record'],
   ['shopify', 'a locked product'],
-  ['stripe', 'a lock timeout'],
-  ['hubspot', 'a lock during a large sync'],
+  ['shopify', 'a locked product as an error of the request'],
 ] as const;
 
-/** These responses can also last, so they spend attempts and pause no other job. */
 const otherConflicts = [
   ['anthropic', 'a lock timeout'],
+  ['gemini', 'an interaction that a conflict has aborted'],
   ['github', 'a merge that raced with another'],
+  ['meta', 'too many messages to one WhatsApp user'],
   ['microsoft-graph', 'a locked file'],
   ['microsoft-graph', 'concurrent changes of a message'],
   ['openai', 'a lock timeout'],
   ['shopify', 'another bulk operation'],
 ] as const;
 
+const hourUs = 3_600_000_000;
 const cases = presetCases();
 const caseOf = (preset: string, when: string) => cases.find((each) => each.preset === preset && each.when === when)!;
+const resultOf = (refusal: PresetCase) => ({ kind: 'answered', answer: answerOf(refusal), sentAfterMs: 0 }) as const;
 
-for (const [preset, when] of sample(2, shortLocks)) {
-  t.test(`${preset}: after ${when}, every change arrives`, async (t) => {
-    t.equal(await countChanges(t, caseOf(preset, when), { usesPreset: true }), count);
-  });
-}
-
-for (const [preset, when] of sample(1, otherConflicts)) {
-  t.test(`${preset}: after ${when}, no fewer changes arrive than without the preset`, async (t) => {
-    const plain = await countChanges(t, caseOf(preset, when), { usesPreset: false });
-    const changes = await countChanges(t, caseOf(preset, when), { usesPreset: true });
-    t.ok(changes >= plain, `${changes} and ${plain}`);
-  });
-}
-
-/** How many calls the API accepts. */
-async function countChanges(t: Test, refusal: PresetCase, { usesPreset }: { usesPreset: boolean }): Promise<number> {
-  const name = refusal.upstream;
-  const { upstreams, rate_limits } = definitionsOf(refusal.preset);
-  const { headers: _, ...ofPreset } = upstreams[name]!;
-  const definition = usesPreset ? ofPreset : { base_url: ofPreset.base_url };
-  const upstream = upstreamSchema.parse(definition);
+t.test('if one record of twenty is locked, the others start at once, and its job follows', async (t) => {
   const store = await useClaims(t, { max: 1 });
-  await store.putUpstream(name, definition);
-  for (const [limit, each] of Object.entries(usesPreset ? rate_limits : {})) {
-    if (each.upstreams!.includes(name)) await store.putLimit(limit, { ...each, upstreams: [name] });
-  }
-  await store.addJobs({ upstream: name, count });
+  const finishDueJobs = async () => {
+    const jobs = await store.claimAll(32);
+    return jobs.length === 0 ? 0 : (await store.settle(jobs)).size;
+  };
+  for (const [at, [preset, when]] of [...shortLocks, ...otherConflicts].entries()) {
+    const refusal = caseOf(preset, when);
+    const [upstream, result] = [upstreamOf(refusal), resultOf(refusal)];
+    const { headers: _, ...definition } = definitionsOf(preset).upstreams[refusal.upstream]!;
+    await store.putUpstream(`api-${at}`, definition);
+    await store.addJobs({ upstream: `api-${at}`, count: 20 });
+    const nowUs = (await store.clockUs()) + hourUs;
+    await store.setClock(nowUs);
 
-  const success = answerOf({ ...refusal, status: 200, headers: {}, body: {} });
-  const startMs = Math.ceil((await store.clockUs()) / 1000);
-  let calls: { job: ClaimedJob; claimedMs: number; sentMs: number; endMs: number; isAccepted: boolean }[] = [];
-  let [changes, ended, lockedUntilMs, random01] = [0, 0, 0, 0];
-  for (let nowMs = startMs; ended < count && nowMs < startMs + longestMs; ) {
-    await store.setClock(nowMs * 1000);
-    for (const { job, claimedMs, sentMs, isAccepted } of calls.filter(({ endMs }) => endMs <= nowMs)) {
-      const answer = isAccepted ? success : answerOf(refusal);
-      const result = { kind: 'answered', answer, sentAfterMs: sentMs - claimedMs } as const;
-      random01 = (random01 + 0.618) % 1;
-      const settlement = decideSettlement(job, upstream, result, { random01, nowWallMs: nowMs });
-      const call = { result, response: null, endedAfterMs: nowMs - claimedMs };
-      await store.settle([job], toRow(job as JobAt<'call'>, upstream, settlement, call));
-      if (settlement.next.kind === 'done') ended += 1;
-    }
-    calls = calls.filter(({ endMs }) => endMs > nowMs);
-    const claim = await store.claim(slots - calls.length);
-    for (const job of claim.jobs) {
-      const sentMs = Math.max(nowMs, Math.ceil(job.startsAtMs ?? 0));
-      const isAccepted = sentMs >= lockedUntilMs;
-      if (isAccepted) [changes, lockedUntilMs] = [changes + 1, sentMs + lockMs];
-      calls.push({ job, claimedMs: nowMs, sentMs, endMs: sentMs + (isAccepted ? lockMs : refusalMs), isAccepted });
-    }
-    const waitMs = Math.max(1, Math.ceil(claim.nextInMs ?? 1_000));
-    nowMs = Math.min(nowMs + waitMs, ...calls.map(({ endMs }) => endMs));
+    const job = (await store.claim(1)).jobs[0] as JobAt<'call'>;
+    const settlement = decideSettlement(job, upstream, result, { random01: 0.5, nowWallMs: nowUs / 1000 });
+    await store.settle([job], toRow(job, upstream, settlement, { result, response: null, endedAfterMs: 0 }));
+    const atOnce = await finishDueJobs();
+    await store.setClock(nowUs + hourUs);
+    t.strictSame({ atOnce, later: await finishDueJobs() }, { atOnce: 19, later: 1 }, `${preset}: ${when}`);
   }
   await store.setClock(0);
+});
+
+t.test('sixty changes of one record arrive, although each locks it for two seconds', async (t) => {
+  for (const [preset, when] of shortLocks)
+    t.equal(countChanges(caseOf(preset, when), 60, 2_000), 60, `${preset}: ${when}`);
+});
+
+/** How many calls the API accepts if all jobs start together. Each job waits by itself, so this needs no database. */
+function countChanges(refusal: PresetCase, count: number, lockMs: number): number {
+  const [upstream, result] = [upstreamOf(refusal), resultOf(refusal)];
+  const waiting = Array.from({ length: count }, () => ({ dueMs: 0, attemptsUsed: 0 }));
+  let [changes, lockedUntilMs, random01] = [0, 0, 0];
+  while (waiting.length > 0) {
+    const { dueMs, attemptsUsed } = waiting.sort((a, b) => a.dueMs - b.dueMs).shift()!;
+    if (dueMs >= lockedUntilMs) {
+      [changes, lockedUntilMs] = [changes + 1, dueMs + lockMs];
+      continue;
+    }
+    random01 = (random01 + 0.618) % 1;
+    const { next } = decideSettlement(claimedJob({ attemptsUsed }), upstream, result, { random01, nowWallMs: dueMs });
+    if (next.kind === 'scheduled') waiting.push({ dueMs: dueMs + next.delayMs, attemptsUsed: attemptsUsed + 1 });
+  }
   return changes;
 }

@@ -151,7 +151,7 @@ for (const [method, end, lost] of [
     const answers = [saved('1'), refused('DUPLICATES_DETECTED'), saved('3')];
     t.same(judge('salesforce', call, 200, answers), { fates: partly, answers });
     const undone = ['UNABLE_TO_LOCK_ROW', 'DUPLICATES_DETECTED', 'ALL_OR_NONE_OPERATION_ROLLED_BACK'].map(refused);
-    t.same(judge('salesforce', call, 200, undone).fates, ['throttled', 'failed', 'split']);
+    t.same(judge('salesforce', call, 200, undone).fates, ['again', 'failed', 'split']);
     const twice = [refused('DUPLICATE_VALUE'), saved('2'), refused('DUPLICATE_VALUE')];
     const duplicate = method === 'POST' ? 'failed' : 'split';
     t.same(judge('salesforce', call, 200, twice).fates, [duplicate, 'succeeded', duplicate]);

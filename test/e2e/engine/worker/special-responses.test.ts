@@ -84,7 +84,7 @@ t.test('one worker, and an upstream for each API', async (t) => {
         { outcome: 'success', rule: null },
       ]),
     );
-    t.match((await job(1)).attempts, strictly([{ outcome: 'rejected', rule: 7 }]));
+    t.match((await job(1)).attempts, strictly([{ outcome: 'rejected', rule: 9 }]));
     t.match(
       await items(),
       strictly([{ message: null }, { job_state: 'failed', response_status: 200, message: /doesn't exist/ }]),

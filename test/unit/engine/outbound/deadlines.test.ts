@@ -5,6 +5,7 @@ import { eventually } from '../../../support/eventually.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { answer, rawUpstream } from '../../../support/raw-upstream.ts';
 import { answered, setupSender } from '../../../support/setup-sender.ts';
+import { SteppedClock } from '../../../support/stepped-clock.ts';
 
 const timeoutMs = 150;
 
@@ -85,6 +86,30 @@ t.test('each call has its own deadline, and a slow answer within it is an answer
   }
   sockets.get('/slow').write(answer(200, 'slow'));
   t.equal(answered(await slow).answer.excerpt, 'slow');
+});
+
+/** The clock is fully stepped, so the sender checks its calls only when the test moves the time. */
+async function callInFlight(t: Test) {
+  const clock = new SteppedClock();
+  const upstream = await rawUpstream(t, () => {});
+  const call = setupSender(t, { clock }).send({ url: upstream.url(), timeoutMs });
+  await eventually('the request', () => upstream.received() !== '');
+  return { clock, call, socket: upstream.connections[0]!.socket };
+}
+
+t.test('a process that was stopped reads a waiting response to its end before it checks the deadline', async (t) => {
+  const { clock, call, socket } = await callInFlight(t);
+  socket.write('HTTP/1.1 201 X\r\ncontent-length: 4\r\n\r\nab');
+  await clock.pass(17_000);
+  await clock.pass(200, 20);
+  socket.write('cd');
+  t.match(await call, strictly({ kind: 'answered', answer: { status: 201, excerpt: 'abcd', complete: true } }));
+});
+
+t.test('a process that is stopped again and again still ends a call without a response', async (t) => {
+  const { clock, call } = await callInFlight(t);
+  await clock.pass(4 * 17_000, 17_000);
+  t.match(await call, strictly({ kind: 'no_answer', reason: 'timeout' }));
 });
 
 t.test('a connection that does not open within connect_timeout_ms is not sent', async (t) => {

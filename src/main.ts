@@ -10,8 +10,11 @@ import { createProgram } from './program.ts';
 import { lengthenDeadlines } from './system/deadlines.ts';
 import { exitAfterOutput } from './system/exit.ts';
 import { StartError } from './system/start-error.ts';
-import { print } from './system/terminal.ts';
+import { dropFailedWrites, print, releaseClosedTerminalAtExit } from './system/terminal.ts';
 
+// Progress and notes must not end the work that they describe.
+dropFailedWrites('stderr');
+releaseClosedTerminalAtExit();
 if (wantsLongDeadlines()) lengthenDeadlines();
 try {
   await createProgram().parseAsync();

@@ -8,7 +8,7 @@ import { SluiceClient, SluiceConnectionError, SluiceError } from '../client/inde
 import { ConfigError, loadClientConfig } from '../config.ts';
 import { reportStdoutError } from '../system/exit.ts';
 import { interruptedCode, listenForInterrupt } from '../system/interrupt.ts';
-import { onStdoutError, print } from '../system/terminal.ts';
+import { onWriteError, print } from '../system/terminal.ts';
 import { FileError } from '../system/text-file/file-error.ts';
 
 export const exitCodes = {
@@ -88,7 +88,7 @@ export async function runClientCommand(
   onFailure: (failure: Failure) => void = tell,
 ): Promise<void> {
   const interrupt = listenForInterrupt();
-  onStdoutError((error) => process.exit(reportStdoutError(error)));
+  onWriteError('stdout', (error) => process.exit(reportStdoutError(error)));
   try {
     process.exitCode = await run(interrupt.signal);
   } catch (error) {

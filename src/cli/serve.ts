@@ -1,18 +1,17 @@
 /**
  * `sluice serve`: runs the service until a signal stops it. Owns the life of the process: the ready line, signals, exit codes.
- * The first SIGTERM, SIGINT or SIGHUP drains the process. A second signal ends it at once.
+ * The first SIGTERM, SIGINT or SIGHUP drains the process. A further SIGTERM or SIGINT ends it at once.
  */
+import { constants } from 'node:os';
 import { Command } from 'commander';
 import { type Config, inheritedEnvironment, loadConfig } from '../config.ts';
 import { systemClock } from '../system/clock.ts';
+import { hangUpAdvice, stopOnSignals } from '../system/interrupt.ts';
 import { createLogger, type Logger } from '../system/logger.ts';
 import { isTerminal, print } from '../system/terminal.ts';
 import { version } from '../system/version.ts';
 import { integerOption } from './integer-option.ts';
 
-/** By convention, 128 plus the number of the signal. */
-const exitCodes = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 } as const;
-type StopSignal = keyof typeof exitCodes;
 const parentPollMs = 500;
 /** npm forwards the Ctrl-C that the terminal has already sent to this process. */
 const npmEchoMs = 1_000;
@@ -109,18 +108,18 @@ export function readyLine(address: string, hasDashboard: boolean): string {
 /** Ignores a second signal within `echoMs`, because it is a copy of the first one. */
 function listenForSignals(stop: AbortController, logger: Logger, echoMs: number): void {
   let firstMs = 0;
-  const onSignal = (signal: StopSignal) => {
-    const now = systemClock.monotonicMs();
-    if (stop.signal.aborted) {
-      if (now - firstMs < echoMs) return;
+  stopOnSignals(stop, {
+    onFirst(signal) {
+      firstMs = systemClock.monotonicMs();
+      logger.info({ signal, ...(signal === 'SIGHUP' && { advice: hangUpAdvice }) }, 'shutting down');
+    },
+    onRepeat(signal) {
+      if (systemClock.monotonicMs() - firstMs < echoMs) return;
       logger.warn({ signal }, 'received a second signal: ending at once');
-      process.exit(exitCodes[signal]);
-    }
-    firstMs = now;
-    logger.info({ signal }, 'shutting down');
-    stop.abort();
-  };
-  for (const signal of Object.keys(exitCodes) as StopSignal[]) process.on(signal, onSignal);
+      // The exit code that a shell gives to a process that this signal has killed.
+      process.exit(128 + constants.signals[signal]);
+    },
+  });
 }
 
 /** If npx is stopped, its shell ends without passing on the signal. This process then gets a new parent. */

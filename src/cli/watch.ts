@@ -1,6 +1,7 @@
 /** `sluice watch BATCH`: follows a batch to its end. The exit code tells whether it succeeded. */
 
 import { Command } from 'commander';
+import { endWithReader } from '../system/exit.ts';
 import { print, printData } from '../system/terminal.ts';
 import { batchCommand } from './batch-command.ts';
 import { notesOf, refusedNote } from './batch-notes.ts';
@@ -26,6 +27,7 @@ export function watchCommand(): Command {
     .description('show the progress of a batch until it ends; the exit code tells whether it succeeded')
     .option('--json', 'write the batch as JSON to stdout, as GET /v1/batches/{batch_id} returns it');
   return batchCommand(command, help, async ({ client, batchId, signal }, { json }: { readonly json?: true }) => {
+    endWithReader('stderr');
     const batch = await followBatch({ client, batchId, view: openProgressView(), signal });
     if (json) printData(JSON.stringify(batch));
     else print(await endOf(client, batch, signal));

@@ -1,7 +1,7 @@
 /** Ends the process when its output is written. `process.exit` alone drops what a slow reader of a pipe has not taken yet. */
 import { systemClock } from './clock.ts';
 import { interruptedCode, listenForInterrupt, wasInterrupted } from './interrupt.ts';
-import { print, written } from './terminal.ts';
+import { type Output, onWriteError, print, written } from './terminal.ts';
 
 /** 128 plus the number of SIGPIPE, which Windows does not define. */
 const brokenPipeCode = 141;
@@ -18,9 +18,22 @@ export async function exitAfterOutput(): Promise<never> {
   process.exit();
 }
 
+/** For a command that only shows something, and so has nothing left to do when its reader closes the pipe. */
+export function endWithReader(output: Output): void {
+  onWriteError(output, ({ code }) => {
+    if (isClosedPipe(code)) process.exit(brokenPipeCode);
+  });
+}
+
+function isClosedPipe(code: string | undefined): boolean {
+  return code === 'EPIPE' || code === 'ECONNRESET';
+}
+
 /** Returns the exit code. A reader such as `head` closes the pipe when it has enough, and that needs no message. */
 export function reportStdoutError({ code, message }: NodeJS.ErrnoException): number {
-  if (code === 'EPIPE' || code === 'ECONNRESET') return brokenPipeCode;
+  if (isClosedPipe(code)) return brokenPipeCode;
+  // The terminal has closed.
+  if (code === 'EIO' && wasInterrupted()) return interruptedCode;
   print(`sluice: the output is incomplete: ${message}`, 'stderr');
   return 1;
 }

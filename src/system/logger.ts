@@ -6,7 +6,7 @@
  */
 
 import { type DestinationStream, destination, type Logger, pino, stdTimeFunctions } from 'pino';
-import { dataFor, isTerminal } from './terminal.ts';
+import { dataFor, isTerminal, type Output } from './terminal.ts';
 
 export type { Logger };
 
@@ -17,13 +17,32 @@ const maxCauses = 5;
  * A logger that writes synchronously, so that the last line before an exit is not lost. `level`: a pino level.
  * `stream`: where to, if not to stdout.
  */
-export function createLogger(level: string, stream: DestinationStream = stdout()): Logger {
+export function createLogger(level: string, stream: DestinationStream = logTo('stdout')): Logger {
   return pino({ level, timestamp: stdTimeFunctions.isoTime, serializers: { err: describeError } }, stream);
 }
 
-function stdout(): DestinationStream {
-  const stream = destination({ fd: 1, sync: true });
-  return isTerminal('stdout') ? { write: (line) => void stream.write(dataFor(true, line)) } : stream;
+/** Drops each line that cannot be written, and tries again with the next line, because a full disk may have room by then. */
+export function logTo(output: Output): DestinationStream {
+  const isForTerminal = isTerminal(output);
+  let stream: DestinationStream | undefined;
+  let endsInLine = false;
+  const open = () =>
+    destination({ fd: output === 'stdout' ? 1 : 2, sync: true })
+      .on('write', () => {
+        endsInLine = true;
+      })
+      // A stream that has failed would keep all unwritten lines in memory.
+      .on('error', () => {
+        stream = undefined;
+      });
+  return {
+    write(line) {
+      stream ??= open();
+      // If the disk took only a part of the last line, this line must not continue that part.
+      stream.write(`${endsInLine ? '\n' : ''}${dataFor(isForTerminal, line)}`);
+      if (stream !== undefined) endsInLine = false;
+    },
+  };
 }
 
 interface ErrorDescription {

@@ -4,6 +4,7 @@
  * pipe or a file is written unchanged.
  */
 import { once } from 'node:events';
+import { closeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { Presets, SingleBar } from 'cli-progress';
 
@@ -67,13 +68,30 @@ export function isTerminal(output: Output | number): boolean {
   return typeof output === 'number' ? isatty(output) : process[output].isTTY === true;
 }
 
-export function onStdoutError(listener: (error: NodeJS.ErrnoException) => void): void {
-  process.stdout.once('error', listener);
+export function onWriteError(to: Output, listener: (error: NodeJS.ErrnoException) => void): void {
+  process[to].on('error', listener);
+}
+
+/** Without this, Node ends the process when a write fails, for example on a closed terminal or a full disk. */
+export function dropFailedWrites(to: Output): void {
+  onWriteError(to, () => {});
+}
+
+/**
+ * At its exit, Node restores the settings of its terminal. If that terminal has closed, Node 20 aborts, which loses the exit code and
+ * may write secrets into a core dump. It skips a closed descriptor. Call this at the start, while the terminal is open.
+ */
+export function releaseClosedTerminalAtExit(): void {
+  const terminals = [0, 1, 2].filter((fd) => isatty(fd));
+  process.once('exit', () => {
+    for (const fd of terminals) if (!isatty(fd)) closeSync(fd);
+  });
 }
 
 /** Waits until the system has taken everything that was printed. Resolves with the error that prevents this, if any. */
 export async function written(to: Output): Promise<Error | undefined> {
-  const stream = process[to].on('error', () => {});
+  dropFailedWrites(to);
+  const stream = process[to];
   const failed: NodeJS.ErrnoException | null = stream.errored;
   // A reader that leaves just before the last lines, as in `sluice --help | head -1`, does not change the exit code.
   if (failed) return failed.code === 'EPIPE' ? undefined : failed;

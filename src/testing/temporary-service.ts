@@ -8,7 +8,6 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
-import { destination } from 'pino';
 import { type ComposedService, startService } from '../compose.ts';
 import { type EmbeddedPostgres, startEmbedded } from '../db/embedded/embedded.ts';
 import { migrate } from '../db/migrate.ts';
@@ -16,7 +15,7 @@ import { withOwnClient } from '../db/own-client.ts';
 import { initialQueue } from '../engine/io/definitions/initial-queue.ts';
 import { createChores } from '../features/chores.ts';
 import { applyConfigFile } from '../features/config-file/apply-config-file.ts';
-import { createLogger, type Logger } from '../system/logger.ts';
+import { createLogger, type Logger, logTo } from '../system/logger.ts';
 import type { Address } from './messages.ts';
 import type { CheckedSetup } from './read-setup.ts';
 
@@ -33,7 +32,7 @@ export class TemporaryService {
 
   constructor(setup: CheckedSetup) {
     this.#setup = setup;
-    this.#logger = createLogger(setup.config.logLevel, destination({ fd: 2, sync: true }));
+    this.#logger = createLogger(setup.config.logLevel, logTo('stderr'));
   }
 
   /** Call `stop` also if this fails. */

@@ -89,9 +89,11 @@ const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', '
 const month = `(?<month>${months.join('|')})`;
 const time = '(?<hour>\\d\\d):(?<minute>\\d\\d):(?<second>\\d\\d)';
 
-const imfFixdate = new RegExp(`^${dayNames}, (?<day>\\d\\d) ${month} (?<year>\\d{4}) ${time} GMT$`);
-const rfc850Date = new RegExp(`^${longDayNames}, (?<day>\\d\\d)-${month}-(?<year>\\d\\d) ${time} GMT$`);
-const asctimeDate = new RegExp(`^${dayNames} ${month} (?<day>\\d\\d| \\d) ${time} (?<year>\\d{4})$`);
+/** HTTP allows only GMT and a day of two digits. Go writes `UTC`, Python `-0000`, and Java a day of one digit. */
+const zone = '(?:GMT|UTC|(?<sign>[+-])(?<hours>[01]\\d|2[0-3]):?(?<minutes>[0-5]\\d))';
+const imfFixdate = new RegExp(`^${dayNames}, (?<day>[ \\d]?\\d) ${month} (?<year>\\d{4}) ${time} ${zone}$`);
+const rfc850Date = new RegExp(`^${longDayNames}, (?<day>\\d\\d?)-${month}-(?<year>\\d\\d) ${time} ${zone}$`);
+const asctimeDate = new RegExp(`^${dayNames} ${month} (?<day>[ \\d]?\\d) ${time} (?<year>\\d{4})$`);
 const offset = '(?:Z|(?<sign>[+-])(?<hours>[01]\\d|2[0-3]):(?<minutes>[0-5]\\d))';
 const rfc3339Time = new RegExp(
   `^(?<year>\\d{4})-(?<month>\\d\\d)-(?<day>\\d\\d)[T ]${time}(?<fraction>\\.\\d+)?${offset}$`,
@@ -113,11 +115,8 @@ export function parseHttpDate(text: string, nowMs: number): number | null {
 function parseRfc3339(text: string): number | null {
   const parts = rfc3339Time.exec(text)?.groups;
   if (parts === undefined) return null;
-  const localMs = utcMs(Number(parts.year), Number(parts.month) - 1, parts);
-  if (localMs === null) return null;
-  const { fraction = '', sign, hours = 0, minutes = 0 } = parts;
-  const offsetMs = (Number(hours) * 60 + Number(minutes)) * 60_000;
-  return localMs + secondsToMs(`0${fraction}`) + (sign === '-' ? offsetMs : -offsetMs);
+  const ms = utcMs(Number(parts.year), Number(parts.month) - 1, parts);
+  return ms === null ? null : ms + secondsToMs(`0${parts.fraction ?? ''}`);
 }
 
 /** null: the day or the time does not exist. */
@@ -133,7 +132,10 @@ function utcMs(year: number, monthIndex: number, parts: Readonly<Record<string, 
   midnight.setUTCFullYear(year, monthIndex, day);
   // 30 February rolls over into March, so refuse it.
   if (midnight.getUTCMonth() !== monthIndex || midnight.getUTCDate() !== day) return null;
-  return midnight.getTime() + ((hour * 60 + minute) * 60 + second) * 1000;
+  const localMs = midnight.getTime() + ((hour * 60 + minute) * 60 + second) * 1000;
+  const { sign, hours = 0, minutes = 0 } = parts;
+  const offsetMs = (Number(hours) * 60 + Number(minutes)) * 60_000;
+  return sign === '-' ? localMs + offsetMs : localMs - offsetMs;
 }
 
 function fullYear(twoDigits: number, nowMs: number): number {

@@ -94,6 +94,23 @@ t.test('all three forms of HTTP-date name the same moment (RFC 9110, 5.6.7)', as
   }
 });
 
+t.test('an HTTP-date may have UTC, an offset, or a day of one digit', async (t) => {
+  for (const raw of [
+    'Thu, 01 Jan 2026 00:02:00 UTC',
+    'Thu, 01 Jan 2026 00:02:00 -0000',
+    'Thu, 01 Jan 2026 05:32:00 +0530',
+    'Thu, 01 Jan 2026 01:02:00 +01:00',
+    'Wed, 31 Dec 2025 20:32:00 -0330',
+    'Thu, 1 Jan 2026 00:02:00 GMT',
+    'Thu,  1 Jan 2026 00:02:00 +0000',
+    'Thursday, 1-Jan-26 00:02:00 UTC',
+    'Thu Jan 1 00:02:00 2026',
+  ]) {
+    t.same(parse(raw), delay(120_000, raw), raw);
+    t.match(parse('2026-01-01T00:03:00Z', raw), strictly({ ms: 60_000 }), 'also in Date');
+  }
+});
+
 t.test('a date in the past is 0 and still counts as honoured', async (t) => {
   t.same(parse('Wed, 31 Dec 2025 23:59:55 GMT'), delay(0, 'Wed, 31 Dec 2025 23:59:55 GMT'));
 });
@@ -209,9 +226,11 @@ t.test('invented dates and hours are none', async (t) => {
     'Thu, 01 Jan 2026 24:00:00 GMT',
     'Thu, 01 Jan 2026 00:60:00 GMT',
     'Thu, 01 Jan 2026 00:00:61 GMT',
-    'Thu, 01 Jan 2026 00:02:00 UTC',
-    'Thu, 01 Jan 2026 00:02:00 +0100',
-    'Thu, 1 Jan 2026 00:02:00 GMT',
+    'Thu, 01 Jan 2026 00:02:00 CST',
+    'Thu, 01 Jan 2026 00:02:00 +2400',
+    'Thu, 01 Jan 2026 00:02:00 +0060',
+    'Thu, 01 Jan 2026 00:02:00',
+    'Thu, 001 Jan 2026 00:02:00 GMT',
     'thu, 01 jan 2026 00:02:00 gmt',
     'Xyz, 01 Jan 2026 00:02:00 GMT',
     'Thu, 01-Jan-26 00:02:00 GMT',

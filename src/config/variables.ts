@@ -9,6 +9,7 @@ import { parseKeys } from '../engine/io/credentials/keys.ts';
 import { callbackSecretName } from '../engine/model/jobs/callback.ts';
 import { parseFaultPlan } from '../system/fault-points.ts';
 import { maxSlots } from '../system/max-slots.ts';
+import { trimForHeader } from '../system/request/header-secret.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 export type Role = 'api' | 'worker';
@@ -28,6 +29,9 @@ const integer = (min: number, max: number) =>
     .transform(Number);
 
 const text = (check: (value: string) => boolean, error: string) => z.string().refine(check, { error });
+
+const secret = (check: (value: string) => boolean, error: string) =>
+  z.string().overwrite(trimForHeader).refine(check, { error });
 
 const list = (isItem: (item: string) => boolean, error: string) =>
   z
@@ -70,7 +74,7 @@ export const schema = z.object({
   SLUICE_ROLES: list((item) => roles.some((role) => role === item), `must be a comma list of ${roles.join(', ')}`)
     .transform((items) => items as Role[])
     .default([...roles]),
-  SLUICE_ADMIN_KEY: text(
+  SLUICE_ADMIN_KEY: secret(
     (value) => visible.test(value),
     'must be one or more visible ASCII characters without spaces; leave it out to run open on a loopback HOST',
   ).optional(),
@@ -91,7 +95,7 @@ export const schema = z.object({
   SLUICE_SHED_DELAY_MS: integer(0, 600_000).default(2000),
   SLUICE_RESTORED: integer(0, 1).default(0),
   SLUICE_CELL: integer(0, 255).default(0),
-  [callbackSecretName]: text(
+  [callbackSecretName]: secret(
     isWebhookSecret,
     'must be whsec_ and 16 to 64 random bytes in base64, as `echo whsec_$(openssl rand -base64 32)` prints',
   ).optional(),
@@ -109,7 +113,7 @@ export const clientSchema = z.object({
     (value) => /^https?:\/\//i.test(value) && URL.canParse(value),
     'must be a URL like http://127.0.0.1:3000',
   ).optional(),
-  SLUICE_API_KEY: text((value) => visible.test(value), 'must be visible ASCII characters without spaces').optional(),
+  SLUICE_API_KEY: secret((value) => visible.test(value), 'must be visible ASCII characters without spaces').optional(),
 });
 
 /** Their values may come from files: DATABASE_URL_FILE is the path of a file with the value of DATABASE_URL. */

@@ -1,7 +1,9 @@
 /** Puts a next step into words: the facts of the case, and then its requests, which can be pasted. Pure. */
+
 import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
 import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
+import { lastingFailure } from '../../engine/model/jobs/connection-failure.ts';
 import { describeHoldRule } from './doubles.ts';
 import type { Closed, JobFacts } from './job-facts.ts';
 import type { Send, Step } from './next-step.ts';
@@ -248,9 +250,10 @@ function warnOfDoubles(job: JobFacts): Words | null {
   );
 }
 
-function preparationFor({ isDefined, isUnreached, reason }: JobFacts): string | undefined {
+function preparationFor({ isDefined, isUnreached, reason, message }: JobFacts): string | undefined {
   if (!isDefined) return 'Define the deleted upstream or queue again before any retry.';
-  return preparations[reason ?? ''] ?? (isUnreached ? 'No call has arrived, so base_url may be wrong.' : undefined);
+  const toReach = lastingFailure(message ?? '')?.advice ?? 'No call has arrived, so base_url may be wrong.';
+  return preparations[reason ?? ''] ?? (isUnreached ? toReach : undefined);
 }
 
 function forSomeOnly({ jobs }: Scope, { act }: Requests): string | false {

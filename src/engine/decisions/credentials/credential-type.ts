@@ -14,6 +14,8 @@ export interface CredentialType<Schema extends z.ZodType = z.ZodType> {
   readonly schema: Schema;
   /** The header that carries them, in any case; empty: the URL carries them. */
   header(credentials: z.output<Schema>): string;
+  /** The fields whose secrets go through `trimForHeader`. A password is none of them: its line break can be meant. */
+  readonly trimmed?: readonly string[];
   /** What the schema cannot check. Each `${NAME}` is still in the texts. A message never repeats a value. */
   check?(credentials: z.output<Schema>, checks: Checks): Problems;
   /** Runs for each call, with the secrets filled in. Must not throw. */

@@ -1,7 +1,8 @@
 /** Replaces each `${NAME}` with the value that the secret has now. */
+import { trimForHeader } from '../../../system/request/header-secret.ts';
 import { secretPattern } from '../../../system/request/request-rules.ts';
 import { type CallResult, missingSecretCode } from '../../model/jobs/outcome.ts';
-import type { Credentials } from './schema.ts';
+import { type Credentials, typeOf } from './schema.ts';
 
 /** A call that cannot be made. `decideSettlement` handles it like a call that failed before it was sent. */
 export type NotSent = Extract<CallResult, { kind: 'not_sent' }>;
@@ -24,6 +25,14 @@ export function secretsIn(text: string, listed?: Listed): string[] {
 /** @param partitionKey of the row that has the texts; empty: the upstream's own credentials, which may use every secret */
 export function listedFor(partitionKey: string, { account_secrets }: { readonly account_secrets?: Listed }): Listed {
   return partitionKey === '' ? null : account_secrets;
+}
+
+/** Reads secrets for the value of a header. */
+export function forHeader(readSecret: ReadSecret): ReadSecret {
+  return (name) => {
+    const secret = readSecret(name);
+    return secret && trimForHeader(secret);
+  };
 }
 
 /** @param secrets the values that were filled in are added */
@@ -55,13 +64,14 @@ export function fillCredentials<C extends Credentials>(
   listed: Listed,
 ): C | NotSent {
   let missing: NotSent | undefined;
-  const fill = (value: unknown): unknown => {
-    if (Array.isArray(value)) return value.map(fill);
+  const { trimmed = [] } = typeOf(credentials);
+  const fill = (value: unknown, field = ''): unknown => {
+    if (Array.isArray(value)) return value.map((each) => fill(each));
     if (typeof value === 'object' && value !== null) {
-      return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, fill(each)]));
+      return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, fill(each, name)]));
     }
     if (typeof value !== 'string') return value;
-    const text = expandSecrets(value, readSecret, secrets, listed);
+    const text = expandSecrets(value, trimmed.includes(field) ? forHeader(readSecret) : readSecret, secrets, listed);
     if (typeof text !== 'string') missing ??= text;
     return text;
   };

@@ -9,7 +9,7 @@
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import { type CallCredentials, type CredentialOptions, openForCall } from '../credentials/call-credentials.ts';
-import { expandSecrets, listedFor, type NotSent, secretsIn } from '../credentials/fill-secrets.ts';
+import { expandSecrets, forHeader, listedFor, type NotSent, secretsIn } from '../credentials/fill-secrets.ts';
 import { userAgent } from './user-agent.ts';
 
 export interface Declared {
@@ -46,7 +46,7 @@ export function declareHeaders(
     if (name === credentials?.header && !isReplaced) continue;
     if (preferred?.[name] !== undefined && !ofAccount?.has(name) && secretsIn(template).length === 0) continue;
     const listed = ofAccount?.has(name) ? upstream.account_secrets : null;
-    const expanded = expandSecrets(template, sources.readSecret, secrets, listed);
+    const expanded = expandSecrets(template, forHeader(sources.readSecret), secrets, listed);
     if (typeof expanded !== 'string') return expanded;
     headers[name] = expanded;
   }

@@ -13,7 +13,7 @@ import type { ClaimedJob } from '../../model/jobs/job.ts';
 import { missingSecretCode } from '../../model/jobs/outcome.ts';
 import type { SecretSources } from '../credentials/call-credentials.ts';
 import type { FinalCall, Proof } from '../credentials/credential-type.ts';
-import { expandSecrets, type NotSent, type ReadSecret } from '../credentials/fill-secrets.ts';
+import { expandSecrets, forHeader, type NotSent, type ReadSecret } from '../credentials/fill-secrets.ts';
 import { fillPathSecrets } from '../credentials/path-secrets.ts';
 import { querySecretForms, withQuerySecrets } from '../credentials/query-secrets.ts';
 import { signWebhook } from '../credentials/types/standard-webhooks.ts';
@@ -96,7 +96,7 @@ function withProofs(
   if ('kind' in proof) return proof;
   const proven = withProof(request, isReplaced ? { secrets: proof.secrets } : proof);
   if (!isCallback) return proven;
-  const secret = readSecret(callbackSecretName);
+  const secret = forHeader(readSecret)(callbackSecretName);
   if (secret !== undefined) return withProof(proven, signWebhook([secret], { ...call, id: () => job.idempotencyKey }));
   const error = `the environment variable ${callbackSecretName} is not set in this process (${missingSecretCode})`;
   return { kind: 'not_sent', code: missingSecretCode, error };

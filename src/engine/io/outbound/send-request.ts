@@ -6,6 +6,7 @@
  */
 
 import { type FaultPoints, noFaultPoints } from '../../../system/fault-points.ts';
+import { fitsHeader } from '../../../system/request/header-secret.ts';
 import { isConnectionHeader } from '../../../system/request/request-rules.ts';
 import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
 import { invalidTlsCode } from '../../model/jobs/connection-failure.ts';
@@ -72,8 +73,7 @@ function unsendableHeader({ headers }: OutboundRequest): string | null {
       if (!/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/.test(name)) return `${JSON.stringify(name)} is not a header name`;
       if (sendableNames.size < maxNames) sendableNames.add(name);
     }
-    if (!/^[\t\x20-\x7e\x80-\xff]*$/.test(headers[name]!))
-      return `header ${name} has a value with characters that no header can hold`;
+    if (!fitsHeader(headers[name]!)) return `header ${name} has a value with characters that no header can hold`;
   }
   return null;
 }

@@ -74,6 +74,13 @@ const failures: ReadonlyArray<readonly [code: RegExp, cause: string, advice: str
 
 /** @param error of an attempt that was not sent. undefined: the failure may end by itself */
 export function lastingFailure(error: string): LastingFailure | undefined {
+  const [, header] = /^header (\S+) has a value with characters that no header can hold/.exec(error) ?? [];
+  if (header !== undefined) {
+    return {
+      cause: `the secret in the header ${header} cannot be sent`,
+      advice: `Remove line breaks and other special characters from the secret in the header ${header}. If it is in a variable, restart the workers.`,
+    };
+  }
   const found = failures.find(([code]) => code.test(error));
   return found && { cause: found[1], advice: found[2] };
 }

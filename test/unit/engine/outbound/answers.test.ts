@@ -321,6 +321,29 @@ t.test(
   },
 );
 
+t.test('the cause of an unsendable secret names its header, and not base_url', async (t) => {
+  const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200)));
+  const result = await setupSender(t).send({ url: upstream.url(), headers: { 'x-key': 'one\ntwo' } });
+  const { error } = result as { error: string };
+  const now = new Date(0);
+  const about = {
+    kind: 'upstream',
+    name: 'api',
+    partitions: 0,
+    partition_keys: [],
+    since: now.toISOString(),
+    until: null,
+  };
+  for (const obstacle of [
+    { is: 'unsent', error },
+    { is: 'failing', jobs: 1, status: null, message: error, is_unreached: true },
+  ]) {
+    const cause = causeOf({ ...about, ...obstacle } as unknown as Obstacle, now);
+    t.match(cause, /header x-key/);
+    t.notMatch(cause, /base_url/);
+  }
+});
+
 t.test('secrets that an answer repeats are blotted out, in the body and in headers', async (t) => {
   const secrets = ['abcdefgh', 'abcdefgh-and-more', 'short'];
   const upstream = await rawUpstream(t, ({ socket }) => {

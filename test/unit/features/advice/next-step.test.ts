@@ -65,6 +65,13 @@ const cases: [name: string, facts: Partial<JobFacts>, jobs: number, step: string
   ['502 again', { ...again, ...doubt, status: 502 }, 20, 'search', /fresh_key/],
   ['502 again', { ...again, ...doubt, status: 502 }, 21, 'retry', /until/],
   ['no secret', held('missing_secret'), 1, 'retry', /secret first/],
+  [
+    'unsendable secret',
+    { isUnreached: true, message: 'header x-key has a value with characters that no header can hold' },
+    1,
+    'retry',
+    /secret in the header x-key/,
+  ],
   ['held correction', { ...held('replaced_outcome_unknown'), ...unsafe }, 1, 'search', /does not send the correction/],
   ['operation', { ...held('operation_unknown'), proof: { is: 'only_polls' } }, 1, 'poll_again', /retry$/],
   ['repeated', { repeatedBy: 'N' }, 3, 'dismiss', /^Job N .*batches\/B\/dismiss/],

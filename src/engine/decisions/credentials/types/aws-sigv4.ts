@@ -19,6 +19,7 @@ export const awsSigv4 = credentialType({
     service: filled.describe('The signing name of the service, such as `s3` or `ses`'),
   }),
   header: () => 'authorization',
+  trimmed: ['access_key_id', 'session_token', 'region', 'service'],
   check: ({ access_key_id, session_token = '', region, service }, checks) => ({
     access_key_id: checks.headerValue(access_key_id),
     session_token: checks.headerValue(session_token),

@@ -9,6 +9,7 @@ export const bearer = credentialType({
     token: filled.describe('The token, without `Bearer`'),
   }),
   header: () => 'authorization',
+  trimmed: ['token'],
   check: ({ token }, checks) => ({ token: checks.headerValue(token) }),
   apply({ token }) {
     const authorization = `Bearer ${token}`;

@@ -10,6 +10,7 @@ export const header = credentialType({
     value: filled.describe('Its whole value, such as `Bearer …`'),
   }),
   header: ({ name }) => name,
+  trimmed: ['value'],
   check: ({ name, value }, checks) => ({ name: checks.headerName(name), value: checks.headerValue(value) }),
   apply: ({ name, value }) => ({ headers: { [name.toLowerCase()]: value }, secrets: valueForms(value) }),
 });

@@ -14,6 +14,7 @@ export const standardWebhooks = credentialType({
     previous_secret: filled.optional().describe('Adds a second signature, while the receiver changes to `secret`'),
   }),
   header: () => 'webhook-signature',
+  trimmed: ['secret', 'previous_secret'],
   check({ secret, previous_secret }, checks) {
     const isValid = (text: string) => checks.hasSecret(text) || isWebhookSecret(text);
     return {

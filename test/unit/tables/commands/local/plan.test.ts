@@ -104,6 +104,12 @@ t.test('the definition has no value of a header, except harmless ones', async (t
   t.match(maskedHeaders, strictly({ authorization: /^Basic \*+$/, 'content-type': 'text/plain' }));
 });
 
+t.test('a variable in a header loses the line break at its end', async (t) => {
+  const withToken = (A: string) => plan({ headers: [['Authorization', `Bearer \${A}`]] }, { A });
+  t.same([...withToken('token\r\n').secrets.values()], ['token']);
+  t.same(withToken('token\r\n').definition.headers, withToken('token').definition.headers);
+});
+
 t.test('a header that cannot be sent is refused without its value', async (t) => {
   t.throws(
     () => plan({ headers: [['A', `\${A}`]] }, { A: 'two\nlines' }),

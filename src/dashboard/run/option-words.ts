@@ -22,6 +22,7 @@ export const labels = {
   first: 'Only the first calls',
   rows: 'Hidden rows',
   columns: 'Rows with other columns',
+  spelling: 'Keys with another spelling',
 } satisfies Record<keyof Settings, string>;
 
 /** The values of the options that settle a doubt. */
@@ -34,6 +35,7 @@ export const choices = {
     ['same', 'They are the same rows'],
     ['new', 'They are new rows'],
   ],
+  spelling: [['new', 'They are new rows']],
 } as const;
 
 const controls: Readonly<Record<FormOption, keyof Settings>> = {

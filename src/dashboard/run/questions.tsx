@@ -18,8 +18,12 @@ export function Questions({ doubts }: { readonly doubts: readonly Doubt[] }) {
 function Question({ doubt }: { readonly doubt: Doubt }) {
   const { name = '', values = [] } = doubt.option ?? {};
   const offered =
-    name === 'rows' || name === 'columns' ? choices[name].filter(([value]) => values.includes(value)) : [];
-  const [text] = inPageWords([doubtSentence(offered.length === 0 ? doubt : { ...doubt, remedy: 'Choose one' })]).lines;
+    name === 'rows' || name === 'columns' || name === 'spelling'
+      ? choices[name].filter(([value]) => values.includes(value))
+      : [];
+  // A single button is only one of the answers, so the remedy and the tick stay.
+  const mustChoose = offered.length > 1;
+  const [text] = inPageWords([doubtSentence(mustChoose ? { ...doubt, remedy: 'Choose one' } : doubt)]).lines;
   const settle = (value: string) => {
     change({ [name]: value });
     void check();
@@ -29,7 +33,7 @@ function Question({ doubt }: { readonly doubt: Doubt }) {
       <Shape is="triangle" tone="warn" />
       <div>
         <p>{text}</p>
-        {offered.length > 0 ? (
+        {offered.length > 0 && (
           <div class="buttons">
             {offered.map(([value, words]) => (
               <button key={value} type="button" onClick={() => settle(value)}>
@@ -37,7 +41,8 @@ function Question({ doubt }: { readonly doubt: Doubt }) {
               </button>
             ))}
           </div>
-        ) : (
+        )}
+        {!mustChoose && (
           <label class="tick">
             <input
               type="checkbox"
@@ -48,7 +53,7 @@ function Question({ doubt }: { readonly doubt: Doubt }) {
                   : accepted.value.filter((each) => each !== doubt);
               }}
             />
-            <span>Send these rows as they are</span>
+            <span>{doubt.isWithheld ? 'Go on without these rows' : 'Send these rows as they are'}</span>
           </label>
         )}
       </div>

@@ -125,6 +125,7 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
             'headers',
             'rows',
             'columns',
+            'spelling',
             'empty',
             'first',
             'updates',
@@ -146,6 +147,7 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
               among={[['', 'Ask'], ...choices.columns]}
               hint="After the table gained or lost a column"
             />
+            <Choice name="spelling" among={[['', 'Ask'], ...choices.spelling]} hint="Such as 007 after 7 was sent" />
           </div>
           <div class="row">
             {hasBody && <Choice name="empty" among={empties} hint="Where a cell is a whole value in the body" />}

@@ -30,6 +30,7 @@ export interface Settings {
   readonly first: string;
   readonly rows: '' | 'visible' | 'all';
   readonly columns: '' | 'same' | 'new';
+  readonly spelling: '' | 'new';
 }
 
 export interface Upload {

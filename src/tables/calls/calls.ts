@@ -65,6 +65,8 @@ export interface Calls {
   readonly warnings?: readonly Sentence[];
   /** For POSTs with empty cells: the keys that their rows have with another `--empty`. */
   readonly emptyVariants?: () => AsyncIterable<EmptyVariant>;
+  /** With a key column: its cell for each index. */
+  readonly keyCells?: () => AsyncIterable<string>;
   /** The `state` that a result shows for this row, if its own columns belong to this method and path. */
   readonly shownState?: (index: number) => string | undefined;
   readonly total: number;

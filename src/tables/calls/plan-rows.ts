@@ -66,6 +66,9 @@ export async function planRows(
   async function* numberedItems() {
     for await (const row of source.rows()) yield [row.number, maker.itemOf(row, marks)] as const;
   }
+  async function* readKeyCells() {
+    for await (const row of source.rows()) yield maker.keyCellOf(row)!;
+  }
   async function* emptyVariants() {
     const others = emptyModes.filter((mode) => mode !== (options.empty ?? 'keep'));
     let index = 0;
@@ -86,6 +89,7 @@ export async function planRows(
     // In JSON, an empty value is written on purpose.
     warnings: await warnings.warnings(numberedItems(), options.empty !== undefined || unit === 'line'),
     ...(hasEmpty && maker.method === 'POST' && { emptyVariants }),
+    ...(options.keyColumn !== undefined && { keyCells: readKeyCells }),
     sha256: digest.hex(),
     unit,
     lines: items,

@@ -98,6 +98,11 @@ export class RowItems {
     return labelOf(row, this.#labelCells, unit);
   }
 
+  /** undefined: there is no key column. */
+  keyCellOf(row: SourceRow): string | undefined {
+    return this.#keyColumn && row.cell(this.#keyColumn).text.trim();
+  }
+
   /** Throws a FileError for `{{column}}`, which other tools read as a placeholder. */
   refuseDoubleBraces(columns: readonly string[]): void {
     const parts = [this.#path, ...this.#headers.map(({ value }) => value), ...(this.#body ?? []).filter(Array.isArray)];
@@ -123,7 +128,7 @@ export class RowItems {
       ? fillWholeBody(row.wholeBody(), empty)
       : this.#body && fillBody(this.#body, values, empty);
     const { body, hasEmpty = false } = filled ?? {};
-    const keyCell = this.#keyColumn && values.text(this.#keyColumn).trim();
+    const keyCell = this.keyCellOf(row);
     if (keyCell === '')
       throw new RowProblem(
         sentence`is empty, but ${option('--key-column')} needs a value in each row`,

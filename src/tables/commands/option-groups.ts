@@ -5,7 +5,16 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'The calls:': ['to', 'preset', 'header', 'body', 'empty', 'merge-equal'],
   'The result:': ['out', 'add', 'wait', 'json'],
   'Before sending:': ['dry-run', 'first', 'strict', 'yes'],
-  'Running a table again:': ['key-column', 'updates', 'columns', 'retry', 'held-done', 'retry-held', 'again'],
+  'Running a table again:': [
+    'key-column',
+    'updates',
+    'columns',
+    'spelling',
+    'retry',
+    'held-done',
+    'retry-held',
+    'again',
+  ],
   'Reading the file:': ['sheet', 'rows', 'header-row', 'delimiter', 'decimal', 'encoding', 'format'],
   'Without a service:': [
     'rate',

@@ -12,6 +12,8 @@ export interface Doubt {
   readonly remedy: Sentence;
   /** The option that settles it, without its dashes. */
   readonly option?: { readonly name: string; readonly values: string[] };
+  /** The run goes on without its rows. */
+  readonly isWithheld?: true;
 }
 
 const maxListed = 5;

@@ -38,6 +38,8 @@ export interface RowFacts {
   readonly shown?: 'succeeded' | 'held' | undefined;
   /** A known POST belongs to no row, so a row without a call may be its edit. */
   readonly mayBeEdited?: boolean;
+  /** Its key cell is new, but a known POST has the same number in another spelling. */
+  readonly isRespelled?: boolean;
 }
 
 /** What the user has asked for this row. */
@@ -46,6 +48,7 @@ export interface Wishes {
   readonly retry?: boolean | undefined;
   readonly held?: 'retry' | 'done' | undefined;
   readonly columns?: 'same' | 'new' | undefined;
+  readonly spelling?: 'new' | undefined;
 }
 
 export type Kind = 'unchanged' | 'changed' | 'new';
@@ -53,6 +56,7 @@ export type NotSent =
   | 'edited'
   | 'reshaped'
   | 'rekeyed'
+  | 'respelled'
   | 'running'
   | 'held'
   | 'shown'
@@ -73,12 +77,16 @@ type RowReport =
   /** Not sent. */
   | { readonly action: 'report'; readonly why: NotSent };
 
-export type Decision = RowReport & { readonly kind: Kind; readonly recordsDone?: boolean };
+export type Decision = RowReport & {
+  readonly kind: Kind;
+  readonly recordsDone?: boolean;
+  readonly doubtsSpelling?: boolean;
+};
 
 export function decideRow(row: RowFacts, wishes: Wishes): Decision {
   const { call } = row;
   const isDeclaredNew = call?.match === 'reshaped' && !call.hasKeyCell && wishes.columns === 'new';
-  if (call === undefined || isDeclaredNew) return unlessShown(row, wishes, { kind: 'new', action: 'send' });
+  if (call === undefined || isDeclaredNew) return decideNewRow(row, wishes);
 
   const isDeclaredSame = call.match === 'reshaped' && wishes.columns === 'same' && mayHaveActed(call);
   const isStale = call.isOverwritten && call.state !== 'running';
@@ -108,6 +116,13 @@ export function comparedMethod(method: string, updates = false): string {
 
 export function mayHaveActed({ state, isOutcomeUnknown = false }: Pick<KnownCall, 'state' | 'isOutcomeUnknown'>) {
   return state === 'succeeded' || state === 'held' || state === 'running' || isOutcomeUnknown;
+}
+
+function decideNewRow(row: RowFacts, wishes: Wishes): Decision {
+  const doubtsSpelling = row.isRespelled && !wishes.again && wishes.spelling !== 'new';
+  if (!doubtsSpelling) return unlessShown(row, wishes, { kind: 'new', action: 'send' });
+  if (row.method === 'POST') return { kind: 'new', action: 'report', why: 'respelled', doubtsSpelling };
+  return { kind: 'new', action: 'send', doubtsSpelling };
 }
 
 /** Whether this run sends an unchanged row. */

@@ -13,6 +13,7 @@ import { keyIn, type RowKey, rowKeyOf } from './item-keys.ts';
 import { LaterWrites } from './later-writes.ts';
 import { readCalls, withOtherHeaders } from './read-calls.ts';
 import { findNewest, inLookups } from './receipts.ts';
+import { RespelledKeys } from './respelled-keys.ts';
 import { RowIndex } from './row-index.ts';
 import { StrayPosts } from './stray-posts.ts';
 import { hasRows, type OwnKeys, type PlannedSubmission, type Submission } from './submission.ts';
@@ -39,6 +40,7 @@ export class KnownCalls {
   hasStrayPosts = false;
   isEarlierRelease = false;
   readonly strays: StrayPosts;
+  readonly respelled = new RespelledKeys();
   /** undefined: the URL has no placeholder, so it names no record. */
   readonly writes: LaterWrites | undefined;
   /** The ids for `StoredCall.batch`. */
@@ -80,6 +82,7 @@ export class KnownCalls {
     if (hasRows(calls)) await known.#read({ ...submission, client });
     const looksUp = !hasRows(calls) || known.isEarlierRelease;
     if (looksUp || known.#hasHeaders) await known.#askByKey({ ...submission, client }, own, looksUp);
+    await known.respelled.findRows(calls, (index) => known.callOf(rows.first[index]!) === undefined);
     await known.strays.findReshaped(own.items, known.#calls);
     if (rows.comparedAs === 'POST') await known.strays.findRekeyed(calls, known.#calls);
     return known;
@@ -187,6 +190,8 @@ export class KnownCalls {
       return;
     }
     const byKeyCell = rows.byKeyCell.get(key.keyCell);
+    const hasLostKeyCell = rows.hasKeyColumn && key.keyCell !== 0 && byKeyCell === undefined;
+    if (hasLostKeyCell && rows.method === 'POST') this.respelled.add(listed, key.keyCell);
     const hasOwnUrl =
       head !== undefined && !rows.hasKeyColumn && this.#pattern.literals.length > 1 && !rows.sharesUrl[head];
     const index = hasOwnUrl ? head : byKeyCell;

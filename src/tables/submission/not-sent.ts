@@ -2,7 +2,15 @@
  * Rows for which a plan makes no call and has no answer. A batch needs one item for each row, so such a row becomes an item that every
  * release rejects. The cause is in its key, so that anyone who reads the batch later can write the entry of the row.
  */
-import { addOption, option, type Sentence, sentence, terminalOption, textOf } from '../../system/text-file/sentence.ts';
+import {
+  addOption,
+  option,
+  type Sentence,
+  sentence,
+  terminalOption,
+  textOf,
+  wording,
+} from '../../system/text-file/sentence.ts';
 import type { NotSent } from './decide-row.ts';
 
 interface Words {
@@ -34,6 +42,11 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
     state: 'rejected',
     cause: sentence`the same POST was sent with another ${option('--key-column')}`,
     remedy: alone,
+  },
+  respelled: {
+    state: 'rejected',
+    cause: 'the key cell is another spelling of the number in an earlier POST',
+    remedy: sentence`If these are the same rows, restore the earlier spelling in the table. If they are new, ${wording('add --spelling new', 'choose “They are new rows”')}`,
   },
   shown: {
     state: 'rejected',

@@ -22,6 +22,7 @@ import { type OwnItem, type OwnKeys, type PlannedSubmission, submissionKey } fro
 export interface PlanOptions extends GatherOptions {
   readonly again?: boolean | undefined;
   readonly retry?: boolean | undefined;
+  readonly spelling?: Wishes['spelling'];
   /** All held rows, or those with these numbers. */
   readonly retryHeld?: boolean | readonly number[] | undefined;
   readonly heldDone?: boolean | readonly number[] | undefined;
@@ -122,6 +123,7 @@ export async function planSubmission(
     leavesAgain: options.unfinishedAgain !== undefined && summary.notSent.later !== undefined,
     doubts: [
       ...oldAnswers.doubts(),
+      ...known.respelled.doubts(calls, (index) => rowAt(index).decision),
       ...(summary.kinds.new.count > 0 && !options.again ? await unknownAtOut(known, wantedAt, options) : []),
       ...shownWithoutCall(calls, rowAt, knownRows > 0),
     ],
@@ -141,7 +143,7 @@ export async function planSubmission(
 /** Equal rows share one decision, so what the table shows or the user asks for one of them applies to all. */
 function decider(calls: Calls, known: KnownCalls, options: PlanOptions): (index: number) => PlannedRow {
   const { count, first, comparedAs: method } = known.rows;
-  const { retry, columns, retryHeld, heldDone, unfinishedAgain } = options;
+  const { retry, columns, spelling, retryHeld, heldDone, unfinishedAgain } = options;
   const shown = new Uint8Array(count);
   const shownStates: ReadonlyArray<RowFacts['shown']> = [undefined, 'held', 'succeeded'];
   const listed = new Map<number, Wishes['held']>();
@@ -159,8 +161,14 @@ function decider(calls: Calls, known: KnownCalls, options: PlanOptions): (index:
     const [call, lastRepeat] = [known.callOf(index), known.lastRepeat[index]!];
     const again = unfinishedAgain ? (unfinishedAgain[index] ?? 0) > lastRepeat : options.again;
     const decision = decideRow(
-      { method, call, shown: shownStates[shown[index]!], mayBeEdited: known.hasStrayPosts },
-      { again, retry, columns, held: listed.get(index) ?? otherHeld },
+      {
+        method,
+        call,
+        shown: shownStates[shown[index]!],
+        mayBeEdited: known.hasStrayPosts,
+        isRespelled: known.respelled.has(index),
+      },
+      { again, retry, columns, spelling, held: listed.get(index) ?? otherHeld },
     );
     const isNew = decision.action === 'send' || decision.action === 'replace';
     return { call, decision, repeat: isNew ? lastRepeat + 1 : call?.hasOwnKey ? call.repeat : 0 };

@@ -145,6 +145,8 @@ export function planNotes(summary: PlanSummary): Sentence[] {
       sentence` no known call, but the table shows a success. Only ${terminalOption('--again')} sends such a row`,
     ),
     ...Object.entries(summary.notSent).flatMap(([why, group]) => {
+      // A doubt names these rows.
+      if (why === 'respelled') return [];
       const { isEdit, cause, remedy } = notSentWords[why as NotSent];
       const [one, many] = isEdit ? ['was edited and is', 'were edited and are'] : ['is', 'are'];
       return line(group, one, many, sentence` not sent, because ${cause}. ${remedy}`);

@@ -88,6 +88,44 @@ t.test('a new column sends only the corrected POSTs, until --columns says what t
   t.equal((await run(table, { columns: 'new' })).sent.length, 2);
 });
 
+t.test('a key in another spelling is a doubt, and only --spelling new sends its POST', async (t) => {
+  const { run } = await setup(t, { keyColumn: 'id' });
+  const first = await run('id,name\n101,Ada\n102,Bo\n');
+  const exported = 'id,name\n101.0,Ada\n102.0,Bo\n103.0,Cy\n';
+  await t.rejects(run(exported, { strict: true }), /rows 2, 3: not sent, .*"101.0" for "101".*restore.*--spelling new/);
+  const second = await run(exported);
+  t.same(second.sent, ['POST /c {"id":"103.0","name":"Cy"}']);
+  t.same([second.exitCode, second.states], [1, ['rejected', 'rejected', 'succeeded']]);
+  const result = await run(first.output.replace('101', '101.0'), {}, 'result.csv');
+  t.same(result.sent, []);
+  t.notMatch([second.said, second.result, result.said, result.result].join(), /--again/);
+  const restored = await run('id,name\n101,Ada\n102,Bo\n103.0,Cy\n', { strict: true });
+  t.same([restored.exitCode, restored.sent], [0, []]);
+  t.equal((await run(exported, { spelling: 'new', strict: true })).sent.length, 2);
+  t.same((await run(exported, { strict: true })).sent, [], 'the option is needed only once');
+});
+
+t.test('another spelling is found in either direction, also if no request shows the key', async (t) => {
+  for (const form of ['in the body', 'not sent', 'job deleted']) {
+    const { run, expire } = await setup(t, { keyColumn: 'id', ...(form === 'not sent' && { body: '{"n":"{n}"}' }) });
+    const table = (...ids: string[]) => `id,n\n${ids.map((id) => `"${id}",x\n`).join('')}`;
+    await run(table('007', '8.0', '1,234', '+4930', '1200', '0.50', '9007199254740992'));
+    if (form === 'job deleted') await expire('jobs');
+    const plan = async (...ids: string[]) => (await run(table(...ids), { dryRun: true })).said[0];
+    t.match(await plan('7.0', '8', '1234', '4930', '1.2E+03', '5e-1'), /; 0 calls$/, form);
+    t.match(await plan('70', '-8', '12', '0.05', 'A7', '9007199254740993'), /; 6 calls$/, 'other numbers');
+    t.match(await plan('007', '7'), /1 unchanged, 0 changed, 1 new; 1 call$/, 'the table has both');
+  }
+});
+
+t.test('with --updates, a key in another spelling is a doubt, but is sent', async (t) => {
+  const { run } = await setup(t, { keyColumn: 'id', updates: true, path: '/c/{id}' });
+  await run('id,name\n7.0000,Ada\n');
+  const { sent, said } = await run('id,name\n7,Ada\n');
+  t.same(sent, ['POST /c/7 {"name":"Ada"}']);
+  t.match(said[1], /^Warning: row 2: the key cell is another spelling .*"7" for "7.0000"/);
+});
+
 t.test('a value that returns to an earlier one is sent, and a dry run shows only that row', async (t) => {
   for (const keys of [{}, { keyColumn: 'id' }]) {
     const { run } = await setup(t, { ...patch, ...keys });

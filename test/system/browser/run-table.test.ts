@@ -310,6 +310,22 @@ t.test('a person without a terminal runs a table', async (t) => {
     await page.getByLabel('POSTs update records').check();
     await click('Preview the calls');
     await sees('1 row: 0 unchanged, 1 changed, 0 new; 1 call');
+
+    await upload('id,tier\n101,tin\n');
+    await page.getByLabel('POSTs update records').uncheck();
+    await field('Path').fill('/people');
+    await field('Only the first calls').fill('');
+    await field('Key column').selectOption('id');
+    await click('Preview the calls');
+    await click('Send 1 call');
+    await ended();
+    await upload('id,tier\n101.0,tin\n102.0,zinc\n');
+    await click('Preview the calls');
+    await sees('"101.0" for "101". If these are the same rows, restore the earlier spelling');
+    await sees('2 rows: 0 unchanged, 0 changed, 2 new; 1 call');
+    await field('Go on without these rows').check();
+    await page.getByRole('button', { name: 'They are new rows' }).click();
+    await sees('2 rows: 0 unchanged, 0 changed, 2 new; 2 calls');
     t.same(
       scripts.slice(firstRequest).filter((address) => address.includes('/admin/')),
       [],

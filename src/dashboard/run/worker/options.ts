@@ -37,8 +37,13 @@ export function planOptions(settings: Settings): PlanOptions {
   };
 }
 
-export function compareOptions({ method, columns, updates, first }: Settings) {
-  return { columns: columns || undefined, updates: updates && method === 'POST', first: wholeNumber(first, '--first') };
+export function compareOptions({ method, columns, spelling, updates, first }: Settings) {
+  return {
+    columns: columns || undefined,
+    spelling: spelling || undefined,
+    updates: updates && method === 'POST',
+    first: wholeNumber(first, '--first'),
+  };
 }
 
 function wholeNumber(text: string, name: FormOption): number | undefined {

@@ -17,6 +17,7 @@ export interface RunOptions extends LineOptions, FileOptions, LocalFlags, Servic
   readonly retryHeld?: RowChoice;
   readonly heldDone?: RowChoice;
   readonly columns?: 'same' | 'new';
+  readonly spelling?: 'new';
   readonly updates?: boolean;
   readonly first?: number;
   readonly strict?: boolean;
@@ -38,6 +39,7 @@ export function runOptions(command: Command): Command {
         'new',
       ]),
     )
+    .addOption(new Option('--spelling <rows>', 'send a row with the key 007 although 7 was sent').choices(['new']))
     .option('--updates', 'the POSTs update records: send a changed row again, as with PATCH')
     .option('--first <calls>', 'send at most this many calls, and leave the other rows to a later run', wholeNumber)
     .option('--retry', 'send the failed rows again, although they are unchanged')
@@ -100,7 +102,7 @@ export function checkOptions(options: RunOptions): void {
         (name) => `${flagOf(name)} needs --to or --preset. ${withoutService[name]}`,
       );
   if (options.again) {
-    for (const name of given(['retry', 'retryHeld', 'heldDone', 'columns', 'key'])) {
+    for (const name of given(['retry', 'retryHeld', 'heldDone', 'columns', 'spelling', 'key'])) {
       issues.push(`--again sends everything anew, so leave out ${flagOf(name)}`);
     }
   }

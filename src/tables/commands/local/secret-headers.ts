@@ -5,7 +5,6 @@
 import { scryptSync } from 'node:crypto';
 import { UsageError } from '../../../cli/run-client-command.ts';
 import { quoted } from '../../../system/errors.ts';
-import { trimForHeader } from '../../../system/request/header-secret.ts';
 import { headerIssue, secretPattern } from '../../../system/request/request-rules.ts';
 
 export type Header = readonly [name: string, value: string];
@@ -42,7 +41,6 @@ const mask = '********';
 
 /** Throws a UsageError, which never repeats a value. */
 export function hideSecrets(headers: readonly Header[], readVariable: (name: string) => string): SecretHeaders {
-  const readSecret = (name: string) => trimForHeader(readVariable(name));
   const seen = new Set<string>();
   const expanded = headers.map(([name, value]): Header => {
     if (value.replace(secretPattern, '').includes('${')) {
@@ -50,7 +48,7 @@ export function hideSecrets(headers: readonly Header[], readVariable: (name: str
         `the header ${quoted(name)} has \${ that does not begin a \${NAME} (letters, digits, underscore)`,
       );
     }
-    const text = value.replace(secretPattern, (_whole, variable: string) => readSecret(variable));
+    const text = value.replace(secretPattern, (_whole, variable: string) => readVariable(variable));
     const issue = headerIssue(name, text, keyHeader, seen);
     if (issue !== null) throw new UsageError(`the header ${quoted(name)} ${issue[1]}`);
     return [name.toLowerCase(), text];
@@ -71,7 +69,7 @@ export function hideSecrets(headers: readonly Header[], readVariable: (name: str
     const name = given.toLowerCase();
     // The names of variables are at the odd indexes.
     const pieces = value.split(secretPattern).map((piece, at) => {
-      if (at % 2 === 1) return hideText(name, readSecret(piece), hide);
+      if (at % 2 === 1) return hideText(name, readVariable(piece), hide);
       return harmless.test(name) ? piece : hideText(name, piece, hide);
     });
     return [name, pieces.join('')];

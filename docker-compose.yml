@@ -1,16 +1,17 @@
 # PostgreSQL, three replicas of Sluice, Prometheus with the alerts, and Grafana with the dashboard.
 #
-#   SLUICE_STRICT=true POSTGRES_PASSWORD=… SLUICE_ADMIN_KEY=… GRAFANA_PASSWORD=… docker compose up --build
+# First write .env, as "Run several replicas" in docs/guides/deployment.md shows. Then run:
 #
-# Choose values of letters and digits, for example from `openssl rand -hex 32`. Everything listens on this machine only: Sluice on
-# the ports 3000 to 3002, Prometheus on 9090, Grafana on 3003.
+#   docker compose up -d --build
+#
+# Everything listens on this machine only: Sluice on the ports 3000 to 3002, Prometheus on 9090, Grafana on 3003.
 services:
   postgres:
     image: postgres:17
     environment:
       POSTGRES_USER: sluice
       POSTGRES_DB: sluice
-      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?choose a password of letters and digits}
+      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?write it into .env, see docs/guides/deployment.md. An existing database needs its old password}
     volumes:
       - postgres:/var/lib/postgresql/data
     healthcheck:
@@ -24,8 +25,8 @@ services:
     # No `image`: builds that share a tag can fail with "already exists". Each replica gets its own tag, and they share the layers.
     build: .
     environment:
-      DATABASE_URL: postgresql://sluice:${POSTGRES_PASSWORD:?choose a password of letters and digits}@postgres:5432/sluice
-      SLUICE_ADMIN_KEY: ${SLUICE_ADMIN_KEY:?choose a key; clients send it as Authorization Bearer}
+      DATABASE_URL: postgresql://sluice:${POSTGRES_PASSWORD:?write it into .env, see docs/guides/deployment.md. An existing database needs its old password}@postgres:5432/sluice
+      SLUICE_ADMIN_KEY: ${SLUICE_ADMIN_KEY:?write it into .env, see docs/guides/deployment.md}
       # Needed to store credentials (docs/reference/encryption.md). Without a value here, it is passed on only if it is set.
       SLUICE_ENCRYPTION_KEYS:
       # Set it to true (docs/reference/strict-mode.md). Without a value here, it is passed on only if it is set.
@@ -67,7 +68,7 @@ services:
     ports: ["127.0.0.1:3002:3000"]
 
   prometheus:
-    image: prom/prometheus:v3.13.2
+    image: prom/prometheus:v3.13.5
     volumes:
       - ./deploy/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ./deploy/alerts.yml:/etc/prometheus/alerts.yml:ro
@@ -82,9 +83,9 @@ services:
     restart: unless-stopped
 
   grafana:
-    image: grafana/grafana:13.2.0
+    image: grafana/grafana:13.2.7
     environment:
-      GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:?choose a password for the user admin}
+      GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:?write it into .env, see docs/guides/deployment.md}
     volumes:
       - ./deploy/grafana/datasource.yml:/etc/grafana/provisioning/datasources/sluice.yml:ro
       - ./deploy/grafana/provider.yml:/etc/grafana/provisioning/dashboards/sluice.yml:ro

@@ -62,6 +62,11 @@ t.test('of several hosts, the first that fits is used', async (t) => {
   t.equal(await outcomeOf(several), 'ok');
   t.equal(await outcomeOf(`${several}?target_session_attrs=read-write`), 'ok');
   t.match(await outcomeOf(`${several}?target_session_attrs=standby`), /no host of the database URL is standby/);
+  t.match(
+    await outcomeOf(`${connectionString}?target_session_attrs=standby`),
+    /is standby/,
+    'a single host must fit too',
+  );
 
   const pool = openDatabase({ connectionString: `${several}?target_session_attrs=standby`, max: 1, logger });
   t.teardown(() => pool.close());

@@ -2,6 +2,7 @@
 
 import t from 'tap';
 import { inTransaction } from '../../../src/db/transaction.ts';
+import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
 import { deleteDefinition, setPaused } from '../../../src/features/definitions/manage-definitions.ts';
 import { newWorker, settleRow, useClaims } from '../../support/claims.ts';
@@ -60,6 +61,16 @@ t.test('each job of a claim and of a settle keeps its own fields, beside equal a
        from sluice.attempts a join sluice.jobs j on j.id = a.job_id order by j.seq`,
   );
   t.strictSame(stored, ended);
+});
+
+t.test("a claim takes the bodies that fit the worker's memory, and at least one", async (t) => {
+  const store = await useClaims(t);
+  await store.putUpstream('api');
+  await store.addJobs({ count: 10, body: '1'.repeat(100) });
+  const countClaimed = async (bytes: number) =>
+    (await claimJobs(store.database, { workerId: store.workerId, slots: 10, bytes })).jobs.length;
+  t.equal(await countClaimed(300), 3);
+  t.equal(await countClaimed(99), 1);
 });
 
 t.test('concurrent claimers share a lane without taking a job twice', async (t) => {

@@ -9,15 +9,23 @@ const { generateApi } = await import('../../tools/exports/swagger-typescript-api
 const typesFile = new URL('../../src/client/api-types.ts', import.meta.url);
 
 /** Leaves out the null that means "not given": TypeScript has undefined for that, and programs that read an item rely on it. */
-function withoutAbsentNull(_name, value) {
-  if (!value?.anyOf?.[1]?.['x-not-given']) return value;
-  const { anyOf, ...rest } = value;
-  return { ...rest, ...anyOf[0] };
+function withoutAbsentNull(schema) {
+  if (!schema?.['x-not-given']) return schema;
+  const { oneOf, ...rest } = schema;
+  return { ...rest, ...(oneOf?.[0] ?? { type: schema.type[0] }) };
 }
 
-const spec = JSON.parse(
-  readFileSync(new URL('../../openapi/openapi.json', import.meta.url), 'utf8'),
-  withoutAbsentNull,
+/** The document allows the values of later releases. The client has unions of the known ones. */
+function withKnownValues(schema) {
+  if (!schema?.['x-known-values']) return schema;
+  const { type, 'x-known-values': values, ...rest } = schema;
+  const description = schema.description.replace(/(\. |\n\n)?Known values: .*$/, '');
+  const known = { type: 'string', enum: values };
+  return { ...rest, description, ...(type === 'string' ? known : { oneOf: [known, { type: 'null' }] }) };
+}
+
+const spec = JSON.parse(readFileSync(new URL('../../openapi/openapi.json', import.meta.url), 'utf8'), (_name, value) =>
+  withKnownValues(withoutAbsentNull(value)),
 );
 // The client exports `SubmitBatchData`, which was released as the type of a dry run.
 spec.paths['/v1/batches'].post.responses[200].content['application/json'].schema = {

@@ -16,6 +16,7 @@ export interface Account {
   tenant: string;
   /**
    * Replaces the upstream's; null: that of the upstream
+   * @format uri
    * @default null
    */
   base_url: string | null;
@@ -72,6 +73,7 @@ export interface AccountDefinitionInput {
   tenant?: string;
   /**
    * Replaces the upstream's; null: that of the upstream
+   * @format uri
    * @default null
    */
   base_url?: string | null;
@@ -109,9 +111,15 @@ export interface AccountDefinitionInput {
 
 /** The members to change. Objects merge by member, and null removes a member or restores its default */
 export interface AccountPatchInput {
-  /** The only tenant whose items may name the account */
+  /**
+   * The only tenant whose items may name the account. 1 to 63 characters: lower case letters, digits, dot, underscore, hyphen; starts with a letter or digit
+   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
+   */
   tenant?: string | null;
-  /** Replaces the upstream's; null: that of the upstream */
+  /**
+   * Replaces the upstream's; null: that of the upstream
+   * @format uri
+   */
   base_url?: string | null;
   /** Sent with every call, and replace the upstream's headers of the same names. Stored and shown as written */
   headers?: Partial<Record<string, string | null>> | null;
@@ -120,9 +128,17 @@ export interface AccountPatchInput {
     Record<
       string,
       {
-        /** Starts per period; 0 pauses the account. Default: that of the rate limit */
+        /**
+         * Starts per period; 0 pauses the account. Default: that of the rate limit
+         * @min 0
+         * @max 2147483647
+         */
         limit?: number | null;
-        /** For `token_bucket`: the size of the bucket. Default: that of the rate limit */
+        /**
+         * For `token_bucket`: the size of the bucket. Default: that of the rate limit
+         * @min 0
+         * @max 2147483647
+         */
         burst?: number | null;
       } | null
     >
@@ -133,39 +149,73 @@ export interface AccountPatchInput {
         | {
             /** A header with a fixed value */
             type?: "header" | null;
-            /** The name of the header */
+            /**
+             * The name of the header
+             * @minLength 1
+             * @maxLength 256
+             */
             name?: string | null;
-            /** Its whole value, such as `Bearer …` */
+            /**
+             * Its whole value, such as `Bearer …`
+             * @minLength 1
+             * @maxLength 8192
+             */
             value?: string | null;
           }
         | {
             /** A fixed token in the Authorization header (RFC 6750) */
             type?: "bearer" | null;
-            /** The token, without `Bearer` */
+            /**
+             * The token, without `Bearer`
+             * @minLength 1
+             * @maxLength 8192
+             */
             token?: string | null;
           }
         | {
             /** A parameter of the URL with a fixed value */
             type?: "query" | null;
-            /** The name of the parameter */
+            /**
+             * The name of the parameter
+             * @minLength 1
+             * @maxLength 256
+             */
             name?: string | null;
-            /** Its value, not percent-encoded */
+            /**
+             * Its value, not percent-encoded
+             * @minLength 1
+             * @maxLength 8192
+             */
             value?: string | null;
           }
         | {
             /** HTTP Basic authentication (RFC 7617) */
             type?: "basic" | null;
-            /** The user name, without a colon */
+            /**
+             * The user name, without a colon
+             * @maxLength 8192
+             */
             username?: string | null;
-            /** The password; empty if the API takes its key as the user name */
+            /**
+             * The password; empty if the API takes its key as the user name
+             * @maxLength 8192
+             */
             password?: string | null;
           }
         | {
             /** Sluice fetches access tokens with the secret of a client */
             type?: "oauth2_client_credentials" | null;
-            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            /**
+             * The token endpoint. The same addresses are allowed as for `base_url`
+             * @minLength 1
+             * @maxLength 8192
+             */
             token_url?: string | null;
-            /** The id of the OAuth client */
+            /**
+             * The id of the OAuth client
+             * @minLength 1
+             * @maxLength 8192
+             */
             client_id?: string | null;
             /** Where the token request has the id and the secret: in its Authorization header, or in its body */
             client_auth?: "basic" | "body" | null;
@@ -173,21 +223,43 @@ export interface AccountPatchInput {
             token_request?: "form" | "json" | null;
             /** More parameters of the token request, such as `audience` */
             params?: Partial<Record<string, string | null>> | null;
-            /** The header that carries the access token */
+            /**
+             * The header that carries the access token
+             * @minLength 1
+             * @maxLength 256
+             */
             header?: string | null;
-            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            /**
+             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+             * @maxLength 8192
+             */
             prefix?: string | null;
-            /** The scopes to ask for, separated by spaces */
+            /**
+             * The scopes to ask for, separated by spaces
+             * @maxLength 8192
+             */
             scope?: string | null;
-            /** The secret of the OAuth client */
+            /**
+             * The secret of the OAuth client
+             * @minLength 1
+             * @maxLength 8192
+             */
             client_secret?: string | null;
           }
         | {
             /** Sluice fetches access tokens with a refresh token */
             type?: "oauth2_refresh_token" | null;
-            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            /**
+             * The token endpoint. The same addresses are allowed as for `base_url`
+             * @minLength 1
+             * @maxLength 8192
+             */
             token_url?: string | null;
-            /** The id of the OAuth client */
+            /**
+             * The id of the OAuth client
+             * @minLength 1
+             * @maxLength 8192
+             */
             client_id?: string | null;
             /** Where the token request has the id and the secret: in its Authorization header, or in its body */
             client_auth?: "basic" | "body" | null;
@@ -195,23 +267,48 @@ export interface AccountPatchInput {
             token_request?: "form" | "json" | null;
             /** More parameters of the token request, such as `audience` */
             params?: Partial<Record<string, string | null>> | null;
-            /** The header that carries the access token */
+            /**
+             * The header that carries the access token
+             * @minLength 1
+             * @maxLength 256
+             */
             header?: string | null;
-            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            /**
+             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+             * @maxLength 8192
+             */
             prefix?: string | null;
-            /** The scopes to ask for, separated by spaces */
+            /**
+             * The scopes to ask for, separated by spaces
+             * @maxLength 8192
+             */
             scope?: string | null;
-            /** The secret of the OAuth client; a public client has none */
+            /**
+             * The secret of the OAuth client; a public client has none
+             * @maxLength 8192
+             */
             client_secret?: string | null;
-            /** The refresh token. If the provider rotates it, Sluice stores the new one */
+            /**
+             * The refresh token. If the provider rotates it, Sluice stores the new one
+             * @minLength 1
+             * @maxLength 8192
+             */
             refresh_token?: string | null;
           }
         | {
             /** Sluice fetches access tokens with a signed assertion (RFC 7523) */
             type?: "oauth2_jwt_bearer" | null;
-            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            /**
+             * The token endpoint. The same addresses are allowed as for `base_url`
+             * @minLength 1
+             * @maxLength 8192
+             */
             token_url?: string | null;
-            /** The id of the OAuth client, if the provider wants it beside the assertion */
+            /**
+             * The id of the OAuth client, if the provider wants it beside the assertion
+             * @minLength 1
+             * @maxLength 8192
+             */
             client_id?: string | null;
             /** Where the token request has the id and the secret: in its Authorization header, or in its body */
             client_auth?: "basic" | "body" | null;
@@ -219,43 +316,100 @@ export interface AccountPatchInput {
             token_request?: "form" | "json" | null;
             /** More parameters of the token request, such as `audience` */
             params?: Partial<Record<string, string | null>> | null;
-            /** The header that carries the access token */
+            /**
+             * The header that carries the access token
+             * @minLength 1
+             * @maxLength 256
+             */
             header?: string | null;
-            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            /**
+             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+             * @maxLength 8192
+             */
             prefix?: string | null;
-            /** The scopes to ask for, separated by spaces */
+            /**
+             * The scopes to ask for, separated by spaces
+             * @maxLength 8192
+             */
             scope?: string | null;
-            /** The claim `iss`: the address of a service account, or the id of a client */
+            /**
+             * The claim `iss`: the address of a service account, or the id of a client
+             * @minLength 1
+             * @maxLength 8192
+             */
             issuer?: string | null;
-            /** The RSA key that signs the assertion with RS256, as PEM without a passphrase */
+            /**
+             * The RSA key that signs the assertion with RS256, as PEM without a passphrase
+             * @minLength 1
+             * @maxLength 8192
+             */
             private_key?: string | null;
-            /** The claim `sub`: the user to act for */
+            /**
+             * The claim `sub`: the user to act for
+             * @minLength 1
+             * @maxLength 8192
+             */
             subject?: string | null;
-            /** The claim `aud`. Default: `token_url` */
+            /**
+             * The claim `aud`. Default: `token_url`
+             * @minLength 1
+             * @maxLength 8192
+             */
             audience?: string | null;
-            /** The secret of that client */
+            /**
+             * The secret of that client
+             * @minLength 1
+             * @maxLength 8192
+             */
             client_secret?: string | null;
           }
         | {
             /** Sluice signs each call with AWS Signature Version 4 */
             type?: "aws_sigv4" | null;
-            /** The id of the access key */
+            /**
+             * The id of the access key
+             * @minLength 1
+             * @maxLength 8192
+             */
             access_key_id?: string | null;
-            /** The secret of the access key */
+            /**
+             * The secret of the access key
+             * @minLength 1
+             * @maxLength 8192
+             */
             secret_access_key?: string | null;
-            /** The token of temporary credentials */
+            /**
+             * The token of temporary credentials
+             * @maxLength 8192
+             */
             session_token?: string | null;
-            /** The region of the endpoint, such as `us-east-1` */
+            /**
+             * The region of the endpoint, such as `us-east-1`
+             * @minLength 1
+             * @maxLength 8192
+             */
             region?: string | null;
-            /** The signing name of the service, such as `s3` or `ses` */
+            /**
+             * The signing name of the service, such as `s3` or `ses`
+             * @minLength 1
+             * @maxLength 8192
+             */
             service?: string | null;
           }
         | {
             /** Sluice signs each call as in Standard Webhooks */
             type?: "standard_webhooks" | null;
-            /** `whsec_` and 16 to 64 bytes in base64 */
+            /**
+             * `whsec_` and 16 to 64 bytes in base64
+             * @minLength 1
+             * @maxLength 8192
+             */
             secret?: string | null;
-            /** Adds a second signature, while the receiver changes to `secret` */
+            /**
+             * Adds a second signature, while the receiver changes to `secret`
+             * @minLength 1
+             * @maxLength 8192
+             */
             previous_secret?: string | null;
           }
       )
@@ -411,7 +565,10 @@ export interface Attempt {
    * @format date-time
    */
   started_at: string;
-  /** When the request left the worker */
+  /**
+   * When the request left the worker
+   * @format date-time
+   */
   sent_at: string | null;
   /**
    * When the attempt ended
@@ -438,7 +595,10 @@ export interface Attempt {
   error: string | null;
   /** The actual cost by rate limit, as the response reports it (`settle_from`); null: not reported */
   costs: Partial<Record<string, number>> | null;
-  /** The pack in which the job was sent. A sealed pack keeps its id when it is repeated. null: an ordinary call */
+  /**
+   * The pack in which the job was sent. A sealed pack keeps its id when it is repeated. null: an ordinary call
+   * @format uuid
+   */
   pack_id: string | null;
   /** How many jobs shared this call; null: an ordinary call */
   pack_size: number | null;
@@ -585,9 +745,9 @@ export interface BatchInput {
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
   queue?: string;
-  /** What people call the batch, such as the name of its file */
+  /** What people call the batch, such as the name of its file. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
   name?: string | null;
-  /** Your own id, stored with the batch and its jobs */
+  /** Your own id, stored with the batch and its jobs. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
   correlation_id?: string | null;
   /** true: an item without a key gets `sluice-` and the hex of its fingerprint. `with_partition`: the hash also covers its `partition_key`, so the same request for two accounts is two jobs. Default: false */
   derive_keys?: boolean | "with_partition";
@@ -637,9 +797,9 @@ export interface BatchInput {
      * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
      */
     queue?: string;
-    /** The account of the call. It selects the stored host and credentials, and limits with `by_partition` count it apart */
+    /** The account of the call. It selects the stored host and credentials, and limits with `by_partition` count it apart. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
     partition_key?: string | null;
-    /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede` */
+    /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede`. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
     ordering_key?: string | null;
     /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at` */
     supersede?: boolean | null;
@@ -649,9 +809,15 @@ export interface BatchInput {
      * @max 32767
      */
     priority?: number;
-    /** The earliest start. A time in the past means now and does not move the job ahead of others */
+    /**
+     * The earliest start. A time in the past means now and does not move the job ahead of others
+     * @format date-time
+     */
     run_at?: string | null;
-    /** Not started after this time */
+    /**
+     * Not started after this time
+     * @format date-time
+     */
     expires_at?: string | null;
     /**
      * Taken from each rate limit that covers it. Default: 1
@@ -661,11 +827,22 @@ export interface BatchInput {
     cost?: number;
     /** Cost for each rate limit, such as `{ "tokens": 1800 }`. Other limits use their own estimate (`cost_from`), or `cost` if they have none. Replaces all `costs` of `defaults` */
     costs?: Partial<Record<string, number>>;
-    /** Default: the upstream's */
+    /**
+     * Default: the upstream's
+     * @min 1
+     * @max 1000
+     */
     max_attempts?: number | null;
-    /** Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage */
+    /**
+     * Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage
+     * @min 1
+     * @max 7200000
+     */
     timeout_ms?: number | null;
-    /** Sent as `Sluice-Payload-Version` */
+    /**
+     * Sent as `Sluice-Payload-Version`
+     * @pattern ^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$
+     */
     payload_version?: string | null;
   };
   /**
@@ -676,7 +853,10 @@ export interface BatchInput {
   items: {
     /** Identifies the call within the tenant: 1 to 255 Unicode code points, no control characters, no lone surrogates, no white space at the ends; compared code point by code point. Required unless the batch has `derive_keys` */
     idempotency_key?: string | null;
-    /** What people call the item, such as `row 17: ada@example.com`: at most 200 Unicode code points, no U+0000, no lone surrogates. It is shown with the item and its job. It is not sent, and does not count when items, batches or lines are compared */
+    /**
+     * What people call the item, such as `row 17: ada@example.com`: at most 200 Unicode code points, no U+0000, no lone surrogates. It is shown with the item and its job. It is not sent, and does not count when items, batches or lines are compared
+     * @maxLength 200
+     */
     label?: string | null;
     /** A JSON object of up to 2048 bytes, which comes back with the job, its answer and its results. It is not sent, and does not count when items are compared */
     metadata?: Partial<Record<string, unknown>> | null;
@@ -705,9 +885,9 @@ export interface BatchInput {
      * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
      */
     queue?: string;
-    /** The account of the call. It selects the stored host and credentials, and limits with `by_partition` count it apart */
+    /** The account of the call. It selects the stored host and credentials, and limits with `by_partition` count it apart. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
     partition_key?: string | null;
-    /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede` */
+    /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede`. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
     ordering_key?: string | null;
     /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at` */
     supersede?: boolean | null;
@@ -717,9 +897,15 @@ export interface BatchInput {
      * @max 32767
      */
     priority?: number;
-    /** The earliest start. A time in the past means now and does not move the job ahead of others */
+    /**
+     * The earliest start. A time in the past means now and does not move the job ahead of others
+     * @format date-time
+     */
     run_at?: string | null;
-    /** Not started after this time */
+    /**
+     * Not started after this time
+     * @format date-time
+     */
     expires_at?: string | null;
     /**
      * Taken from each rate limit that covers it. Default: 1
@@ -729,13 +915,24 @@ export interface BatchInput {
     cost?: number;
     /** Cost for each rate limit, such as `{ "tokens": 1800 }`. Other limits use their own estimate (`cost_from`), or `cost` if they have none. Replaces all `costs` of `defaults` */
     costs?: Partial<Record<string, number>>;
-    /** Default: the upstream's */
+    /**
+     * Default: the upstream's
+     * @min 1
+     * @max 1000
+     */
     max_attempts?: number | null;
-    /** Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage */
+    /**
+     * Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage
+     * @min 1
+     * @max 7200000
+     */
     timeout_ms?: number | null;
-    /** Sent as `Sluice-Payload-Version` */
+    /**
+     * Sent as `Sluice-Payload-Version`
+     * @pattern ^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$
+     */
     payload_version?: string | null;
-    /** The key of an earlier job that this item corrects. When the item is accepted, that job is cancelled or dismissed and is never sent again. If it runs, has succeeded or was replaced already, the item is rejected with `cannot_replace`. If the earlier call may have had its effect, the new job is `held` */
+    /** The key of an earlier job that this item corrects. When the item is accepted, that job is cancelled or dismissed and is never sent again. If it runs, has succeeded or was replaced already, the item is rejected with `cannot_replace`. If the earlier call may have had its effect, the new job is `held`. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
     replaces?: string | null;
     /**
      * The id of an earlier job with this `idempotency_key`. The item is a duplicate of that job, even if the key is forgotten or the request differs. It never makes a job: without that job, it is rejected
@@ -751,13 +948,16 @@ export interface BatchItem {
   index: number;
   /** The key that identifies the call; null: none */
   idempotency_key: string | null;
-  /** Who made the key; null: there is none */
+  /** Who made the key; null: there is none. `derived`: the service made the key from the request */
   key_source: "given" | "derived" | null;
   /** As given with the item; null: none was */
   label: string | null;
   /** The result of submitting the item */
   verdict: "accepted" | "duplicate" | "conflict" | "rejected";
-  /** Id of the job; null: there is none */
+  /**
+   * Id of the job; null: there is none
+   * @format uuid
+   */
   job_id: string | null;
   /** The current state of the job; null if the item has no job */
   job_state:
@@ -837,9 +1037,15 @@ export interface BatchProgress {
    * @format date-time
    */
   created_at: string;
-  /** When the last of its jobs ended */
+  /**
+   * When the last of its jobs ended
+   * @format date-time
+   */
   completed_at: string | null;
-  /** When the batch was cancelled */
+  /**
+   * When the batch was cancelled
+   * @format date-time
+   */
   cancelled_at: string | null;
   /** As given with the batch; null: none was */
   correlation_id: string | null;
@@ -1049,7 +1255,10 @@ export interface BatchSummary {
    * @format date-time
    */
   created_at: string;
-  /** When the batch was cancelled */
+  /**
+   * When the batch was cancelled
+   * @format date-time
+   */
   cancelled_at: string | null;
   /** As given with the batch; null: none was */
   correlation_id: string | null;
@@ -1066,7 +1275,11 @@ export interface BatchSummary {
     /** Refused; `errors` says why */
     rejected: number;
   };
-  /** Ended jobs out of all. null: many batches are unfinished, and this page did not get to this one */
+  /**
+   * Ended jobs out of all. null: many batches are unfinished, and this page did not get to this one
+   * @min 0
+   * @max 1
+   */
   progress: number | null;
   /** The stopped lane in which jobs of the batch wait; null: none, or unknown */
   held_by: HeldBy | null;
@@ -1095,7 +1308,10 @@ export interface Condition {
     | "cancelled";
   /** Why, in a sentence that names the accounts if it concerns only some; null: nothing is in the way */
   cause: string | null;
-  /** When it ends by itself; null: it does not, or the time is unknown */
+  /**
+   * When it ends by itself; null: it does not, or the time is unknown
+   * @format date-time
+   */
   until: string | null;
 }
 
@@ -1116,7 +1332,10 @@ export interface Cooldown {
   status: number | null;
   /** The Retry-After that was seen */
   header: string | null;
-  /** The job whose response caused the cooldown; null: none, or it belongs to another tenant */
+  /**
+   * The job whose response caused the cooldown; null: none, or it belongs to another tenant
+   * @format uuid
+   */
   job_id: string | null;
   /**
    * When it happened
@@ -1440,7 +1659,10 @@ export interface CredentialsState {
     | "standard_webhooks";
   /** Grows when a PUT or PATCH changes them */
   version: number;
-  /** When the token endpoint refused them for good, so that you must send new ones; null: it has not */
+  /**
+   * When the token endpoint refused them for good, so that you must send new ones; null: it has not
+   * @format date-time
+   */
   refused_at: string | null;
   /** Why the last request for a token failed; null: it did not */
   error: string | null;
@@ -1461,7 +1683,10 @@ export interface CredentialsStateInput {
     | "standard_webhooks";
   /** Grows when a PUT or PATCH changes them */
   version: number;
-  /** When the token endpoint refused them for good, so that you must send new ones; null: it has not */
+  /**
+   * When the token endpoint refused them for good, so that you must send new ones; null: it has not
+   * @format date-time
+   */
   refused_at: string | null;
   /** Why the last request for a token failed; null: it did not */
   error: string | null;
@@ -1609,13 +1834,25 @@ export interface DismissedJob {
   payload_version: string | null;
   /** As given with the batch; null: none was */
   correlation_id: string | null;
-  /** Not before this time; null: at once */
+  /**
+   * Not before this time; null: at once
+   * @format date-time
+   */
   run_at: string | null;
-  /** Not started after this time; null: no such time */
+  /**
+   * Not started after this time; null: no such time
+   * @format date-time
+   */
   expires_at: string | null;
-  /** When it may run next; null where it runs, has ended, is held or paused */
+  /**
+   * When it may run next; null where it runs, has ended, is held or paused
+   * @format date-time
+   */
   next_eligible_at: string | null;
-  /** Set while the job runs */
+  /**
+   * Set while the job runs
+   * @format date-time
+   */
   lease_expires_at: string | null;
   /** The job's own, else the upstream's */
   max_attempts: number | null;
@@ -1623,11 +1860,20 @@ export interface DismissedJob {
   attempts_used: number;
   /** Throttled answers, which spend no attempt */
   throttles: number;
-  /** When the first call began that may have had an effect; null: no such call has ended */
+  /**
+   * When the first call began that may have had an effect; null: no such call has ended
+   * @format date-time
+   */
   first_sent_at: string | null;
-  /** When its first failed call began; null: none has failed, or the job is held or has ended */
+  /**
+   * When its first failed call began; null: none has failed, or the job is held or has ended
+   * @format date-time
+   */
   failing_since: string | null;
-  /** `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count */
+  /**
+   * `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count
+   * @format date-time
+   */
   gives_up_at: string | null;
   /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
   evidence: "response" | "receipt" | "reconciled" | null;
@@ -1653,19 +1899,37 @@ export interface DismissedJob {
    * @format date-time
    */
   created_at: string;
-  /** When it ended; null: it has not */
+  /**
+   * When it ended; null: it has not
+   * @format date-time
+   */
   ended_at: string | null;
-  /** When a person dismissed the job. It is then no longer a dead letter. null: not dismissed */
+  /**
+   * When a person dismissed the job. It is then no longer a dead letter. null: not dismissed
+   * @format date-time
+   */
   dismissed_at: string | null;
-  /** When the request and the answers of the job were erased; null: they were not */
+  /**
+   * When the request and the answers of the job were erased; null: they were not
+   * @format date-time
+   */
   erased_at: string | null;
-  /** The job that was submitted in its place (`replaces`); this one is never sent again. null: none */
+  /**
+   * The job that was submitted in its place (`replaces`); this one is never sent again. null: none
+   * @format uuid
+   */
   replaced_by: string | null;
-  /** The job with a newer value that has cancelled this one; null: none */
+  /**
+   * The job with a newer value that has cancelled this one; null: none
+   * @format uuid
+   */
   superseded_by: string | null;
   /** The job has not succeeded, and a retry is refused because a later job of its ordering key is running or may have taken effect. false for a replaced or superseded job */
   overtaken: boolean;
-  /** That later job; null: there is none, or retention has deleted it */
+  /**
+   * That later job; null: there is none, or retention has deleted it
+   * @format uuid
+   */
   overtaken_by: string | null;
   /** Its last attempt that has ended; null: none has */
   last_call: {
@@ -1685,9 +1949,15 @@ export interface DismissedJob {
   outbound_key?: string;
   /** Where it polls its operation, below `base_url`. An address that is not allowed is in the `error` of its last attempt */
   operation_path?: string;
-  /** The job before it in its ordering key; null: none */
+  /**
+   * The job before it in its ordering key; null: none
+   * @format uuid
+   */
   previous_job_id: string | null;
-  /** The job after it in its ordering key; null: none */
+  /**
+   * The job after it in its ordering key; null: none
+   * @format uuid
+   */
   next_job_id: string | null;
   /** Every call made for it, in order, unless `last_attempts` limits them */
   attempts: Attempt[];
@@ -1760,7 +2030,10 @@ export interface DryRunAnswer {
     key_source?: "given" | "derived";
     /** `accepted`: durable, will run. `duplicate`: the key was already used for the same request. `conflict`: the key was already used for a different request. `rejected`: see `errors` */
     verdict: "accepted" | "duplicate" | "conflict" | "rejected";
-    /** Id of the existing job with this key; null if this batch would create the job */
+    /**
+     * Id of the existing job with this key; null if this batch would create the job
+     * @format uuid
+     */
     job_id?: string | null;
     /** State of that job when this was answered */
     job_state?:
@@ -1830,7 +2103,10 @@ export interface EndedAgainCallback {
    * @format date-time
    */
   created_at: string;
-  /** When the last of its jobs ended */
+  /**
+   * When the last of its jobs ended
+   * @format date-time
+   */
   completed_at: string | null;
   /** As given with the batch; null: none was */
   correlation_id: string | null;
@@ -1915,7 +2191,10 @@ export interface EndedCallback {
    * @format date-time
    */
   created_at: string;
-  /** When the last of its jobs ended */
+  /**
+   * When the last of its jobs ended
+   * @format date-time
+   */
   completed_at: string | null;
   /** As given with the batch; null: none was */
   correlation_id: string | null;
@@ -1995,11 +2274,18 @@ export interface Eta {
 
 /** The receiver's own evidence that the effect was applied */
 export interface EvidenceInput {
-  /** HTTP status that the call would have returned */
+  /**
+   * HTTP status that the call would have returned
+   * @min 100
+   * @max 599
+   */
   status?: number | null;
   /** The body that the call would have returned: text as it is, any other value as JSON */
   body?: unknown;
-  /** For people: where the evidence comes from */
+  /**
+   * For people: where the evidence comes from
+   * @maxLength 4000
+   */
   note?: string | null;
 }
 
@@ -2077,7 +2363,10 @@ export interface Explanation {
     name: string | null;
     /** Set if the window, cooldown, pace, token or stopped lane applies to one partition */
     partition_key: string | null;
-    /** The earliest time at which this is over, as far as one is known */
+    /**
+     * The earliest time at which this is over, as far as one is known
+     * @format date-time
+     */
     until: string | null;
     /** For people */
     detail: string;
@@ -2109,7 +2398,10 @@ export interface FailingGroup {
    * @format date-time
    */
   first_at: string;
-  /** When `retry.for_s` ends for `job_id`; null: only its attempts count */
+  /**
+   * When `retry.for_s` ends for `job_id`; null: only its attempts count
+   * @format date-time
+   */
   gives_up_at: string | null;
   /**
    * One of the jobs, as an example
@@ -2138,9 +2430,15 @@ export interface FailureGroup {
   message: string | null;
   /** Number of jobs with this cause */
   jobs: number;
-  /** When the first of them failed; null: not known */
+  /**
+   * When the first of them failed; null: not known
+   * @format date-time
+   */
   first_at: string | null;
-  /** When the last of them failed; null: not known */
+  /**
+   * When the last of them failed; null: not known
+   * @format date-time
+   */
   last_at: string | null;
   /**
    * One of the jobs, as an example
@@ -2358,13 +2656,25 @@ export interface History {
      * @format date-time
      */
     to: string;
-    /** Calls that ended with the outcome `success`; null: no data */
+    /**
+     * Calls that ended with the outcome `success`; null: no data
+     * @min 0
+     */
     successes: number | null;
-    /** Calls that ended with neither a success nor a throttle, even if a retry succeeded; null: no data */
+    /**
+     * Calls that ended with neither a success nor a throttle, even if a retry succeeded; null: no data
+     * @min 0
+     */
     failures: number | null;
-    /** Calls that ended with the outcome `throttled`; null: no data */
+    /**
+     * Calls that ended with the outcome `throttled`; null: no data
+     * @min 0
+     */
     throttles: number | null;
-    /** The highest number of `ready` jobs, sampled every 10 s. Large numbers are estimates; null: no data */
+    /**
+     * The highest number of `ready` jobs, sampled every 10 s. Large numbers are estimates; null: no data
+     * @min 0
+     */
     backlog: number | null;
     /** The time from sending a call to its end, to about 10 %; null: no call was measured */
     latency: {
@@ -2495,13 +2805,25 @@ export interface Job {
   payload_version: string | null;
   /** As given with the batch; null: none was */
   correlation_id: string | null;
-  /** Not before this time; null: at once */
+  /**
+   * Not before this time; null: at once
+   * @format date-time
+   */
   run_at: string | null;
-  /** Not started after this time; null: no such time */
+  /**
+   * Not started after this time; null: no such time
+   * @format date-time
+   */
   expires_at: string | null;
-  /** When it may run next; null where it runs, has ended, is held or paused */
+  /**
+   * When it may run next; null where it runs, has ended, is held or paused
+   * @format date-time
+   */
   next_eligible_at: string | null;
-  /** Set while the job runs */
+  /**
+   * Set while the job runs
+   * @format date-time
+   */
   lease_expires_at: string | null;
   /** The job's own, else the upstream's */
   max_attempts: number | null;
@@ -2509,11 +2831,20 @@ export interface Job {
   attempts_used: number;
   /** Throttled answers, which spend no attempt */
   throttles: number;
-  /** When the first call began that may have had an effect; null: no such call has ended */
+  /**
+   * When the first call began that may have had an effect; null: no such call has ended
+   * @format date-time
+   */
   first_sent_at: string | null;
-  /** When its first failed call began; null: none has failed, or the job is held or has ended */
+  /**
+   * When its first failed call began; null: none has failed, or the job is held or has ended
+   * @format date-time
+   */
   failing_since: string | null;
-  /** `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count */
+  /**
+   * `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count
+   * @format date-time
+   */
   gives_up_at: string | null;
   /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
   evidence: "response" | "receipt" | "reconciled" | null;
@@ -2539,19 +2870,37 @@ export interface Job {
    * @format date-time
    */
   created_at: string;
-  /** When it ended; null: it has not */
+  /**
+   * When it ended; null: it has not
+   * @format date-time
+   */
   ended_at: string | null;
-  /** When a person dismissed the job. It is then no longer a dead letter. null: not dismissed */
+  /**
+   * When a person dismissed the job. It is then no longer a dead letter. null: not dismissed
+   * @format date-time
+   */
   dismissed_at: string | null;
-  /** When the request and the answers of the job were erased; null: they were not */
+  /**
+   * When the request and the answers of the job were erased; null: they were not
+   * @format date-time
+   */
   erased_at: string | null;
-  /** The job that was submitted in its place (`replaces`); this one is never sent again. null: none */
+  /**
+   * The job that was submitted in its place (`replaces`); this one is never sent again. null: none
+   * @format uuid
+   */
   replaced_by: string | null;
-  /** The job with a newer value that has cancelled this one; null: none */
+  /**
+   * The job with a newer value that has cancelled this one; null: none
+   * @format uuid
+   */
   superseded_by: string | null;
   /** The job has not succeeded, and a retry is refused because a later job of its ordering key is running or may have taken effect. false for a replaced or superseded job */
   overtaken: boolean;
-  /** That later job; null: there is none, or retention has deleted it */
+  /**
+   * That later job; null: there is none, or retention has deleted it
+   * @format uuid
+   */
   overtaken_by: string | null;
   /** Its last attempt that has ended; null: none has */
   last_call: {
@@ -2571,9 +2920,15 @@ export interface Job {
   outbound_key?: string;
   /** Where it polls its operation, below `base_url`. An address that is not allowed is in the `error` of its last attempt */
   operation_path?: string;
-  /** The job before it in its ordering key; null: none */
+  /**
+   * The job before it in its ordering key; null: none
+   * @format uuid
+   */
   previous_job_id: string | null;
-  /** The job after it in its ordering key; null: none */
+  /**
+   * The job after it in its ordering key; null: none
+   * @format uuid
+   */
   next_job_id: string | null;
   /** Every call made for it, in order, unless `last_attempts` limits them */
   attempts: Attempt[];
@@ -2691,13 +3046,25 @@ export interface JobSummary {
   payload_version: string | null;
   /** As given with the batch; null: none was */
   correlation_id: string | null;
-  /** Not before this time; null: at once */
+  /**
+   * Not before this time; null: at once
+   * @format date-time
+   */
   run_at: string | null;
-  /** Not started after this time; null: no such time */
+  /**
+   * Not started after this time; null: no such time
+   * @format date-time
+   */
   expires_at: string | null;
-  /** When it may run next; null where it runs, has ended, is held or paused */
+  /**
+   * When it may run next; null where it runs, has ended, is held or paused
+   * @format date-time
+   */
   next_eligible_at: string | null;
-  /** Set while the job runs */
+  /**
+   * Set while the job runs
+   * @format date-time
+   */
   lease_expires_at: string | null;
   /** The job's own, else the upstream's */
   max_attempts: number | null;
@@ -2705,11 +3072,20 @@ export interface JobSummary {
   attempts_used: number;
   /** Throttled answers, which spend no attempt */
   throttles: number;
-  /** When the first call began that may have had an effect; null: no such call has ended */
+  /**
+   * When the first call began that may have had an effect; null: no such call has ended
+   * @format date-time
+   */
   first_sent_at: string | null;
-  /** When its first failed call began; null: none has failed, or the job is held or has ended */
+  /**
+   * When its first failed call began; null: none has failed, or the job is held or has ended
+   * @format date-time
+   */
   failing_since: string | null;
-  /** `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count */
+  /**
+   * `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count
+   * @format date-time
+   */
   gives_up_at: string | null;
   /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
   evidence: "response" | "receipt" | "reconciled" | null;
@@ -2729,19 +3105,37 @@ export interface JobSummary {
    * @format date-time
    */
   created_at: string;
-  /** When it ended; null: it has not */
+  /**
+   * When it ended; null: it has not
+   * @format date-time
+   */
   ended_at: string | null;
-  /** When a person dismissed the job. It is then no longer a dead letter. null: not dismissed */
+  /**
+   * When a person dismissed the job. It is then no longer a dead letter. null: not dismissed
+   * @format date-time
+   */
   dismissed_at: string | null;
-  /** When the request and the answers of the job were erased; null: they were not */
+  /**
+   * When the request and the answers of the job were erased; null: they were not
+   * @format date-time
+   */
   erased_at: string | null;
-  /** The job that was submitted in its place (`replaces`); this one is never sent again. null: none */
+  /**
+   * The job that was submitted in its place (`replaces`); this one is never sent again. null: none
+   * @format uuid
+   */
   replaced_by: string | null;
-  /** The job with a newer value that has cancelled this one; null: none */
+  /**
+   * The job with a newer value that has cancelled this one; null: none
+   * @format uuid
+   */
   superseded_by: string | null;
   /** The job has not succeeded, and a retry is refused because a later job of its ordering key is running or may have taken effect. false for a replaced or superseded job */
   overtaken: boolean;
-  /** That later job; null: there is none, or retention has deleted it */
+  /**
+   * That later job; null: there is none, or retention has deleted it
+   * @format uuid
+   */
   overtaken_by: string | null;
   /** Its last attempt that has ended; null: none has */
   last_call: {
@@ -3074,6 +3468,7 @@ export interface ListedAccount {
   tenant: string;
   /**
    * Replaces the upstream's; null: that of the upstream
+   * @format uri
    * @default null
    */
   base_url: string | null;
@@ -3132,7 +3527,10 @@ export interface ListedAccount {
     status: number | null;
     /** What the API or the token endpoint said; null: nothing */
     message: string | null;
-    /** The account has been in trouble at least since then, with this cause or another; null: unknown */
+    /**
+     * The account has been in trouble at least since then, with this cause or another; null: unknown
+     * @format date-time
+     */
     since: string | null;
   } | null;
 }
@@ -3148,7 +3546,10 @@ export interface ListedCall {
    * @format uuid
    */
   job_id: string;
-  /** The batch that created the job; null: the job is deleted */
+  /**
+   * The batch that created the job; null: the job is deleted
+   * @format uuid
+   */
   batch_id: string | null;
   /** A batch with the name `batch_name` has the call. Also true if either name is missing */
   in_named_batch: boolean;
@@ -3174,7 +3575,10 @@ export interface ListedCall {
   reason: string | null;
   /** How many calls were made */
   attempts: number;
-  /** Its last attempt shared one call with all jobs of this pack; null: it was an ordinary call, or is not known */
+  /**
+   * Its last attempt shared one call with all jobs of this pack; null: it was an ordinary call, or is not known
+   * @format uuid
+   */
   pack_id?: string | null;
   /** The job has not succeeded, but an attempt may have taken effect */
   outcome_unknown: boolean;
@@ -3191,7 +3595,10 @@ export interface ListedCall {
    * @format date-time
    */
   started_at: string;
-  /** When its last attempt ended, or the running one began; null: not known */
+  /**
+   * When its last attempt ended, or the running one began; null: not known
+   * @format date-time
+   */
   called_at: string | null;
 }
 
@@ -3227,7 +3634,10 @@ export interface NeedsActionCallback {
    * @format date-time
    */
   created_at: string;
-  /** When the last of its jobs ended */
+  /**
+   * When the last of its jobs ended
+   * @format date-time
+   */
   completed_at: string | null;
   /** As given with the batch; null: none was */
   correlation_id: string | null;
@@ -3428,9 +3838,15 @@ export interface Overview {
      * @min 0
      */
     waiting_jobs: number;
-    /** Age of the oldest job that could start now; null: none could */
+    /**
+     * Age of the oldest job that could start now; null: none could
+     * @min 0
+     */
     oldest_eligible_age_seconds: number | null;
-    /** Age of the oldest job that a rate limit, a pace or a cooldown keeps waiting */
+    /**
+     * Age of the oldest job that a rate limit, a pace or a cooldown keeps waiting
+     * @min 0
+     */
     oldest_throttled_age_seconds: number | null;
   }[];
   /** Upstreams that have work or a problem: first those that are not open, then the busiest, at most 20 */
@@ -3446,7 +3862,10 @@ export interface Overview {
     stopped_accounts: number;
     /** Its state and the cause; null: PostgreSQL cannot be used, or the figures are old */
     condition: Condition | null;
-    /** When a cooldown ends; null: there is none */
+    /**
+     * When a cooldown ends; null: there is none
+     * @format date-time
+     */
     until: string | null;
     /**
      * Jobs that are due
@@ -3474,11 +3893,20 @@ export interface Overview {
     condition: Condition | null;
     /** Its period in seconds */
     per: number;
-    /** Most starts per period; null: no limit on starts */
+    /**
+     * Most starts per period; null: no limit on starts
+     * @min 0
+     */
     capacity: number | null;
-    /** Starts that are left now, in its fullest window */
+    /**
+     * Starts that are left now, in its fullest window
+     * @min 0
+     */
     remaining: number | null;
-    /** When an exhausted window opens next; null: it is open, or a person has to open it */
+    /**
+     * When an exhausted window opens next; null: it is open, or a person has to open it
+     * @format date-time
+     */
     opens_at: string | null;
     /**
      * Number of its windows: one, or one for each partition key that is in use
@@ -3537,11 +3965,20 @@ export interface OverviewProblem {
     | "see_replacement"
     | "correction_unsent"
     | "none";
-  /** Since when; null: unknown */
+  /**
+   * Since when; null: unknown
+   * @format date-time
+   */
   since: string | null;
-  /** When it ends by itself; null: it does not */
+  /**
+   * When it ends by itself; null: it does not
+   * @format date-time
+   */
   until: string | null;
-  /** How many jobs it concerns; null: unknown */
+  /**
+   * How many jobs it concerns; null: unknown
+   * @min 0
+   */
   jobs: number | null;
   /** The tenant whose jobs or calls it is about; null: no single tenant */
   tenant: string | null;
@@ -3553,7 +3990,10 @@ export interface OverviewProblem {
   limit: string | null;
   /** The partition that it is about; null: all of them */
   partition_key: string | null;
-  /** An example, of `tenant` or else of your tenant; null: there is none */
+  /**
+   * An example, of `tenant` or else of your tenant; null: there is none
+   * @format uuid
+   */
   job_id: string | null;
   /** The request that fixes it; null: no single request does */
   fix: {
@@ -3749,9 +4189,17 @@ export interface QueuePatchInput {
   paused?: boolean | null;
   /** `fifo`: one unfinished job at a time per lane, in order of acceptance */
   ordering?: "none" | "fifo" | null;
-  /** Worker slots of each process that only this queue may use */
+  /**
+   * Worker slots of each process that only this queue may use
+   * @min 0
+   * @max 10000
+   */
   reserved_slots?: number | null;
-  /** Share of the other slots, compared with the weights of the queues that have work */
+  /**
+   * Share of the other slots, compared with the weights of the queues that have work
+   * @exclusiveMin 0
+   * @max 1000
+   */
   weight?: number | null;
 }
 
@@ -3762,7 +4210,11 @@ export interface RateLimit {
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
   name: string;
-  /** Starts per period; 0 pauses; null: no start limit */
+  /**
+   * Starts per period; 0 pauses; null: no start limit
+   * @min 0
+   * @max 2147483647
+   */
   limit: number | null;
   /**
    * Period in seconds. If it is omitted, a stored limit keeps its period and a new limit gets 1
@@ -3800,6 +4252,8 @@ export interface RateLimit {
   slack_ms: number;
   /**
    * Maximum number of calls in flight across all replicas
+   * @min 1
+   * @max 1000000
    * @default null
    */
   max_in_flight: number | null;
@@ -3836,6 +4290,8 @@ export interface RateLimit {
   } | null;
   /**
    * JSON pointers into the response. The sum of these members is what the call has cost, and corrects the window
+   * @maxItems 16
+   * @minItems 1
    * @default null
    */
   settle_from: string[] | null;
@@ -3881,7 +4337,11 @@ export interface RateLimit {
 
 /** How many starts per period, over which upstreams and queues */
 export interface RateLimitDefinitionInput {
-  /** Starts per period; 0 pauses; null: no start limit */
+  /**
+   * Starts per period; 0 pauses; null: no start limit
+   * @min 0
+   * @max 2147483647
+   */
   limit: number | null;
   /**
    * Period in seconds. If it is omitted, a stored limit keeps its period and a new limit gets 1
@@ -3919,6 +4379,8 @@ export interface RateLimitDefinitionInput {
   slack_ms?: number;
   /**
    * Maximum number of calls in flight across all replicas
+   * @min 1
+   * @max 1000000
    * @default null
    */
   max_in_flight?: number | null;
@@ -3955,6 +4417,8 @@ export interface RateLimitDefinitionInput {
   } | null;
   /**
    * JSON pointers into the response. The sum of these members is what the call has cost, and corrects the window
+   * @maxItems 16
+   * @minItems 1
    * @default null
    */
   settle_from?: string[] | null;
@@ -3991,9 +4455,17 @@ export interface RateLimitDefinitionInput {
 
 /** The members to change. null restores a default, but a `limit` of null sets no limit on starts */
 export interface RateLimitPatchInput {
-  /** Starts per period; 0 pauses; null: no start limit */
+  /**
+   * Starts per period; 0 pauses; null: no start limit
+   * @min 0
+   * @max 2147483647
+   */
   limit?: number | null;
-  /** Period in seconds. If it is omitted, a stored limit keeps its period and a new limit gets 1 */
+  /**
+   * Period in seconds. If it is omitted, a stored limit keeps its period and a new limit gets 1
+   * @min 1
+   * @max 2678400
+   */
   per?: number | null;
   /** How starts are counted. docs/reference/limits.md compares the algorithms */
   algorithm?:
@@ -4002,28 +4474,60 @@ export interface RateLimitPatchInput {
     | "token_bucket"
     | "calendar_window"
     | null;
-  /** token_bucket: most tokens; 0: ceil(limit / per) */
+  /**
+   * token_bucket: most tokens; 0: ceil(limit / per)
+   * @min 0
+   * @max 2147483647
+   */
   burst?: number | null;
   /** calendar_window: how long a window is; takes the place of `per` */
   calendar?: "hour" | "day" | "month" | null;
   /** calendar_window: the IANA time zone of the calendar; UTC if it is left out */
   timezone?: string | null;
-  /** Safety margin for varying network delay between sending and arrival, in milliseconds. A calendar_window starts no call so near to an edge */
+  /**
+   * Safety margin for varying network delay between sending and arrival, in milliseconds. A calendar_window starts no call so near to an edge
+   * @min 0
+   * @max 10000
+   */
   slack_ms?: number | null;
-  /** Maximum number of calls in flight across all replicas */
+  /**
+   * Maximum number of calls in flight across all replicas
+   * @min 1
+   * @max 1000000
+   */
   max_in_flight?: number | null;
-  /** The share of `limit`, `burst` and `max_in_flight` that jobs leave to live calls */
+  /**
+   * The share of `limit`, `burst` and `max_in_flight` that jobs leave to live calls
+   * @min 0
+   * @exclusiveMax 1
+   */
   live_reserve?: number | null;
   /** Estimates the cost of items that name none for this limit; null: their `cost` applies */
   cost_from?: {
-    /** The length of the body is divided by this */
+    /**
+     * The length of the body is divided by this
+     * @min 0.001
+     * @max 1000000
+     */
     bytes_per_unit?: number | null;
-    /** Each base64 file in the body counts this much, instead of its length */
+    /**
+     * Each base64 file in the body counts this much, instead of its length
+     * @min 0
+     * @max 2147483647
+     */
     per_file?: number | null;
-    /** JSON pointers to numbers in the body, which are added */
+    /**
+     * JSON pointers to numbers in the body, which are added
+     * @maxItems 16
+     * @minItems 1
+     */
     add?: string[] | null;
   } | null;
-  /** JSON pointers into the response. The sum of these members is what the call has cost, and corrects the window */
+  /**
+   * JSON pointers into the response. The sum of these members is what the call has cost, and corrects the window
+   * @maxItems 16
+   * @minItems 1
+   */
   settle_from?: string[] | null;
   /** A pack costs the sum of its jobs. Default: as much as its most expensive job, unless `cost_from` is set */
   per_item?: boolean | null;
@@ -4065,13 +4569,22 @@ export interface RateWindow {
   used: number;
   /** Cost that would be admitted now */
   remaining: number | null;
-  /** Start of the current fixed window */
+  /**
+   * Start of the current fixed window
+   * @format date-time
+   */
   window_started_at: string | null;
-  /** When room next grows; null while nothing is used */
+  /**
+   * When room next grows; null while nothing is used
+   * @format date-time
+   */
   resets_at: string | null;
   /** Leased calls of the jobs it covers */
   in_flight: number;
-  /** Until when it is closed; null: it is not */
+  /**
+   * Until when it is closed; null: it is not
+   * @format date-time
+   */
   cooldown_until: string | null;
   /** Why it is closed; null: it is not */
   cooldown: {
@@ -4086,7 +4599,10 @@ export interface RateWindow {
     status: number | null;
     /** The Retry-After that was seen */
     header: string | null;
-    /** The job whose response caused the cooldown; null: none, or it belongs to another tenant */
+    /**
+     * The job whose response caused the cooldown; null: none, or it belongs to another tenant
+     * @format uuid
+     */
     job_id: string | null;
     /**
      * When it happened
@@ -4134,7 +4650,10 @@ export interface RateWindowAudit {
   per: number;
   /** Largest cost of starts in any interval of one period; their number where each costs 1 */
   max_starts: number;
-  /** Start of the fullest interval; null: nothing was started */
+  /**
+   * Start of the fullest interval; null: nothing was started
+   * @format date-time
+   */
   at: string | null;
   /** Most that the algorithm allows in any interval of one period, wherever it lies */
   bound: number | null;
@@ -4155,9 +4674,15 @@ export interface RateWindowPeriods {
   per: number;
   /** The period of a calendar window */
   calendar: "hour" | "day" | "month" | null;
-  /** The `limit` of the definition or of the account; null: none */
+  /**
+   * The `limit` of the definition or of the account; null: none
+   * @min 0
+   */
   quota: number | null;
-  /** The most that one period may have: `quota`, and for a token bucket also its burst. null: there is no limit, or one for each process */
+  /**
+   * The most that one period may have: `quota`, and for a token bucket also its burst. null: there is no limit, or one for each process
+   * @min 0
+   */
   bound: number | null;
   /** Oldest first. A change of the limit splits its period in two */
   periods: {
@@ -4242,11 +4767,20 @@ export interface Receipt {
   evidence: "response" | "receipt" | "reconciled" | null;
   /** What the receiver said with its evidence */
   note: string | null;
-  /** First call that may have had an effect */
+  /**
+   * First call that may have had an effect
+   * @format date-time
+   */
   first_sent_at: string | null;
-  /** When it ended; null: it has not */
+  /**
+   * When it ended; null: it has not
+   * @format date-time
+   */
   ended_at: string | null;
-  /** When the key is forgotten; null: the job has not ended */
+  /**
+   * When the key is forgotten; null: the job has not ended
+   * @format date-time
+   */
   expires_at: string | null;
 }
 
@@ -4425,7 +4959,10 @@ export interface Result {
   in_doubt: boolean;
   /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
   evidence: "response" | "receipt" | "reconciled" | null;
-  /** When the request and the answers of the job were erased; null: they were not */
+  /**
+   * When the request and the answers of the job were erased; null: they were not
+   * @format date-time
+   */
   erased_at: string | null;
 }
 
@@ -4635,7 +5172,10 @@ export interface Stats {
       expired: number;
     };
   };
-  /** Age of the oldest job that could run now; null: none could */
+  /**
+   * Age of the oldest job that could run now; null: none could
+   * @min 0
+   */
   oldest_eligible_age_seconds: number | null;
   /** Queues in which jobs are ready */
   queues: {
@@ -4646,9 +5186,15 @@ export interface Stats {
      * @min 0
      */
     ready: number;
-    /** Age of the oldest job that could run now */
+    /**
+     * Age of the oldest job that could run now
+     * @min 0
+     */
     oldest_eligible_age_seconds: number | null;
-    /** Age of the oldest job that a window, a pace or a cooldown keeps waiting */
+    /**
+     * Age of the oldest job that a window, a pace or a cooldown keeps waiting
+     * @min 0
+     */
     oldest_throttled_age_seconds: number | null;
   }[];
   /** The fleet */
@@ -4745,7 +5291,10 @@ export type StreamAnswer =
 export interface StreamLineInput {
   /** Identifies the call within the tenant: 1 to 255 Unicode code points, no control characters, no lone surrogates, no white space at the ends; compared code point by code point. Required unless the batch has `derive_keys` */
   idempotency_key?: string | null;
-  /** What people call the item, such as `row 17: ada@example.com`: at most 200 Unicode code points, no U+0000, no lone surrogates. It is shown with the item and its job. It is not sent, and does not count when items, batches or lines are compared */
+  /**
+   * What people call the item, such as `row 17: ada@example.com`: at most 200 Unicode code points, no U+0000, no lone surrogates. It is shown with the item and its job. It is not sent, and does not count when items, batches or lines are compared
+   * @maxLength 200
+   */
   label?: string | null;
   /** A JSON object of up to 2048 bytes, which comes back with the job, its answer and its results. It is not sent, and does not count when items are compared */
   metadata?: Partial<Record<string, unknown>> | null;
@@ -4774,9 +5323,9 @@ export interface StreamLineInput {
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
   queue?: string;
-  /** The account of the call. It selects the stored host and credentials, and limits with `by_partition` count it apart */
+  /** The account of the call. It selects the stored host and credentials, and limits with `by_partition` count it apart. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
   partition_key?: string | null;
-  /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede` */
+  /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede`. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
   ordering_key?: string | null;
   /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at` */
   supersede?: boolean | null;
@@ -4786,9 +5335,15 @@ export interface StreamLineInput {
    * @max 32767
    */
   priority?: number;
-  /** The earliest start. A time in the past means now and does not move the job ahead of others */
+  /**
+   * The earliest start. A time in the past means now and does not move the job ahead of others
+   * @format date-time
+   */
   run_at?: string | null;
-  /** Not started after this time */
+  /**
+   * Not started after this time
+   * @format date-time
+   */
   expires_at?: string | null;
   /**
    * Taken from each rate limit that covers it. Default: 1
@@ -4798,13 +5353,24 @@ export interface StreamLineInput {
   cost?: number;
   /** Cost for each rate limit, such as `{ "tokens": 1800 }`. Other limits use their own estimate (`cost_from`), or `cost` if they have none. Replaces all `costs` of `defaults` */
   costs?: Partial<Record<string, number>>;
-  /** Default: the upstream's */
+  /**
+   * Default: the upstream's
+   * @min 1
+   * @max 1000
+   */
   max_attempts?: number | null;
-  /** Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage */
+  /**
+   * Time limit for one call, in milliseconds. Default: the upstream's. A timeout under a tenth of the upstream's never counts as an outage
+   * @min 1
+   * @max 7200000
+   */
   timeout_ms?: number | null;
-  /** Sent as `Sluice-Payload-Version` */
+  /**
+   * Sent as `Sluice-Payload-Version`
+   * @pattern ^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$
+   */
   payload_version?: string | null;
-  /** The key of an earlier job that this item corrects. When the item is accepted, that job is cancelled or dismissed and is never sent again. If it runs, has succeeded or was replaced already, the item is rejected with `cannot_replace`. If the earlier call may have had its effect, the new job is `held` */
+  /** The key of an earlier job that this item corrects. When the item is accepted, that job is cancelled or dismissed and is never sent again. If it runs, has succeeded or was replaced already, the item is rejected with `cannot_replace`. If the earlier call may have had its effect, the new job is `held`. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
   replaces?: string | null;
   /**
    * The id of an earlier job with this `idempotency_key`. The item is a duplicate of that job, even if the key is forgotten or the request differs. It never makes a job: without that job, it is rejected
@@ -4992,6 +5558,7 @@ export interface Upstream {
   /**
    * Header that carries the key; null: the API does not support idempotency keys. If it is omitted, Sluice assumes that the API honours `Idempotency-Key`, and logs a warning
    * @default "Idempotency-Key"
+   * @pattern ^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$
    */
   idempotency_header: string | null;
   /** `uuid`: the idempotency header has a UUID that is derived from the key, for an API that limits the form of keys. A change holds the unfinished jobs that were sent before */
@@ -5012,6 +5579,8 @@ export interface Upstream {
   timeout_ms: number;
   /**
    * Longest time between two bytes of a response, in milliseconds; null: no limit but `timeout_ms`
+   * @min 1
+   * @max 7200000
    * @default null
    */
   idle_timeout_ms: number | null;
@@ -5076,6 +5645,8 @@ export interface Upstream {
   };
   /**
    * How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random
+   * @min 0.1
+   * @max 2678400
    * @default null
    */
   cooldown_s: number | null;
@@ -5360,7 +5931,10 @@ export interface Upstream {
      * @default 86400
      */
     max_s: number;
-    /** In an outage, Sluice tests the API with a GET of this path, and so risks no job. Default: a job is the test */
+    /**
+     * In an outage, Sluice tests the API with a GET of this path, and so risks no job. Default: a job is the test
+     * @pattern ^/
+     */
     probe_path?: string | null;
   } | null;
   /**
@@ -5699,6 +6273,7 @@ export interface UpstreamDefinitionInput {
   /**
    * Header that carries the key; null: the API does not support idempotency keys. If it is omitted, Sluice assumes that the API honours `Idempotency-Key`, and logs a warning
    * @default "Idempotency-Key"
+   * @pattern ^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$
    */
   idempotency_header?: string | null;
   /** `uuid`: the idempotency header has a UUID that is derived from the key, for an API that limits the form of keys. A change holds the unfinished jobs that were sent before */
@@ -5719,6 +6294,8 @@ export interface UpstreamDefinitionInput {
   timeout_ms?: number;
   /**
    * Longest time between two bytes of a response, in milliseconds; null: no limit but `timeout_ms`
+   * @min 1
+   * @max 7200000
    * @default null
    */
   idle_timeout_ms?: number | null;
@@ -5783,6 +6360,8 @@ export interface UpstreamDefinitionInput {
   };
   /**
    * How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random
+   * @min 0.1
+   * @max 2678400
    * @default null
    */
   cooldown_s?: number | null;
@@ -6067,7 +6646,10 @@ export interface UpstreamDefinitionInput {
      * @default 86400
      */
     max_s?: number;
-    /** In an outage, Sluice tests the API with a GET of this path, and so risks no job. Default: a job is the test */
+    /**
+     * In an outage, Sluice tests the API with a GET of this path, and so risks no job. Default: a job is the test
+     * @pattern ^/
+     */
     probe_path?: string | null;
   } | null;
   /**
@@ -6373,42 +6955,92 @@ export interface UpstreamPatchInput {
   base_url?: string | null;
   /** Sent with every call. Stored and shown as written, so write credentials as `${NAME}`. Sluice reads that environment variable at the time of the call */
   headers?: Partial<Record<string, string | null>> | null;
-  /** Header that carries the key; null: the API does not support idempotency keys. If it is omitted, Sluice assumes that the API honours `Idempotency-Key`, and logs a warning */
+  /**
+   * Header that carries the key; null: the API does not support idempotency keys. If it is omitted, Sluice assumes that the API honours `Idempotency-Key`, and logs a warning
+   * @pattern ^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$
+   */
   idempotency_header?: string | null;
   /** `uuid`: the idempotency header has a UUID that is derived from the key, for an API that limits the form of keys. A change holds the unfinished jobs that were sent before */
   key_format?: "uuid" | null;
-  /** How long the API remembers a key, in seconds */
+  /**
+   * How long the API remembers a key, in seconds
+   * @min 1
+   * @max 315360000
+   */
   key_ttl_s?: number | null;
-  /** Time limit for the whole call, including the body, in milliseconds */
+  /**
+   * Time limit for the whole call, including the body, in milliseconds
+   * @min 1
+   * @max 7200000
+   */
   timeout_ms?: number | null;
-  /** Longest time between two bytes of a response, in milliseconds; null: no limit but `timeout_ms` */
+  /**
+   * Longest time between two bytes of a response, in milliseconds; null: no limit but `timeout_ms`
+   * @min 1
+   * @max 7200000
+   */
   idle_timeout_ms?: number | null;
   /** For live calls, `timeout_ms` limits the wait for the headers, and each silence unless `idle_timeout_ms` is set. A response may last for two hours */
   live_streams?: boolean | null;
-  /** Time limit for connecting, including TLS, in milliseconds */
+  /**
+   * Time limit for connecting, including TLS, in milliseconds
+   * @min 1
+   * @max 900000
+   */
   connect_timeout_ms?: number | null;
   /** How often, and after which waits, a call is made again */
   retry?: {
-    /** Attempts a job may spend; throttles are counted separately */
+    /**
+     * Attempts a job may spend; throttles are counted separately
+     * @min 1
+     * @max 1000
+     */
     max_attempts?: number | null;
-    /** First backoff, in milliseconds, before jitter */
+    /**
+     * First backoff, in milliseconds, before jitter
+     * @min 1
+     * @max 86400000
+     */
     base_ms?: number | null;
-    /** Longest backoff, in milliseconds */
+    /**
+     * Longest backoff, in milliseconds
+     * @min 1
+     * @max 86400000
+     */
     cap_ms?: number | null;
-    /** Throttled answers a job may get */
+    /**
+     * Throttled answers a job may get
+     * @min 0
+     * @max 1000000
+     */
     max_throttles?: number | null;
-    /** Upper limit for Retry-After, in seconds; longer waits are shortened to it */
+    /**
+     * Upper limit for Retry-After, in seconds; longer waits are shortened to it
+     * @min 1
+     * @max 2678400
+     */
     retry_after_cap_s?: number | null;
-    /** A job whose attempts are spent keeps trying until this many seconds after its first failed call. Default: 0. It does not apply to an item with its own `max_attempts` */
+    /**
+     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. Default: 0. It does not apply to an item with its own `max_attempts`
+     * @min 0
+     * @max 2592000
+     */
     for_s?: number | null;
   } | null;
-  /** How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random */
+  /**
+   * How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random
+   * @min 0.1
+   * @max 2678400
+   */
   cooldown_s?: number | null;
   /** Replaces the default (2xx) */
   success_statuses?: number[] | null;
   /** Replaces the default (408, 425, 5xx); 429 is always a throttle */
   retry_statuses?: number[] | null;
-  /** Rules that override the usual meaning of a status. The first rule that matches decides */
+  /**
+   * Rules that override the usual meaning of a status. The first rule that matches decides
+   * @maxItems 50
+   */
   rules?:
     | {
         /** The method of the request, or a list of methods. A lookup, a poll and `probe_path` use GET */
@@ -6529,7 +7161,10 @@ export interface UpstreamPatchInput {
         probe_s?: number;
       }[]
     | null;
-  /** Bulk endpoints. Sluice joins waiting jobs for one of them into one call, and gives each job its own result */
+  /**
+   * Bulk endpoints. Sluice joins waiting jobs for one of them into one call, and gives each job its own result
+   * @maxItems 50
+   */
   packs?:
     | {
         /** The method of the bulk endpoint */
@@ -6657,16 +7292,34 @@ export interface UpstreamPatchInput {
   on_unknown?: "resend" | "hold" | null;
   /** Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection */
   outage?: {
-    /** Jobs whose calls fail, with no success in between. The jobs of one ordering key count as one */
+    /**
+     * Jobs whose calls fail, with no success in between. The jobs of one ordering key count as one
+     * @min 1
+     * @max 1000
+     */
     failures?: number | null;
-    /** The time in which they fail, in seconds */
+    /**
+     * The time in which they fail, in seconds
+     * @min 1
+     * @max 3600
+     */
     within_s?: number | null;
-    /** After an outage has lasted this many seconds without a success, failed calls spend attempts again */
+    /**
+     * After an outage has lasted this many seconds without a success, failed calls spend attempts again
+     * @min 1
+     * @max 2678400
+     */
     max_s?: number | null;
-    /** In an outage, Sluice tests the API with a GET of this path, and so risks no job. Default: a job is the test */
+    /**
+     * In an outage, Sluice tests the API with a GET of this path, and so risks no job. Default: a job is the test
+     * @pattern ^/
+     */
     probe_path?: string | null;
   } | null;
-  /** If a create may have taken effect, Sluice searches for its record instead of holding the job, and at a retry. The first entry that matches applies */
+  /**
+   * If a create may have taken effect, Sluice searches for its record instead of holding the job, and at a retry. The first entry that matches applies
+   * @maxItems 50
+   */
   lookups?:
     | {
         /** The method of the calls that create a record */
@@ -6746,9 +7399,15 @@ export interface UpstreamPatchInput {
     | null;
   /** The older form of `lookups`, which judges every call that no lookup matches. If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job */
   reconcile?: {
-    /** Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that */
+    /**
+     * Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that
+     * @pattern ^/
+     */
     path?: string | null;
-    /** Statuses, or conditions as in a rule, that mean the call took effect, so the job succeeds. A bare status does not match an empty JSON list */
+    /**
+     * Statuses, or conditions as in a rule, that mean the call took effect, so the job succeeds. A bare status does not match an empty JSON list
+     * @minItems 1
+     */
     applied_when?:
       | (
           | number
@@ -6780,7 +7439,10 @@ export interface UpstreamPatchInput {
             }
         )[]
       | null;
-    /** Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. The conditions of both lists are tried before their bare statuses */
+    /**
+     * Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. The conditions of both lists are tried before their bare statuses
+     * @minItems 1
+     */
     absent_when?:
       | (
           | number
@@ -6829,18 +7491,37 @@ export interface UpstreamPatchInput {
   answers?: {
     /** `full`: the whole response, and a success whose body breaks off has an unknown outcome. `excerpt`: the first 64 KiB. `none`: only the status */
     keep?: "full" | "excerpt" | "none" | null;
-    /** A longer response is cut to this many bytes, and the answer has `"complete": false` */
+    /**
+     * A longer response is cut to this many bytes, and the answer has `"complete": false`
+     * @min 1
+     * @max 16777216
+     */
     max_bytes?: number | null;
-    /** Response headers to keep, in addition to those that every answer keeps */
+    /**
+     * Response headers to keep, in addition to those that every answer keeps
+     * @maxItems 32
+     */
     headers?: string[] | null;
   } | null;
   /** A private certificate authority, or a client certificate */
   tls?: {
-    /** The certificate authorities to trust instead of the public ones: PEM text or `${NAME}` */
+    /**
+     * The certificate authorities to trust instead of the public ones: PEM text or `${NAME}`
+     * @minLength 1
+     * @maxLength 524288
+     */
     ca?: string | null;
-    /** The client certificate: PEM text or `${NAME}` */
+    /**
+     * The client certificate: PEM text or `${NAME}`
+     * @minLength 1
+     * @maxLength 524288
+     */
     cert?: string | null;
-    /** The private key of the client certificate. It must be a secret: `${NAME}` */
+    /**
+     * The private key of the client certificate. It must be a secret: `${NAME}`
+     * @minLength 1
+     * @maxLength 524288
+     */
     key?: string | null;
   } | null;
   /** false: connect directly, also if `HTTPS_PROXY` or `HTTP_PROXY` is set */
@@ -6849,7 +7530,10 @@ export interface UpstreamPatchInput {
   gateway?: boolean | null;
   /** In the JSON response of a live call, each string that is a URL under `base_url` leads to the gateway */
   rewrite_urls?: boolean | null;
-  /** Live calls with a matching path count under the limits and cooldowns of another upstream. They keep the address, headers and credentials of this one. The first match wins */
+  /**
+   * Live calls with a matching path count under the limits and cooldowns of another upstream. They keep the address, headers and credentials of this one. The first match wins
+   * @maxItems 500
+   */
   routes?:
     | {
         /**
@@ -6869,7 +7553,10 @@ export interface UpstreamPatchInput {
   accounts?: "optional" | "required" | null;
   /** The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin */
   account_secrets?: string[] | null;
-  /** Lets keys with the scope `accounts` manage accounts, if `accounts` is `required`. Their `base_url` and `token_url` must have one of these origins, where `*` stands for one label. May be empty */
+  /**
+   * Lets keys with the scope `accounts` manage accounts, if `accounts` is `required`. Their `base_url` and `token_url` must have one of these origins, where `*` stands for one label. May be empty
+   * @maxItems 100
+   */
   account_origins?: string[] | null;
   /** Use `rules` instead. Each listed status is read as a `stop` rule after the other rules, and a 401 that is not listed as a `fail` rule */
   fuse?: {
@@ -6886,39 +7573,73 @@ export interface UpstreamPatchInput {
         | {
             /** A header with a fixed value */
             type?: "header" | null;
-            /** The name of the header */
+            /**
+             * The name of the header
+             * @minLength 1
+             * @maxLength 256
+             */
             name?: string | null;
-            /** Its whole value, such as `Bearer …` */
+            /**
+             * Its whole value, such as `Bearer …`
+             * @minLength 1
+             * @maxLength 8192
+             */
             value?: string | null;
           }
         | {
             /** A fixed token in the Authorization header (RFC 6750) */
             type?: "bearer" | null;
-            /** The token, without `Bearer` */
+            /**
+             * The token, without `Bearer`
+             * @minLength 1
+             * @maxLength 8192
+             */
             token?: string | null;
           }
         | {
             /** A parameter of the URL with a fixed value */
             type?: "query" | null;
-            /** The name of the parameter */
+            /**
+             * The name of the parameter
+             * @minLength 1
+             * @maxLength 256
+             */
             name?: string | null;
-            /** Its value, not percent-encoded */
+            /**
+             * Its value, not percent-encoded
+             * @minLength 1
+             * @maxLength 8192
+             */
             value?: string | null;
           }
         | {
             /** HTTP Basic authentication (RFC 7617) */
             type?: "basic" | null;
-            /** The user name, without a colon */
+            /**
+             * The user name, without a colon
+             * @maxLength 8192
+             */
             username?: string | null;
-            /** The password; empty if the API takes its key as the user name */
+            /**
+             * The password; empty if the API takes its key as the user name
+             * @maxLength 8192
+             */
             password?: string | null;
           }
         | {
             /** Sluice fetches access tokens with the secret of a client */
             type?: "oauth2_client_credentials" | null;
-            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            /**
+             * The token endpoint. The same addresses are allowed as for `base_url`
+             * @minLength 1
+             * @maxLength 8192
+             */
             token_url?: string | null;
-            /** The id of the OAuth client */
+            /**
+             * The id of the OAuth client
+             * @minLength 1
+             * @maxLength 8192
+             */
             client_id?: string | null;
             /** Where the token request has the id and the secret: in its Authorization header, or in its body */
             client_auth?: "basic" | "body" | null;
@@ -6926,21 +7647,43 @@ export interface UpstreamPatchInput {
             token_request?: "form" | "json" | null;
             /** More parameters of the token request, such as `audience` */
             params?: Partial<Record<string, string | null>> | null;
-            /** The header that carries the access token */
+            /**
+             * The header that carries the access token
+             * @minLength 1
+             * @maxLength 256
+             */
             header?: string | null;
-            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            /**
+             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+             * @maxLength 8192
+             */
             prefix?: string | null;
-            /** The scopes to ask for, separated by spaces */
+            /**
+             * The scopes to ask for, separated by spaces
+             * @maxLength 8192
+             */
             scope?: string | null;
-            /** The secret of the OAuth client */
+            /**
+             * The secret of the OAuth client
+             * @minLength 1
+             * @maxLength 8192
+             */
             client_secret?: string | null;
           }
         | {
             /** Sluice fetches access tokens with a refresh token */
             type?: "oauth2_refresh_token" | null;
-            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            /**
+             * The token endpoint. The same addresses are allowed as for `base_url`
+             * @minLength 1
+             * @maxLength 8192
+             */
             token_url?: string | null;
-            /** The id of the OAuth client */
+            /**
+             * The id of the OAuth client
+             * @minLength 1
+             * @maxLength 8192
+             */
             client_id?: string | null;
             /** Where the token request has the id and the secret: in its Authorization header, or in its body */
             client_auth?: "basic" | "body" | null;
@@ -6948,23 +7691,48 @@ export interface UpstreamPatchInput {
             token_request?: "form" | "json" | null;
             /** More parameters of the token request, such as `audience` */
             params?: Partial<Record<string, string | null>> | null;
-            /** The header that carries the access token */
+            /**
+             * The header that carries the access token
+             * @minLength 1
+             * @maxLength 256
+             */
             header?: string | null;
-            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            /**
+             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+             * @maxLength 8192
+             */
             prefix?: string | null;
-            /** The scopes to ask for, separated by spaces */
+            /**
+             * The scopes to ask for, separated by spaces
+             * @maxLength 8192
+             */
             scope?: string | null;
-            /** The secret of the OAuth client; a public client has none */
+            /**
+             * The secret of the OAuth client; a public client has none
+             * @maxLength 8192
+             */
             client_secret?: string | null;
-            /** The refresh token. If the provider rotates it, Sluice stores the new one */
+            /**
+             * The refresh token. If the provider rotates it, Sluice stores the new one
+             * @minLength 1
+             * @maxLength 8192
+             */
             refresh_token?: string | null;
           }
         | {
             /** Sluice fetches access tokens with a signed assertion (RFC 7523) */
             type?: "oauth2_jwt_bearer" | null;
-            /** The token endpoint. The same addresses are allowed as for `base_url` */
+            /**
+             * The token endpoint. The same addresses are allowed as for `base_url`
+             * @minLength 1
+             * @maxLength 8192
+             */
             token_url?: string | null;
-            /** The id of the OAuth client, if the provider wants it beside the assertion */
+            /**
+             * The id of the OAuth client, if the provider wants it beside the assertion
+             * @minLength 1
+             * @maxLength 8192
+             */
             client_id?: string | null;
             /** Where the token request has the id and the secret: in its Authorization header, or in its body */
             client_auth?: "basic" | "body" | null;
@@ -6972,43 +7740,100 @@ export interface UpstreamPatchInput {
             token_request?: "form" | "json" | null;
             /** More parameters of the token request, such as `audience` */
             params?: Partial<Record<string, string | null>> | null;
-            /** The header that carries the access token */
+            /**
+             * The header that carries the access token
+             * @minLength 1
+             * @maxLength 256
+             */
             header?: string | null;
-            /** The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none */
+            /**
+             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+             * @maxLength 8192
+             */
             prefix?: string | null;
-            /** The scopes to ask for, separated by spaces */
+            /**
+             * The scopes to ask for, separated by spaces
+             * @maxLength 8192
+             */
             scope?: string | null;
-            /** The claim `iss`: the address of a service account, or the id of a client */
+            /**
+             * The claim `iss`: the address of a service account, or the id of a client
+             * @minLength 1
+             * @maxLength 8192
+             */
             issuer?: string | null;
-            /** The RSA key that signs the assertion with RS256, as PEM without a passphrase */
+            /**
+             * The RSA key that signs the assertion with RS256, as PEM without a passphrase
+             * @minLength 1
+             * @maxLength 8192
+             */
             private_key?: string | null;
-            /** The claim `sub`: the user to act for */
+            /**
+             * The claim `sub`: the user to act for
+             * @minLength 1
+             * @maxLength 8192
+             */
             subject?: string | null;
-            /** The claim `aud`. Default: `token_url` */
+            /**
+             * The claim `aud`. Default: `token_url`
+             * @minLength 1
+             * @maxLength 8192
+             */
             audience?: string | null;
-            /** The secret of that client */
+            /**
+             * The secret of that client
+             * @minLength 1
+             * @maxLength 8192
+             */
             client_secret?: string | null;
           }
         | {
             /** Sluice signs each call with AWS Signature Version 4 */
             type?: "aws_sigv4" | null;
-            /** The id of the access key */
+            /**
+             * The id of the access key
+             * @minLength 1
+             * @maxLength 8192
+             */
             access_key_id?: string | null;
-            /** The secret of the access key */
+            /**
+             * The secret of the access key
+             * @minLength 1
+             * @maxLength 8192
+             */
             secret_access_key?: string | null;
-            /** The token of temporary credentials */
+            /**
+             * The token of temporary credentials
+             * @maxLength 8192
+             */
             session_token?: string | null;
-            /** The region of the endpoint, such as `us-east-1` */
+            /**
+             * The region of the endpoint, such as `us-east-1`
+             * @minLength 1
+             * @maxLength 8192
+             */
             region?: string | null;
-            /** The signing name of the service, such as `s3` or `ses` */
+            /**
+             * The signing name of the service, such as `s3` or `ses`
+             * @minLength 1
+             * @maxLength 8192
+             */
             service?: string | null;
           }
         | {
             /** Sluice signs each call as in Standard Webhooks */
             type?: "standard_webhooks" | null;
-            /** `whsec_` and 16 to 64 bytes in base64 */
+            /**
+             * `whsec_` and 16 to 64 bytes in base64
+             * @minLength 1
+             * @maxLength 8192
+             */
             secret?: string | null;
-            /** Adds a second signature, while the receiver changes to `secret` */
+            /**
+             * Adds a second signature, while the receiver changes to `secret`
+             * @minLength 1
+             * @maxLength 8192
+             */
             previous_secret?: string | null;
           }
       )
@@ -7066,7 +7891,10 @@ export interface Worker {
   }[];
   /** Its running jobs, the longest running first, at most 200. Of a pack, only the first job */
   jobs: {
-    /** The job; null: of another tenant */
+    /**
+     * The job; null: of another tenant
+     * @format uuid
+     */
     job_id: string | null;
     /** Its queue */
     queue: string;
@@ -7284,7 +8112,11 @@ export interface PatchQueueParams {
 export type PatchQueueData = Queue;
 
 export type PauseUpstreamPayload = {
-  /** Shown to others who look at it */
+  /**
+   * Shown to others who look at it
+   * @minLength 1
+   * @maxLength 500
+   */
   reason?: string | null;
 } | null;
 
@@ -7299,7 +8131,11 @@ export interface PauseUpstreamParams {
 export type PauseUpstreamData = Upstream;
 
 export type PauseQueuePayload = {
-  /** Shown to others who look at it */
+  /**
+   * Shown to others who look at it
+   * @minLength 1
+   * @maxLength 500
+   */
   reason?: string | null;
 } | null;
 
@@ -7330,7 +8166,11 @@ export interface ResumeQueueParams {
 export type ResumeQueueData = Queue;
 
 export type ResumeUpstreamPayload = {
-  /** Only this partition. null: the whole upstream */
+  /**
+   * Only this partition. null: the whole upstream
+   * @minLength 1
+   * @maxLength 255
+   */
   partition_key?: string | null;
 } | null;
 
@@ -7568,9 +8408,17 @@ export interface GetRateWindowPeriodsParams {
 export type GetRateWindowPeriodsData = RateWindowPeriods;
 
 export type PauseRateWindowPayload = {
-  /** Selects one window of a partitioned limit */
+  /**
+   * Selects one window of a partitioned limit
+   * @minLength 1
+   * @maxLength 255
+   */
   partition_key?: string | null;
-  /** Shown to others who look at it */
+  /**
+   * Shown to others who look at it
+   * @minLength 1
+   * @maxLength 500
+   */
   reason?: string | null;
 } | null;
 
@@ -7582,7 +8430,11 @@ export interface PauseRateWindowParams {
 export type PauseRateWindowData = RateWindow;
 
 export type ResumeRateWindowPayload = {
-  /** Selects one window of a partitioned limit */
+  /**
+   * Selects one window of a partitioned limit
+   * @minLength 1
+   * @maxLength 255
+   */
   partition_key?: string | null;
 } | null;
 
@@ -7594,7 +8446,11 @@ export interface ResumeRateWindowParams {
 export type ResumeRateWindowData = RateWindow;
 
 export type ResetRateWindowPayload = {
-  /** Selects one window of a partitioned limit */
+  /**
+   * Selects one window of a partitioned limit
+   * @minLength 1
+   * @maxLength 255
+   */
   partition_key?: string | null;
 } | null;
 
@@ -7619,7 +8475,11 @@ export interface CoolDownRateWindowPayload {
    * @default "closed by an operator"
    */
   reason?: string;
-  /** Selects one window of a partitioned limit. Default: all windows */
+  /**
+   * Selects one window of a partitioned limit. Default: all windows
+   * @minLength 1
+   * @maxLength 255
+   */
   partition_key?: string | null;
 }
 

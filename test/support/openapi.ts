@@ -39,7 +39,7 @@ export interface Route {
 export interface OpenApi {
   readonly document: Schema;
   readonly routes: readonly Route[];
-  /** What is wrong with a value, in words; null: it fits. A member that the document lacks is wrong. */
+  /** What is wrong with a value, in words; null: it fits. A member or a value that the document lacks is wrong. */
   check(schema: Schema, value: unknown): string | null;
   /** A schema with its reference followed. */
   resolve(schema: Schema): Schema;
@@ -48,11 +48,13 @@ export interface OpenApi {
 // Both are CommonJS modules whose default is their function.
 const addFormats = addFormatsModule as unknown as (ajv: Ajv2020) => void;
 
-/** The document allows the members of later releases. This release must describe all of its own. */
+/** The document allows the members and values of later releases. This release must describe all of its own. */
 function closed(schema: object): object {
-  return JSON.parse(JSON.stringify(schema), (_name, value) =>
-    value?.type === 'object' && value.properties ? { additionalProperties: false, ...value } : value,
-  );
+  return JSON.parse(JSON.stringify(schema), (_name, value) => {
+    // `type` still decides about null.
+    if (value?.['x-known-values']) return { ...value, enum: [...value['x-known-values'], null] };
+    return value?.type === 'object' && value.properties ? { additionalProperties: false, ...value } : value;
+  });
 }
 
 export function readOpenApi(): OpenApi {

@@ -11,7 +11,9 @@ import { absentIfNull, mapFields } from '../../system/request/absent-members.ts'
 import { version } from '../../system/version.ts';
 import { problemMediaType, problemSchema } from '../problem-details.ts';
 import { tenantHeader, tenantHeaderSchema } from '../tenant-header.ts';
+import { openResponse } from './open-response.ts';
 import { problemResponses } from './problem-responses.ts';
+import { withTypeLists } from './type-lists.ts';
 
 /** The first screen of /docs, which must also have room for the five operations. */
 const description = [
@@ -71,7 +73,7 @@ export function describeRoutes(app: FastifyInstance, extra: { paths: object; web
       const described: Converted = jsonSchemaTransformObject(document);
       const paths = { ...withPathParametersFirst(withTenantHeader(described.paths)), ...extra.paths };
       const tidied = withoutNoise(withoutUnused({ ...described, ...extra, paths }));
-      return withOpenResponses(withAbsentNulls(withOptionalBodies(withPlainSlashes(tidied))));
+      return withTypeLists(withOpenResponses(withAbsentNulls(withOptionalBodies(withPlainSlashes(tidied)))));
     },
   });
 }
@@ -181,17 +183,12 @@ function withPlainSlashes(document: Converted): Converted {
   );
 }
 
-/** Responses and callbacks gain members over time, so a client that validates them must accept unknown ones. */
 function withOpenResponses(document: Converted): Converted {
-  const open = (part: object) =>
-    JSON.parse(JSON.stringify(part), (name, value) =>
-      name === 'additionalProperties' && value === false ? undefined : value,
-    );
   const { schemas } = document.components;
   // The type provider gives this ending to the form of a schema that requests use.
-  for (const name of Object.keys(schemas)) if (!name.endsWith('Input')) schemas[name] = open(schemas[name]);
+  for (const name of Object.keys(schemas)) if (!name.endsWith('Input')) schemas[name] = openResponse(schemas[name]);
   for (const operation of Object.values<Converted>(document.paths).flatMap(Object.values)) {
-    operation.responses = open(operation.responses);
+    operation.responses = openResponse(operation.responses);
   }
   return document;
 }
@@ -212,7 +209,8 @@ function withOptionalBodies(document: Converted): Converted {
 function withAbsentNulls(document: Converted): Converted {
   const orNull = ({ description, ...schema }: Converted) => ({
     description,
-    anyOf: [schema, { type: 'null', description: 'Not given', 'x-not-given': true }],
+    anyOf: [schema, { type: 'null' }],
+    'x-not-given': true,
   });
   const { BatchInput: batch, StreamLineInput: line } = document.components.schemas;
   for (const { properties } of [line, batch.properties.defaults, batch.properties.items.items]) {

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { Validator } from '@seriousme/openapi-schema-validator';
+import { Ajv2020 } from 'ajv/dist/2020.js';
 import t from 'tap';
 import { openApiText } from '../../../src/compose/openapi/thread.ts';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
@@ -117,6 +118,46 @@ t.test('responses and callbacks may gain members, and requests may not', async (
   );
   t.notOk(forbidsMembers(document.webhooks));
   t.ok(forbidsMembers(document.components.schemas.UpstreamDefinitionInput));
+});
+
+/** Whether a validator that knows only the document accepts this value of a member, such as `Job.state`. */
+function accepts(member: string, value: unknown): boolean {
+  const $ref = `#/components/schemas/${member.replace('.', '/properties/')}`;
+  return new Ajv2020({ strict: false, validateFormats: false }).validate(
+    { components: document.components, $ref },
+    value,
+  );
+}
+
+t.test('responses may gain values, and list the known ones', async (t) => {
+  for (const member of ['FailureGroup.step', 'AdvisedRequest.when', 'Condition.state', 'Upstream.pace']) {
+    t.ok(accepts(member, 'of_a_later_release'), member);
+    t.notOk(accepts(member, 7), `${member} is still a string`);
+  }
+  const { step } = document.components.schemas.FailureGroup.properties;
+  t.match(step.description, /Known values: `retry`, .*`judge`/);
+  t.ok(readSnapshot().check(step, 'of_a_later_release'), 'this release may send only the known ones');
+});
+
+t.test('requests, and the members that the manual calls final, have a closed list of values', async (t) => {
+  const final = ['Job.state', 'BatchProgress.status', 'BatchProgress.conclusion', 'BatchItem.verdict'];
+  for (const member of ['UpstreamDefinitionInput.pace', 'StreamLineInput.method', ...final]) {
+    t.notOk(accepts(member, 'of_a_later_release'), member);
+  }
+});
+
+t.test('a nullable member has no `anyOf`, from which NSwag makes an empty class', async (t) => {
+  const unions: string[] = [];
+  JSON.parse(text, (name, value) => {
+    const [first, second] = value?.anyOf ?? [];
+    if (second?.type === 'null' && !first.anyOf) unions.push(name);
+    return value;
+  });
+  t.equal(unions.length, 0, unions.slice(0, 5).join());
+  for (const member of ['Attempt.status', 'BatchProgress.conclusion', 'BatchProgress.eta', 'StreamLineInput.method']) {
+    t.ok(accepts(member, null), member);
+    t.notOk(accepts(member, true), `${member} keeps its type`);
+  }
 });
 
 t.test("an upstream's redirects and errors fit the responses of the gateway", async (t) => {

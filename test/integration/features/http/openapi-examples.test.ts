@@ -59,7 +59,7 @@ t.test('every body has an example, and the service takes it', async (t) => {
     // Retrying and dismissing each need a job that did not succeed.
     if (path.startsWith('/v1/jobs/')) await intake.app.app.inject({ method: 'POST', url: `/v1/jobs/${jobId}/cancel` });
     for (const [type, { schema = {}, example }] of Object.entries(operation.requestBody!.content)) {
-      const named = openApi.resolve(((schema.anyOf as Schema[] | undefined)?.[0] ?? schema) as Schema);
+      const named = openApi.resolve(((schema.oneOf as Schema[] | undefined)?.[0] ?? schema) as Schema);
       const value = example ?? (named.examples as unknown[] | undefined)?.[0];
       t.ok(value, `${name}: an example`);
       const url = path

@@ -12,6 +12,7 @@ export const releases = [
   'b2e80467',
   '5c4f19cf',
   'ca756324',
+  '4a771e5e',
 ] as const;
 
 /** Whether the release has accounts, paces, and names and files of batches. */

@@ -1,6 +1,6 @@
 /**
  * Jobs that the old version has left in doubt stay so during an upgrade. This version then retries them with `look_only`, while their
- * upstreams are paused. After the way back, the old workers carry out these retries, although they do not know that option.
+ * upstreams are paused. After the way back, the old workers carry out these retries.
  */
 import type { Test } from 'tap';
 import { hangMs } from '../../support/eventually.ts';
@@ -62,7 +62,6 @@ async function leaveInDoubt(t: Test, stage: Stage, { name, header, firstState, f
       ({ jobs }) => jobs.ready! + jobs.scheduled! + jobs.running! === 0,
     );
   await settle();
-  await t.rejects(stage.client.retryJob(jobs[0]!.id, { lookOnly: true }), { status: 400 }, 'look_only is refused');
 
   return {
     async retry() {

@@ -46,7 +46,7 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
   respelled: {
     state: 'rejected',
     cause: 'the key cell is another spelling of the number in an earlier POST',
-    remedy: sentence`If these are the same rows, restore the earlier spelling in the table. If they are new, ${wording('add --spelling new', 'choose “They are new rows”')}`,
+    remedy: sentence`If these are the same rows, restore the earlier spelling in just these rows, because each row must keep the spelling that it was sent with. If they are new, ${wording('add --spelling new', 'choose “They are new rows”')}`,
   },
   shown: {
     state: 'rejected',

@@ -3,9 +3,11 @@ import { sha256 } from '@noble/hashes/sha2';
 import { bytesToHex } from '@noble/hashes/utils';
 
 const encoder = new TextEncoder();
+/** Several times as fast. undefined: this runs in a browser, whose own SHA-256 is not synchronous. */
+const nodeCrypto = globalThis.process?.getBuiltinModule?.('node:crypto');
 
 export function digestOf(text: string): string {
-  return bytesToHex(sha256(encoder.encode(text)));
+  return nodeCrypto?.hash('sha256', text) ?? bytesToHex(sha256(encoder.encode(text)));
 }
 
 /** The digest of a stream. */

@@ -1,6 +1,6 @@
 /** The advice for jobs that Sluice still tries. It has no retry, and names the way out of an error that stays. Pure. */
 import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
-import { lastingFailure } from '../../engine/model/jobs/connection-failure.ts';
+import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { describeHoldRule } from './doubles.ts';
 import { receipt } from './requests.ts';
 import { say, type Words } from './say.ts';
@@ -42,7 +42,7 @@ export function adviseOnFailing(job: FailingFacts, proof: Proof | undefined): Wo
   if (!job.was_sent)
     return say(
       goesOn,
-      lastingFailure(job.message ?? '')?.advice ??
+      adviceOnUnsent(job.message ?? '') ??
         `The calls do not reach the API, so check its status and the base_url of ${upstream}.`,
     );
   if (proof?.is === 'no_effect' && job.in_doubt === 0)

@@ -3,7 +3,7 @@
 import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
 import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
-import { lastingFailure } from '../../engine/model/jobs/connection-failure.ts';
+import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { describeHoldRule } from './doubles.ts';
 import type { Closed, JobFacts } from './job-facts.ts';
 import type { Send, Step } from './next-step.ts';
@@ -252,7 +252,7 @@ function warnOfDoubles(job: JobFacts): Words | null {
 
 function preparationFor({ isDefined, isUnreached, reason, message }: JobFacts): string | undefined {
   if (!isDefined) return 'Define the deleted upstream or queue again before any retry.';
-  const toReach = lastingFailure(message ?? '')?.advice ?? 'No call has arrived, so base_url may be wrong.';
+  const toReach = adviceOnUnsent(message ?? '') ?? 'No call has arrived, so base_url may be wrong.';
   return preparations[reason ?? ''] ?? (isUnreached ? toReach : undefined);
 }
 

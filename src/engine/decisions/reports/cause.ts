@@ -1,6 +1,6 @@
 /** The sentence for each obstacle. Conditions, problems, callbacks and `run` use the same ones. */
 import { maxSlots } from '../../../system/max-slots.ts';
-import { lastingFailure, unreadableResponse } from '../../model/jobs/connection-failure.ts';
+import { adviceOnUnsent, lastingFailure, unreadableResponse } from '../../model/jobs/connection-failure.ts';
 import { describePace } from '../../model/windows/pace-in-force.ts';
 import type { Obstacle, ObstacleOf, Reach } from './obstacle.ts';
 
@@ -92,9 +92,9 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
   }
 }
 
-/** A lasting failure has its own remedy. */
+/** An error with its own remedy needs no hint. */
 function addressHint({ is_unreached }: Reach, error: string | null): string {
-  return is_unreached && lastingFailure(error ?? '') === undefined ? ' Its base_url may be wrong.' : '';
+  return is_unreached && adviceOnUnsent(error ?? '') === undefined ? ' Its base_url may be wrong.' : '';
 }
 
 /** Continues "has been failing". */

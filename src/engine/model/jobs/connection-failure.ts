@@ -85,6 +85,17 @@ export function lastingFailure(error: string): LastingFailure | undefined {
   return found && { cause: found[1], advice: found[2] };
 }
 
+/** The errors of a request that cannot be built. It may be the fault of one job, so it is no lasting failure of the upstream. */
+const unbuiltRequest =
+  /^(the body|a body|the path|the lookup would|the key .+ as a part of the path) |^header \S+ belongs to|^".*" is not a header name/;
+
+/** @param error of an attempt that was not sent. undefined: the API may be down, or its address wrong */
+export function adviceOnUnsent(error: string): string | undefined {
+  return unbuiltRequest.test(error)
+    ? 'Sluice cannot build the request. Correct what the error names: change the upstream, or replace the job.'
+    : lastingFailure(error)?.advice;
+}
+
 /** Node's default of 16 KiB is too little for the cookies and security policies of some APIs. */
 export const maxHeaderKiB = 64;
 

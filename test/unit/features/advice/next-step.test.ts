@@ -72,6 +72,7 @@ const cases: [name: string, facts: Partial<JobFacts>, jobs: number, step: string
     'retry',
     /secret in the header x-key/,
   ],
+  ['unsendable body', { isUnreached: true, message: 'the body must be an object' }, 1, 'retry', /cannot build/],
   ['held correction', { ...held('replaced_outcome_unknown'), ...unsafe }, 1, 'search', /does not send the correction/],
   ['operation', { ...held('operation_unknown'), proof: { is: 'only_polls' } }, 1, 'poll_again', /retry$/],
   ['repeated', { repeatedBy: 'N' }, 3, 'dismiss', /^Job N .*batches\/B\/dismiss/],

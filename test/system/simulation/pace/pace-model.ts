@@ -28,13 +28,19 @@ interface Running {
   readonly job: Job;
   readonly admittedMs: number;
   readonly sentMs: number;
-  verdict?: Verdict;
+  readonly arrivesMs: number;
+  verdict: Verdict | undefined;
   endedMs: number;
 }
 
-interface ModelRun extends PacedRun {
+export interface ModelRun extends PacedRun {
   /** The target's row at the start. */
   readonly stored?: Partial<Target>;
+  readonly seed?: number;
+  /** The period of the stated limit, which allows `limit * periodS` calls in it. */
+  readonly periodS?: number;
+  /** How long a call that leaves at this time needs to reach the limiter. */
+  readonly travelMs?: (atS: number) => number;
 }
 
 const beginMs = 1_790_000_000_000;
@@ -44,8 +50,8 @@ const slots = 32;
 const key = { kind: 'upstream', name: 'api', partition_key: '' } as const;
 
 export function runModel(run: ModelRun): { span: Span; failed: number; target: Target } {
-  const { limiter, seconds, quota, limit } = run;
-  const dice = new Dice(1);
+  const { limiter, seconds, quota, limit, seed = 1, periodS = 1, travelMs = () => 0 } = run;
+  const dice = new Dice(seed);
   const lane = laneOf(run);
   const evenRate = run.pace === 'even' ? lane.statedPace!.fastest : null;
   const seen: { atS: number; isRefused: boolean }[] = [];
@@ -55,20 +61,26 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
   let target: Target = { ...healthyTarget(key), ...run.stored };
   let [jobs, failed, acceptedMs] = [0, 0, 0];
 
-  const claim = (nowMs: number) => {
+  /** Returns the time before which another claim finds nothing, unless a call ends. */
+  const claim = (nowMs: number): number => {
     const { until, ramp, job_id, pace_in_flight } = target;
     const isLearned = (target.pace_until ?? 0) > nowMs && target.pace_status !== null;
     const per_second = isLearned ? target.per_second : evenRate;
     const isPaced = per_second !== null;
-    while (until <= nowMs && running.length < Math.min(slots, (isPaced && pace_in_flight) || slots)) {
-      const ramped = running.filter(({ admittedMs }) => admittedMs >= until);
-      const slow = ramped.filter(({ admittedMs }) => target.reason !== 'outage' && admittedMs <= nowMs - 500);
-      if (ramp !== null && ramped.length >= Math.max(ramp, 2 * slow.length)) return;
-      if (limit !== undefined && (starts.at(-limit) ?? 0) > nowMs - 1010) return;
+    if (until > nowMs) return until;
+    while (running.length < Math.min(slots, (isPaced && pace_in_flight) || slots)) {
+      if (ramp !== null) {
+        const ramped = running.filter(({ admittedMs }) => admittedMs >= until);
+        const slow = ramped.filter(({ admittedMs }) => target.reason !== 'outage' && admittedMs <= nowMs - 500);
+        const nextIsSlowMs = (ramped[slow.length]?.admittedMs ?? Infinity) + 500;
+        if (ramped.length >= Math.max(ramp, 2 * slow.length)) return nextIsSlowMs;
+      }
+      const hasRoomMs = limit === undefined ? 0 : (starts.at(-limit * periodS) ?? 0) + 1000 * periodS + 10;
+      if (hasRoomMs > nowMs) return hasRoomMs;
       let sentMs = nowMs + 2 + running.length / 20;
       if (isPaced && pace_in_flight === null) {
         sentMs = Math.max(nowMs + 10, (target.last_start_at ?? 0) + 1000 / per_second);
-        if (sentMs > nowMs + 25) return;
+        if (sentMs > nowMs + 25) return Math.min(sentMs - 25, target.pace_until ?? Infinity);
         target.last_start_at = sentMs;
         if (!isLearned)
           Object.assign(target, { per_second, pace_status: null, pace_until: sentMs + 1000 / per_second + 5000 });
@@ -81,8 +93,10 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
       const ledger = { calls: 0, attemptsUsed: 0, throttles: 0 };
       const job = at >= 0 ? waiting.splice(at, 1)[0]! : { id: `k${jobs++}`, dueMs: 0, ledger, firstRefusals: {} };
       starts.push(nowMs);
-      running.push({ job, admittedMs: nowMs, sentMs, endedMs: Infinity });
+      const arrivesMs = sentMs + travelMs((sentMs - beginMs) / 1000);
+      running.push({ job, admittedMs: nowMs, sentMs, arrivesMs, verdict: undefined, endedMs: Infinity });
     }
+    return isLearned ? target.pace_until! : Infinity;
   };
 
   const settle = (ended: readonly Running[], nowMs: number) => {
@@ -96,9 +110,10 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
     for (const [nth, row] of reaction.rows.entries()) {
       const { job } = ended[nth]!;
       const kind = refusalKindOf(row);
-      const refusal = refusalOf({ ...leases[nth], row } as Call);
-      if (kind !== null)
+      if (kind !== null) {
+        const refusal = refusalOf({ ...leases[nth], row } as Call);
         job.firstRefusals[kind] = { ...(job.firstRefusals[kind] ?? refusal), lastEndedMs: refusal.endedMs };
+      }
       job.ledger = {
         calls: job.ledger.calls + 1,
         attemptsUsed: job.ledger.attemptsUsed + Number(row.charge === 'attempt'),
@@ -111,21 +126,20 @@ export function runModel(run: ModelRun): { span: Span; failed: number; target: T
   };
 
   for (let nowMs = beginMs; nowMs < beginMs + seconds * 1000; nowMs += stepMs) {
-    for (const call of running) {
-      if (call.verdict !== undefined || call.sentMs > nowMs) continue;
-      const atS = (call.sentMs - beginMs) / 1000;
+    const arrived = running.filter(({ verdict, arrivesMs }) => verdict === undefined && arrivesMs <= nowMs);
+    for (const call of arrived.sort((one, other) => one.arrivesMs - other.arrivesMs)) {
+      const atS = (call.arrivesMs - beginMs) / 1000;
       call.verdict = limiter(atS, quota(atS), call.job.id);
-      call.endedMs = call.sentMs + (call.verdict.takesS ?? 0.002) * 1000;
+      call.endedMs = call.arrivesMs + (call.verdict.takesS ?? 0.002) * 1000;
       seen.push({ atS, isRefused: call.verdict.status !== 200 });
     }
     const ended = running.filter(({ endedMs }) => endedMs < nowMs);
     running = running.filter(({ endedMs }) => endedMs >= nowMs);
     if (ended.length > 0) settle(ended, nowMs);
-    claim(nowMs + 1);
+    let dueMs = claim(nowMs + 1) - 1;
     // Skips the steps in which nothing can happen.
-    const opensMs = running.length < slots ? target.until : Infinity;
-    const dueMs = Math.min(opensMs, ...running.map(({ verdict, sentMs, endedMs }) => (verdict ? endedMs : sentMs)));
-    nowMs += stepMs * Math.max(0, Math.floor((dueMs - nowMs) / stepMs) - 2);
+    for (const { verdict, arrivesMs, endedMs } of running) dueMs = Math.min(dueMs, verdict ? endedMs : arrivesMs);
+    nowMs += stepMs * Math.max(0, Math.ceil((dueMs - nowMs) / stepMs) - 1);
   }
   return { span: spanOf(seen), failed, target };
 }

@@ -16,8 +16,8 @@ export interface PacedRun {
   /** Calls per second at a time. */
   readonly quota: (atS: number) => number;
   /** The limit that the user has stated, per second. */
-  readonly limit?: number;
-  readonly pace?: 'even' | 'off';
+  readonly limit?: number | undefined;
+  readonly pace?: 'even' | 'off' | undefined;
 }
 
 /** What the limiter saw between two times. */

@@ -1,0 +1,103 @@
+/** The situations in which a change to the pace is judged. `print-map.ts` prints the result of each. */
+import { Dice } from '../dice.ts';
+import {
+  blocking,
+  concurrencyLimit,
+  fixedWindow,
+  type Limiter,
+  leakyBucket,
+  slidingLog,
+  weightedWindow,
+} from '../limiters.ts';
+import { runModel } from './pace-model.ts';
+
+const limiters = ['no burst', 'bucket', 'fixed', 'sliding', 'weighted', 'blocking', 'concurrency', 'random'] as const;
+
+export interface Cell {
+  readonly limiter: (typeof limiters)[number];
+  readonly periodS: 1 | 60;
+  /** The stated quota, as a multiple of the real one. null: none is stated. */
+  readonly stated: 1 | 1.25 | 2 | null;
+  readonly status: 429 | 503;
+  readonly pace: 'auto' | 'even';
+  readonly takesS: 0.15 | 2;
+  readonly trouble: 'none' | 'random refusals' | 'bad job';
+  readonly jitterMs: 1 | 10;
+}
+
+/** Each combination of the first four fields, with the other four drawn. Each possible pair of values occurs. */
+export function listCells(): Cell[] {
+  const dice = new Dice(1);
+  const cells: Cell[] = [];
+  for (const limiter of limiters)
+    for (const periodS of [1, 60] as const)
+      for (const stated of [1, 1.25, 2, null] as const)
+        for (const status of [429, 503] as const) {
+          const pace = stated === null ? 'auto' : dice.pick(['auto', 'even']);
+          const takesS = dice.pick([0.15, 2]);
+          const trouble = dice.pick(['none', 'random refusals', 'bad job']);
+          cells.push({ limiter, periodS, stated, status, pace, takesS, trouble, jitterMs: dice.pick([1, 10]) });
+        }
+  return cells;
+}
+
+/** Runs for the time of 1,200 calls. Returns the used share of the quota, and the refused share of the calls. */
+export function runCell(cell: Cell, seed: number): { used: number; refused: number; failed: number } {
+  const dice = new Dice(1000 + seed);
+  const quota = quotaOf(cell);
+  const limit = cell.stated === null ? undefined : cell.stated * quota;
+  // An API without a limiter takes all that the stated limit and the model's 32 slots allow.
+  const usable = cell.limiter === 'random' ? Math.min(limit ?? Infinity, 32 / cell.takesS) : quota;
+  const seconds = Math.max(20, 1200 / usable);
+  const { span, failed } = runModel({
+    limiter: buildApi(cell, dice),
+    quota: () => quota,
+    travelMs: () => dice.next() * cell.jitterMs,
+    pace: cell.pace === 'even' ? 'even' : undefined,
+    periodS: cell.periodS,
+    limit,
+    seconds,
+    seed,
+  });
+  const { perSecond, refusedShare } = span(0, seconds);
+  return { used: perSecond / usable, refused: refusedShare, failed };
+}
+
+/** Calls per second. The slots must not be what limits slow calls. */
+function quotaOf({ limiter, periodS, takesS }: Cell): number {
+  const perSecond = takesS === 2 ? 8 : 20;
+  return periodS === 1 || limiter === 'concurrency' ? perSecond : 2;
+}
+
+function buildApi(cell: Cell, dice: Dice): Limiter {
+  const { status, takesS, trouble } = cell;
+  const limiter = buildLimiter(cell, dice);
+  return (atS, quota, key) => {
+    if (trouble === 'bad job' && key === 'k50') return { status };
+    if (trouble === 'random refusals' && dice.next() < 0.02) return { status };
+    const verdict = limiter(atS, quota);
+    if (verdict.status === 200) return { status: 200, takesS };
+    return { status, retryAfterS: status === 429 ? verdict.retryAfterS : undefined };
+  };
+}
+
+function buildLimiter({ limiter, periodS, status, takesS }: Cell, dice: Dice): Limiter {
+  switch (limiter) {
+    case 'no burst':
+      return leakyBucket(0, status);
+    case 'bucket':
+      return leakyBucket(10, status);
+    case 'fixed':
+      return fixedWindow(periodS);
+    case 'sliding':
+      return slidingLog(periodS);
+    case 'weighted':
+      return weightedWindow(periodS);
+    case 'blocking':
+      return blocking(fixedWindow(periodS), 5);
+    case 'concurrency':
+      return concurrencyLimit(takesS, status);
+    case 'random':
+      return () => ({ status: dice.next() < 0.12 ? status : 200 });
+  }
+}

@@ -7,7 +7,7 @@
  */
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { questionOf } from '../outcome/step-result.ts';
-import type { Pace } from './pace-state.ts';
+import { isLearned, type Pace } from './pace-state.ts';
 import type { Blame, Call, Refusal, RefusalKind, Target } from './state.ts';
 
 /** How long after the start of a successful call the API surely worked. Most calls take less time. */
@@ -33,10 +33,10 @@ export function isOwnThrottle({ memory }: Target, call: Call): boolean {
  * Whether the pace leaves this refusal out. A limiter that answers 503 refuses good jobs twice while its rate is being found. So
  * a job is to blame from its third 503 on, unless a known limiter has also refused one of the last three calls.
  */
-export function isOwnRefusal(target: Target, call: Call, { status, longest_gap_s, noise, in_row }: Pace): boolean {
+export function isOwnRefusal(target: Target, call: Call, pace: Pace): boolean {
   if (call.row.throttle !== null) return isOwnThrottle(target, call);
-  const knowsLimiter = status !== null || longest_gap_s > 0 || noise > 0;
-  return call.spent >= 2 && (!knowsLimiter || in_row >= 3);
+  const knowsLimiter = isLearned(pace.state) || pace.lastDownForS > 0 || pace.noise !== null;
+  return call.spent >= 2 && (!knowsLimiter || pace.acceptedInRow >= 3);
 }
 
 /**

@@ -1,10 +1,18 @@
 /**
- * Recognises a limit on concurrent calls, and follows it.
+ * The state `limiting_concurrency`: recognises a limit on concurrent calls, and follows it.
  *
  * Such a limit refuses a call whenever the same number of calls is in flight, whether they left together or spaced, and it accepts
  * none until one of them has ended. A limit on the rate does neither. The calls in flight at a refusal are counted as they end.
  */
-import type { Pace, PaceEvent } from './pace-state.ts';
+import { beginPace } from './pace-rate.ts';
+import {
+  type Closure,
+  isLearned,
+  type LimitingConcurrency,
+  type Pace,
+  type PaceEvent,
+  withRound,
+} from './pace-state.ts';
 
 /** Calls that leave together overlap for a moment at any API. So without a pace, only those count that outlast the refusal by this. */
 const minOverlapS = 0.1;
@@ -21,57 +29,50 @@ const minPartOfCount = 0.5;
 /** The weight of a call in the measured rate, which thus follows about the last ten. */
 const weightOfCall = 0.1;
 
-/** At a refusal that follows an accepted call. */
-export function startOverlap(p: Pace): void {
-  Object.assign(p, {
-    overlap: 0,
-    freed_s: null,
-    unpaced_overlap: p.per_second === null ? null : (p.unpaced_overlap ?? 0),
-  });
+/** For an accepted call that left before the closure began. */
+export function countInFlight(pace: Pace, closure: Closure, event: PaceEvent): Closure {
+  if (event.endedS <= closure.beganS + (pace.unpacedInFlight === null ? minOverlapS : 0)) return closure;
+  return { ...closure, inFlight: closure.inFlight + 1, freedS: Math.min(closure.freedS ?? Infinity, event.endedS) };
 }
 
-/** For an accepted call that left before the refusal came. */
-export function countOverlap(p: Pace, e: PaceEvent, refusedS: number): void {
-  if (e.endedS <= refusedS + (p.unpaced_overlap === null ? minOverlapS : 0)) return;
-  p.overlap += 1;
-  p.freed_s = Math.min(p.freed_s ?? Infinity, e.endedS);
-}
-
-/** For the first accepted call that left after the refusal. It ends the count. */
-export function limitInFlight(p: Pace, e: PaceEvent): void {
-  const calls = e.sentS >= (p.freed_s ?? Infinity) - timeErrorS ? p.overlap : 0;
-  const unpaced = p.unpaced_overlap;
-  p.unpaced_overlap ??= calls;
+/** For the accepted call that ends a closure. Compares the count of that closure with the count in `unpaced`. */
+export function detectConcurrency(pace: Pace, closure: Closure, event: PaceEvent): Pace {
+  const { state, unpacedInFlight } = pace;
+  const hasWaitedForSlot = closure.freedS !== null && event.sentS >= closure.freedS - timeErrorS;
+  const calls = hasWaitedForSlot ? closure.inFlight : 0;
+  if (unpacedInFlight === null) return { ...pace, unpacedInFlight: calls };
   // Random refusals come at any count.
-  if (!unpaced || p.status === null || p.noise > 0) return;
-  if (p.max_in_flight !== null) {
-    // The limit also rises while there are too few jobs to reach it.
-    if (calls >= unpaced && calls < p.max_in_flight) setInFlight(p, e, calls);
-  } else if (calls <= unpaced && calls >= (1 - maxMissedPart) * unpaced) setInFlight(p, e, unpaced);
-}
-
-function setInFlight(p: Pace, e: PaceEvent, calls: number): void {
-  Object.assign(p, { max_in_flight: calls, ceiling: calls + 1, lowered_s: e.nowS, accepted: 0 });
-  p.per_second = calls / durationS(e);
+  if (unpacedInFlight === 0 || !isLearned(state) || pace.noise !== null) return pace;
+  const limitTo = (maxInFlight: number): Pace => {
+    const round = { ...state.round, beganS: event.nowS, accepted: 0 };
+    const limit = { maxInFlight, refusedInFlight: maxInFlight + 1, rate: maxInFlight / durationS(event) };
+    return { ...pace, state: { is: 'limiting_concurrency', status: state.status, round, ...limit } };
+  };
+  // The limit also rises while there are too few jobs to reach it, so it can be far too high.
+  if (state.is === 'limiting_concurrency')
+    return calls >= unpacedInFlight && calls < state.maxInFlight ? limitTo(calls) : pace;
+  const isSameCount = calls <= unpacedInFlight && calls >= (1 - maxMissedPart) * unpacedInFlight;
+  return isSameCount ? limitTo(unpacedInFlight) : pace;
 }
 
 /** After an accepted call. */
-export function raiseInFlight(p: Pace, e: PaceEvent): void {
-  const limit = p.max_in_flight!;
-  p.per_second = 1 / ((1 - weightOfCall) / p.per_second! + (weightOfCall * durationS(e)) / limit);
-  if (p.accepted < limit * (limit + 1 === p.ceiling ? turnsPerRetry : turnsPerRaise)) return;
-  Object.assign(p, { max_in_flight: limit + 1, accepted: 0 });
+export function raiseInFlight(state: LimitingConcurrency, event: PaceEvent): LimitingConcurrency {
+  const { maxInFlight, refusedInFlight, round } = state;
+  const rate = 1 / ((1 - weightOfCall) / state.rate + (weightOfCall * durationS(event)) / maxInFlight);
+  const turns = maxInFlight + 1 === refusedInFlight ? turnsPerRetry : turnsPerRaise;
+  if (round.accepted < maxInFlight * turns) return { ...state, rate };
+  return withRound({ ...state, rate, maxInFlight: maxInFlight + 1 }, { accepted: 0 });
 }
 
-/** After a refusal, which shows one call too many. false: the limit does not explain the refusals. */
-export function lowerInFlight(p: Pace): boolean {
-  const limit = p.max_in_flight!;
+/** After a refusal, which shows one call too many. If the limit does not explain the refusals, the calls are spaced again. */
+export function lowerInFlight(pace: Pace, state: LimitingConcurrency, event: PaceEvent): Pace {
+  const maxInFlight = state.maxInFlight - 1;
+  const least = Math.max(1, minPartOfCount * (pace.unpacedInFlight ?? 0));
+  if (maxInFlight < least) return beginPace({ ...pace, unpacedInFlight: 0 }, event);
   // A number that has worked for a while is soon tried again, because the refusal may be random.
-  if (p.accepted < limit * turnsPerRaise) p.ceiling = limit;
-  Object.assign(p, { max_in_flight: limit - 1, accepted: 0 });
-  if (limit - 1 >= Math.max(1, minPartOfCount * (p.unpaced_overlap ?? 0))) return true;
-  p.unpaced_overlap = 0;
-  return false;
+  const hasWorked = state.round.accepted >= state.maxInFlight * turnsPerRaise;
+  const refusedInFlight = hasWorked ? state.refusedInFlight : state.maxInFlight;
+  return { ...pace, state: withRound({ ...state, maxInFlight, refusedInFlight }, { accepted: 0 }) };
 }
 
 function durationS({ sentS, endedS }: PaceEvent): number {

@@ -1,21 +1,24 @@
 /**
- * Under a stated rate, a refusal is first taken for jitter: a call was late, so the next one came too soon after it.
+ * In the state `at_stated_rate`, a refusal is first taken for jitter: a call was late, so the next one came too soon after it.
  *
  * Each such refusal widens the gaps by a step, down to `slowestStatedRate`, and accepted calls narrow them again.
  * sql/targets/stated-pace.sql sets the size of this margin. If refusals go on with the whole margin, there are two cases:
  * - They are frequent or expensive. Then `pace-rate.ts` searches for another rate.
- * - They are rare and cheap. Then they count as random, and the margin is given up. If that brings more, it returns.
+ * - They are rare and cheap. Then they count as noise, and the margin is given up. If that brings more, it returns.
  */
 
-import { noiseMemoryS, toleratedShare } from './pace-noise.ts';
+import { addNoise } from './pace-noise.ts';
+import { callsOfCalmRound, callsPerCheapRefusal, noteAcceptedRate } from './pace-rate.ts';
 import {
+  type AtStatedRate,
   beginRound,
-  callsPerCheapRefusal,
-  isAtStatedRate,
-  maxCallsPerLostCall,
-  noteAcceptedRate,
-} from './pace-rate.ts';
-import type { Pace, PaceEvent } from './pace-state.ts';
+  type Pace,
+  type PaceEvent,
+  type Round,
+  type Spaced,
+  withRound,
+} from './pace-state.ts';
+import { hasTooManyRefusals, toleratedShare } from './pace-tolerance.ts';
 
 /** As a logarithm. Four steps reach the widest margin. */
 const step = 0.028;
@@ -28,87 +31,81 @@ const ownDelayS = 2;
 /** So many refusals with the whole margin show their share, and outlast a spell of jitter. */
 const minRandomRefusals = 20;
 
-/**
- * After a refusal of a call of this round. Changes `p`, and returns whether the refusal needs no further reaction.
- * @param isRun refusals have exceeded the tolerated share
- */
-export function takeForJitter(p: Pace, e: PaceEvent, isRun: boolean): boolean {
-  if (!isAtStatedRate(p, e)) return false;
-  if (p.noise > 0) {
-    if (isRun) restoreMargin(p, e);
-    return true;
-  }
-  const hasMarginLeft = p.status === null || p.per_second! > e.slowestStatedRate * Math.exp(step / 2);
+/** `jitter`: the pace stays in `at_stated_rate`. `unexplained`: the refusal is treated as in `tracking`. */
+type Answer = { readonly is: 'jitter'; readonly pace: Pace } | { readonly is: 'unexplained'; readonly state: Spaced };
+
+export function answerAsJitter(pace: Pace, state: AtStatedRate, event: PaceEvent): Answer {
+  const { rate, round } = state;
+  const areTooMany = hasTooManyRefusals(pace);
+  if (pace.noise !== null) return { is: 'jitter', pace: areTooMany ? restoreMargin(pace, state, event) : pace };
+  const hasMarginLeft = state.status === null || rate > event.slowestStatedRate * Math.exp(step / 2);
   // Once the whole margin was tried, the round goes on, so that even rare refusals add up.
-  if (hasMarginLeft && p.refused === 0) return widenGaps(p, e);
-  if (isRun) return false;
-  const closureS = e.retryAfterS ?? meanClosureS(p);
-  const isCheap = closureS < cheapClosure.gaps / p.per_second! + cheapClosure.seconds;
-  if (!isCheap) return p.accepted >= callsOfCalmRound(p, closureS) && widenGaps(p, e);
-  return tolerate(p, e);
+  if (hasMarginLeft && round.refused === 0) return widenGaps(pace, state, event);
+  if (areTooMany) return { is: 'unexplained', state };
+  const closureS = event.retryAfterS ?? meanClosureS(round);
+  const isCheap = closureS < cheapClosure.gaps / rate + cheapClosure.seconds;
+  if (isCheap) return countCheapRefusal(pace, state, event);
+  if (round.accepted >= callsOfCalmRound(closureS * rate)) return widenGaps(pace, state, event);
+  return { is: 'unexplained', state };
 }
 
-/** After an accepted call of this round. */
-export function narrowGaps(p: Pace, e: PaceEvent): void {
-  narrowBy(p, e, step / roundsPerStep / callsOfCalmRound(p, meanClosureS(p)));
+/** Small steps would be expensive at an API that closes for long, so each second is a step. */
+function widenGaps(pace: Pace, state: AtStatedRate, event: PaceEvent): Answer {
+  const closureS = event.retryAfterS ?? event.sentS - pace.closure!.beganS;
+  // Before a call of this round is accepted, the calls of the last round may be the cause.
+  const steps = Math.max(state.round.accepted > 0 ? 1 : 0, Math.floor(closureS));
+  if (steps === 0) return { is: 'unexplained', state };
+  const widened = { ...moveRate(state, -steps, event), status: event.status };
+  return { is: 'jitter', pace: { ...pace, state: beginRound(widened, event) } };
+}
+
+/** Keeps the whole margin until there are enough refusals to tell whether they are rare. */
+function countCheapRefusal(pace: Pace, before: AtStatedRate, event: PaceEvent): Answer {
+  const state = withRound(moveRate(before, -1, event), { refused: before.round.refused + 1 });
+  const { accepted, refused } = state.round;
+  if (refused < minRandomRefusals) return { is: 'jitter', pace: { ...pace, state } };
+  // The test for noise needs a rate that the API has accepted between the refusals.
+  if (refused > toleratedShare * accepted) return { is: 'unexplained', state: noteAcceptedRate(state, event) };
+  // Once a search has found that a lower rate helps, the refusals are no noise.
+  if (state.ceiling !== null) return { is: 'jitter', pace: { ...pace, state } };
+  const withoutMargin = beginRound({ ...state, rate: event.statedRate }, event);
+  return { is: 'jitter', pace: { ...addNoise(pace, refused / accepted, event), excess: 0, state: withoutMargin } };
+}
+
+/** The refusals were no noise after all. This counts as the first round of a search. */
+function restoreMargin(pace: Pace, state: AtStatedRate, event: PaceEvent): Pace {
+  const ceiling = { rate: state.rate, roundCalls: callsPerCheapRefusal };
+  const widened = { ...state, ceiling, rate: event.slowestStatedRate, status: event.status };
+  return { ...pace, noise: null, state: beginRound(widened, event) };
+}
+
+/** After an accepted call. */
+export function narrowGaps(state: AtStatedRate, event: PaceEvent): AtStatedRate {
+  const callsPerStep = roundsPerStep * callsOfCalmRound(meanClosureS(state.round) * state.rate);
+  return moveRate(state, 1 / callsPerStep, event);
 }
 
 /** For a refusal that is the job's own. Up to two of its earlier refusals have looked like jitter. */
-export function takeBackMargin(p: Pace, e: PaceEvent): void {
-  if (isAtStatedRate(p, e)) narrowBy(p, e, 2 * step);
+export function takeBackMargin(state: AtStatedRate, event: PaceEvent): AtStatedRate {
+  return moveRate(state, 2, event);
 }
 
-/** Whether refusals have left no mark on a pace that they would have widened. Under `"even"`, reports then stop naming them. */
-export function needsNoMargin(p: Pace, last: PaceEvent): boolean {
-  const hasLearned = p.noise > 0 || p.round_calls > 0 || p.refused > 0 || p.bare_throttles > 0;
-  const isFastest = p.per_second === last.statedRate && last.statedRate > last.slowestStatedRate;
-  return last.kind === 'accepted' && isFastest && !hasLearned;
+/** Under `"even"`, reports stop naming refusals once these have left no mark on a pace that they would have widened. */
+export function forgetStatusWithoutMargin(pace: Pace, last: PaceEvent): Pace {
+  const { state } = pace;
+  if (state.is !== 'at_stated_rate' || last.kind !== 'accepted') return pace;
+  const hasMark = pace.noise !== null || state.ceiling !== null || state.round.refused > 0 || pace.bareThrottles > 0;
+  const isFastest = state.rate === last.statedRate && last.statedRate > last.slowestStatedRate;
+  return isFastest && !hasMark ? { ...pace, state: { ...state, status: null } } : pace;
 }
 
-/** Returns whether it has widened them. Small steps would be expensive at an API that closes for long, so each second is a step. */
-function widenGaps(p: Pace, e: PaceEvent): boolean {
-  const closureS = e.retryAfterS ?? e.sentS - p.refused_s!;
-  // Before a call of this round is accepted, the calls of the last round may be the cause.
-  const steps = Math.max(p.accepted > 0 ? 1 : 0, Math.floor(closureS));
-  if (steps === 0) return false;
-  p.status = e.status;
-  beginRound(p, Math.max(e.slowestStatedRate, p.per_second! * Math.exp(-steps * step)), e.nowS);
-  return true;
-}
-
-/** For a cheap refusal with the whole margin. Returns whether these refusals are rare, or still too few to tell. */
-function tolerate(p: Pace, e: PaceEvent): boolean {
-  p.per_second = Math.max(e.slowestStatedRate, p.per_second! * Math.exp(-step));
-  p.refused += 1;
-  if (p.refused < minRandomRefusals) return true;
-  if (p.refused > toleratedShare * p.accepted) {
-    // The test for random refusals needs a rate that the API has accepted between them.
-    noteAcceptedRate(p, e);
-    return false;
-  }
-  // Once a search has found that a lower rate helps, the refusals are not random.
-  if (p.round_calls > 0) return true;
-  Object.assign(p, { noise: p.refused / p.accepted, debt: 0, until_s: e.nowS + noiseMemoryS });
-  beginRound(p, e.statedRate, e.nowS);
-  return true;
-}
-
-/** The refusals were not random after all. This counts as the first round of a search. */
-function restoreMargin(p: Pace, e: PaceEvent): void {
-  Object.assign(p, { status: e.status, noise: 0, ceiling: p.per_second, round_calls: callsPerCheapRefusal });
-  beginRound(p, e.slowestStatedRate, e.nowS);
-}
-
-function narrowBy(p: Pace, e: PaceEvent, growth: number): void {
-  p.per_second = Math.min(e.statedRate, p.per_second! * Math.exp(growth));
+/** Raises or lowers the rate within the margin. */
+function moveRate(state: AtStatedRate, steps: number, event: PaceEvent): AtStatedRate {
+  const rate = state.rate * Math.exp(steps * step);
+  return { ...state, rate: Math.min(event.statedRate, Math.max(event.slowestStatedRate, rate)) };
 }
 
 /** Of the refusal that has begun this round, and of the tolerated ones. */
-function meanClosureS(p: Pace): number {
-  return Math.max(0, p.closed_s - ownDelayS) / (p.refused + 1);
-}
-
-/** After so many accepted calls, a refusal that closes the target for this time costs little of the quota. */
-function callsOfCalmRound(p: Pace, closureS: number): number {
-  return Math.max(callsPerCheapRefusal, maxCallsPerLostCall * closureS * p.per_second!);
+function meanClosureS(round: Round): number {
+  return Math.max(0, round.closedS - ownDelayS) / (round.refused + 1);
 }

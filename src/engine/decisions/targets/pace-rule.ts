@@ -1,196 +1,159 @@
 /**
- * The control rule of the pace. `pace.ts` applies it to a target.
+ * The transitions of the pace, which docs/internals/scheduler.md draws. `pace.ts` applies them to a target.
  *
- * 1. `blame.ts` leaves out the refusals of one bad job, and `pace-refusal.ts` the 503s of an outage.
- * 2. Refusals beyond a tolerated share begin a pace.
- * 3. At a stated rate, `pace-jitter.ts` first widens the gaps a little.
- * 4. `pace-rate.ts` searches for the rate that the API accepts.
- * 5. `pace-noise.ts` tests whether slowing down helps. If it does not, the pace ends, and tolerates the refusals.
- * 6. If refusals depend on the calls in flight, `pace-concurrency.ts` limits those instead.
- *
- * test/system/simulation/pace/pace-rule.test.ts runs the rule against models of rate limiters.
+ * Each ended call is first counted. Then `slowDown` or `speedUp` chooses the next state, with one case for each state.
+ * A call that was admitted before the present round began says nothing about the present rate, so it is only counted.
  */
-
-import { backoffMs } from './backoff.ts';
-import { countOverlap, limitInFlight, lowerInFlight, raiseInFlight, startOverlap } from './pace-concurrency.ts';
-import { narrowGaps, takeBackMargin, takeForJitter } from './pace-jitter.ts';
+import { countInFlight, detectConcurrency, lowerInFlight, raiseInFlight } from './pace-concurrency.ts';
+import { answerAsJitter, narrowGaps, takeBackMargin } from './pace-jitter.ts';
+import { prolongMemory, shortenMemory } from './pace-memory.ts';
+import { beginTest, count503, hasOutrun503s, looksRandom, provesNoise } from './pace-noise.ts';
+import { endDowntime, lastSignOfLifeS } from './pace-outage.ts';
+import { beginPace, lowerRate, noteAcceptedRate, raiseRate } from './pace-rate.ts';
 import {
-  beginTest,
-  countStray,
-  failsTest,
-  hasOutrunStrays,
-  isMeasuring,
-  isTesting,
-  looksRandom,
-  noiseMemoryS,
-  toleratedShare,
-} from './pace-noise.ts';
-import { beginPace, isAtStatedRate, lowerRate, noteAcceptedRate, raiseRate } from './pace-rate.ts';
-import { endGap, mayBeOutage } from './pace-refusal.ts';
-import type { Pace, PaceEvent } from './pace-state.ts';
+  type Closure,
+  hasMetLimit,
+  isLearned,
+  nameState,
+  type Pace,
+  type PaceEvent,
+  type PaceState,
+  type Spaced,
+  withRound,
+} from './pace-state.ts';
+import {
+  capExcess,
+  endAsNoise,
+  excuseThrottle,
+  hasSlowCalls,
+  hasTooManyRefusals,
+  isTolerated,
+  reduceExcess,
+  shortestCooldownS,
+} from './pace-tolerance.ts';
 
-/** Five refusals in a row exceed this. Fewer happen by chance. */
-const maxDebt = 4;
-/** With slow calls, a pace would need minutes to find that refusals are random. So a seventh of the calls may be refused. */
-const toleratedIfCheap = 1 / 6;
-/** A round that measures the share of refusals gets past one 503 in three. A limiter refuses more, as soon as the pace is too fast. */
-const toleratedWhileMeasuring = 0.5;
-/** The share of random refusals is estimated from a few of them, so this multiple is tolerated. */
-const noiseMargin = 2.5;
-/** Refusals come back before successes. So accepted calls save up for this many, and for more once they are known to be random. */
-const maxCredit = 8;
-const maxNoiseCredit = 50;
 /** Calls that leave within this time meet a limiter in the same state. */
 const togetherS = 0.01;
-/** A call that left later than this after a throttle has waited for its cooldown, even if the next one has begun since. */
-const shortestCooldownS = backoffMs(1, 0) / 1000;
-/** A pace is kept until a rising one has had time to meet the limit again: longer after a cooldown, or if calls are rare. */
-const minMemoryS = 90;
-const minMemoryCalls = 200;
 
-/** A `refusal` comes from a limiter, or is random. The refusals of a bad job or of an outage are none. */
-type PaceVerdict = 'no_refusal' | 'refusal' | 'jitter';
+export interface PaceStep {
+  readonly pace: Pace;
+  /** A `refusal` comes from a limiter, or is random. The responses to a bad job or in an outage are `no_refusal`. */
+  readonly verdict: 'no_refusal' | 'refusal' | 'jitter';
+}
 
-/** Changes `p`. */
-export function stepPace(p: Pace, e: PaceEvent, isJobsOwn: boolean): PaceVerdict {
-  if (e.kind === 'accepted') {
-    accept(p, e);
-    return 'no_refusal';
-  }
-  if (isJobsOwn) {
-    // If the next call is refused too, the limiter is the cause.
-    p.in_row = Math.min(p.in_row, 1);
-    takeBackMargin(p, e);
-    return 'no_refusal';
-  }
-  if (p.refused_s === null) startOverlap(p);
-  p.refused_s = Math.min(p.refused_s ?? Infinity, e.sentS);
-  p.in_row = 0;
-  // The call left under a pace that has been lowered since.
-  const isOutdated = p.per_second !== null && e.admittedS <= p.lowered_s;
+/** The pace after one ended call. `isJobsOwn`: the job is to blame for its refusal (`blame.ts`). */
+export function nextPace(pace: Pace, event: PaceEvent, isJobsOwn: boolean): PaceStep {
+  if (event.kind === 'accepted') return { pace: afterAccepted(pace, event), verdict: 'no_refusal' };
+  if (isJobsOwn) return { pace: afterBadJob(pace, event), verdict: 'no_refusal' };
+  const step = slowDown(countRefusal(pace, event), event);
+  return { ...step, pace: prolongMemory(step.pace, event.nowS) };
+}
+
+function afterBadJob(pace: Pace, event: PaceEvent): Pace {
+  const state = pace.state.is === 'at_stated_rate' ? takeBackMargin(pace.state, event) : pace.state;
+  // If the next call is refused too, the limiter is the cause.
+  return { ...pace, state, acceptedInRow: Math.min(pace.acceptedInRow, 1) };
+}
+
+function countRefusal(pace: Pace, event: PaceEvent): Pace {
+  const { state, closure } = pace;
   // All throttles that have begun a pace must be excused to end it.
-  if (!isOutdated || (e.kind === 'throttled' && p.round_calls === 0)) p.debt += 1;
-  const verdict = judgeRefusal(p, e, isOutdated);
-  remember(p, e.nowS);
-  return verdict;
+  const counts = !isOfEarlierRound(state, event) || (event.kind === 'throttled' && !hasMetLimit(state));
+  const excess = counts ? pace.excess + 1 : pace.excess;
+  const counted = { ...pace, excess, acceptedInRow: 0, lastAcceptedS: lastSignOfLifeS(pace, event) };
+  if (closure !== null) return { ...counted, closure: { ...closure, beganS: Math.min(closure.beganS, event.sentS) } };
+  const unpacedInFlight = state.is === 'unpaced' ? null : (pace.unpacedInFlight ?? 0);
+  return { ...counted, unpacedInFlight, closure: { beganS: event.sentS, inFlight: 0, freedS: null } };
 }
 
-function judgeRefusal(p: Pace, e: PaceEvent, isOutdated: boolean): PaceVerdict {
-  if (mayBeOutage(p, e)) {
-    endPace(p);
-    return 'no_refusal';
-  }
-  if (isOutdated) return 'refusal';
-  if (takeForJitter(p, e, p.debt > maxDebt)) return 'jitter';
-  refuse(p, e);
-  return 'refusal';
-}
-
-function refuse(p: Pace, e: PaceEvent): void {
-  const isSpaced = p.per_second !== null && p.max_in_flight === null;
-  if (isSpaced && e.kind === 'unavailable') countStray(p);
-  const isRun = p.debt > maxDebt;
-  if (!isRun && isCheap(p, e)) return;
-  const isRandom = isSpaced && failsTest(p) && (isRun || p.noise === 0);
-  if (isRandom) takeAsRandom(p, e, 1 / p.round_calls);
-  if (isRandom || (!isRun && tolerated(p, e) > 0)) return;
-  p.debt = Math.min(p.debt, maxDebt + 1);
-  // A search that has returned to the stated rate has passed the test.
-  const isTested = p.round_calls > 0 && isAtStatedRate(p, e);
-  if (isSpaced && !isRun && !isTested && looksRandom(p)) beginTest(p, e);
-  else if (isSpaced) lowerRate(p, e);
-  else if (p.max_in_flight === null || !lowerInFlight(p)) beginPace(p, e, e.status);
-}
-
-function accept(p: Pace, e: PaceEvent): void {
-  if (p.refused_s !== null) acceptAfterRefusal(p, e, p.refused_s);
-  p.took_s = e.endedS - e.sentS;
-  // Jitter comes in spells, and its refusals are cheap too.
-  const mayJitter = isAtStatedRate(p, e);
-  const credit = p.noise > 0 && p.status === null ? maxNoiseCredit : mayJitter || isCheap(p, e) ? maxCredit : 0;
-  const repaid = Math.max(tolerated(p, e), mayJitter && p.noise === 0 ? toleratedIfCheap : 0);
-  p.debt = Math.max(Math.min(p.debt, -credit), p.debt - repaid);
-  p.in_row += 1;
-  p.accepted_s = e.nowS;
-  if (p.per_second === null || e.admittedS <= p.lowered_s) return;
-  // The refusals before the first success belong to the last round, or have only come back faster.
-  if (p.accepted === 0) Object.assign(p, { refused: 0, debt: Math.min(p.debt, 0) });
-  p.accepted += 1;
-  if (p.max_in_flight !== null) raiseInFlight(p, e);
-  else if (hasOutrunStrays(p, e)) takeAsRandom(p, e, p.refused / p.accepted);
-  else {
-    // A search can get a whole window's quota in a moment, so its rate counts only between refusals.
-    if (p.ceiling !== null) noteAcceptedRate(p, e);
-    if (isAtStatedRate(p, e)) narrowGaps(p, e);
-    else if (!isTesting(p)) raiseRate(p, e);
-    shortenMemory(p);
+function slowDown(pace: Pace, event: PaceEvent): PaceStep {
+  const { state } = pace;
+  const mayBeOutage = pace.lastAcceptedS === null;
+  if (mayBeOutage) return { pace: { ...pace, state: { is: 'unpaced' } }, verdict: 'no_refusal' };
+  if (isOfEarlierRound(state, event)) return refusal(pace);
+  switch (state.is) {
+    case 'unpaced':
+      return refusal(isTolerated(pace, event) ? pace : beginPace(capExcess(pace), event));
+    case 'at_stated_rate': {
+      const answer = answerAsJitter(pace, state, event);
+      if (answer.is === 'jitter') return { pace: answer.pace, verdict: 'jitter' };
+      return refusal(lowerOrTest(pace, answer.state, event));
+    }
+    case 'slow_start':
+    case 'tracking':
+    case 'testing_for_noise':
+      return refusal(lowerOrTest(pace, state, event));
+    case 'limiting_concurrency':
+      return refusal(isTolerated(pace, event) ? pace : lowerInFlight(capExcess(pace), state, event));
   }
 }
 
-function acceptAfterRefusal(p: Pace, e: PaceEvent, refusedS: number): void {
-  if (p.accepted_s === null && p.status === null) {
-    if (endGap(p, e, refusedS) === 'outage') p.debt = 0;
-    if (p.debt > maxDebt) beginPace(p, e, 503);
+function refusal(pace: Pace): PaceStep {
+  return { pace, verdict: 'refusal' };
+}
+
+/** A refusal lowers the rate, unless it is tolerated or may be noise. */
+function lowerOrTest(before: Pace, spaced: Spaced, event: PaceEvent): Pace {
+  const state = event.kind === 'unavailable' ? count503(spaced) : spaced;
+  const pace = { ...before, state };
+  const areTooMany = hasTooManyRefusals(pace);
+  if (!areTooMany && hasSlowCalls(pace, event)) return pace;
+  const isUnexplained = areTooMany || pace.noise === null;
+  if (isUnexplained && provesNoise(state)) return endAsNoise(pace, 1 / state.ceiling.roundCalls, event);
+  if (isTolerated(pace, event)) return pace;
+  const needsTest = !areTooMany && pace.noise === null && looksRandom(state);
+  return { ...capExcess(pace), state: needsTest ? beginTest(state, event) : lowerRate(state, event) };
+}
+
+function afterAccepted(before: Pace, event: PaceEvent): Pace {
+  const pace = countAccepted(before.closure === null ? before : followClosure(before, before.closure, event), event);
+  const { state } = pace;
+  if (state.is === 'unpaced' || isOfEarlierRound(state, event)) return pace;
+  const accepted = state.round.accepted + 1;
+  if (accepted > 1) return speedUp(pace, withRound(state, { accepted }), event);
+  // The refusals before a round's first success belong to the last round, or have only come back faster.
+  return speedUp({ ...pace, excess: Math.min(pace.excess, 0) }, withRound(state, { accepted, refused: 0 }), event);
+}
+
+function countAccepted(pace: Pace, event: PaceEvent): Pace {
+  const lastTookS = event.endedS - event.sentS;
+  return reduceExcess({ ...pace, lastTookS, lastAcceptedS: event.nowS, acceptedInRow: pace.acceptedInRow + 1 }, event);
+}
+
+function speedUp(pace: Pace, counted: Exclude<PaceState, { is: 'unpaced' }>, event: PaceEvent): Pace {
+  if (counted.is === 'limiting_concurrency') return { ...pace, state: raiseInFlight(counted, event) };
+  const { round, ceiling, rateOfFirst503s } = counted;
+  if (pace.noise === null && hasOutrun503s(counted, event))
+    return endAsNoise(pace, round.refused / round.accepted, event);
+  // A slow start can get a whole window's quota in a moment, so a rate counts only after refusals.
+  const wasRefused = ceiling !== null || rateOfFirst503s !== null;
+  const state = nameState(wasRefused ? noteAcceptedRate(counted, event) : counted, event);
+  switch (state.is) {
+    case 'at_stated_rate':
+      return shortenMemory({ ...pace, state: narrowGaps(state, event) });
+    case 'slow_start':
+    case 'tracking':
+      return shortenMemory({ ...pace, state: raiseRate(state, event) });
+    case 'testing_for_noise':
+      return shortenMemory({ ...pace, state });
   }
-  const afterS = e.sentS - refusedS;
-  if (afterS < (e.hasCooldown ? shortestCooldownS : togetherS)) {
-    countOverlap(p, e, refusedS);
-    if (afterS > 0 && afterS < togetherS && e.hasCooldown) excuseThrottle(p, e);
-    return;
+}
+
+/** An accepted call ends the closure, unless it was already on its way when the closure began. */
+function followClosure(before: Pace, closure: Closure, event: PaceEvent): Pace {
+  const seemedDown = before.lastAcceptedS === null && !isLearned(before.state);
+  const pace = seemedDown ? endDowntime(before, closure, event) : before;
+  const afterS = event.sentS - closure.beganS;
+  if (afterS < (event.hasCooldown ? shortestCooldownS : togetherS)) {
+    const counted = { ...pace, closure: countInFlight(pace, closure, event) };
+    const leftJustAfterThrottle = event.hasCooldown && afterS > 0 && afterS < togetherS;
+    return leftJustAfterThrottle ? excuseThrottle(counted, event) : counted;
   }
-  p.closed_s += afterS;
-  p.refused_s = null;
-  limitInFlight(p, e);
-  remember(p, e.nowS);
+  const { state } = pace;
+  const reopened = state.is === 'unpaced' ? state : withRound(state, { closedS: state.round.closedS + afterS });
+  return prolongMemory(detectConcurrency({ ...pace, state: reopened, closure: null }, closure, event), event.nowS);
 }
 
-/**
- * For an accepted call that left just after a throttled one. A limiter would have refused it too. Only throttles are excused in
- * this way, because each costs a cooldown, which makes the test of slowing down expensive.
- */
-function excuseThrottle(p: Pace, e: PaceEvent): void {
-  // Such a pace has met a limiter. Its own calls can be this close together.
-  const hasSlowedDown = p.round_calls > 0 || (isAtStatedRate(p, e) && p.per_second! < e.statedRate);
-  if (hasSlowedDown || p.max_in_flight !== null) return;
-  if (p.debt > -maxCredit) p.debt -= 1;
-  if (p.debt <= 0 && p.status !== null && p.accepted === 0) endPace(p);
-}
-
-/** The refusals for each accepted call that change nothing. */
-function tolerated(p: Pace, e: PaceEvent): number {
-  const withPace = p.per_second !== null && isMeasuring(p, e) ? toleratedWhileMeasuring : 0;
-  const ifCheap = isCheap(p, e) ? toleratedIfCheap : 0;
-  return Math.max(noiseMargin * p.noise, ifCheap, p.per_second === null ? toleratedShare : withPace);
-}
-
-/** Whether a refusal costs little, because the calls take far longer than its cooldown. 503s have a faster test. */
-function isCheap(p: Pace, e: PaceEvent): boolean {
-  return p.max_in_flight === null && p.status !== 503 && p.took_s > 4 * (e.retryAfterS ?? shortestCooldownS);
-}
-
-function takeAsRandom(p: Pace, e: PaceEvent, perAccepted: number): void {
-  Object.assign(p, { noise: p.noise + perAccepted, debt: -maxNoiseCredit, until_s: e.nowS + noiseMemoryS });
-  endPace(p);
-}
-
-function endPace(p: Pace): void {
-  Object.assign(p, { per_second: null, max_in_flight: null, status: null, round_calls: 0, ceiling: null });
-}
-
-/** Random refusals prolong neither a pace, nor the memory of noise, whose tolerance could hide a real limiter for ever. */
-function remember(p: Pace, nowS: number): void {
-  if (p.noise > 0 || (p.status !== null && p.debt < -maxDebt)) return;
-  p.prolonged_s = nowS;
-  p.until_s = Math.max(p.until_s, nowS + memoryS(p));
-}
-
-/** A pace that has risen needs less time to meet the limit again. */
-function shortenMemory(p: Pace): void {
-  if (p.noise === 0 && p.prolonged_s !== null) p.until_s = Math.min(p.until_s, p.prolonged_s + memoryS(p));
-}
-
-function memoryS(p: Pace): number {
-  const closedS = p.status === null ? 0 : Math.min(p.closed_s, 1);
-  const callsS = (minMemoryCalls * (p.max_in_flight ?? 1)) / (p.per_second ?? Infinity);
-  return Math.max(minMemoryS * (1 + closedS), callsS);
+function isOfEarlierRound(state: PaceState, event: PaceEvent): boolean {
+  return state.is !== 'unpaced' && event.admittedS <= state.round.beganS;
 }

@@ -1,63 +1,102 @@
-/** What the pace of a target remembers, and the events that change it. Times are seconds since 1970. */
+/**
+ * The states of a target's pace, and the events that change it. docs/internals/scheduler.md has the diagram.
+ * Rates are calls per second, and times are seconds since 1970.
+ */
 
-/** These four fields are columns of the target. */
-export interface Pace extends Learned {
-  /** null: no pace is in force. Under `max_in_flight`, it is only the measured rate, and the calls are not spaced. */
-  per_second: number | null;
-  max_in_flight: number | null;
-  /** Of the refusal that lowered it last; null: none has. */
-  status: number | null;
-  /** When all this is forgotten. */
-  until_s: number;
+export type PaceState = Unpaced | Spaced | LimitingConcurrency;
+export type Spaced = AtStatedRate | SlowStart | Tracking | TestingForNoise;
+
+/** Calls start as soon as the rate limits allow. */
+type Unpaced = { readonly is: 'unpaced' };
+/** Calls are spaced at the rate of the limits, less a margin for jitter. */
+export type AtStatedRate = Spacing & { readonly is: 'at_stated_rate' };
+/** The rate keeps doubling until the API refuses calls. */
+type SlowStart = Spacing & { readonly is: 'slow_start'; readonly ceiling: null };
+/** A refusal lowers the rate, and accepted calls raise it slowly. */
+type Tracking = Spacing & { readonly is: 'tracking'; readonly ceiling: Ceiling };
+/** The rate stays so low that no limiter would refuse a call. */
+type TestingForNoise = Spacing & { readonly is: 'testing_for_noise'; readonly ceiling: Ceiling };
+
+/** The calls in flight are limited, and not spaced. */
+export interface LimitingConcurrency {
+  readonly is: 'limiting_concurrency';
+  readonly maxInFlight: number;
+  readonly refusedInFlight: number | null;
+  /** Measured, for reports and the ETA. */
+  readonly rate: number;
+  readonly status: number | null;
+  readonly round: Round;
 }
 
-type Learned = typeof nothingLearned;
+export interface Spacing {
+  readonly rate: number;
+  /** The HTTP status of the refusal that has set the rate. null: only `"even"` has set it. */
+  readonly status: number | null;
+  readonly round: Round;
+  /** null: no refusal has lowered the rate, except by the margin for jitter. */
+  readonly ceiling: Ceiling | null;
+  /** The highest rate that the API has recently accepted. */
+  readonly bestRate: number;
+  /** Until there is a ceiling: the rate at which 503s began to come between accepted calls. */
+  readonly rateOfFirst503s: number | null;
+}
 
-/** The stored JSON has the same names. */
-export const nothingLearned = {
-  // Which responses are refusals of a limiter (pace-rule.ts, pace-refusal.ts)
-  /** Refusals beyond the tolerated share. */
-  debt: 0,
-  /** Refusals for each accepted call that slowing down did not prevent. */
-  noise: 0,
-  /** Accepted calls since the last refusal. */
-  in_row: 1,
-  /** When the first refused call left that no accepted call has followed. */
-  refused_s: null as number | null,
+export interface Ceiling {
+  /** The rate that was refused last. */
+  readonly rate: number;
+  /** The mean of the accepted calls in the last rounds. */
+  readonly roundCalls: number;
+}
+
+/** A round lasts from one lowering of the pace to the next. */
+export interface Round {
+  readonly beganS: number;
+  readonly accepted: number;
+  /** Its 503s and tolerated refusals. */
+  readonly refused: number;
+  /** The sum of its closures. */
+  readonly closedS: number;
+}
+
+/** A closure lasts from a refused call until the API accepts a later one. */
+export interface Closure {
+  readonly beganS: number;
+  /** The accepted calls that were in flight when it began, and when the first of them ended. */
+  readonly inFlight: number;
+  readonly freedS: number | null;
+}
+
+/** The state, and the facts about the API that outlast a change of state. */
+export interface Pace {
+  readonly state: PaceState;
+  /** The refusals beyond the tolerated share (`pace-tolerance.ts`). Below 0, there is room for more. */
+  readonly excess: number;
+  /** Noise is refusals that no lower rate prevents. This is their number for each accepted call. null: none is known. */
+  readonly noise: number | null;
+  readonly closure: Closure | null;
+  readonly acceptedInRow: number;
   /** When the last accepted call ended. null: the API may be down. */
-  accepted_s: null as number | null,
-  /** How long it took. */
-  took_s: 0,
+  readonly lastAcceptedS: number | null;
+  readonly lastTookS: number;
   /** For how long the API last answered only 503. */
-  longest_gap_s: 0,
-  /** When a refusal last prolonged `until_s`. */
-  prolonged_s: null as number | null,
+  readonly lastDownForS: number;
+  /** The calls in flight at the last refusal in `unpaced`. null: they are still being counted. */
+  readonly unpacedInFlight: number | null;
+  /** When the whole pace is forgotten, and when a refusal last postponed that. */
+  readonly untilS: number;
+  readonly prolongedS: number | null;
+  /** Only for reports (`bare-throttles.ts`). */
+  readonly bareThrottles: number;
+}
 
-  // The rate (pace-rate.ts). A round lasts from one lowering to the next.
-  lowered_s: 0,
-  /** The accepted calls of this round, its 503s or tolerated refusals, and the time that refusals have cost. */
-  accepted: 0,
-  refused: 0,
-  closed_s: 0,
-  /** The mean of `accepted` in the last rounds. 0: the search has not met the limit yet. */
-  round_calls: 0,
-  /** The rate, or the number of calls in flight, that was refused last. */
-  ceiling: null as number | null,
-  /** The highest accepted rate since the pace began to fall. */
-  best_rate: 0,
+/** The fastest pace that suits the limits, and that pace with its whole margin for jitter. Infinity: they state no rate. */
+export interface StatedRates {
+  readonly statedRate: number;
+  readonly slowestStatedRate: number;
+}
 
-  // Calls in flight (pace-concurrency.ts)
-  /** The accepted calls that were in flight at `refused_s`, and when the first of them ended. */
-  overlap: 0,
-  freed_s: null as number | null,
-  /** `overlap` at the last refusal without a pace. null: it is still being counted. */
-  unpaced_overlap: null as number | null,
-
-  /** Only for reports (bare-throttles.ts). */
-  bare_throttles: 0,
-};
-
-export interface PaceEvent {
+/** A call that has ended. */
+export interface PaceEvent extends StatedRates {
   /** `unavailable`: a 503 without Retry-After. */
   readonly kind: 'accepted' | 'throttled' | 'unavailable';
   readonly status: number | null;
@@ -70,7 +109,49 @@ export interface PaceEvent {
   readonly seenSuccessS: number;
   /** The target was throttled after this call was admitted. */
   readonly hasCooldown: boolean;
-  /** The fastest pace that suits the limits, and that pace with its whole margin for jitter. Infinity: they state no rate. */
-  readonly statedRate: number;
-  readonly slowestStatedRate: number;
+}
+
+/** Rounds of up to this many accepted calls do not show that a lower rate ends the refusals. */
+export const fewCalls = 10;
+/** A limiter accepts this part of a rate that it has just accepted, even if it has halved its quota. */
+const surelyAcceptedPart = 0.4;
+/** A test for noise lasts for this many calls. If a fifth are refused at random, it sees a refusal in 96 of 100 cases. */
+const testedCalls = 15;
+/** Only accepted calls raise a pace, so a slower one would take hours to recover. */
+const minRate = 1 / 60;
+
+/** The only way into the four spaced states. A row stores no name, so the name follows from the numbers. */
+export function nameState(spacing: Spacing, stated: StatedRates): Spaced {
+  const { rate, ceiling, round } = spacing;
+  if (rate >= stated.slowestStatedRate) return { ...spacing, is: 'at_stated_rate' };
+  if (ceiling === null) return { ...spacing, is: 'slow_start', ceiling };
+  const isTest = isSurelyAccepted(spacing) && ceiling.roundCalls <= fewCalls && round.accepted < testedCalls;
+  return { ...spacing, is: isTest ? 'testing_for_noise' : 'tracking', ceiling };
+}
+
+export function beginRound(spacing: Omit<Spacing, 'round'>, event: PaceEvent): Spaced {
+  const round = { beganS: event.nowS, accepted: 0, refused: 0, closedS: 0 };
+  return nameState({ ...spacing, rate: Math.max(spacing.rate, minRate), round }, event);
+}
+
+export function withRound<State extends { readonly round: Round }>(state: State, change: Partial<Round>): State {
+  return { ...state, round: { ...state.round, ...change } };
+}
+
+export function isSurelyAccepted({ rate, bestRate }: Spacing): boolean {
+  return rate < surelyAcceptedPart * bestRate;
+}
+
+export function isSpaced(state: PaceState): state is Spaced {
+  return state.is !== 'unpaced' && state.is !== 'limiting_concurrency';
+}
+
+/** Whether refusals have set the pace, and not only `"even"`. */
+export function isLearned(state: PaceState): state is Exclude<PaceState, Unpaced> & { readonly status: number } {
+  return state.is !== 'unpaced' && state.status !== null;
+}
+
+/** Whether the pace has found a rate, or a number of calls in flight, that the API refuses. */
+export function hasMetLimit(state: PaceState): boolean {
+  return isSpaced(state) ? state.ceiling !== null : state.is === 'limiting_concurrency';
 }

@@ -5,10 +5,11 @@ import { amend } from '../packs/riders.ts';
 import { backoffMs } from './backoff.ts';
 import { countBareThrottles } from './bare-throttles.ts';
 import { isOwnRefusal, isSuccess } from './blame.ts';
-import { needsNoMargin } from './pace-jitter.ts';
-import { pauseUntilS } from './pace-refusal.ts';
-import { stepPace } from './pace-rule.ts';
-import { nothingLearned, type Pace, type PaceEvent } from './pace-state.ts';
+import { forgetStatusWithoutMargin } from './pace-jitter.ts';
+import { pauseUntilS } from './pace-outage.ts';
+import { nextPace } from './pace-rule.ts';
+import { hasMetLimit, isLearned, type Pace, type PaceEvent } from './pace-state.ts';
+import { hasExpired, readPace, writePace } from './pace-stored.ts';
 import type { Call, Target } from './state.ts';
 
 /** Calls that were admitted before a pace began may be on their way for this time. */
@@ -32,28 +33,38 @@ export function adjustPace(target: Target, calls: readonly Call[]): boolean {
     .sort((one, other) => one.sentS - other.sentS);
   if (lane.paceMode === 'off' || events.length === 0) return false;
   if (target.pace_until === null && events.every(({ kind }) => kind === 'accepted')) return false;
-  const before = paceOf(target, lane.paceMode === 'even', rates.statedRate, nowMs);
-  const p = { ...before };
-  const refused: typeof events = [];
+  const before = readPace(target, lane.paceMode === 'even', rates, nowMs);
+  let pace = before;
+  const refused503s: typeof events = [];
   for (const event of events) {
-    const verdict = stepPace(p, event, isOwnRefusal(target, event.call, p));
-    event.call.isJitter = verdict === 'jitter';
-    if (verdict !== 'no_refusal' && event.kind === 'unavailable') refused.push(event);
+    const step = nextPace(pace, event, isOwnRefusal(target, event.call, pace));
+    pace = step.pace;
+    event.call.isJitter = step.verdict === 'jitter';
+    if (step.verdict !== 'no_refusal' && event.kind === 'unavailable') refused503s.push(event);
   }
-  if (p.accepted_s !== null && (p.status !== null || p.noise > 0)) {
-    // Before a call is accepted under the pace, an outage may be beginning. It must not end a job that has attempts left.
-    const isSure = p.status !== null && (p.accepted > 0 || p.round_calls > 0);
-    for (const { call } of refused)
-      if (isSure || call.row.ifRefused !== 'end') amend(call, (row) => asRefusal(row, call));
+  for (const { call } of refused503s) if (spendsThrottle(pace, call)) amend(call, (row) => asRefusal(row, call));
+
+  if (pace.state.is !== 'unpaced') {
+    if (before.state.is === 'unpaced') target.last_start_at = nowMs + unpacedMs;
+    const pauseS = refused503s.length === 0 ? null : pauseUntilS(pace, refused503s.at(-1)!);
+    if (pauseS !== null) target.last_start_at = Math.max(target.last_start_at ?? 0, pauseS * 1000);
+    followLateCalls(target, calls, 1000 / pace.state.rate);
   }
-  if (before.per_second === null && p.per_second !== null) target.last_start_at = nowMs + unpacedMs;
-  const pauseS = refused.length === 0 ? null : pauseUntilS(p, refused.at(-1)!);
-  if (pauseS !== null) target.last_start_at = Math.max(target.last_start_at ?? 0, pauseS * 1000);
-  if (p.per_second !== null) followLateCalls(target, calls, 1000 / p.per_second);
-  p.bare_throttles = p.status === null ? 0 : countBareThrottles(p.bare_throttles, target, calls);
-  if (lane.paceMode === 'even' && needsNoMargin(p, events.at(-1)!)) p.status = null;
-  keepPace(target, p, nowMs);
-  return p.status !== null && p.lowered_s > before.lowered_s;
+
+  if (hasExpired(target, nowMs)) target.pace_since = null;
+  pace = { ...pace, bareThrottles: isLearned(pace.state) ? countBareThrottles(pace.bareThrottles, target, calls) : 0 };
+  if (lane.paceMode === 'even') pace = forgetStatusWithoutMargin(pace, events.at(-1)!);
+  Object.assign(target, writePace(target, pace, nowMs));
+  if (!isLearned(pace.state)) return false;
+  return before.state.is === 'unpaced' || pace.state.round.beganS > before.state.round.beganS;
+}
+
+/** Whether a 503 spends a throttle instead of an attempt. */
+function spendsThrottle({ state, noise, lastAcceptedS }: Pace, call: Call): boolean {
+  if (lastAcceptedS === null || (!isLearned(state) && noise === null)) return false;
+  // Before a call is accepted under the pace, an outage may be beginning. It must not end a job that has attempts left.
+  const isSure = isLearned(state) && (state.round.accepted > 0 || hasMetLimit(state));
+  return isSure || call.row.ifRefused !== 'end';
 }
 
 /** Only its own worker knows that a call has left late. If the next start is not booked yet, other workers can keep that gap too. */
@@ -83,36 +94,6 @@ function eventOf(
     nowS: nowMs / 1000,
   };
   return [{ call, kind, status: row.status, ...times, ...shared }];
-}
-
-/** Under today's definitions. `fn.pace_of` in sql/targets/pace.sql reads the same rate for a claim. */
-export function paceOf(target: Target, isEven: boolean, statedRate: number, nowMs: number): Pace {
-  const isKnown = (target.pace_until ?? 0) > nowMs;
-  const status = isKnown ? target.pace_status : null;
-  const evenRate = isEven && statedRate < Infinity ? statedRate : null;
-  if (!isKnown) target.pace_since = null;
-  // Earlier releases have stored other fields too.
-  const stored: Record<string, unknown> = (isKnown && target.memory.pace) || {};
-  const learned = Object.entries(nothingLearned).map(([key, initial]) => [key, stored[key] ?? initial]);
-  return {
-    ...(Object.fromEntries(learned) as typeof nothingLearned),
-    per_second: status === null ? evenRate : Math.min(target.per_second!, statedRate),
-    max_in_flight: status === null ? null : target.pace_in_flight,
-    status,
-    until_s: Math.max(nowMs, target.pace_until ?? 0) / 1000,
-  };
-}
-
-function keepPace(target: Target, p: Pace, nowMs: number): void {
-  const { per_second, max_in_flight, status, until_s, ...learned } = p;
-  const hasLearned = p.debt !== 0 || p.noise > 0 || p.longest_gap_s > 0;
-  const isForgotten = per_second === null && (!hasLearned || until_s <= nowMs / 1000);
-  target.per_second = per_second;
-  target.pace_in_flight = max_in_flight;
-  target.pace_status = status;
-  target.pace_since = per_second === null ? null : (target.pace_since ?? nowMs);
-  target.pace_until = isForgotten ? null : until_s * 1000;
-  target.memory.pace = isForgotten ? undefined : learned;
 }
 
 /** Such a 503 spends a throttle instead of an attempt, and is no sign of an outage. */

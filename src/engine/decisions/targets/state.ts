@@ -3,7 +3,6 @@
  * times are milliseconds since 1970 by the database's clock. `fn.read_state` in sql/settle/target-state.sql supplies the values.
  */
 import type { SettleRow } from '../outcome/settle-row.ts';
-import type { Pace } from './pace-state.ts';
 import type { QuotaWindow } from './quota-window.ts';
 
 export interface TargetKey {
@@ -66,9 +65,12 @@ export interface Target extends TargetKey {
     throttledMs?: number | undefined;
     /** When a job last succeeded that had been throttled. */
     recoveredMs?: number | undefined;
-    pace?: Partial<Pace> | undefined;
+    pace?: StoredPace | undefined;
   };
 }
+
+/** `pace-stored.ts` has the fields. Earlier releases have stored fewer, and others. */
+export type StoredPace = Readonly<Record<string, number | null>>;
 
 /** The calls that were in flight when a throttle closed the target, as far as they have ended. */
 export interface Wave {

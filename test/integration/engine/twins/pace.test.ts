@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { paceOf } from '../../../../src/engine/decisions/targets/pace.ts';
+import { readPace } from '../../../../src/engine/decisions/targets/pace-stored.ts';
 import { parseState } from '../../../../src/engine/decisions/targets/stored-state.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { seed } from '../../../support/seed.ts';
@@ -37,11 +37,13 @@ for (const pace of ['auto', 'even']) {
              from sluice.targets t, sluice.lane_groups g, ${fn}.pace_of(${fn}.try_lock_member(g.id), '', $1) p`,
           [new Date(nowMs)],
         );
-        const controller = paceOf(parseState(claim.target), pace === 'even', claim.fastest ?? Infinity, nowMs);
-        assert.equal(claim.pace_status, controller.status);
-        assert.equal(claim.max_in_flight, controller.max_in_flight);
-        // Under `max_in_flight`, the controller's rate is a measurement, and spaces no calls.
-        if (controller.max_in_flight === null) assert.equal(claim.per_second, controller.per_second);
+        const rates = { statedRate: claim.fastest ?? Infinity, slowestStatedRate: claim.fastest ?? Infinity };
+        const { state } = readPace(parseState(claim.target), pace === 'even', rates, nowMs);
+        assert.equal(claim.pace_status, state.is === 'unpaced' ? null : state.status);
+        assert.equal(claim.max_in_flight, state.is === 'limiting_concurrency' ? state.maxInFlight : null);
+        // In that state, the controller's rate is a measurement, and spaces no calls.
+        if (state.is !== 'limiting_concurrency')
+          assert.equal(claim.per_second, state.is === 'unpaced' ? null : state.rate);
       });
       await t.resolves(fc.assert(property, { seed, numRuns: 40 }));
     });

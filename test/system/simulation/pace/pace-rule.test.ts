@@ -1,6 +1,5 @@
 /** The controller against models of rate limiters, without a database. `pace.test.ts` runs some of them through the SQL. */
 import t from 'tap';
-import { nothingLearned } from '../../../../src/engine/decisions/targets/pace-state.ts';
 import { bySize, seedsUpTo } from '../../../support/size.ts';
 import { Dice } from '../dice.ts';
 import {
@@ -124,7 +123,10 @@ t.test('a pace that an earlier release has stored goes on as a search', async (t
   const stored = { per_second: 14, pace_status: 429, pace_since: 1, pace_until: Infinity, memory: { pace } };
   const { span, target } = runModel({ limiter: fixedWindow(1), quota, seconds: 40, stored });
   holds(t, span(15, 40), 17, 0.05);
-  t.strictSame(Object.keys(target.memory.pace!), Object.keys(nothingLearned));
+  t.strictSame(
+    Object.keys(pace).filter((key) => !(key in target.memory.pace!)),
+    ['spent_s', 'refused_rate', 'fall_best'],
+  );
 });
 
 t.test('a limit on concurrency is found, and followed when it changes', async (t) => {

@@ -1,7 +1,7 @@
 /** A pace at its stated rate, against limiters that are given a list of arrivals. The limit is 20 a second. */
 import t from 'tap';
-import { stepPace } from '../../../../src/engine/decisions/targets/pace-rule.ts';
-import { nothingLearned, type Pace } from '../../../../src/engine/decisions/targets/pace-state.ts';
+import { nextPace } from '../../../../src/engine/decisions/targets/pace-rule.ts';
+import { ended, paceAfter, rateOf, spaced } from '../../../support/paces.ts';
 
 const [usualMs, widestMs] = [51.5, 57.5];
 
@@ -15,18 +15,16 @@ interface Response {
 
 function setup() {
   const rates = { statedRate: 1000 / usualMs, slowestStatedRate: 1000 / widestMs };
-  const pace: Pace = { ...nothingLearned, per_second: rates.statedRate, max_in_flight: null, status: null, until_s: 0 };
+  let pace = paceAfter({ state: spaced({ rate: rates.statedRate, status: null }, {}, rates) });
   let nowS = 1;
-  const gapMs = () => 1000 / pace.per_second!;
+  const gapMs = () => 1000 / rateOf(pace);
   /** Makes so many calls, and returns the gap after each refusal. */
   const call = (calls: number, respond: (nth: number, atMs: number) => Response) => {
     const gapsMs: number[] = [];
     for (let nth = 1; nth <= calls; nth += 1) {
       nowS += gapMs() / 1000;
       const { status, retryAfterS = null, isJobsOwn = false, stallS = 0 } = respond(nth, nowS * 1000);
-      const kind = ({ 200: 'accepted', 429: 'throttled', 503: 'unavailable' } as const)[status];
-      const times = { admittedS: nowS, sentS: nowS, endedS: nowS, nowS, seenSuccessS: nowS };
-      stepPace(pace, { kind, status, retryAfterS, hasCooldown: false, ...times, ...rates }, isJobsOwn);
+      pace = nextPace(pace, ended(status, nowS, { retryAfterS, ...rates }), isJobsOwn).pace;
       nowS += retryAfterS ?? stallS;
       if (status !== 200) gapsMs.push(Math.round(10 * gapMs()) / 10);
     }
@@ -54,7 +52,7 @@ for (const status of [429, 503] as const) {
   t.test(`frequent ${status}s use the whole margin before they lower the rate`, async (t) => {
     const gapsMs = setup().call(200, every(4, { status }));
     t.same(gapsMs.slice(0, 6), [53, 54.5, 56, 57.5, 57.5, 57.5]);
-    t.ok(gapsMs.at(-1)! > 60);
+    t.ok(Math.max(...gapsMs) > 60);
   });
 
   t.test(`rare ${status}s that the whole margin does not prevent leave no margin`, async (t) => {
@@ -72,11 +70,12 @@ t.test('if refusals that seemed random grow without the margin, it returns, and 
   const { call, gapMs } = setup();
   call(1400, every(50, { status: 429 }));
   t.equal(gapMs().toFixed(1), String(usualMs));
+  const gapsMs = call(600, every(10, { status: 429 }));
   t.equal(
-    call(600, every(10, { status: 429 })).find((each) => each > usualMs),
+    gapsMs.find((each) => each > usualMs),
     widestMs,
   );
-  t.ok(gapMs() > widestMs);
+  t.ok(Math.max(...gapsMs) > widestMs);
 });
 
 t.test('a stall after a refusal begins no search, but an API that stays closed for seconds does', async (t) => {

@@ -1,24 +1,14 @@
 /** When the pace takes a 503 for a random one. */
 import t from 'tap';
-import { stepPace } from '../../../../src/engine/decisions/targets/pace-rule.ts';
-import { nothingLearned, type Pace } from '../../../../src/engine/decisions/targets/pace-state.ts';
-
-/** The rate after one 503, in a round that began a second ago and has had five accepted calls. */
-function rateAfter503(round: Partial<Pace>): number | null {
-  const usual = { per_second: 7, max_in_flight: null, status: 503, until_s: 100, accepted: 5 };
-  const pace: Pace = { ...nothingLearned, ...usual, ...round };
-  const times = { admittedS: 1, sentS: 1, endedS: 1, nowS: 1, seenSuccessS: 1, retryAfterS: null };
-  const rates = { statedRate: Infinity, slowestStatedRate: Infinity };
-  stepPace(pace, { kind: 'unavailable', status: 503, hasCooldown: false, ...times, ...rates }, false);
-  return pace.per_second;
-}
+import { ended, paceAfter, rateOf, spaced } from '../../../support/paces.ts';
 
 t.test('a single 503 does not end the search', async (t) => {
-  t.equal(rateAfter503({}), 7);
+  t.equal(rateOf(paceAfter({ state: spaced({ rate: 7, status: 503 }, { accepted: 5 }) }, ended(503, 1))), 7);
 });
 
 t.test('a 503 far below an accepted rate ends the pace, unless random ones are known already', async (t) => {
-  const slowed = { best_rate: 20, ceiling: 20, round_calls: 4 };
-  t.equal(rateAfter503(slowed), null);
-  t.equal(rateAfter503({ ...slowed, noise: 0.2 }), 7);
+  const state = spaced({ rate: 7, status: 503, bestRate: 20, ceiling: { rate: 20, roundCalls: 4 } }, { accepted: 5 });
+  t.equal(state.is, 'testing_for_noise');
+  t.equal(paceAfter({ state }, ended(503, 1)).state.is, 'unpaced');
+  t.equal(rateOf(paceAfter({ state, noise: 0.2 }, ended(503, 1))), 7);
 });

@@ -44,9 +44,7 @@ export function answerAsJitter(pace: Pace, state: AtStatedRate, event: PaceEvent
   if (areTooMany) return { is: 'unexplained', state };
   const closureS = event.retryAfterS ?? meanClosureS(round);
   const isCheap = closureS < cheapClosure.gaps / rate + cheapClosure.seconds;
-  if (isCheap) return countCheapRefusal(pace, state, event);
-  if (round.accepted >= callsOfCalmRound(closureS * rate)) return widenGaps(pace, state, event);
-  return { is: 'unexplained', state };
+  return isCheap ? countCheapRefusal(pace, state, event) : { is: 'unexplained', state };
 }
 
 /** Small steps would be expensive at an API that closes for long, so each second is a step. */
@@ -66,8 +64,6 @@ function countCheapRefusal(pace: Pace, before: AtStatedRate, event: PaceEvent): 
   if (refused < minRandomRefusals) return { is: 'jitter', pace: { ...pace, state } };
   // The test for noise needs a rate that the API has accepted between the refusals.
   if (refused > toleratedShare * accepted) return { is: 'unexplained', state: noteAcceptedRate(state, event) };
-  // Once a search has found that a lower rate helps, the refusals are no noise.
-  if (state.ceiling !== null) return { is: 'jitter', pace: { ...pace, state } };
   const withoutMargin = beginRound({ ...state, rate: event.statedRate }, event);
   return { is: 'jitter', pace: { ...addNoise(pace, refused / accepted, event), excess: 0, state: withoutMargin } };
 }

@@ -57,9 +57,7 @@ export function hasOutrun503s({ round, ceiling, rateOfFirst503s }: Spaced, event
 }
 
 /** At the end of a round. */
-export function looksRandom({ is, ceiling, round }: Spaced): boolean {
-  // A search that has returned to the stated rate has passed the test.
-  if (is === 'at_stated_rate' && ceiling !== null) return false;
+export function looksRandom({ round }: Spaced): boolean {
   return round.refused >= min503s && round.refused <= max503sPerCall * round.accepted;
 }
 
@@ -73,8 +71,7 @@ export function beginTest(state: Spaced, event: PaceEvent): Spaced {
 
 /** For a refusal: whether any limiter would have accepted this rate. That holds in `testing_for_noise`, and until the rate has risen. */
 export function provesNoise(state: Spaced): state is Spaced & { readonly ceiling: Ceiling } {
-  const { round, ceiling, rate } = state;
-  return round.accepted > 0 && ceiling !== null && rate < ceiling.rate && isSurelyAccepted(state);
+  return state.round.accepted > 0 && state.ceiling !== null && isSurelyAccepted(state);
 }
 
 export function addNoise(pace: Pace, perAccepted: number, event: PaceEvent): Pace {

@@ -21,8 +21,8 @@ const towardsAccepted = 0.6;
 const smallestStep = 0.975;
 /** … and by at least this, because one round can be unlucky. */
 export const largestStep = 0.3;
-/** Below an accepted rate, each refusal doubles the distance to it, by at most this step. So random ones soon meet the test. */
-const largestDoubtStep = 0.8;
+/** Below an accepted rate, each refusal doubles the distance to it, by at most this step. So noise soon reaches its test. */
+const largestStepBelowBest = 0.8;
 /** The return to the refused rate takes this many times the calls of a round. So a long window is seen before the pace is back. */
 const roundGrowth = 8;
 /** It also lies within these multiples of the calls that a refusal costs. So tests of the limit soon cost about 2 % of the quota. */
@@ -78,21 +78,18 @@ export function lowerRate(state: Spaced, event: PaceEvent): Spaced {
   const { rate, round, ceiling } = state;
   if (mayBeRecovering(state, event)) return state;
   const { acceptedRate, bestRate } = measureRound(state, event);
-  const doubtStep = Math.max(largestDoubtStep, rate / bestRate);
-  const step = Math.max(largestStep, Math.min(smallestStep, doubtStep, (acceptedRate / rate) ** towardsAccepted));
-  // At the stated rate, a round outlasts several refusals.
-  const calls = state.is === 'at_stated_rate' ? round.accepted / Math.max(1, round.refused) : round.accepted;
-  const roundCalls = ceiling === null ? Math.max(calls, fewCalls) : (ceiling.roundCalls + calls) / 2;
+  const stepToAccepted = (acceptedRate / rate) ** towardsAccepted;
+  const stepBelowBest = Math.max(largestStepBelowBest, rate / bestRate);
+  const step = Math.max(largestStep, Math.min(smallestStep, stepToAccepted, stepBelowBest));
+  const roundCalls = ceiling === null ? Math.max(round.accepted, fewCalls) : (ceiling.roundCalls + round.accepted) / 2;
   const lowered = { rate: rate * step, ceiling: { rate, roundCalls }, bestRate, status: event.status };
   return beginRound({ ...state, ...lowered }, event);
 }
 
 /** Whether the limiter may still be refusing because of the round before. With Retry-After, it has had the time that it asked for. */
-function mayBeRecovering({ rate, round, ceiling }: Spaced, event: PaceEvent): boolean {
+function mayBeRecovering({ rate, round }: Spaced, event: PaceEvent): boolean {
   if (round.accepted === 0) return true;
   if (event.kind !== 'throttled' || event.retryAfterS !== null || round.accepted >= fewCalls) return false;
-  // A limiter that has accepted many calls in a round needs no slow pace, but more time.
-  if (ceiling !== null && ceiling.roundCalls > 2 * fewCalls) return true;
   return round.closedS + round.accepted / rate < recoveryS;
 }
 
@@ -107,7 +104,7 @@ function measureRound(state: Spaced, event: PaceEvent): { acceptedRate: number; 
   const isWhole = ceiling !== null || event.retryAfterS !== null;
   const bestRate = Math.max(earlierBest, isWhole ? round.accepted / (openS + closureS) : 0);
   // Time without jobs does not count.
-  const usualRate = state.is === 'slow_start' ? firstRate : (ceiling?.rate ?? state.rateOfFirst503s ?? rate);
+  const usualRate = state.is === 'slow_start' ? firstRate : (ceiling?.rate ?? rate);
   const busyS = Math.min(openS, round.accepted / Math.min(rate, usualRate));
   // The best rate is outdated if it is refused now.
   const validBest = bestRate < smallestStep * rate ? bestRate : 0;

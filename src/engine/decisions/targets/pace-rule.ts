@@ -25,7 +25,6 @@ import {
   capExcess,
   endAsNoise,
   excuseThrottle,
-  hasSlowCalls,
   hasTooManyRefusals,
   isTolerated,
   reduceExcess,
@@ -97,7 +96,6 @@ function lowerOrTest(before: Pace, spaced: Spaced, event: PaceEvent): Pace {
   const state = event.kind === 'unavailable' ? count503(spaced) : spaced;
   const pace = { ...before, state };
   const areTooMany = hasTooManyRefusals(pace);
-  if (!areTooMany && hasSlowCalls(pace, event)) return pace;
   const isUnexplained = areTooMany || pace.noise === null;
   if (isUnexplained && provesNoise(state)) return endAsNoise(pace, 1 / state.ceiling.roundCalls, event);
   if (isTolerated(pace, event)) return pace;

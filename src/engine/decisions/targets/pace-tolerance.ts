@@ -63,7 +63,7 @@ function toleratedPerCall(pace: Pace, event: PaceEvent): number {
 }
 
 /** Whether a refusal costs little, because the calls take far longer than its cooldown. 503s have a faster test. */
-export function hasSlowCalls({ state, lastTookS }: Pace, event: PaceEvent): boolean {
+function hasSlowCalls({ state, lastTookS }: Pace, event: PaceEvent): boolean {
   if (state.is === 'limiting_concurrency' || (isSpaced(state) && state.status === 503)) return false;
   return lastTookS > 4 * (event.retryAfterS ?? shortestCooldownS);
 }

@@ -131,7 +131,7 @@ function speedUp(pace: Pace, counted: Exclude<PaceState, { is: 'unpaced' }>, eve
       return shortenMemory({ ...pace, state: narrowGaps(state, event) });
     case 'slow_start':
     case 'tracking':
-      return shortenMemory({ ...pace, state: raiseRate(state, event) });
+      return shortenMemory({ ...pace, state: raiseRate(state, pace.acceptedInRow, event) });
     case 'testing_for_noise':
       return shortenMemory({ ...pace, state });
   }

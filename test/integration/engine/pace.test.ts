@@ -192,6 +192,15 @@ t.test('503s beside a success spend throttles, end no job and are no outage', as
   t.equal((await store.run(0.25, 0.01)).length, 4, 'calls in 250 ms');
 });
 
+t.test('the first paced call keeps its gap after calls that may still be on their way', async (t) => {
+  const store = await setup(t);
+  await store.refuseClump(unavailable);
+  await store.addJobs({ count: 1 });
+  const begunMs = (await store.clockUs()) / 1000;
+  const [first] = await store.run(0.2, 0.01);
+  t.equal(Math.round(first!.startsAtMs! - begunMs), 150);
+});
+
 t.test('the settle that begins a pace reports it for the log', async (t) => {
   const store = await setup(t);
   await store.addJobs({ count: 20 });

@@ -113,3 +113,33 @@ t.test('the refusals of one bad job leave no margin', async (t) => {
   t.same(call(6, every(3, { status: 503 })), [53, 54.5]);
   t.same(call(3, every(3, { status: 503, isJobsOwn: true })), [usualMs]);
 });
+
+t.test('the refusals of one clump of calls widen the gaps once', async (t) => {
+  t.same(
+    setup().call(4, (nth) => ({ status: nth === 1 ? 200 : 429 })),
+    [53, 53, 53],
+  );
+});
+
+t.test('rare refusals are counted with the whole margin, although the gaps narrow between them', async (t) => {
+  t.same(
+    new Set(
+      setup()
+        .call(1000, every(50, { status: 429 }))
+        .slice(6),
+    ),
+    new Set([widestMs]),
+  );
+});
+
+t.test('with the whole margin, a refusal begins a search if it is expensive or one of too many', async (t) => {
+  const stateAfter = (rate: number, retryAfterS: number, excess = 0) => {
+    const stated = { statedRate: rate, slowestStatedRate: rate };
+    const state = spaced({ rate }, { accepted: 20 }, stated);
+    return paceAfter({ state, excess }, ended(429, 20 / rate, { retryAfterS, ...stated })).state.is;
+  };
+  t.equal(stateAfter(20, 0.4), 'at_stated_rate', 'under half a second is cheap');
+  t.equal(stateAfter(0.5, 4), 'at_stated_rate', 'two gaps of a slow pace are cheap');
+  t.equal(stateAfter(20, 1), 'tracking');
+  t.equal(stateAfter(20, 0.4, 4), 'tracking');
+});

@@ -57,7 +57,9 @@ export function hasOutrun503s({ round, ceiling, rateOfFirst503s }: Spaced, event
 }
 
 /** At the end of a round. */
-export function looksRandom({ round }: Spaced): boolean {
+export function looksRandom({ is, ceiling, round }: Spaced): boolean {
+  // A search that has returned to the stated rate has passed the test.
+  if (is === 'at_stated_rate' && ceiling !== null) return false;
   return round.refused >= min503s && round.refused <= max503sPerCall * round.accepted;
 }
 

@@ -50,3 +50,13 @@ t.test('a test keeps its rate until the fifteenth accepted call', async (t) => {
   t.has(after(13).state, { is: 'testing_for_noise', rate: 3 });
   t.equal(after(14).state.is, 'tracking');
 });
+
+t.test('a search that has returned to the stated rate does not repeat the test', async (t) => {
+  const stated = { statedRate: 19.4, slowestStatedRate: 17.4 };
+  const after = (ceiling: { rate: number; roundCalls: number } | null) => {
+    const state = spaced({ rate: 17.4, ceiling }, { accepted: 240, refused: 19 }, stated);
+    return rateOf(paceAfter({ state }, ended(429, 15, stated)));
+  };
+  t.ok(after(null) < 7);
+  t.ok(after({ rate: 17.4, roundCalls: 12 }) > 15);
+});

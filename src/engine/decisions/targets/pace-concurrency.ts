@@ -41,7 +41,8 @@ export function detectConcurrency(pace: Pace, closure: Closure, event: PaceEvent
   const hasWaitedForSlot = closure.freedS !== null && event.sentS >= closure.freedS - timeErrorS;
   const calls = hasWaitedForSlot ? closure.inFlight : 0;
   if (unpacedInFlight === null) return { ...pace, unpacedInFlight: calls };
-  if (unpacedInFlight === 0 || !isLearned(state)) return pace;
+  // Random refusals come at any count.
+  if (unpacedInFlight === 0 || !isLearned(state) || pace.noise !== null) return pace;
   const limitTo = (maxInFlight: number): Pace => {
     const round = { ...state.round, beganS: event.nowS, accepted: 0 };
     const limit = { maxInFlight, refusedInFlight: maxInFlight + 1, rate: maxInFlight / durationS(event) };

@@ -50,3 +50,11 @@ t.test('a random refusal does not mark a number that has worked as refused', asy
 t.test('one call of twice the usual length moves the reported rate by a tenth', async (t) => {
   t.equal(rateOf(paceAfter({ state: limiting(8) }, ended(200, 3, { sentS: 1 }))).toFixed(1), '7.3');
 });
+
+t.test('while noise is known, the same count is chance, and sets no limit', async (t) => {
+  const closure = { beganS: 1, inFlight: 1, freedS: 2 };
+  t.equal(
+    paceAfter({ state: spaced({}), noise: 0.2, unpacedInFlight: 1, closure }, ended(200, 2)).state.is,
+    'slow_start',
+  );
+});

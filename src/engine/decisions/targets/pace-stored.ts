@@ -48,7 +48,9 @@ function readState(row: PaceColumns, isEven: boolean, stated: StatedRates): Pace
     return { is: 'limiting_concurrency', maxInFlight, refusedInFlight: refusedAt, rate, status, round };
   const ceiling = stored.round_calls ? { rate: refusedAt ?? rate, roundCalls: stored.round_calls } : null;
   const rateOfFirst503s = ceiling === null ? refusedAt : null;
-  return nameState({ rate, status, round, ceiling, rateOfFirst503s, bestRate: stored.best_rate ?? 0 }, stated);
+  // The limit may have been lowered because the quota was. A rate from before would make its refusals look like noise.
+  const bestRate = Math.min(stored.best_rate ?? 0, stated.statedRate);
+  return nameState({ rate, status, round, ceiling, rateOfFirst503s, bestRate }, stated);
 }
 
 /** A pace that knows nothing leaves the columns empty, so that a healthy target needs no row. */

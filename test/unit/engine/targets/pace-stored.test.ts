@@ -1,7 +1,7 @@
 /** The rows that release 1.5.0 writes. */
 import t from 'tap';
 import { readPace, writePace } from '../../../../src/engine/decisions/targets/pace-stored.ts';
-import { newTarget } from '../../../support/paces.ts';
+import { ended, newTarget, paceAfter } from '../../../support/paces.ts';
 
 const stated = { statedRate: 19.4, slowestStatedRate: 17.4 };
 const refusals = { debt: 2, noise: 0.1, in_row: 3, bare_throttles: 1, overlap: 4, unpaced_overlap: 5 };
@@ -24,3 +24,11 @@ for (const [name, rate, inFlight, search] of [
     t.strictSame(readPace(row, false, stated, 90_000), readPace(newTarget, false, stated, 90_000));
   });
 }
+
+t.test('a refusal under a limit that was lowered far is no proof of noise', async (t) => {
+  const memory = { pace: { ceiling: 100, best_rate: 90, round_calls: 20, accepted: 30, lowered_s: 9 } };
+  const row = { ...newTarget, per_second: 95, pace_status: 429, pace_until: 90_000, memory };
+  const lowered = { statedRate: 19.4, slowestStatedRate: 19.4 };
+  const pace = paceAfter(readPace(row, false, lowered, 10_000), ended(429, 10, { retryAfterS: 1, ...lowered }));
+  t.strictSame([pace.state.is, pace.noise], ['tracking', null]);
+});

@@ -18,7 +18,7 @@ import {
   type Spaced,
   withRound,
 } from './pace-state.ts';
-import { hasTooManyRefusals, toleratedShare } from './pace-tolerance.ts';
+import { hasTooManyRefusals, toleratedPerAccepted } from './pace-tolerance.ts';
 
 /** As a logarithm. Four steps reach the widest margin. */
 const step = 0.028;
@@ -63,7 +63,7 @@ function countCheapRefusal(pace: Pace, before: AtStatedRate, event: PaceEvent): 
   const { accepted, refused } = state.round;
   if (refused < minRandomRefusals) return { is: 'jitter', pace: { ...pace, state } };
   // The test for noise needs a rate that the API has accepted between the refusals.
-  if (refused > toleratedShare * accepted) return { is: 'unexplained', state: noteAcceptedRate(state, event) };
+  if (refused > toleratedPerAccepted * accepted) return { is: 'unexplained', state: noteAcceptedRate(state, event) };
   const withoutMargin = beginRound({ ...state, rate: event.statedRate }, event);
   return { is: 'jitter', pace: { ...addNoise(pace, refused / accepted, event), excess: 0, state: withoutMargin } };
 }

@@ -7,7 +7,7 @@
  *
  * Throttles reach that low rate in the usual steps of `tracking`.
  */
-import { largestStep } from './pace-rate.ts';
+import { harshestFactor } from './pace-rate.ts';
 import {
   beginRound,
   type Ceiling,
@@ -66,7 +66,7 @@ export function looksRandom({ is, ceiling, round }: Spaced): boolean {
 export function beginTest(state: Spaced, event: PaceEvent): Spaced {
   const { rate, bestRate, round } = state;
   // Time without jobs can have made the best rate too low.
-  const acceptedRate = Math.min(rate, Math.max(bestRate, largestStep * rate));
+  const acceptedRate = Math.min(rate, Math.max(bestRate, harshestFactor * rate));
   const ceiling = { rate, roundCalls: round.accepted / round.refused };
   return beginRound({ ...state, ceiling, rate: testedPart * acceptedRate }, event);
 }

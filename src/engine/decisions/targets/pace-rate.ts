@@ -18,9 +18,9 @@ const recoveryS = 3;
 /** How far a refusal moves the pace from the refused rate (0) to the accepted one (1). To be too fast costs more than to be too slow. */
 const towardsAccepted = 0.6;
 /** A refusal multiplies the pace by at most this, which is about the jitter of calls on their way … */
-const smallestStep = 0.975;
+const mildestFactor = 0.975;
 /** … and by at least this, because one round can be unlucky. */
-export const largestStep = 0.3;
+export const harshestFactor = 0.3;
 /** Below an accepted rate, each refusal doubles the distance to it, by at most this step. So noise soon reaches its test. */
 const largestStepBelowBest = 0.8;
 /** The return to the refused rate takes this many times the calls of a round. So a long window is seen before the pace is back. */
@@ -49,7 +49,7 @@ export function beginPace(pace: Pace, event: PaceEvent): Pace {
 
 /** After an accepted call. The rate grows with calls, because time without jobs says nothing about the limiter. */
 export function raiseRate(state: Spaced, acceptedInRow: number, event: PaceEvent): Spaced {
-  const least = mayFollowStalls(state, acceptedInRow, event) ? -Math.log(smallestStep) : 0;
+  const least = mayFollowStalls(state, acceptedInRow, event) ? -Math.log(mildestFactor) : 0;
   const wanted = Math.max(least, growthPerCall(state));
   const growth = Math.min(wanted, maxGrowthPerCall, maxGrowthPerS / state.rate);
   return nameState({ ...state, rate: Math.min(event.slowestStatedRate, state.rate * Math.exp(growth)) }, event);
@@ -74,7 +74,7 @@ function growthPerCall({ rate, ceiling, round }: Spaced): number {
   const returnCalls = Math.min(wanted, callsOfCalmRound(lostCalls), maxReturnS * rate);
   const distance = Math.log(ceiling.rate / rate);
   if (distance > 0 && round.accepted < returnCalls) return distance / (returnCalls - round.accepted + 1);
-  return (-Math.log(smallestStep) + escapeSpeed * Math.abs(distance)) / returnCalls;
+  return (-Math.log(mildestFactor) + escapeSpeed * Math.abs(distance)) / returnCalls;
 }
 
 /** After so many accepted calls, a refusal that wastes the time of `lostCalls` costs little of the quota. */
@@ -98,7 +98,7 @@ export function lowerRate(state: Spaced, event: PaceEvent): Spaced {
   const { acceptedRate, bestRate } = measureRound(state, event);
   const stepToAccepted = (acceptedRate / rate) ** towardsAccepted;
   const stepBelowBest = Math.max(largestStepBelowBest, rate / bestRate);
-  const step = Math.max(largestStep, Math.min(smallestStep, stepToAccepted, stepBelowBest));
+  const step = Math.max(harshestFactor, Math.min(mildestFactor, stepToAccepted, stepBelowBest));
   const roundCalls = ceiling === null ? Math.max(round.accepted, fewCalls) : (ceiling.roundCalls + round.accepted) / 2;
   const lowered = { rate: rate * step, ceiling: { rate, roundCalls }, bestRate, status: event.status };
   return beginRound({ ...state, ...lowered }, event);
@@ -125,6 +125,6 @@ function measureRound(state: Spaced, event: PaceEvent): { acceptedRate: number; 
   const usualRate = state.is === 'slow_start' ? firstRate : (ceiling?.rate ?? rate);
   const busyS = Math.min(openS, round.accepted / Math.min(rate, usualRate));
   // The best rate is outdated if it is refused now.
-  const validBest = bestRate < smallestStep * rate ? bestRate : 0;
+  const validBest = bestRate < mildestFactor * rate ? bestRate : 0;
   return { acceptedRate: Math.max(round.accepted / (busyS + closureS), validBest), bestRate };
 }

@@ -9,7 +9,7 @@ import { hasMetLimit, isLearned, isSpaced, type Pace, type PaceEvent } from './p
 /** Five refusals in a row exceed this. Fewer happen by chance. */
 const maxExcess = 4;
 /** Refusals for each accepted call that begin no search: 5 % of all calls. A search would cost about as much of the quota. */
-export const toleratedShare = 1 / 19;
+export const toleratedPerAccepted = 1 / 19;
 /** With slow calls, a pace would need minutes to find that refusals are random. So a seventh of the calls may be refused. */
 const toleratedIfCheap = 1 / 6;
 /** A round that measures the share of 503s gets past one in three. A limiter refuses more, as soon as the pace is too fast. */
@@ -55,7 +55,7 @@ function roomForRefusals(pace: Pace, event: PaceEvent): number {
 function toleratedPerCall(pace: Pace, event: PaceEvent): number {
   const { state, noise } = pace;
   return Math.max(
-    state.is === 'unpaced' ? toleratedShare : 0,
+    state.is === 'unpaced' ? toleratedPerAccepted : 0,
     isSpaced(state) && isMeasuring503s(state, event) ? toleratedWhileMeasuring : 0,
     hasSlowCalls(pace, event) ? toleratedIfCheap : 0,
     noiseMargin * (noise ?? 0),

@@ -39,6 +39,10 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
     const expected = at === '.held_by.reason' ? 'stopped' : then;
     return expected === now ? [] : [`${at}: ${JSON.stringify(then)} became ${JSON.stringify(now)}`];
   }
+  // A poll that has gained the warning of doubles has gained its receipt too.
+  const warns = (poll: object) => /can store another record/.test(Reflect.get(poll, 'advice') ?? '');
+  if (warns(now) && !warns(then))
+    now = { ...now, advised_requests: Reflect.get(now, 'advised_requests')?.slice(0, -1) };
   const names = Array.isArray(then) ? [...then.keys(), 'length'] : Object.keys(then);
   return names.flatMap((name) => differences(Reflect.get(then, name), Reflect.get(now, name), `${at}.${name}`));
 }

@@ -45,6 +45,17 @@ const readLimit = (client: TestClient) =>
 const readFeed = (client: TestClient, cursor: string) => client.call<ResultPage>('GET', `/v1/results?cursor=${cursor}`);
 const keysOf = ({ items }: ResultPage) => items.map((item) => item.idempotency_key).sort();
 
+/**
+ * pg_repack gives itself a fixed 100 ms for a lock, and exits if that timer hits its next statement, as it can on a busy machine.
+ * Sluice must work after such an unfinished run too.
+ */
+async function maintain(t: Test, server: InstalledPostgres, program: string, ...args: string[]): Promise<void> {
+  await server.run(program, ...args).catch((error) => {
+    if (!/statement timeout\s+DETAIL: query was: RESET statement_timeout/.test(error.message)) throw error;
+    t.comment(`${program} has stopped at its own timeout`);
+  });
+}
+
 t.test('calls flow while tables and indexes are rewritten', async (t) => {
   const server = await useInstalledPostgres(t);
   await sql(server, 'create extension pg_repack');
@@ -65,7 +76,7 @@ t.test('calls flow while tables and indexes are rewritten', async (t) => {
       const sendMeanwhile = async () => {
         while (isRunning) keys.push(...(await send(client, `during-${keys.length}`)));
       };
-      await Promise.all([sendMeanwhile(), server.run(program, ...args).finally(() => (isRunning = false))]);
+      await Promise.all([sendMeanwhile(), maintain(t, server, program, ...args).finally(() => (isRunning = false))]);
       const { next_cursor } = await readFeed(client, 'now');
       const after = await send(client, `after-${keys.length}`);
       keys.push(...after);
@@ -103,14 +114,14 @@ t.test('a restored dump pauses calls', async (t) => {
   };
   await eventually('the pause', isPaused);
 
-  await server.run('pg_repack', '--dbname=restored', '--table=sluice.origin');
+  await maintain(t, server, 'pg_repack', '--dbname=restored', '--table=sluice.origin');
   const { batch_id, items } = await client.submit('api', numberedItems('after', 1));
   const explained = await client.call<object>('GET', `/v1/jobs/${items[0]!.job_id}/explain`);
   t.match(JSON.stringify(explained), /restored/, 'pg_repack does not end the pause');
   assertOneEffectEach(t, await upstream.log(), keys);
 
   await client.call('POST', '/admin/resume');
-  await client.waitForBatch(batch_id, 30_000);
+  await client.waitForBatch(batch_id);
   assertOneEffectEach(t, await upstream.log(), [...keys, 'after-0001']);
 });
 
@@ -132,7 +143,7 @@ t.test('a new password in the files of both URLs is used when the old sessions e
   expectError(t, /password authentication failed|terminating connection/);
   await sql(server, `alter role app password 'second'`);
   await sql(server, `select pg_terminate_backend(pid) from pg_stat_activity where usename = 'app'`);
-  await waitForLine((line) => /password authentication failed/.test(JSON.stringify(line)), 30_000);
+  await waitForLine((line) => /password authentication failed/.test(JSON.stringify(line)));
   await writeUrls('second');
 
   await waitForEnd(client, batch_id);

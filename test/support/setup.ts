@@ -26,7 +26,8 @@ await buildOnce();
 fc.configureGlobal({ seed });
 
 const path = relative('.', process.argv[1]!);
-if (/^test.(unit|integration|smoke)\b/.test(path)) {
+// The other suites have tests of the real deadlines.
+if (/^test.(unit|integration|smoke|system.browser|system.simulation)\b/.test(path)) {
   lengthenDeadlines();
   // For the processes that the tests start.
   process.env.TEST_LONG_DEADLINES = '1';

@@ -28,7 +28,8 @@ t.test(
   async (t) => {
     // Twice the default, because a stall of the machine can delay the end of a try.
     const postgres = await useInstalledPostgres(t, { settings: { deadlock_timeout: '2s' } });
-    const stage = new Stage(t, postgres);
+    // On a busy machine, a poll can miss its deadline even without a migration.
+    const stage = new Stage(t, postgres, { TEST_LONG_DEADLINES: '1' });
     const dist = releaseFile(previousVersion, 'dist');
     await Promise.all([stage.add({ dist }), stage.add({ dist })]);
     await stage.client.putUpstream('api', (await useUpstream(t)).url);

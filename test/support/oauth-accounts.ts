@@ -1,6 +1,7 @@
 /** Accounts and jobs of the upstream `api`, for the API of an `OAuthServer`. */
 import { randomBytes } from 'node:crypto';
 import { type BatchStatus, numberedItems, type TestClient, waitFor } from './client.ts';
+import { hangMs } from './eventually.ts';
 import type { OAuthServer } from './oauth-server.ts';
 
 export const encryptionEnv = { SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') };
@@ -37,7 +38,7 @@ export async function submitFor(
 
 /** Resolves with the batch once so many of its jobs have succeeded and a lane of it is stopped. */
 export function waitForStop(client: TestClient, batchId: string, succeeded: number): Promise<BatchStatus> {
-  return client.waitForBatch(batchId, 60_000, ({ jobs, held_by }) => jobs.succeeded! >= succeeded && held_by != null);
+  return client.waitForBatch(batchId, hangMs, ({ jobs, held_by }) => jobs.succeeded! >= succeeded && held_by != null);
 }
 
 /** The problems of the overview, once it reports a stop. */

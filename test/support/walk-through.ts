@@ -20,13 +20,13 @@ import type { UpstreamOptions } from '../../src/simulator/upstream.ts';
 import { builtFile } from './built.ts';
 import { waitFor } from './client.ts';
 import type { Fence } from './documents.ts';
+import { hangMs } from './eventually.ts';
 import { startNode } from './program.ts';
 import type { Service } from './service.ts';
 import { type CurlRequest, curlRequest, shellCommands } from './shell-commands.ts';
 import { differences, type Ids, parseShown, textAt } from './shown-answer.ts';
 import { useUpstream } from './upstream.ts';
 
-const patienceMs = 20_000;
 /** Written only if a program takes longer than two seconds. */
 const progressLine = /^ {2}\d+(\/\d+)?( .*)?\n/gm;
 /** Causes of a wait that a busy machine can add. */
@@ -123,7 +123,7 @@ export class WalkThrough {
 
   /** Gives what Python prints, and rejects if it fails. It gets no proxy variables. */
   async python(args: readonly string[]): Promise<string> {
-    const options = { cwd: this.#folder, env: { PATH: process.env.PATH }, timeout: 60_000 };
+    const options = { cwd: this.#folder, env: { PATH: process.env.PATH }, timeout: hangMs };
     return (await promisify(execFile)('python3', args, options)).stdout;
   }
 
@@ -150,7 +150,7 @@ export class WalkThrough {
       if (request.method === 'GET') await this.#send(request);
       return differences(shown, this.#answer, this.#ids);
     };
-    const found = await waitFor(compare, (wrong) => wrong.length === 0 || request.method !== 'GET', patienceMs);
+    const found = await waitFor(compare, (wrong) => wrong.length === 0 || request.method !== 'GET', hangMs);
     this.#t.same(found, [], `${request.method} ${new URL(request.url).pathname}`);
   }
 

@@ -13,7 +13,7 @@ t.test('a person records, retries and dismisses single jobs', async (t) => {
   const api = await useUpstream(t, { rules: items.map(({ path }) => ({ path, times: 1, answer: { status: 500 } })) });
   await client.putUpstream('api', api.url, { idempotency_header: 'Idempotency-Key' });
   const batch = await client.submit('api', items);
-  t.equal((await client.waitForBatch(batch.batch_id, 60_000)).jobs.failed, 4);
+  t.equal((await client.waitForBatch(batch.batch_id)).jobs.failed, 4);
   const env = { SLUICE_URL: url, SLUICE_API_KEY: adminKey };
   const job = (line: string) => startProgram(t, ['job', ...line.split(' ')], { env }).ended;
   const unwanted = batch.items[3]!.job_id!;
@@ -21,7 +21,7 @@ t.test('a person records, retries and dismisses single jobs', async (t) => {
 
   const lines = [`receipt found#1 --answer ${answer}`, 'retry same', 'retry fresh --fresh-key', `dismiss ${unwanted}`];
   for (const ended of await Promise.all(lines.map(job))) t.match(ended, strictly({ code: 0, stdout: /^job / }));
-  t.equal((await client.waitForBatch(batch.batch_id, 60_000)).jobs.succeeded, 3);
+  t.equal((await client.waitForBatch(batch.batch_id)).jobs.succeeded, 3);
   t.hasStrict(await client.getReceipt('found#1'), { evidence: 'receipt', status: 200, excerpt: answer });
   t.ok((await client.getJob(unwanted)).dismissed_at);
   const sentKeys = api.log.requests.map(({ headers }) => headers['idempotency-key']);
@@ -35,7 +35,7 @@ t.test('no retry with --look-only sends a job that has no lookup', async (t) => 
   const api = await useUpstream(t, { rules: [{ path: '/lost', answer: { status: 500 } }] });
   await client.putUpstream('api', api.url, { idempotency_header: 'Idempotency-Key' });
   const { batch_id } = await client.submit('api', [{ idempotency_key: 'a', path: '/lost', max_attempts: 1 }]);
-  await client.waitForBatch(batch_id, 60_000);
+  await client.waitForBatch(batch_id);
   const env = { SLUICE_URL: url, SLUICE_API_KEY: adminKey };
   const codes = { 'job retry a': 4, [`retry ${batch_id}`]: 1, 'jobs retry --state failed': 1 };
   for (const [line, code] of Object.entries(codes)) {

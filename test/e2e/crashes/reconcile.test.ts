@@ -33,7 +33,7 @@ t.test('kill -9 with calls in flight: what had its effect is not called again, w
   await database.database.query('update sluice.workers set lease_expires_at = now()');
 
   const next = await startService(t, { databaseUrl: database.connectionString });
-  await next.client.waitForBatch(batch.batch_id, 40_000);
+  await next.client.waitForBatch(batch.batch_id);
   const log = await upstream.log();
   t.equal(callsOf(log, 'done'), 'POST GET');
   t.equal(callsOf(log, 'lost'), 'POST GET POST');
@@ -85,7 +85,7 @@ t.test(
     });
     const items = numberedItems('order', 40).map((item) => ({ ...item, body: { reference: item.idempotency_key } }));
     const batch = await client.submit('api', items);
-    await client.waitForBatch(batch.batch_id, 40_000);
+    await client.waitForBatch(batch.batch_id);
     const log = await upstream.log();
     t.equal(log.requests.filter(({ method }) => method === 'GET').length, 10);
     t.equal(log.summary().effects, 40);

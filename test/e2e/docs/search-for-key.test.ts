@@ -2,6 +2,7 @@
 import t from 'tap';
 import { useComposedService } from '../../support/composed-service.ts';
 import { fences, readDocument, section } from '../../support/documents.ts';
+import { hangMs } from '../../support/eventually.ts';
 import { json, startRecordingApi } from '../../support/recording-api.ts';
 
 const example = section(readDocument('docs/reference/unknown-outcomes.md'), '### Example: search for the key');
@@ -26,7 +27,7 @@ t.test('a search hit ends the job, and an empty list repeats the call only with 
       reconcile: { ...definition.reconcile, ...more },
     });
     const { items } = await client.submit(name, [{ idempotency_key: name, path: '/issues', body: { body: name } }]);
-    const { state } = await client.waitForJob(items[0]!.job_id!, 60_000, (job) =>
+    const { state } = await client.waitForJob(items[0]!.job_id!, hangMs, (job) =>
       ['succeeded', 'held'].includes(job.state),
     );
     const count = (path: string) => api.seen.filter(({ url }) => url === path).length;

@@ -5,6 +5,7 @@ import { applyConfigFile } from '../../../src/features/config-file/apply-config-
 import { numberedItems, waitFor } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { definitionDependencies } from '../../support/definitions.ts';
+import { hangMs } from '../../support/eventually.ts';
 import { expectError, testLogger } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startProgram } from '../../support/program.ts';
@@ -31,7 +32,7 @@ async function setup(t: Test) {
   const outcomeOf = async (name: string, status: number) =>
     client.waitForBatch(
       (await submit(name, status)).batch_id,
-      20_000,
+      hangMs,
       (batch) => batch.status === 'completed' || (batch.held_by !== null && batch.jobs.running === 0),
     );
   return { database, service, client, url: upstream.url, submit, outcomeOf };
@@ -130,7 +131,7 @@ t.test('an event counts the jobs as held once all that remain wait in stopped la
     20_000,
   );
   let last: BatchProgress | undefined;
-  for await (const event of client.events(batch_id, { signal: AbortSignal.timeout(20_000) })) {
+  for await (const event of client.events(batch_id, { signal: AbortSignal.timeout(hangMs) })) {
     if (event.type === 'job') continue;
     if (last === undefined) await client.call('POST', '/admin/upstreams/later/resume');
     // The condition on which the first `sluice submit --wait` ends.
@@ -153,7 +154,7 @@ t.test('a later batch with another token does not show the stop that it passes',
   const items = (prefix: string, path: string) =>
     numberedItems(prefix, 3).map((item) => ({ ...item, path, headers: { authorization: prefix } }));
   const refused = await client.submit('api', items('old', '/401'));
-  await client.waitForBatch(refused.batch_id, 20_000, ({ held_by, jobs }) => held_by !== null && jobs.running === 0);
+  await client.waitForBatch(refused.batch_id, hangMs, ({ held_by, jobs }) => held_by !== null && jobs.running === 0);
   await client.call('POST', '/admin/upstreams/api/pause');
   const later = await client.submit('api', items('new', '/200'));
   t.match(await client.batch(later.batch_id), strictly({ jobs: { ready: 3 }, held_by: null }));

@@ -21,7 +21,7 @@ t.test('replicas starting at once on an empty database all become ready and shar
   await client.putUpstream('api', upstream.url);
   const items = numberedItems('order', 50);
   const batch = await client.submit('api', items);
-  await (services.at(-1) as Service).client.waitForBatch(batch.batch_id, 20_000);
+  await (services.at(-1) as Service).client.waitForBatch(batch.batch_id);
   assertOneEffectEach(
     t,
     await upstream.log(),

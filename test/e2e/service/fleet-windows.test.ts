@@ -83,7 +83,7 @@ t.test('limits hold over three replicas', { jobs: 3 }, async (t) => {
     await postToEach(items.slice(90));
     const jobs: Job[] = [];
     for (const id of batchIds) {
-      await client.waitForBatch(id, 30_000);
+      await client.waitForBatch(id);
       jobs.push(...(await jobsOf(client, id)));
     }
     const log = await upstream.log();
@@ -96,7 +96,7 @@ t.test('limits hold over three replicas', { jobs: 3 }, async (t) => {
     const upstream = await addUpstream(t, client, 'slow', { perSecond: 1, slackMs });
     const items = numberedItems('slow', 4);
     const batch = await client.submit('slow', items);
-    await client.waitForBatch(batch.batch_id, 30_000);
+    await client.waitForBatch(batch.batch_id);
     const log = await upstream.log();
     assertOneEffectEach(t, log, keysOf(items));
     const jobs = await jobsOf(client, batch.batch_id);
@@ -110,7 +110,7 @@ t.test('limits hold over three replicas', { jobs: 3 }, async (t) => {
     const upstream = await addUpstream(t, client, 'bucket');
     await client.putRateLimit('bucket', { limit, per: 1, algorithm: 'token_bucket', burst, upstreams: ['bucket'] });
     const batch = await client.submit('bucket', numberedItems('bucket', 70));
-    await client.waitForBatch(batch.batch_id, 30_000);
+    await client.waitForBatch(batch.batch_id);
     const log = await upstream.log();
     const jobs = await jobsOf(client, batch.batch_id);
     const { spreadMs } = journeys(jobs, log);
@@ -149,7 +149,7 @@ t.test('50 a second, two of three replicas killed on the way: never more than 50
     await crash(services[victim] as Service);
     await startService(t, { databaseUrl: database.connectionString });
   }
-  await client.waitForBatch(batch.batch_id, 60_000);
+  await client.waitForBatch(batch.batch_id);
   const log = await upstream.log();
   assertOneEffectEach(t, log, keysOf(items));
   const jobs = await jobsOf(client, batch.batch_id);

@@ -16,7 +16,7 @@ const hour = 3600;
 async function stays(upstream: UpstreamProcess, count: number): Promise<boolean> {
   for (let i = 0; i < 5; i += 1) {
     const batch = await client.submit('api', [{ idempotency_key: `marker-${await marker.count()}` }]);
-    await client.waitForBatch(batch.batch_id, 20_000);
+    await client.waitForBatch(batch.batch_id);
     if ((await upstream.count()) !== count) return false;
   }
   return true;
@@ -44,14 +44,14 @@ t.test('limit 0 holds, a raise is used at once, a lowering stops at once; all of
   t.ok(await stays(upstream, 100), 'raised: the difference, at once');
 
   await client.call('POST', '/admin/rate-windows/changed/reset');
-  await client.waitForBatch(batch.batch_id, 20_000);
+  await client.waitForBatch(batch.batch_id);
   t.same((await upstream.log()).doubles(), []);
 });
 
 t.test('jobs that wait for a window start by themselves when it opens', async (t) => {
   const upstream = await addUpstream(t, client, 'full', { perSecond: 10 });
   const batch = await client.submit('full', numberedItems('full', 20));
-  await client.waitForBatch(batch.batch_id, 20_000);
+  await client.waitForBatch(batch.batch_id);
   t.equal(await upstream.count(), 20);
   // By the times of sending, because a busy machine can delay arrivals by any time.
   const { max_starts } = await client.call<{ max_starts: number }>('GET', '/admin/rate-windows/full/audit');

@@ -26,7 +26,7 @@ t.test('batches outlast their tokens, and a revoked account waits alone for new 
   const accounts = ['a', 'b', 'c'];
   for (const account of accounts) await connectAccount(client, server, account);
 
-  const long = await client.waitForBatch(await submitFor(client, 'long', accounts, 21), 60_000);
+  const long = await client.waitForBatch(await submitFor(client, 'long', accounts, 21));
   t.equal(long.jobs.succeeded, 63);
   t.ok(server.tokenRequests.length >= 2 * accounts.length, 'tokens were renewed');
 
@@ -43,7 +43,7 @@ t.test('batches outlast their tokens, and a revoked account waits alone for new 
   t.match(await problemsWithStop(client), strictly([{ kind: 'stopped', partition_key: 'b', advice }]));
 
   await connectAccount(client, server, 'b');
-  t.equal((await client.waitForBatch(batchId, 60_000)).jobs.succeeded, 9);
+  t.equal((await client.waitForBatch(batchId)).jobs.succeeded, 9);
   t.equal(repeatedRefreshTokens(server), 0);
   const refused = server.tokenRequests.filter(({ status }) => status !== 200).length;
   t.ok(refused >= 2 && refused <= 6, `${refused} requests have confirmed the dead grant`);

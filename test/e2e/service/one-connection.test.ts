@@ -41,8 +41,8 @@ t.test(
     ]);
     t.same([...new Set(batches.map(({ items }) => (items[0] as VerdictItem).verdict))], ['accepted']);
 
-    await client.waitForBatch(batch.batch_id, 30_000);
-    for (const { batch_id } of batches) await client.waitForBatch(batch_id, 30_000);
+    await client.waitForBatch(batch.batch_id);
+    for (const { batch_id } of batches) await client.waitForBatch(batch_id);
     assertOneEffectEach(
       t,
       await upstream.log(),

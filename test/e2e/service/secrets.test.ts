@@ -5,6 +5,7 @@
 import t from 'tap';
 import type { Job } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
+import { hangMs } from '../../support/eventually.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startService } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
@@ -120,7 +121,7 @@ t.test('secrets of upstreams, items and keys stay where they belong', async (t) 
 
   const settled = new Set(['succeeded', 'failed', 'held']);
   const seen: Job[] = [];
-  for (const id of jobs) seen.push(await client.waitForJob(id, 20_000, ({ state }) => settled.has(state)));
+  for (const id of jobs) seen.push(await client.waitForJob(id, hangMs, ({ state }) => settled.has(state)));
   t.same(
     seen.map(({ attempts }) => attempts[0]?.outcome),
     ['success', 'rejected', 'error', 'rejected', 'throttled', 'timeout', 'unknown', 'unknown', 'unknown', 'not_sent'],

@@ -119,7 +119,7 @@ t.test('SIGTERM in the middle of a POST: it is committed and answered, and only 
   t.match(said.at(-1), /stopped/);
 
   const next = await startService(t, { databaseUrl: database.connectionString });
-  await next.client.waitForBatch(batch.batch_id, 20_000);
+  await next.client.waitForBatch(batch.batch_id);
   assertOneEffectEach(
     t,
     await upstream.log(),
@@ -136,6 +136,6 @@ t.test('a second signal does not wait for the grace', async (t) => {
   await database.database.query('update sluice.workers set lease_expires_at = now()');
 
   const next = await startService(t, { databaseUrl: database.connectionString });
-  await next.client.waitForBatch(batch.batch_id, 30_000);
+  await next.client.waitForBatch(batch.batch_id);
   assertOneEffectEach(t, await upstream.log(), keys);
 });

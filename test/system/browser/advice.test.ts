@@ -21,7 +21,7 @@ t.test('a person decides failed jobs in doubt, lets Sluice search, and reads the
   await client.putRateLimit('bucket', { algorithm: 'token_bucket', limit: 10, per: 1, burst: 18, upstreams: ['shop'] });
   const items = ['a', 'b', 'c'].map((ref) => ({ idempotency_key: ref, path: '/orders', body: { ref } }));
   const { batch_id: id } = await client.submit('shop', items);
-  await client.waitForBatch(id, 60_000);
+  await client.waitForBatch(id);
   const lookups = [{ method: 'POST', path: '/orders', key: '/ref', get: '/found?ref={key}', list: '' }];
   await client.putUpstream('shop', api.url, { idempotency_header: null, lookups });
   const cancelled = await client.submit('shop', [
@@ -46,7 +46,7 @@ t.test('a person decides failed jobs in doubt, lets Sluice search, and reads the
   await page.goto(`${url}/#/batches/${id}`);
   await sees('2 jobs in doubt');
   await confirm('Let Sluice search');
-  await eventually('all have succeeded', async () => (await client.batch(id)).jobs.succeeded === 3, 40_000);
+  await eventually('all have succeeded', async () => (await client.batch(id)).jobs.succeeded === 3);
   t.equal(api.log.requests.filter(({ path }) => path === '/orders').length, 3);
 
   await page.goto(`${url}/#/jobs/${cancelled.items[0]!.job_id}`);

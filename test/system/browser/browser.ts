@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { delimiter } from 'node:path';
 import type { Test } from 'tap';
 import { chromium, type Page } from '../../../tools/exports/playwright.ts';
+import { hangMs } from '../../support/eventually.ts';
 
 const axe = readFileSync(new URL('../../../tools/node_modules/axe-core/axe.min.js', import.meta.url), 'utf8');
 
@@ -44,7 +45,7 @@ export async function openBrowser(t: Test, viewport: { width: number; height: nu
   const browser = await chromium.launch({ executablePath, args: [...quiet, ...sandbox, '--disable-gpu'] });
   t.teardown(() => browser.close());
   const page = await browser.newPage({ viewport, timezoneId: timeZone });
-  page.setDefaultTimeout(90_000);
+  page.setDefaultTimeout(hangMs);
   await page.addInitScript(keepPointer);
   const errors: string[] = [];
   page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));

@@ -120,14 +120,14 @@ t.test('a person on call finds and fixes what is wrong, by keyboard on a small s
     await press('Dismiss…', 'There is no such article');
     await press('Dismiss', '2 jobs');
     await sees('There is no dead letter.');
-    t.match((await client.waitForBatch(failing.batch_id, 20_000)).jobs, strictly({ succeeded: 18 }));
+    t.match((await client.waitForBatch(failing.batch_id)).jobs, strictly({ succeeded: 18 }));
   });
 
   await t.test('a stopped account is resumed', async (t) => {
     await press('Overview');
     upstream.script({ path: '/contacts', answer: {} });
     await press('Resume', 'crm refuses all calls');
-    t.match((await client.waitForBatch(stopped.batch_id, 20_000)).jobs, strictly({ succeeded: 60 }));
+    t.match((await client.waitForBatch(stopped.batch_id)).jobs, strictly({ succeeded: 60 }));
   });
 
   await t.test('the search finds a batch by its id', async () => {

@@ -95,7 +95,7 @@ t.test('each held create is decided, and the application gets the new ids', asyn
     [apps.shopsync, batches.orders],
     [apps.outlet, batches.outletOrders],
   ] as const) {
-    await app.waitForBatch(batch, 30_000);
+    await app.waitForBatch(batch);
     const answered = [];
     for await (const { body } of app.answers(batch)) answered.push((body as { id: string }).id);
     await eventually('the feed has each id', async () => {
@@ -109,7 +109,7 @@ t.test('each held create is decided, and the application gets the new ids', asyn
       [],
     );
   }
-  await apps.shopsync.waitForBatch(batches.pack, 30_000);
+  await apps.shopsync.waitForBatch(batches.pack);
   t.same([api.orders.length, api.events.length], [150, 20], 'nothing was applied twice');
   t.strictSame(idsOfApplication, Object.fromEntries(api.orders.map(({ reference, id }) => [reference, id])));
   await page.goto(`${url}/#/`);

@@ -14,6 +14,7 @@ import { systemClock } from '../../../src/system/clock.ts';
 import { buildIfStale } from '../../support/built.ts';
 import { type Item, TestClient, waitFor } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
+import { hangMs } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
 import { startService } from '../../support/service.ts';
 import { stopTestServer } from '../../support/test-server.ts';
@@ -131,7 +132,7 @@ export async function produceIncident(t: Test, { staysDown = false } = {}) {
   const submit = async (tenant: Tenant, upstream: string, items: Item[]) => {
     const { batch_id } = await apps[tenant].submit(upstream, items);
     const isQuiet = ({ jobs }: { jobs: Record<string, number> }) => jobs.ready! + jobs.running! + jobs.scheduled! === 0;
-    await apps[tenant].waitForBatch(batch_id, 60_000, isQuiet);
+    await apps[tenant].waitForBatch(batch_id, hangMs, isQuiet);
     return batch_id;
   };
 

@@ -27,7 +27,7 @@ t.test('a person finds calls, and retries only the chosen jobs', async (t) => {
       keys.map((key) => ({ idempotency_key: key, ...item })),
       batch,
     );
-    await client.waitForBatch(id, 60_000);
+    await client.waitForBatch(id);
     return id;
   };
   const record = { ordering_key: '4711', method: 'PUT', path: '/customers/4711' };

@@ -169,7 +169,7 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
     await page.goto(`${url}/#/jobs/${items[3]!.job_id}`);
     await page.getByRole('button', { name: 'Retry…' }).click();
     await dialog.getByRole('button', { name: 'Retry' }).click();
-    t.equal((await client.waitForBatch(id, 20_000)).jobs.succeeded, 4);
+    t.equal((await client.waitForBatch(id)).jobs.succeeded, 4);
     t.equal(calls(), 5);
   });
 
@@ -179,7 +179,7 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
       retry: { max_attempts: 1 },
     });
     const { batch_id: id, items } = await submit('entries', 'ledger', '/broken', 3);
-    t.equal((await client.waitForBatch(id, 60_000)).jobs.failed, 3);
+    t.equal((await client.waitForBatch(id)).jobs.failed, 3);
     const dialog = page.getByRole('dialog');
     const decide = async (nth: number, name: string, fill: () => Promise<void>) => {
       await page.goto(`${url}/#/jobs/${items[nth]!.job_id}`);
@@ -192,7 +192,7 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
     await sees('Recorded that broken-0 went through');
     await decide(1, 'Use a fresh key', () => dialog.getByRole('checkbox').check());
     await sees('with a fresh idempotency key');
-    t.equal((await client.waitForBatch(id, 60_000)).jobs.succeeded, 2);
+    t.equal((await client.waitForBatch(id)).jobs.succeeded, 2);
     const calls = upstream.log.requests.filter(({ path }) => path === '/broken');
     t.equal(new Set(calls.map(({ headers }) => headers['idempotency-key'])).size, 4);
 
@@ -245,11 +245,11 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
         'maps',
         items.map((item) => ({ ...item, method: 'GET' })),
       );
-      await client.waitForBatch(id, 20_000);
+      await client.waitForBatch(id);
       const card = page.locator('.problem', { hasText: '2 suspect successes' });
       for (const [name, address] of Object.entries({ overview: '', letters: 'dead-letters', batch: `batches/${id}` })) {
         await page.goto(`${url}/#/${address}`);
-        await card.getByText(`"message":"${hostile}"`).waitFor({ timeout: 60_000 });
+        await card.getByText(`"message":"${hostile}"`).waitFor();
         if (name === 'overview') await check('suspects');
       }
       const rule = JSON.parse((await card.locator('.rule').textContent())!);
@@ -282,7 +282,7 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
     const paths = ['/reset', ...Array<string[]>(5).fill(['/orders', '/evasive']).flat()];
     const items = paths.map((path, n) => ({ idempotency_key: `apache-${n}`, path }));
     const { batch_id: id } = await client.submit('apache', items);
-    await client.waitForBatch(id, 20_000);
+    await client.waitForBatch(id);
     await page.goto(`${url}/#/batches/${id}`);
     await sees('1 call (POST or PATCH) was sent again after a lost response or a 5xx.');
     await sees('{"status":403,"then":"throttle"}');
@@ -299,7 +299,7 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
     await client.putUpstream('away', upstream.url, { retry: { max_attempts: 2, base_ms: 5 }, outage: null });
     const items = [0, 1].map((n) => ({ idempotency_key: `away-${n}`, path: '/away' }));
     const { batch_id: id } = await client.submit('away', items);
-    await client.waitForBatch(id, 20_000);
+    await client.waitForBatch(id);
     await page.goto(`${url}/#/batches/${id}`);
     await page.getByRole('button', { name: 'Try for longer…' }).click();
     await confirm('Try for longer');

@@ -39,7 +39,7 @@ t.test('a retry of all held jobs repeats their pack with the same key and bytes'
   await page.getByRole('button', { name: `${name}…` }).click();
   await page.getByRole('dialog').getByRole('button', { name }).click();
   await sees('Retried 20 of 20 jobs.');
-  await client.waitForBatch(id, 20_000);
+  await client.waitForBatch(id);
   t.same(calls, [calls[0], calls[0]]);
   t.same(errors, []);
 });

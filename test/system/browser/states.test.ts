@@ -143,7 +143,7 @@ t.test('every page shows the same state and cause', async (t) => {
     await page.getByLabel('Refresh token').fill('renewed');
     await page.keyboard.press('Enter');
     await sees('Saved zenith.');
-    t.equal((await client.waitForBatch(books, 20_000)).jobs.succeeded, 2);
+    t.equal((await client.waitForBatch(books)).jobs.succeeded, 2);
     t.match(upstream.log.requests.findLast(({ path }) => path === '/token')!.body, /refresh_token=renewed/);
   });
 

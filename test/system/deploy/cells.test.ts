@@ -34,7 +34,7 @@ t.test('requests find their cell by upstream and by id, also after the other cel
     const batch = await client.submitBatch({ defaults: { upstream, path: '/job' }, items: numberedItems(prefix, 1) });
     const jobId = batch.items[0]!.job_id!;
     t.strictSame([batch.batch_id.slice(-2), jobId.slice(-2)], [name, name]);
-    await client.waitForBatch(batch.batch_id, 60_000);
+    await client.waitForBatch(batch.batch_id);
     t.equal((await client.job(jobId)).state, 'succeeded');
     await client.call('GET', `/gateway/${upstream}/live`);
     t.strictSame(

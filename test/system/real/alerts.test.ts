@@ -33,7 +33,7 @@ t.test('each incident raises an alert that ends after the fix, and a backlog und
       return firing?.join() === expected.toSorted().join();
     };
     // A callback needs 17 s to fail ten times, and the next snapshot may come 16 s later.
-    await eventually('the alerts', agrees, 120_000).finally(() => t.strictSame(firing, expected.toSorted()));
+    await eventually('the alerts', agrees).finally(() => t.strictSame(firing, expected.toSorted()));
   };
 
   // Until the fix, the first segment of the path says how the API fails.
@@ -54,7 +54,7 @@ t.test('each incident raises an alert that ends after the fix, and a backlog und
   await client.putRateLimit('daily', { limit: 2, per: 86_400, upstreams: ['daily'] });
   await submit('daily', 50);
   const backlog = 'sluice_waiting_jobs{upstream="daily"} == 48';
-  await eventually('both replicas to show the backlog', async () => (await query(backlog))?.length === 2, 60_000);
+  await eventually('both replicas to show the backlog', async () => (await query(backlog))?.length === 2);
   await database.query(`update sluice.ready_jobs set eligible_at = now() - interval '20 hours'`);
   await expectAlerts([]);
 

@@ -25,7 +25,7 @@ t.test('after a kill of `sluice run`, no row reaches nginx twice, and only calls
   const start = () => startIn(t, run.folder, [program, 'run', 'rows.csv', '--to', to, ...flags]);
 
   const { child, ended } = start();
-  await eventually('calls', async () => child.exitCode !== null || (await logged()).length >= rows / 3, 120_000);
+  await eventually('calls', async () => child.exitCode !== null || (await logged()).length >= rows / 3);
   child.kill('SIGKILL');
   const { code, stderr } = await ended;
   t.equal(code, null, 'the kill ends the run', { stderr });

@@ -3,6 +3,7 @@ import t from 'tap';
 import { grantsFor } from '../../../src/db/grants.ts';
 import { numberedItems } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
+import { hangMs } from '../../support/eventually.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';
 import { startReplicas } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
@@ -45,12 +46,12 @@ for (const route of ['directly', 'through PgBouncer']) {
     await allow(100);
     const items = numberedItems('job', 200);
     const batch = await client.submit('api', items);
-    await client.waitForBatch(batch.batch_id, 60_000, ({ jobs }) => jobs.succeeded! >= 100);
+    await client.waitForBatch(batch.batch_id, hangMs, ({ jobs }) => jobs.succeeded! >= 100);
     t.equal((await client.submit('api', items)).counts.duplicate, 200);
     t.equal(upstream.log.requests.length, 100);
 
     await allow(1_000);
-    t.equal((await client.waitForBatch(batch.batch_id, 60_000)).jobs.succeeded, 200);
+    t.equal((await client.waitForBatch(batch.batch_id)).jobs.succeeded, 200);
     assertOneEffectEach(
       t,
       upstream.log,

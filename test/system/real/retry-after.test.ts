@@ -73,14 +73,10 @@ async function judge(t: Test, upstream: string, url: string, sent: Sent): Promis
     upstream,
     Array.from({ length: 500 }, (_, n) => ({ idempotency_key: `${upstream}${n}`, path: `/calls/${n}` })),
   );
-  const { early, pauses } = await eventually(
-    `${pausesToSee} pauses`,
-    async () => {
-      const seen = await readPauses(upstream, sent);
-      return (seen.pauses >= pausesToSee || seen.early.length > 0) && seen;
-    },
-    120_000,
-  );
+  const { early, pauses } = await eventually(`${pausesToSee} pauses`, async () => {
+    const seen = await readPauses(upstream, sent);
+    return (seen.pauses >= pausesToSee || seen.early.length > 0) && seen;
+  });
   await client.call('POST', `/admin/upstreams/${upstream}/pause`);
   t.strictSame(early, [], `no call was admitted in ${pauses} pauses`);
 }

@@ -29,7 +29,7 @@ t.test('a killed run continues only with its own command, and leaves no secret a
   );
   t.notOk(existsSync(join(run.folder, '.sluice')), 'a dry run creates no database');
   const killed = start();
-  await eventually('the call without an answer', () => ids().includes(3), 120_000);
+  await eventually('the call without an answer', () => ids().includes(3));
   // Otherwise, its call times out and the run ends, if the second one is slow to start.
   killed.child.kill('SIGSTOP');
   const second = await start().ended;

@@ -14,7 +14,7 @@ t.test('after a kill while the database is created and one during a call, `resen
   const callsOfThirdRow = () => run.calls.filter(({ id }) => id === 3);
   for (const awaited of [run.databaseProcesses, callsOfThirdRow]) {
     const { child, ended } = start();
-    await eventually(awaited.name, () => awaited().length > 0 || child.exitCode !== null, 120_000);
+    await eventually(awaited.name, () => awaited().length > 0 || child.exitCode !== null);
     child.kill('SIGKILL');
     const { code, stderr } = await ended;
     t.equal(code, null, 'the run lasts until its kill', { stderr });

@@ -21,7 +21,7 @@ t.test('after many accounts have had a 429, healthy jobs read no table for each 
   await stage.putLimit('each', { limit: null, by_partition: true, upstreams: ['api'] });
   await stage.add(Array.from({ length: accounts }, (_, nth) => `account-${nth}`));
   await withWorkers(stage, [{ concurrency: 64 }], () =>
-    eventually('the second calls', () => host.calls.length === 1.5 * accounts, 60_000),
+    eventually('the second calls', () => host.calls.length === 1.5 * accounts),
   );
 
   const reads = await readsOver(stage, most, () =>

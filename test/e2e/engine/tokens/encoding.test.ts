@@ -40,5 +40,5 @@ t.test('an error with a character that LATIN1 lacks is stored, and the next toke
     containing('503 (busy ?)'),
   );
   await client.call('POST', '/admin/upstreams/api/resume');
-  t.match(await client.waitForBatch(batchId, 30_000), strictly({ jobs: { succeeded: 1 } }));
+  t.match(await client.waitForBatch(batchId), strictly({ jobs: { succeeded: 1 } }));
 });

@@ -73,7 +73,7 @@ t.test('20 keys keep a 500 while other jobs succeed: they end', async (t) => {
     await api.atRest(await api.submit(itemsOf(`good${round++}-`, 1)));
     return (await api.batch(batchId)).jobs.failed === 20;
   };
-  await eventually('the bad jobs to end', haveEnded, 120_000);
+  await eventually('the bad jobs to end', haveEnded);
   t.equal(api.keys.filter((key) => key.startsWith('good')).length, round, 'each good job needs one call');
 });
 

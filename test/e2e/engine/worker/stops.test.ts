@@ -96,7 +96,7 @@ t.test(
 
     secret = 'new-credential';
     t.equal(await resume(), 200);
-    await eventually('the end of the batch', async () => (await read()).status === 'completed', 120_000);
+    await eventually('the end of the batch', async () => (await read()).status === 'completed');
     t.match(await read(), strictly({ jobs: { succeeded: keys.length, held: 0 }, held_by: null }));
     t.same([...upstream.effects.keys()].sort(), [...keys].sort());
     t.equal(upstream.calls.get('Bearer new-credential'), keys.length, 'none twice');

@@ -38,15 +38,15 @@ for (const isPartitioned of [false, true]) {
     const name = `live-${isPartitioned}`;
     const batch = await beginOutage(name, isPartitioned);
     t.strictSame([await call(`${name}/502`), await call(`${name}/200`)], [502, 200]);
-    t.equal((await client.waitForBatch(batch, 30_000)).jobs.failed, 15);
+    t.equal((await client.waitForBatch(batch)).jobs.failed, 15);
   });
 
   t.test(`a job that is accepted during an outage probes at once; by_partition ${isPartitioned}`, async (t) => {
     const name = `new-${isPartitioned}`;
     const batch = await beginOutage(name, isPartitioned);
     const good = await client.submit(name, [{ idempotency_key: name, path: '/200' }]);
-    t.equal((await client.waitForBatch(good.batch_id, 30_000)).jobs.succeeded, 1);
-    t.equal((await client.waitForBatch(batch, 30_000)).jobs.failed, 15);
+    t.equal((await client.waitForBatch(good.batch_id)).jobs.succeeded, 1);
+    t.equal((await client.waitForBatch(batch)).jobs.failed, 15);
   });
 }
 

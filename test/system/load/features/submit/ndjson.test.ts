@@ -128,7 +128,7 @@ t.test('a client that reads only after it has sent everything gets it all, with 
     const { status, counts } = await statusOf(intake, id);
     return status === 'completed' && counts.total === count;
   };
-  await eventually('all is stored, with nothing read', isStored, 120_000);
+  await eventually('all is stored, with nothing read', isStored);
   const answer = await client.answer();
   t.same(indexesOf(answer), upTo(count));
   t.ok(answer.verdicts.every(({ errors }) => (errors?.length ?? 0) > 0));

@@ -15,7 +15,15 @@ t.test('the guides', async (t) => {
 
   await t.test('batches', async (t) => {
     const reader = await WalkThrough.start(t, service);
-    t.equal(await reader.run(fences(readDocument('docs/guides/batches.md'))), 7, 'answers were compared');
+    const [steps = '', checklist = ''] = readDocument('docs/guides/batches.md').split('## Use your own API');
+    t.equal(await reader.run(fences(steps)), 7, 'answers were compared');
+
+    const settings = fences(checklist);
+    t.ok(settings.length > 0, 'the checklist shows settings');
+    for (const { text } of settings) {
+      const patch = `curl -X PATCH http://127.0.0.1:3000/admin/upstreams/billing -H 'Content-Type: application/json' -d '${text}'`;
+      await t.resolves(reader.run([{ language: 'sh', text: patch }]), `an upstream accepts ${text}`);
+    }
   });
 
   await t.test('a spreadsheet', async (t) => {

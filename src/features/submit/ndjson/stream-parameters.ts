@@ -25,7 +25,9 @@ const only = 'For streams (`application/x-ndjson`)';
 /** Query parameters of POST /v1/batches that belong to a stream. */
 export const streamParameters = {
   queue: queue.describe(`${only}: the queue of lines that name none. Default: \`default\``),
-  name: text(name).describe(`${only}: what people call the batch. A stream that is sent again keeps its first name`),
+  name: text(name).describe(
+    `${only}: what people call the batch. It affects outages like \`name\` in a JSON body. A stream that is sent again keeps its first name`,
+  ),
   correlation_id: text(correlationId).describe(`${only}: your own id, stored with the batch and its jobs`),
   derive_keys: z
     .enum(['true', 'false', 'with_partition'])

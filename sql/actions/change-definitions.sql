@@ -8,7 +8,7 @@ create function fn.publish_change(p_upstreams text[], p_queues text[]) returns t
 declare
   v_updated text[] := fn.refresh_lane_groups(p_upstreams, p_queues);
 begin
-  -- Counts the changes; no release after 95eb092 reads the number. Every change writes this row, so it comes last.
+  -- Counts the changes, so that fn.job_writes notices them. Every change writes this row, so it comes last.
   update sluice.definition_version set version = version + 1;
   return v_updated;
 end $$;

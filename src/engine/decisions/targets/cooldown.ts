@@ -49,9 +49,9 @@ function endOfWait({ at, until }: Target, { nowMs, admittedMs }: Call): number {
 interface Cause {
   readonly reason: string;
   readonly header: string | null;
-  /** null: the backoff. */
+  /** The wait that the API has asked for, already capped at `retry.retry_after_cap_s`. null: the backoff. */
   readonly delayMs: number | null;
-  /** Only an outage has such a bound. */
+  /** Caps the backoff of an outage. */
   readonly longestMs?: number;
   readonly backoff?: typeof backoffMs;
 }

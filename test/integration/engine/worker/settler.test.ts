@@ -6,10 +6,11 @@ import { Settler } from '../../../../src/engine/worker/settler.ts';
 import { endOfTurn, systemClock } from '../../../../src/system/clock.ts';
 import type { FaultPoints } from '../../../../src/system/fault-points.ts';
 import { MemoryBudget } from '../../../../src/system/memory-budget.ts';
-import { settleRow, useClaims } from '../../../support/claims.ts';
+import { neverLeft, settleRow, useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { expectError, testLogger } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { useSteppedClaims } from '../../../support/stepped-claims.ts';
 import { Gate } from '../../../support/worker.ts';
 
 const memory = new AnswerMemory(new MemoryBudget(1_048_576, systemClock));
@@ -232,3 +233,33 @@ t.test(
     t.same(writes, [2, 2, 2, 2]);
   },
 );
+
+t.test('the log warns once for each standstill that calls keep missing their permits', async (t) => {
+  const store = await useSteppedClaims(t);
+  await store.putLimit('quota', { limit: 20, per: 1, upstreams: ['api'] });
+  await store.addJobs({ count: 2 });
+  const lines: object[] = [];
+  const logger = testLogger('warn', { write: (line) => void lines.push(JSON.parse(line)) });
+  // Each miss has its own settler, as if replicas took turns.
+  const missPermits = async (count: number) => {
+    for (let nth = 0; nth < count; nth += 1) {
+      await store.wait(4);
+      const { jobs } = await store.claim(1);
+      const settler = new Settler({ ...store, clock, logger, memory, onRefused: () => {}, onSettled: () => {} });
+      settler.add(settleRow(jobs[0]!, { ...neverLeft, missedPermit: true }));
+      settler.start();
+      await settler.drain(new AbortController().signal);
+    }
+  };
+
+  await missPermits(8);
+  t.equal(lines.length, 0, 'no warning 28 s after the first miss');
+  await missPermits(4);
+  t.equal(lines.length, 1, 'one warning, although the misses go on');
+  const msg = /^calls keep missing their permits/;
+  t.match(lines[0], strictly({ level: 40, msg, upstream: 'api', queue: 'default', missed_permits: 9 }));
+
+  await store.settle((await store.claim(1)).jobs);
+  await missPermits(9);
+  t.equal(lines.length, 2, 'after a call, the next standstill gets its own warning');
+});

@@ -289,7 +289,7 @@ export const filedDefinitions = sluice.table(
   ],
 );
 
-/** One row, bumped by every change of a definition; caches compare it. */
+/** One row, bumped by every change of a definition, so that `fn.job_writes` notices the change. */
 export const definitionVersion = sluice.table('definition_version', {
   onlyRow: boolean('only_row').primaryKey().default(true),
   version: bigint('version', { mode: 'number' }).notNull().default(0),

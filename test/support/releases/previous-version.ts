@@ -55,9 +55,9 @@ function build(commit: string, folder: string): void {
   // Until the next release, this checkout has the number of the last one. Tests tell the two apart by their User-Agent.
   const manifest = join(checkout, 'package.json');
   fs.writeFileSync(manifest, fs.readFileSync(manifest, 'utf8').replace(`"version": "${version}`, '$&-released'));
-  // The absent packages have neither types nor the files of Swagger UI.
+  // The absent packages have no types. The build ends before the dashboard, which no test of a release opens.
   const script = join(checkout, 'scripts/build.js');
   const text = fs.readFileSync(script, 'utf8').replace("'-p'", "'--noCheck', '-p'");
-  fs.writeFileSync(script, text.replace(/@fastify\W+swagger-ui\W+static/, 'swagger-ui-dist'));
+  fs.writeFileSync(script, text.replace(/chmodSync\(.*;/, '{ $& process.exit(); }'));
   execFileSync(process.execPath, [script], { encoding: 'utf8' });
 }

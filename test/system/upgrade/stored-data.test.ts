@@ -6,6 +6,7 @@
 import t, { type Test } from 'tap';
 import { type BatchAnswer, type Job, numberedItems, TestClient } from '../../support/client.ts';
 import { createEmptyDatabase } from '../../support/database.ts';
+import { hangMs } from '../../support/eventually.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';
 import { givenServer } from '../../support/given-server.ts';
 import { useInstalledPostgres } from '../../support/installed-postgres.ts';
@@ -121,7 +122,7 @@ async function checkUpgrade(t: Test, release: string, main: string, databaseUrl:
   await startService(t, { databaseUrl, env });
   await t.test('its waiting jobs stay behind their causes, and then are sent once', async (t) => {
     const idOf = (key: string) => jobs.find((job) => job.idempotency_key === key)!.job_id;
-    const succeeded = (jobId: string) => client.waitForJob(jobId, 30_000, ({ state }) => state === 'succeeded');
+    const succeeded = (jobId: string) => client.waitForJob(jobId, hangMs, ({ state }) => state === 'succeeded');
     const sent = () => upstream.log.requests.map(({ key }) => key).sort();
     for (const key of ['running', 'scheduled']) await succeeded(idOf(key));
     t.strictSame(sent(), ['running', 'scheduled'], 'the window, the cooldown, the stop and the pauses hold');
@@ -129,10 +130,12 @@ async function checkUpgrade(t: Test, release: string, main: string, databaseUrl:
     const stopped = submissions.find(({ body }) => body.includes('"refusing"'))!;
     await client.resumeBatch(stopped.batchId);
     const more = isFormat3 ? ['upstreams/used-up', 'queues/later', 'queues/down'] : [];
-    for (const name of ['upstreams/busy', 'upstreams/paused', 'queues/ordered', ...more]) {
-      await client.call('POST', `/admin/${name}/resume`);
-    }
-    await client.putRateLimit('hourly', { limit: 3, per: 3600, upstreams: ['limited'] });
+    const resumed = ['upstreams/busy', 'upstreams/paused', 'queues/ordered', ...more];
+    // A change of a definition returns only after the open permits have ended.
+    await Promise.all([
+      ...resumed.map((name) => client.call('POST', `/admin/${name}/resume`)),
+      client.putRateLimit('hourly', { limit: 3, per: 3600, upstreams: ['limited'] }),
+    ]);
     const waiting = jobs
       .filter(({ queue }) => queue !== openQueue)
       .filter(({ state, reason }) => ['scheduled', 'ready', 'running'].includes(state) || reason === 'fuse');
@@ -146,7 +149,7 @@ async function checkUpgrade(t: Test, release: string, main: string, databaseUrl:
       const before = upstream.log.requests.length;
       await client.call('POST', `/admin/queues/${openQueue}/resume`);
       const open = jobs.filter(({ queue }) => queue === openQueue);
-      for (const { job_id } of open) await client.waitForJob(job_id, 30_000, ({ state }) => state === 'succeeded');
+      for (const { job_id } of open) await client.waitForJob(job_id, hangMs, ({ state }) => state === 'succeeded');
       const requests = upstream.log.requests.slice(before);
       t.strictSame(requests.map(({ path }) => path).sort(), ['/bulk', '/orders?ref=r1', '/tasks/t1']);
       const sealed = open.find(({ upstream }) => upstream === 'packed')!;
@@ -171,7 +174,7 @@ async function checkUpgrade(t: Test, release: string, main: string, databaseUrl:
         ],
       );
       const item = { idempotency_key: 'refreshed', partition_key: 'oauth', path: '/expired' };
-      await client.waitForBatch((await client.submit('shops', [item])).batch_id, 20_000);
+      await client.waitForBatch((await client.submit('shops', [item])).batch_id, hangMs);
       const refreshes = upstream.log.requests.filter(({ path }) => path === '/token');
       t.strictSame(
         refreshes.map(({ body }) => new URLSearchParams(body).get('refresh_token')),
@@ -190,7 +193,7 @@ async function checkUpgrade(t: Test, release: string, main: string, databaseUrl:
     expectError(t, /their lane stops/);
     const items = numberedItems('forbidden', 5).map((item) => ({ ...item, path: '/403' }));
     const { batch_id } = await client.submit('strict', items);
-    const batch = await client.waitForBatch(batch_id, 20_000, ({ held_by, progress }) => !!held_by || progress === 1);
+    const batch = await client.waitForBatch(batch_id, hangMs, ({ held_by, progress }) => !!held_by || progress === 1);
     t.match(batch, strictly({ held_by: { status: 403 }, jobs: { failed: 0 } }));
   });
 
@@ -201,10 +204,10 @@ async function checkUpgrade(t: Test, release: string, main: string, databaseUrl:
     await allow(10);
     const items = numberedItems('new', 20);
     const { batch_id } = await client.submit('new', items);
-    await client.waitForBatch(batch_id, 30_000, ({ jobs }) => jobs.succeeded! >= 10);
+    await client.waitForBatch(batch_id, hangMs, ({ jobs }) => jobs.succeeded! >= 10);
     t.equal(api.log.requests.length, 10);
     await allow(100);
-    await client.waitForBatch(batch_id, 30_000);
+    await client.waitForBatch(batch_id, hangMs);
     assertOneEffectEach(
       t,
       api.log,

@@ -2,7 +2,7 @@
  * Three replicas of an earlier release are replaced one by one, while jobs wait, run, are due later, lose their responses or wait
  * in a stopped lane or a cooldown. If this version takes the database over, the old replicas must step back. Otherwise both versions work side
  * by side. Ordered jobs, a FIFO queue, an even pace, live calls and a reader of the feed then go on beside an open snapshot, and the old client and command line
- * are used. From the previous release, all replicas also go back, before a second upgrade.
+ * are used. From the previous release, all replicas also go back, before a second upgrade. Held jobs and a learned pace go both ways.
  * The logs of the upstreams show what became of each job.
  */
 
@@ -26,7 +26,9 @@ import { hasQuestions } from '../../support/releases/recordings.ts';
 import { bySize, sample } from '../../support/size.ts';
 import { type Member, Stage } from '../../support/stage.ts';
 import { type RequestLog, type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
+import { assertNoCallAhead } from './arrivals.ts';
 import { startHeldWork } from './held-work.ts';
+import { startLearnedPace } from './learned-pace.ts';
 import { type Rollout, readVersion, startTroubledWork } from './troubled-work.ts';
 import { openWaitingWork } from './waiting-work.ts';
 
@@ -50,6 +52,8 @@ for (const release of sample(1, [previousVersion, earlierVersion])) {
     });
     const oldVersion = JSON.parse(readFileSync(releaseFile(release, 'package.json'), 'utf8')).version;
     const snapshot = await openSnapshot(t, postgres.connectionString);
+    // The search for a pace takes some cooldowns, so the other work begins meanwhile.
+    const learning = goesBack ? startLearnedPace(t, stage) : undefined;
     const oldScene = await openScene(t, old, others[0].url, 'early');
     await t.test('an old replica before the migrations', (t) => useClient(t, oldScene));
     const work = await startWork(t, stage);
@@ -66,9 +70,13 @@ for (const release of sample(1, [previousVersion, earlierVersion])) {
     };
     const rollOut = async (rollout: Rollout, replaceAll: () => Promise<void>) => {
       await application.isServedBy(rollout.from);
-      const endWaits = goesBack ? await openWaitingWork(t, stage, rollout) : undefined;
-      await troubled.across(rollout, replaceAll);
-      await endWaits?.();
+      const [endTroubles, endWaits, learned] = await Promise.all([
+        troubled.open(rollout),
+        goesBack ? openWaitingWork(t, stage, rollout) : undefined,
+        learning,
+      ]);
+      await replaceAll();
+      await Promise.all([endTroubles(), endWaits?.(), learned?.assertCarriedOn(rollout)]);
       await Promise.all([application.isServedBy(rollout.to), paced.isServedBy(rollout.to)]);
       t.equal(await snapshot.countJobs(), 0, 'the snapshot from before the first job is still open');
     };
@@ -97,11 +105,13 @@ for (const release of sample(1, [previousVersion, earlierVersion])) {
     t.notOk(await isTakenOver(), 'this version does not take the database over');
     await snapshot.close();
     troubled.heal();
-    await Promise.all([application.stopCalls(), paced.stopCalls()]);
+    const learned = await learning;
+    await Promise.all([application.stopCalls(), paced.stopCalls(), learned?.stopPacing()]);
     await work.finish({ isTakenOver: false });
     await application.finish();
     troubled.finish();
     paced.finish();
+    learned?.finish();
     await t.test('the old client and command line at this version', (t) => useOldPrograms(t, old, stage.replicas[0]!));
     // A replica repeats some failed statements without a word. Only a wait for the locks of a migration may fail.
     const errors = readFileSync(join(postgres.data, '../log'), 'utf8').match(/ERROR: .*/g) ?? [];
@@ -258,7 +268,9 @@ async function startWork(t: Test, stage: Stage) {
       await client().waitForBatch(stopped.batch_id, hangMs);
       t.equal(hourly.log.requests.length, quota);
       await limit('hourly', 1_000, 3_600);
-      for await (const { batch_id } of client().listBatches()) {
+      for await (const { batch_id, condition } of client().listBatches()) {
+        // The load has made hundreds of batches, and most need no poll.
+        if (condition === 'completed') continue;
         await client().waitForBatch(
           batch_id,
           hangMs,
@@ -348,7 +360,7 @@ async function startApplication(t: Test, stage: Stage) {
     isServedBy: (version: string) => awaitCallFrom(version, ordered.log),
     async stopCalls() {
       [keys] = await Promise.all([stopJobs(), stopLiveCalls()]);
-      assertNoCallAhead(t, [ordered.log, live.log], beganMs, perSecond);
+      assertNoCallAhead(t, [...ordered.log.requests, ...live.log.requests], beganMs, perSecond);
       await limit(1_000);
     },
     /** All jobs must have ended. */
@@ -396,7 +408,7 @@ async function startPacedWork(t: Test, stage: Stage) {
     isServedBy: (version: string) => awaitCallFrom(version, log),
     async stopCalls() {
       keys = await stopJobs();
-      assertNoCallAhead(t, [log], beganMs, perSecond);
+      assertNoCallAhead(t, log.requests, beganMs, perSecond);
       await limit(60_000);
     },
     /** All jobs must have ended. */
@@ -406,13 +418,6 @@ async function startPacedWork(t: Test, stage: Stage) {
 
 function awaitCallFrom(version: string, log: RequestLog) {
   return eventually(`a call from ${version}`, () => readVersion(log.requests.at(-1)!) === version);
-}
-
-/** Counts from the start, because a busy machine can only delay arrivals, and so crowd a later second. */
-function assertNoCallAhead(t: Test, logs: readonly RequestLog[], beganMs: number, perSecond: number): void {
-  const arrivals = logs.flatMap(({ requests }) => requests.map(({ arrivedMs }) => arrivedMs - beganMs));
-  const early = arrivals.sort((a, b) => a - b).filter((ms, at) => ms < Math.floor(at / perSecond) * 1000);
-  t.strictSame(early, [], `none of ${arrivals.length} calls arrives before the limit admits it`);
 }
 
 /** Submits one item for each of `fields` at a time, and repeats a failed submission. Returns a function that stops and gives the keys. */

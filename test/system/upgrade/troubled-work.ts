@@ -15,7 +15,8 @@ export interface Rollout {
   readonly to: string;
 }
 
-const retry = { max_attempts: 2, base_ms: 50, for_s: 86_400 };
+/** With the default cap, the test would wait up to half a minute after each trouble. */
+const retry = { max_attempts: 2, base_ms: 50, cap_ms: 3000, for_s: 86_400 };
 
 export const readVersion = ({ headers }: Pick<SeenRequest, 'headers'>) => headers['user-agent']!.replace('sluice/', '');
 
@@ -30,11 +31,10 @@ export async function startTroubledWork(t: Test, stage: Stage, { hasQuestions }:
   await eventually('a job outlives its attempts', () => failing.log.requests.length > retry.max_attempts);
 
   return {
-    /** Opens the work before the replicas are replaced, and lets it succeed afterwards. */
-    async across(rollout: Rollout, replaceAll: () => Promise<void>): Promise<void> {
+    /** Opens the work before the replicas are replaced, and returns a function that lets it succeed. */
+    async open(rollout: Rollout): Promise<() => Promise<unknown>> {
       const [endPack, endQuestions] = await Promise.all([packs.open(rollout), questions?.open(rollout)]);
-      await replaceAll();
-      await Promise.all([endPack(), endQuestions?.()]);
+      return () => Promise.all([endPack(), endQuestions?.()]);
     },
     /** Adds lookups and an operation that the API does not keep open, so that they end while both versions run. */
     addQuestions: () => questions?.add(),

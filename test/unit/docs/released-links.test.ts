@@ -10,13 +10,14 @@ import { anchors, readDocument } from '../../support/documents.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
-/** Named in src/ or deploy/ of a release. Links that were already gone in 1.2.0 are left out. Never remove an entry. */
+/** Named in src/, deploy/ or docker-compose.yml of a release. Links that were already gone in 1.2.0 are left out. Never remove an entry. */
 const releasedPages = [
   'docs/guides/cells.md',
   'docs/guides/deployment.md',
   'docs/guides/live-calls.md',
   'docs/guides/scaling.md',
   'docs/reference/batches.md',
+  'docs/reference/configuration.md',
   'docs/reference/encryption.md',
   'docs/reference/guarantees.md',
   'docs/reference/limits.md',

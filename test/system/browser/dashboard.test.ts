@@ -34,7 +34,9 @@ async function setup(t: Test) {
   });
   const { client } = service;
   for (const name of ['payments', 'crm', 'mail', 'shop', 'stock']) {
-    await client.putUpstream(name, upstream.url, { timeout_ms: 600_000 });
+    // Without the rule, a probe would end the stop after a minute, even if the button Resume did nothing.
+    const rules = name === 'crm' ? [{ status: 401, then: 'stop' }] : [];
+    await client.putUpstream(name, upstream.url, { timeout_ms: 600_000, rules });
   }
   await client.putRateLimit('payments', { limit: 300, per: 600, upstreams: ['payments'] });
   await client.putRateLimit('mail-daily', { limit: 10_000, per: 86_400, upstreams: ['mail'] });

@@ -18,8 +18,6 @@ import { useUpstream } from '../../support/upstream.ts';
 
 /** 1.0.0, which lacks every new feature. */
 const release = 'eb8b65f';
-/** A bound for hanging, not a measure of speed. */
-const withinMs = 60_000;
 const takenOver = /a newer version of Sluice has taken over the database: it needs version 1\.1\.0 or later/;
 
 t.test(`a replica of ${release} beside this version`, needsCommit(release), async (t) => {
@@ -84,7 +82,7 @@ t.test(`a replica of ${release} beside this version`, needsCommit(release), asyn
     const items = numberedItems('ordered', 5).map((item) => ({ ...item, path: '/suspect', ordering_key: 'record' }));
     const { batch_id } = await client.submit('paced', items);
     const viaOld = new TestClient(old.url, key);
-    t.equal((await viaOld.waitForBatch(batch_id, withinMs)).jobs.succeeded, 5);
+    t.equal((await viaOld.waitForBatch(batch_id)).jobs.succeeded, 5);
     const { suspects } = await viaOld.call<{ suspects: [{ jobs: number }] }>('GET', `/v1/batches/${batch_id}/failures`);
     t.equal(suspects[0].jobs, 5);
     t.strictSame(
@@ -95,7 +93,7 @@ t.test(`a replica of ${release} beside this version`, needsCommit(release), asyn
 
   await t.test('it reads the suspect pages that this version stores', async (t) => {
     const { batch_id } = await client.submit('paced', [{ idempotency_key: 'page', path: '/page' }]);
-    await old.client.waitForBatch(batch_id, withinMs);
+    await old.client.waitForBatch(batch_id);
     await client.call('POST', `/v1/batches/${batch_id}/judge`, { body: {} });
     const groupOf = async (reader: typeof client) =>
       (await reader.call<{ suspects: [{ job_id: string }] }>('GET', `/v1/batches/${batch_id}/failures`)).suspects[0];
@@ -145,6 +143,6 @@ t.test(`a replica of ${release} beside this version`, needsCommit(release), asyn
 
     await startService(t, { databaseUrl, env });
     const { batch_id } = await client.submit('paced', numberedItems('after', 1));
-    t.equal((await client.waitForBatch(batch_id, withinMs)).jobs.succeeded, 1);
+    t.equal((await client.waitForBatch(batch_id)).jobs.succeeded, 1);
   });
 });

@@ -128,7 +128,7 @@ t.test('an event counts the jobs as held once all that remain wait in stopped la
   await waitFor(
     () => client.batch(batch_id),
     ({ held_by, jobs }) => held_by !== null && jobs.running === 0,
-    20_000,
+    hangMs,
   );
   let last: BatchProgress | undefined;
   for await (const event of client.events(batch_id, { signal: AbortSignal.timeout(hangMs) })) {

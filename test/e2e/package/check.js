@@ -24,7 +24,8 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
 import { runSluice, runTable } from './run-table.js';
 
-const maxBytes = 2_500_000;
+/** A little above the present size, to catch files that are packed by mistake. */
+const maxBytes = 2_600_000;
 
 const { values, positionals } = parseArgs({
   options: { git: { type: 'boolean' }, quick: { type: 'boolean' } },

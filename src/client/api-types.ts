@@ -8671,6 +8671,8 @@ export interface ListBatchesParams {
   search?: string;
   /** Only batches with jobs of this upstream */
   upstream?: string;
+  /** Only the batch that was submitted with this `Idempotency-Key` header, also while its stream goes on. Give the key without the quotes of the header */
+  idempotency_key?: string;
   /** false: leaves out the batches that are callbacks. Default: true */
   callbacks?: "true" | "false";
   /** Only batches in this state. `unfinished`: `incomplete` or `processing`. `with_failures`: a failed or expired job was not replaced, or the condition is `completed_with_failures` */

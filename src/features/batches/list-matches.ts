@@ -1,6 +1,6 @@
 /**
  * Finds the batches of one page, newest first. With a filter, a page looks at a limited number of batches, and the next page
- * continues there. Index used: batches_newest.
+ * continues there. Indexes used: batches_newest, and batches_request_key for the key of a request.
  */
 
 import type { Database } from '../../db/database.ts';
@@ -17,6 +17,8 @@ export interface BatchFilter {
   readonly upstream?: string | undefined;
   readonly state?: (typeof listedStates)[number] | undefined;
   readonly withoutCallbacks?: boolean;
+  /** The Idempotency-Key of the request that created the batch. */
+  readonly requestKey?: string | undefined;
 }
 
 export interface BatchWalk {
@@ -47,9 +49,10 @@ const searchFactor = 25;
 const older = 'b.tenant = $1 and ($2::uuid is null or b.id < $2)';
 
 export async function findBatches(database: Database, walk: BatchWalk, budget: ActivityBudget): Promise<Matches> {
-  const { tenant, before, limit, filter: { search, upstream, state, withoutCallbacks } = {} } = walk;
+  const { tenant, before, limit, filter: { search, upstream, state, withoutCallbacks, requestKey } = {} } = walk;
   const isFiltered = withoutCallbacks || (search ?? upstream ?? state) !== undefined;
-  const last = isFiltered ? await lastToLookAt(database, walk, budget) : null;
+  // A key names at most one batch, however old.
+  const last = isFiltered && requestKey === undefined ? await lastToLookAt(database, walk, budget) : null;
   const byFailures = state === 'with_failures';
   const hasFailed = `${fn}.count_failed_jobs(b.id, 1, p_with_replaced => false) > 0`;
   const maxRows = state === undefined || byFailures ? limit + 1 : null;
@@ -59,11 +62,12 @@ export async function findBatches(database: Database, walk: BatchWalk, budget: A
         and ($4::text is null or strpos(lower(b.name), lower($4)) > 0 or strpos(lower(b.correlation_id), lower($4)) > 0
              or lower(ltrim($4, '#')) in (b.id::text, right(b.id::text, 8)))
         and ($5::text is null or $5 = any (${batchUpstreams}))
+        and ${requestKey === undefined ? '$7::text is null' : 'b.request_key = $7'}
         ${byFailures ? `and (b.rejected + b.conflict > 0 or ${hasFailed})` : ''}
         ${withoutCallbacks ? `and (${reportedBatch}) is null` : ''}
         ${state === 'cancelled' ? 'and b.cancelled_at is not null' : ''}
       order by b.id desc limit $6`,
-    [tenant, before, last, search ?? null, upstream ?? null, maxRows],
+    [tenant, before, last, search ?? null, upstream ?? null, maxRows, requestKey ?? null],
   );
   const reached = rows.length === maxRows ? rows.at(-1)!.id : last;
   const undecided = { ids: rows.flatMap(({ id, isMatch }) => (isMatch ? [] : id)), next: reached };

@@ -5,6 +5,7 @@ import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { listOf, listParameters, shortPages } from '../../http/list-schemas.ts';
 import type { Clock } from '../../system/clock.ts';
+import { storableTextSchema } from '../../system/storable-text.ts';
 import type { BatchDependencies } from './get-batch.ts';
 import { listedStates } from './list-matches.ts';
 import { listBatches } from './lists.ts';
@@ -19,6 +20,11 @@ const batchFilters = {
       'Only batches whose name or correlation id contains this text, in any case, or with this id. The last 8 digits of an id suffice, with or without `#`',
     ),
   upstream: z.string().optional().describe('Only batches with jobs of this upstream'),
+  idempotency_key: storableTextSchema
+    .optional()
+    .describe(
+      'Only the batch that was submitted with this `Idempotency-Key` header, also while its stream goes on. Give the key without the quotes of the header',
+    ),
   callbacks: z
     .enum(['true', 'false'])
     .optional()
@@ -46,8 +52,8 @@ export function listRoute(app: FastifyInstance, deps: BatchDependencies & { read
       },
     },
     async (request) => {
-      const { cursor: _cursor, limit, callbacks, ...others } = request.query;
-      const filter = { ...others, withoutCallbacks: callbacks === 'false' };
+      const { cursor: _cursor, limit, callbacks, idempotency_key: requestKey, ...others } = request.query;
+      const filter = { ...others, requestKey, withoutCallbacks: callbacks === 'false' };
       const before = (await request.openCursor(z.uuid())) ?? null;
       const { items, next } = await listBatches(deps, request.principal.tenant, { filter, before, limit });
       return { items: items.map(showSummary), next_cursor: await request.sealCursor(next) };

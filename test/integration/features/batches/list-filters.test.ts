@@ -4,6 +4,7 @@ import t from 'tap';
 import type { BatchSummary, JobSummary } from '../../../../src/client/api-types.ts';
 import type { BatchListOptions } from '../../../../src/client/client.ts';
 import { SluiceClient } from '../../../../src/client/index.ts';
+import { headerKey } from '../../../../src/client/request-key.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { listBatches } from '../../../../src/features/batches/list-batches.ts';
@@ -124,6 +125,29 @@ t.test('a stream that is sent again under another name is the same batch, with i
     );
   }
   await t.rejects(client.submitLines(lines, { name: 'a\nb' }).end(), { name: 'SluiceError', status: 400 });
+});
+
+t.test('the key of a request finds its batch, however old, and only in its tenant', async (t) => {
+  const find = async (key: string, more = '') => {
+    const path = `/v1/batches?idempotency_key=${encodeURIComponent(key)}${more}`;
+    const { body } = await get<{ items: BatchSummary[]; next_cursor: string | null }>(path);
+    return [body.items.map((each) => each.batch_id), body.next_cursor];
+  };
+  const ids: string[] = [];
+  for (const key of ['import', '"import"', 'a+b &ü😀\\%']) {
+    const { body } = await post({ items: [item('import-1')] }, { 'idempotency-key': headerKey(key) });
+    ids.push(body.batch_id);
+    t.same(await find(key, '&limit=1'), [[body.batch_id], null], key);
+  }
+  for (const key of ['Import', 'import-1', '']) t.same(await find(key), [[], null], key);
+  t.same(await find('import', '&state=cancelled'), [[], null]);
+  t.equal((await get('/v1/batches?idempotency_key=%00')).status, 400);
+
+  const walk = { filter: { requestKey: 'import', withoutCallbacks: true }, before: null, limit: 9 };
+  const budget = { maxUnfinished: 0, maxItems: 1, maxLookedAt: 1 };
+  const page = await listBatches(database, { ...walk, tenant: 'default' }, budget);
+  t.same([page.items.map(({ batchId }) => batchId), page.next], [[ids[0]], null]);
+  t.same((await listBatches(database, { ...walk, tenant: 'other' })).items, []);
 });
 
 t.test('the client leaves out the name for a service that does not know the parameter', async (t) => {

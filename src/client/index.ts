@@ -25,6 +25,7 @@ export { SluiceConnectionError, SluiceError } from './errors.ts';
 export type { FollowOptions } from './events.ts';
 export type { JobActionOptions, JobsFilter, JobsTotal, RetryOptions } from './job-actions.ts';
 export type { LiveFetchOptions } from './live-fetch.ts';
+export { SluiceLostLinesError } from './lost-lines.ts';
 export type { Line, LineSource } from './ndjson.ts';
 export type { Outage, PatienceOptions } from './patience.ts';
 export type { ResultOptions } from './results.ts';

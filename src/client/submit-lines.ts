@@ -1,19 +1,23 @@
 /**
  * Submits a batch as a stream: it sends lines and receives verdicts at the same time. After a broken connection, it sends the
  * lines again and continues. The caller gets each verdict once and in order. The source must support a second reading.
+ * It checks that the service has received each line (`verdict-check.ts`).
  */
 import { systemClock } from '../system/clock.ts';
-import type { BatchInput, BatchProgress, Problem, StreamAnswer, SubmitBatchParams } from './api-types.ts';
+import type { BatchInput, BatchProgress, Problem, SubmitBatchParams } from './api-types.ts';
+import { lookUpBatch, mayBeOrdered } from './batch-lookups.ts';
 import { SluiceConnectionError, SluiceError } from './errors.ts';
 import { checkNames } from './known-options.ts';
-import { decodeLines, encodeLines, type LineSource } from './ndjson.ts';
-import type { PatienceOptions } from './patience.ts';
+import { orderWarning, SluiceLostLinesError } from './lost-lines.ts';
+import { decodeLines, type LineSource } from './ndjson.ts';
+import type { Outage, PatienceOptions } from './patience.ts';
 import { headerKey } from './request-key.ts';
 import { pause, waitMs } from './retries.ts';
 import type { CallOptions, Query, Transport } from './transport.ts';
+import { Upload } from './upload.ts';
+import { type Gap, type LineVerdict, VerdictCheck } from './verdict-check.ts';
 
-/** The verdict on one line. */
-export type LineVerdict = Extract<StreamAnswer, { verdict: unknown }>;
+export type { LineVerdict };
 
 /** Fields for lines that do not have them. They are sent as query parameters. */
 export type LineDefaults = Omit<SubmitBatchParams, 'dry_run' | 'derive_keys' | 'name' | `callback_${string}`> & {
@@ -29,6 +33,13 @@ export interface SubmitLinesOptions extends CallOptions, PatienceOptions {
   readonly name?: string | undefined;
   /** Where the service reports on the batch, as `callback` of `submitBatch`. */
   readonly callback?: BatchInput['callback'] | undefined;
+  /**
+   * Asks the service to respond only after the last line, so that no proxy loses a line. The source must then not wait for a
+   * verdict. Default: true for a list, otherwise false.
+   */
+  readonly respondAfterRequest?: boolean | undefined;
+  /** Called with the number of lines that are sent so far. After a break, the number begins again. */
+  readonly onUpload?: ((sentLines: number) => void) | undefined;
   /** Called with the id of the batch as soon as it is known. */
   readonly onBatch?: (batchId: string) => void;
   /** Called before each wait after a broken stream. */
@@ -43,6 +54,8 @@ const optionNames = {
   defaults: true,
   name: true,
   callback: true,
+  respondAfterRequest: true,
+  onUpload: true,
   onBatch: true,
   onBreak: true,
   onOutage: true,
@@ -73,6 +86,14 @@ const inProgressWaitMs = 4_000;
 /** An accepted stream that has waited so long for its next line was working, although it got no new verdict. */
 const idleMs = 1_000;
 
+/** One sending of the whole stream. */
+interface Attempt {
+  readonly upload: Upload;
+  readonly check: VerdictCheck;
+  /** Infinity: the response has not begun. */
+  acceptedAtMs: number;
+}
+
 /**
  * The verdicts as they arrive. Nothing is sent before you iterate or call `end()`. If you stop iterating, the stream ends and the
  * batch stays `incomplete`.
@@ -89,8 +110,12 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
   #warnings: readonly string[] = [];
   /** The index of the next verdict. */
   #next = 0;
-  /** Whether the last stream broke while it only waited for its source. */
-  #wasIdle = false;
+  /** The most lines that the batch is known to have. */
+  #stored = 0;
+  /** The most lines that an attempt has sent. */
+  #farthest = 0;
+  /** The hash of the first line of an earlier attempt that may have stored lines. */
+  #earlierFirstLine: number | undefined;
 
   constructor(transport: Transport, lines: Lines, options: SubmitLinesOptions) {
     checkNames('submitLines', options, optionNames, (name) =>
@@ -106,7 +131,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     this.#name = options.name;
   }
 
-  /** undefined until the service responds. */
+  /** undefined until the service responds, or `findBatch` has found the batch. */
   get batchId(): string | undefined {
     return this.#batchId;
   }
@@ -119,6 +144,15 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
   /** The `warnings` of the response. Empty until all verdicts were read. */
   get warnings(): readonly string[] {
     return this.#warnings;
+  }
+
+  /**
+   * The id of the batch, also if the response never began, as after an abort. It takes at most 5 seconds. undefined: the service
+   * has no batch with this key, does not respond, or refuses the question.
+   */
+  async findBatch({ signal }: CallOptions = {}): Promise<string | undefined> {
+    if (this.#batchId === undefined) await this.#lookUp(signal);
+    return this.#batchId;
   }
 
   /** Reads the remaining verdicts and returns the summary. */
@@ -134,15 +168,21 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     let sinceMs = 0;
     while (this.#summary === undefined) {
       const before = this.#next;
+      const upload = new Upload(
+        typeof this.#lines === 'function' ? this.#lines() : this.#lines,
+        this.#options.onUpload,
+      );
+      const isIndependent = this.#respondsAfterRequest || Array.isArray(this.#lines);
+      const attempt = { upload, check: new VerdictCheck(upload, isIndependent), acceptedAtMs: Infinity };
       try {
-        yield* this.#once();
+        yield* this.#once(attempt);
       } catch (error) {
         if (this.#name !== undefined && this.#isRepeatable && knowsNoNames(error)) {
           this.#name = undefined;
           continue;
         }
         if (!this.#goesOnAfter(error)) throw error;
-        failures = this.#next > before || this.#wasIdle ? 1 : failures + 1;
+        failures = (await this.#wasWorking(attempt, error, this.#next > before)) ? 1 : failures + 1;
         if (failures === 1) {
           sinceMs = systemClock.monotonicMs();
           onOutage?.(error);
@@ -161,6 +201,10 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     }
   }
 
+  get #respondsAfterRequest(): boolean {
+    return this.#options.respondAfterRequest ?? Array.isArray(this.#lines);
+  }
+
   get #isRepeatable(): boolean {
     return typeof this.#lines === 'function' || Array.isArray(this.#lines);
   }
@@ -172,15 +216,42 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     return error.code === 'stream_in_progress' || [429, 502, 503, 504].includes(error.status);
   }
 
+  /** Whether a broken attempt has made progress, or only waited for its source. */
+  async #wasWorking({ upload, acceptedAtMs }: Attempt, error: Outage, hasNewVerdicts: boolean): Promise<boolean> {
+    if (error instanceof SluiceError && error.status < 500) return hasNewVerdicts;
+    const { signal, idempotencyKey } = this.#options;
+    const nowMs = systemClock.monotonicMs();
+    const isIdle = nowMs - upload.waitsSinceMs >= idleMs;
+    const [stored, farthest] = [Math.max(this.#stored, this.#next), this.#farthest];
+    this.#farthest = Math.max(farthest, upload.lines.count);
+    const isPlain = hasNewVerdicts || (isIdle && nowMs - acceptedAtMs >= idleMs);
+    // A response that waits has no verdicts, so only the batch shows the progress.
+    const batch = isPlain ? undefined : await this.#lookUp(signal);
+    signal?.throwIfAborted();
+    // Under a key of the caller, another program may have stored other lines.
+    if (this.#batchId !== undefined || idempotencyKey === undefined) this.#earlierFirstLine ??= upload.lines.first;
+    if (batch === undefined || batch === 'failed') return isPlain;
+    if (isIdle && acceptedAtMs === Infinity) return true;
+    return batch === 'refused' ? this.#farthest > farthest : this.#stored > stored;
+  }
+
+  async #lookUp(signal: AbortSignal | undefined): ReturnType<typeof lookUpBatch> {
+    const batch = await lookUpBatch(this.#transport, this, signal);
+    if (typeof batch === 'object') {
+      this.#stored = Math.max(this.#stored, batch.counts.total);
+      this.#found(batch.batch_id);
+    }
+    return batch;
+  }
+
   /** Sends the whole stream once, and returns the verdicts that the caller does not have yet. */
-  async *#once(): AsyncGenerator<LineVerdict> {
+  async *#once(attempt: Attempt): AsyncGenerator<LineVerdict> {
+    const { upload, check } = attempt;
     const transport = this.#transport;
     const { signal } = this.#options;
     const stop = new AbortController();
     const abort = () => stop.abort(signal?.reason);
     signal?.addEventListener('abort', abort, { once: true });
-    const sent = new Sent(typeof this.#lines === 'function' ? this.#lines() : this.#lines);
-    let acceptedAtMs = Infinity;
     try {
       signal?.throwIfAborted();
       const response = await transport.once('POST', path, {
@@ -189,24 +260,28 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
           accept: 'application/x-ndjson',
           'content-type': 'application/x-ndjson',
           'idempotency-key': headerKey(this.idempotencyKey),
+          ...(this.#respondsAfterRequest && { prefer: 'respond-after-request' }),
         },
-        stream: sent.pieces(),
+        stream: upload.pieces(),
         signal: stop.signal,
       });
       await transport.checked('POST', path, response, stop.signal);
-      acceptedAtMs = systemClock.monotonicMs();
+      attempt.acceptedAtMs = systemClock.monotonicMs();
       this.#found(response.headers.get('sluice-batch-id'));
-      yield* this.#read(response);
+      yield* this.#read(response, attempt);
     } catch (error) {
       signal?.throwIfAborted();
-      if (sent.failure !== undefined) throw sent.failure.error;
-      this.#wasIdle = systemClock.monotonicMs() - Math.max(acceptedAtMs, sent.waitsSinceMs) >= idleMs;
-      throw error;
+      if (upload.failure !== undefined) throw upload.failure.error;
+      if (error instanceof SluiceLostLinesError) throw error;
+      if (check.gap !== undefined) throw await this.#lost(upload, check.gap);
+      throw error instanceof SluiceError && error.code === 'resume_mismatch'
+        ? await this.#mismatch(upload, error)
+        : error;
     } finally {
       signal?.removeEventListener('abort', abort);
       // Also if the reader stopped early: the closed connection tells the service.
       stop.abort();
-      sent.close();
+      upload.close();
     }
   }
 
@@ -216,9 +291,9 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     this.#options.onBatch?.(batchId);
   }
 
-  async *#read(response: Response): AsyncGenerator<LineVerdict> {
+  async *#read(response: Response, { upload, check }: Attempt): AsyncGenerator<LineVerdict> {
     const lines = decodeLines(response.body as AsyncIterable<Uint8Array> | null);
-    for (;;) {
+    for (let index = 0; ; index += 1) {
       let next: IteratorResult<unknown>;
       try {
         next = await lines.next();
@@ -229,45 +304,43 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
       const line = next.value as LineVerdict | { summary: BatchProgress; warnings?: string[] } | { error: Problem };
       if ('error' in line) throw new SluiceError(request, line.error);
       if ('summary' in line) {
+        const { total } = line.summary.counts;
+        if (index < total) throw new SluiceConnectionError(`${request}: the answer lacks its last verdicts`);
+        const gap = check.gapAtEnd(total);
+        if (gap !== undefined) throw await this.#lost(upload, gap, total);
         this.#summary = line.summary;
         this.#warnings = line.warnings ?? [];
         return;
       }
-      if (line.index < this.#next) continue;
-      this.#next = line.index + 1;
-      yield line;
-    }
-  }
-}
-
-/** The request body. It keeps the error of its source, because fetch replaces it by another error. */
-class Sent {
-  readonly #pieces: AsyncGenerator<Uint8Array>;
-  failure: { readonly error: unknown } | undefined;
-  /** Infinity: it does not wait for the source. */
-  waitsSinceMs = Infinity;
-
-  constructor(source: LineSource) {
-    this.#pieces = encodeLines(source);
-  }
-
-  async *pieces(): AsyncGenerator<Uint8Array> {
-    try {
-      for await (const piece of this.#pieces) {
-        this.waitsSinceMs = Infinity;
-        yield piece;
-        this.waitsSinceMs = systemClock.monotonicMs();
+      if (line.index !== index) throw new SluiceConnectionError(`${request}: the answer lacks verdict ${index}`);
+      for (const verdict of check.take(line)) {
+        if (verdict.index < this.#next) continue;
+        this.#next = verdict.index + 1;
+        yield verdict;
       }
-      this.waitsSinceMs = Infinity;
-    } catch (error) {
-      this.failure = { error };
-      throw error;
+      // After the last line, the summary is near, and tells how many lines are stored. Before it, no more lines should go out.
+      if (check.gap !== undefined && !upload.hasEnded) throw new SluiceConnectionError(`${request}: lines are missing`);
     }
   }
 
-  /** Closes the source, because fetch does not close it after an abort. */
-  close(): void {
-    this.#pieces.return(undefined).catch(() => undefined);
+  /** If this submission has stored the lines itself, and sends the same ones again, a part of one request was lost. */
+  async #mismatch(upload: Upload, error: SluiceError): Promise<Error> {
+    if (this.#earlierFirstLine === undefined || this.#earlierFirstLine !== upload.lines.first) {
+      error.message += `. If the lines are the same as before, a proxy has probably dropped a part of one request. ${orderWarning}`;
+      return error;
+    }
+    // The service has compared each line that has a verdict, so the place is known even without keys.
+    const gap = { lastGoodIndex: upload.lines.answered - 1, isPlaceKnown: true };
+    return this.#lost(upload, gap, undefined, { cause: error });
+  }
+
+  async #lost({ lines }: Upload, gap: Gap, storedLines?: number, options: { cause?: unknown } = {}): Promise<Error> {
+    const { defaults, signal } = this.#options;
+    const sentLines = lines.count;
+    // An earlier attempt may have stored lines that this one has not read.
+    const isOrdered =
+      this.#farthest > sentLines || (await mayBeOrdered(this.#transport, lines, defaults?.queue, signal));
+    return new SluiceLostLinesError({ ...gap, batchId: this.#batchId, sentLines, storedLines, isOrdered }, options);
   }
 }
 

@@ -30,7 +30,8 @@ async function megabytesInUse(): Promise<number> {
 
 t.test('lines that were sent are not kept', async (t) => {
   const client = await clientOf(t, (request, response) => {
-    request.resume().on('end', () => response.end('{"summary":{}}\n'));
+    const answer = '{"index":0,"verdict":"rejected"}\n{"summary":{"counts":{"total":1}}}\n';
+    request.resume().on('end', () => response.end(answer));
   });
   const before = await megabytesInUse();
   let kept = Number.NaN;

@@ -1,0 +1,85 @@
+/**
+ * Compares the verdicts of one attempt with its lines, because a proxy can drop a part of a request. A verdict with its line's key
+ * proves that no earlier line is missing. Any other verdict is held back until a later key or the count proves it.
+ */
+import type { StreamAnswer } from './api-types.ts';
+import type { Upload } from './upload.ts';
+
+/** The verdict on one line. */
+export type LineVerdict = Extract<StreamAnswer, { verdict: unknown }>;
+
+/** Where the lines of the service begin to differ from the lines that were sent. */
+export interface Gap {
+  /** The last line that is known to be in its place. -1: none. */
+  readonly lastGoodIndex: number;
+  /** false: lines without a key follow that line, and the gap can be anywhere among them. */
+  readonly isPlaceKnown: boolean;
+}
+
+/** A held verdict takes about 300 bytes. */
+const maxHeld = 100_000;
+/** While a source may be waiting for its verdicts, only so many rejections in a row are held. */
+const maxHeldRejections = 100;
+
+export class VerdictCheck {
+  readonly #upload: Upload;
+  readonly #isSourceIndependent: boolean;
+  #held: LineVerdict[] = [];
+  #lastGoodIndex = -1;
+  #hasUnprovenDerivedKeys = false;
+  /** Set by the first verdict that belongs to another line. */
+  gap: Gap | undefined;
+
+  /** @param isSourceIndependent the source ends without waiting for a verdict */
+  constructor(upload: Upload, isSourceIndependent: boolean) {
+    this.#upload = upload;
+    this.#isSourceIndependent = isSourceIndependent;
+  }
+
+  /** Takes the next verdict, and returns the verdicts that the caller may get now. */
+  take(verdict: LineVerdict): readonly LineVerdict[] {
+    if (this.gap !== undefined) return [];
+    const { lines, hasEnded } = this.#upload;
+    const standing = this.#standingOf(verdict);
+    if (standing === 'foreign') {
+      this.gap = this.gapHere();
+      return [];
+    }
+    this.#held.push(verdict);
+    if (standing === 'own' || lines.answered === lines.count) {
+      this.#lastGoodIndex = verdict.index;
+      this.#hasUnprovenDerivedKeys = false;
+      return this.#release();
+    }
+    this.#hasUnprovenDerivedKeys ||= standing === 'derived';
+    if (this.#isSourceIndependent || hasEnded) return this.#held.length < maxHeld ? [] : this.#release();
+    return standing === 'rejected' && this.#held.length < maxHeldRejections ? [] : this.#release();
+  }
+
+  /** A gap after the last proven line. */
+  gapHere(): Gap {
+    return { lastGoodIndex: this.#lastGoodIndex, isPlaceKnown: !this.#hasUnprovenDerivedKeys };
+  }
+
+  /** The gap of a stream that the service has ended with so many lines. undefined: all lines have arrived. */
+  gapAtEnd(storedLines: number): Gap | undefined {
+    const { lines, hasEnded } = this.#upload;
+    const isWhole = hasEnded && lines.answered === lines.count && storedLines === lines.count;
+    return this.gap ?? (isWhole ? undefined : this.gapHere());
+  }
+
+  #standingOf({ idempotency_key: key, key_source: source, verdict }: LineVerdict) {
+    const { lines } = this.#upload;
+    if (lines.answered === lines.count) return 'foreign';
+    const found = lines.answer(key);
+    if (verdict === 'rejected') return 'rejected';
+    if (found === 'no_key') return source === 'given' ? 'foreign' : 'derived';
+    return found === 'same_key' ? 'own' : 'foreign';
+  }
+
+  #release(): readonly LineVerdict[] {
+    const held = this.#held;
+    this.#held = [];
+    return held;
+  }
+}

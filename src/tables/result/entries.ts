@@ -3,7 +3,9 @@
  * have a job, so refused items fill the gaps. Nothing is collected in memory.
  */
 import type { Answer, BatchItem, LineVerdict, SluiceClient } from '../../client/index.ts';
+import { type PatienceOptions, patiently } from '../../client/patience.ts';
 import { plannedEntry } from '../submission/not-sent.ts';
+import { type Input, matchRows } from './match-rows.ts';
 
 /** An answer, or a refused item in the same shape. A refused item has no job, and its state is its verdict. */
 export interface Entry extends Omit<Answer, 'job_id' | 'state'> {
@@ -19,23 +21,27 @@ export interface EntryText {
 
 type Refusal = Pick<LineVerdict | BatchItem, 'index' | 'idempotency_key' | 'verdict' | 'errors'>;
 
-interface EntryOptions {
-  readonly signal?: AbortSignal;
-  readonly patienceMs?: number;
+interface EntryOptions extends PatienceOptions, Pick<Input, 'rows'> {
   /** Why jobs wait. Default: the cause in the condition of the batch. */
   readonly cause?: string | null;
 }
 
-/** @param total the number of items of the input. Items that the batch does not have get the state null. */
+/**
+ * Throws a FileError before the first entry if the batch has a gap.
+ * @param total the number of items of the input. Items after the end of the batch get the state null.
+ */
 export async function* entriesOf(
   client: SluiceClient,
   batchId: string,
   total: number,
-  { cause, ...options }: EntryOptions = {},
+  { cause, rows, ...options }: EntryOptions = {},
 ): AsyncGenerator<EntryText> {
+  const matched = await patiently(() => matchRows(client, batchId, { total, rows }, options.signal), options);
   const refusalAt = refusals(client, batchId, options.signal);
   let next = 0;
   for await (const line of client.answerLines(batchId, options)) {
+    // The upload has gone on since the check.
+    if (line.answer.index >= matched) break;
     for (; next < line.answer.index; next += 1) yield await refusalAt(next);
     next += 1;
     const { state, reason, message } = line.answer;
@@ -44,7 +50,7 @@ export async function* entriesOf(
     if (waits && cause === undefined) cause = (await client.getBatch(batchId, options)).condition?.cause ?? null;
     yield waits && cause ? withMessage(line, `${waitsToBeSent}. ${cause}`) : line;
   }
-  for (; next < total; next += 1) yield await refusalAt(next);
+  for (; next < total; next += 1) yield next < matched ? await refusalAt(next) : notSubmittedEntry(next);
 }
 
 /** The member comes before the headers and the body, so the first match is the right one. */

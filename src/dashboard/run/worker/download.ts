@@ -5,6 +5,7 @@ import { blobBytes } from '../../../system/text-file/bytes.ts';
 import { callTable } from '../../../tables/calls/call-table.ts';
 import { resultInput } from '../../../tables/calls/plan-table.ts';
 import { entriesOf } from '../../../tables/result/entries.ts';
+import { rowsByLabel } from '../../../tables/result/match-rows.ts';
 import { findOwnColumns } from '../../../tables/result/own-columns.ts';
 import { writeResult } from '../../../tables/result/write-result.ts';
 import { openTable } from '../../../tables/table/open-table.ts';
@@ -34,7 +35,7 @@ export async function download(
   let total = 0;
   for await (const _row of table.rows()) total += 1;
   async function* entries() {
-    for await (const entry of entriesOf(client, batchId, total, { patienceMs })) {
+    for await (const entry of entriesOf(client, batchId, total, { patienceMs, rows: () => rowsByLabel(table) })) {
       step('Adding the answers', entry.answer.index / total);
       yield entry;
     }

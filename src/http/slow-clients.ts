@@ -38,6 +38,8 @@ interface Body {
   slow: number;
   /** A stream of lines: true between two lines. undefined: it is no stream. */
   isBetweenLines?: boolean;
+  /** Set while the response to a stream waits. */
+  onStall?: (() => void) | undefined;
 }
 
 const bodies = new WeakMap<IncomingMessage, Body>();
@@ -84,6 +86,12 @@ export function markLineEnd(request: IncomingMessage, isBetweenLines: boolean): 
   body.isBetweenLines = isBetweenLines;
 }
 
+/** If the body stops coming, calls `onStall`, and leaves the connection open until the next check. undefined: ends that. */
+export function watchForStall(request: IncomingMessage, onStall: (() => void) | undefined): void {
+  const body = bodies.get(request);
+  if (body !== undefined) body.onStall = onStall;
+}
+
 /** Whether the body needs no further look; ends it if it is too slow. */
 function isOver(request: IncomingMessage, { leastBytes, maxSlow }: BodyPace): boolean {
   const { complete, destroyed, socket, readableLength } = request;
@@ -94,6 +102,10 @@ function isOver(request: IncomingMessage, { leastBytes, maxSlow }: BodyPace): bo
   body.bytes = socket.bytesRead;
   body.slow = isSlow ? body.slow + 1 : 0;
   if (body.slow < maxSlow) return false;
+  if (body.onStall !== undefined) {
+    body.onStall();
+    return false;
+  }
   refuse(socket, 'request_timeout', 'the body stopped coming');
   return true;
 }
@@ -109,7 +121,7 @@ export function answerClientError(error: FastifyError, socket: Socket): void {
 
 /** By hand, because the framework has no request yet, or one whose body it waits for. */
 function refuse(socket: Socket, code: ProblemCode, detail: string): void {
-  // A stream has already sent its headers, so only closing the connection can signal the error.
+  // A stream has its own response, which names its batch. So only closing the connection can signal the error.
   if (socket.writable && !streaming.has(socket)) {
     const body = JSON.stringify(problemDocument(code, detail, randomUUID()));
     const { status } = problems[code];

@@ -22,6 +22,14 @@ export const headersSchema = z.looseObject({
       'The key of the whole request, bare or quoted. Repeating the key with the same body returns the first ' +
         'response with `replayed: true`. A different body gets a 422',
     ),
+  prefer: z
+    .string()
+    .optional()
+    .describe(
+      'For streams: with `respond-after-request`, the response begins only when the request has ended, so that no proxy ' +
+        'drops a line. It has no effect on a request with neither `Content-Length` nor a header of a proxy. Unknown ' +
+        'preferences are ignored',
+    ),
 });
 
 export type SubmitRequest = FastifyRequest<{

@@ -1,6 +1,6 @@
 /**
- * POST /v1/batches as a stream, which reads and answers lines at the same time. The head of the response leaves as soon
- * as the batch has an id. Later errors therefore appear in the last line.
+ * POST /v1/batches as a stream, which reads and answers lines at the same time. Once the batch has an id, the response is
+ * a 202, and errors appear in its last line. response-wait.ts decides when that response begins.
  */
 
 import { Readable } from 'node:stream';
@@ -10,7 +10,8 @@ import type { ItemVerdict } from '../../../engine/decisions/items/submission.ts'
 import { ndjson } from '../../../http/accept.ts';
 import { invalidParameter } from '../../../http/invalid-parameter.ts';
 import { problemLine } from '../../../http/problem-line.ts';
-import { markLineEnd } from '../../../http/slow-clients.ts';
+import { markLineEnd, watchForStall } from '../../../http/slow-clients.ts';
+import { endOfTurn } from '../../../system/clock.ts';
 import type { Logger } from '../../../system/logger.ts';
 import { type MemoryBudget, MemoryShare } from '../../../system/memory-budget.ts';
 import { showProgress } from '../../batches/show-batch.ts';
@@ -22,6 +23,7 @@ import type { SubmissionReader } from '../submission-reader.ts';
 import { readRequestKey, readTraceparent, type SubmitRequest } from '../submit-request.ts';
 import type { OpenStreams } from './open-streams.ts';
 import { readLines } from './read-lines.ts';
+import { ResponseWait, waitLimits } from './response-wait.ts';
 import { readParameters } from './stream-parameters.ts';
 
 export interface StreamHandlerDependencies extends StreamDependencies {
@@ -33,6 +35,8 @@ export interface StreamHandlerDependencies extends StreamDependencies {
   readonly closing: AbortSignal;
 }
 
+const stalled = new Error('the request stopped in the middle of a line');
+
 /** Responds with 202 and streams the verdicts. Throws a ProblemError if the stream cannot be opened. */
 export async function handleStream(deps: StreamHandlerDependencies, request: SubmitRequest, reply: FastifyReply) {
   const stream = admitStream(deps, request, reply);
@@ -42,6 +46,8 @@ export async function handleStream(deps: StreamHandlerDependencies, request: Sub
   const close = () => stream.stop.abort(deps.closing.reason);
   if (deps.closing.aborted) close();
   deps.closing.addEventListener('abort', close);
+  const forget = () => deps.closing.removeEventListener('abort', close);
+  finished(reply.raw).then(forget, forget);
   request.facts.batch_id = batchId;
   request.facts.resumed_from = stored;
   markLineEnd(request.raw, true);
@@ -49,23 +55,28 @@ export async function handleStream(deps: StreamHandlerDependencies, request: Sub
   const events = new StreamIntake(deps, stream, batch).run(lines);
 
   const show = async function* (): AsyncGenerator<string> {
-    try {
-      for await (const event of events) {
-        if (event.kind === 'failed' && body?.errored != null) {
-          // The connection is broken, so no client reads the error.
-          request.facts.broken_off = true;
-          return;
-        }
-        if (event.kind === 'verdicts') request.facts.lines = event.items.at(-1)!.index + 1;
-        yield showEvent(deps.logger, request, event, stored);
+    for await (const event of events) {
+      if (event.kind === 'failed' && body?.errored != null) {
+        // The connection is broken, so no client reads the error.
+        request.facts.broken_off = true;
+        return;
       }
-    } finally {
-      deps.closing.removeEventListener('abort', close);
+      if (event.kind === 'failed' && event.error === stalled) {
+        // Clients resume after a cut, but not after an error line. The verdicts leave first.
+        await endOfTurn();
+        request.raw.socket.destroySoon();
+        return;
+      }
+      if (event.kind === 'verdicts') request.facts.lines = event.items.at(-1)!.index + 1;
+      yield showEvent(deps.logger, request, event, stored);
     }
     // The connection closes after this response. If the client still sends, a reset would destroy the last line.
     if (!reply.raw.shouldKeepAlive) await waitForEnd(deps, body);
   };
 
+  watchForStall(request.raw, () => stream.stop.abort(stalled));
+  await stream.wait.over();
+  watchForStall(request.raw, undefined);
   reply.code(202).header('location', `/v1/batches/${batchId}`).header('sluice-batch-id', batchId).type(ndjson);
   reply.send(Readable.from(show(), { objectMode: false }));
   reply.raw.flushHeaders();
@@ -85,7 +96,10 @@ function admitStream(deps: StreamHandlerDependencies, request: SubmitRequest, re
   const requestKey = key === null ? null : { key, fingerprint };
   const stop = new AbortController();
   const memory = new MemoryShare(deps.memory, tenant);
-  return { ...parameters, tenant, requestKey, traceparent: readTraceparent(request), stop, memory };
+  const wait = new ResponseWait(deps.clock, waitLimits(request.raw.headers));
+  // No line is stored after an error, so a proxy can do no more harm.
+  stop.signal.addEventListener('abort', () => wait.end());
+  return { ...parameters, tenant, requestKey, traceparent: readTraceparent(request), stop, memory, wait };
 }
 
 /** @param stored the items below this index were stored by an earlier stream */

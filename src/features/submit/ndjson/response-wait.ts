@@ -1,6 +1,6 @@
 /**
  * When the response to a stream begins. Once a response has begun, nginx passes on no more of the request, and Caddy and
- * Traefik can drop a part of it. So the response waits for the end of the request wherever a proxy may be in between.
+ * Traefik can drop some lines. So the response waits for the end of the request wherever a proxy may be in between.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';

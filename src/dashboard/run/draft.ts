@@ -39,7 +39,7 @@ export const preview = signal<Preview | undefined>(undefined);
 export const accepted = signal<readonly Doubt[]>([]);
 export const sent = signal<Sent | undefined>(undefined);
 export const working = signal<(Step & { readonly task: Task }) | undefined>(undefined);
-export const failure = signal<(Worded & { readonly task: Task }) | undefined>(undefined);
+export const failure = signal<(Worded & { readonly task: Task; readonly mayContinue: boolean }) | undefined>(undefined);
 
 let current = new AbortController();
 
@@ -122,7 +122,9 @@ async function work<T extends Task>(task: T, doing: string, use: (result: Return
     if (signal.aborted) return;
     if (task === 'glance') glance.value = undefined;
     const sentences = error instanceof FileError ? error.sentences : [(error as Error).message];
-    failure.value = { ...inPageWords(sentences), task };
+    // A request that is too large would be refused again.
+    const mayContinue = task === 'send' && (error as { readonly status?: number }).status !== 413;
+    failure.value = { ...inPageWords(sentences), task, mayContinue };
   }
   working.value = undefined;
 }

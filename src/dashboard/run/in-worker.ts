@@ -17,7 +17,11 @@ export function inWorker<Name extends keyof Tasks>(
       if ('step' in data) return onStep(data.step);
       if ('result' in data) return resolve(data.result as ReturnType<Tasks[Name]>);
       if (data.status === 401) needsKey.value = true;
-      reject(data.sentences ? new FileError(data.sentences) : new Error(data.failure));
+      reject(
+        data.sentences
+          ? new FileError(data.sentences)
+          : Object.assign(new Error(data.failure), { status: data.status }),
+      );
     };
     worker.postMessage({ name, input, baseUrl, apiKey: apiKey.value, tenant: chosenTenant } satisfies Order<Name>);
   }).finally(() => worker.terminate());

@@ -21,7 +21,7 @@ export function Status({ of }: { readonly of: 'glance' | 'preview' | 'send' }) {
             {failed.lines.map((line) => (
               <p key={line}>{line}</p>
             ))}
-            {of === 'send' && <p>Preview and send the table again to continue. No call is made twice.</p>}
+            {failed.mayContinue && <p>Preview and send the table again to continue. No call is made twice.</p>}
             <div class="buttons">
               {failed.controls.map((name) => (
                 <button key={name} type="button" onClick={() => goTo(idOf(name))}>

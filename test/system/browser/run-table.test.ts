@@ -9,11 +9,12 @@ import t from 'tap';
 import { SluiceClient } from '../../../src/client/index.ts';
 import type { Page } from '../../../tools/exports/playwright.ts';
 import { createTestDatabase } from '../../support/database.ts';
-import { eventually } from '../../support/eventually.ts';
+import { droppingProxy } from '../../support/dropping-proxy.ts';
+import { eventually, hangMs } from '../../support/eventually.ts';
 import { containing } from '../../support/patterns.ts';
 import { startProgram } from '../../support/program.ts';
 import { startService } from '../../support/service.ts';
-import { read, textRow, workbook } from '../../support/table-samples.ts';
+import { all, read, textRow, workbook } from '../../support/table-samples.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { openBrowser } from './browser.ts';
 
@@ -331,6 +332,48 @@ t.test('a person without a terminal runs a table', async (t) => {
       [],
     );
   });
+
+  await t.test(
+    'rows that a proxy drops are an error, get no answer of another row, and are then sent once',
+    async (t) => {
+      const proxy = await droppingProxy(t, url, { lines: [2] });
+      const other = await page.context().browser()!.newPage();
+      other.setDefaultTimeout(hangMs);
+      const click = (name: string) => other.locator('a, button').getByText(name, { exact: true }).click();
+      const ids = ['a', 'b', 'c', 'd', 'e'];
+      const file = { name: 'lost.csv', mimeType: 'text/csv', buffer: Buffer.from(`id\n${ids.join('\n')}\n`) };
+      await other.goto(proxy.url);
+      await other.getByLabel('Key', { exact: true }).pressSequentially(`${adminKey}\n`);
+      await other.locator('nav').getByText('Run a table').click();
+      await other.locator('input[type=file]').setInputFiles(file);
+      await other.getByLabel('The first rows', { exact: true }).waitFor();
+      await other.getByLabel('Path', { exact: true }).fill('/lost/{id}');
+      await click('Preview the calls');
+      await click('Send 5 calls');
+      await other.getByText('The last row before the gap is row 3.').waitFor();
+      const short = (await all(client.listBatches({ search: file.name })))[0]!.batch_id;
+
+      await click('Preview the calls');
+      await click('Send 1 call');
+      const whole = (await other.getByText('Follow the batch').getAttribute('href'))!.split('/').at(-1)!;
+      await client.waitForEnd(whole);
+      const arrived = upstream.log.requests.map(({ path }) => path).filter((path) => path.startsWith('/lost/'));
+      t.strictSame(
+        arrived.sort(),
+        ids.map((id) => `/lost/${id}`),
+      );
+      t.strictSame(
+        proxy.submissions.map(({ prefer }) => prefer),
+        ['respond-after-request', 'respond-after-request'],
+      );
+      t.not(proxy.submissions[0]!['idempotency-key'], proxy.submissions[1]!['idempotency-key']);
+
+      await other.goto(`${proxy.url}/#/batches/${short}`);
+      await click('Download the table');
+      await other.getByText('The batch lacks rows after row 3').waitFor();
+      await other.close();
+    },
+  );
 
   t.same(errors, []);
 });

@@ -19,7 +19,7 @@ const report = (message: Report) => postMessage(message);
 
 addEventListener('message', async ({ data: { name, input, ...service } }: MessageEvent<Order>) => {
   const step = stepsTo((step) => report({ step }));
-  const fetch = fetchWithUploads((share) => step('Uploading the rows', share));
+  const fetch = fetchWithUploads((share) => (share < 1 ? step('Uploading the rows', share) : step('Storing the rows')));
   // The page ends the worker instead of aborting its calls.
   const { signal } = new AbortController();
   const context: Context = { client: new SluiceClient({ ...service, fetch }), step, signal };

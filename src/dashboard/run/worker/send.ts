@@ -1,5 +1,5 @@
 /** Submits the rows of a table as one batch, and stores the file with it. The same file and settings continue the same batch. */
-import { SluiceError } from '../../../client/index.ts';
+import { type LineSubmission, SluiceError, SluiceLostLinesError } from '../../../client/index.ts';
 import { blobBytes } from '../../../system/text-file/bytes.ts';
 import { FileError } from '../../../system/text-file/file-error.ts';
 import type { Calls } from '../../../tables/calls/calls.ts';
@@ -17,6 +17,7 @@ import { answersName } from './download.ts';
 import { lineDefaults, linesOf, tableOptions } from './options.ts';
 import { checkRows, compare } from './preview.ts';
 import type { Context } from './steps.ts';
+import { hasEndedShort, lookForBatch, lostRowsError } from './waiting-stream.ts';
 
 const shownRefusals = 5;
 /** A stream that a closed page has left holds its batch for 10 seconds. */
@@ -50,27 +51,9 @@ export async function send(upload: Order<'send'>['input'], context: Context): Pr
       stored.catch(() => undefined);
     };
     const name = nameOfBatch(upload.file.name);
-    const submission = client.submitLines(plan.lines, { defaults, name, idempotencyKey, onBatch, patienceMs });
-    const sent = {
-      newCalls: 0,
-      knownRows: 0,
-      reportedRows: 0,
-      refusedRows: 0,
-      firstRefusals: [] as string[],
-      hasOldRefusals: false,
-    };
-    for await (const line of submission) {
-      step('Storing the rows', (line.index + 1) / calls.total);
-      const planned = plannedEntry(line.idempotency_key);
-      if (planned !== undefined) sent[planned.state === 'succeeded' ? 'knownRows' : 'reportedRows'] += 1;
-      else if (line.verdict === 'accepted' && line.replayed !== true) sent.newCalls += 1;
-      else if (line.verdict === 'accepted' || line.verdict === 'duplicate') sent.knownRows += 1;
-      else {
-        sent.hasOldRefusals ||= line.replayed === true;
-        if (sent.refusedRows++ >= shownRefusals) continue;
-        sent.firstRefusals.push(`row ${calls.numberOf(line.index)}: ${refusedEntry(line).answer.message}`);
-      }
-    }
+    const options = { defaults, name, idempotencyKey, onBatch, patienceMs, respondAfterRequest: true };
+    const submission = client.submitLines(plan.lines, options);
+    const sent = await countVerdicts(submission, calls, context);
     await carryOut(client, plan, submission.batchId!, signal);
     step('Storing the file');
     // A batch with an erased job gets no file.
@@ -83,17 +66,50 @@ export async function send(upload: Order<'send'>['input'], context: Context): Pr
   // A new batch is always safe, because the keys of the rows prevent second calls.
   const anew = () => submit(`table-${digestOf(String(crypto.getRandomValues(new Uint32Array(8))))}`);
   if (plan.idempotencyKey === undefined) return anew();
+  // Another file with the same calls gets a batch of its own, because a batch has one file.
+  const key = `table-${digestOf(plan.idempotencyKey + (await digestOfAll(blobBytes(upload.file).read())))}`;
+  if (await hasEndedShort(client, key, calls.total)) return anew();
   try {
-    // Another file with the same calls gets a batch of its own, because a batch has one file.
-    const sent = await submit(
-      `table-${digestOf(plan.idempotencyKey + (await digestOfAll(blobBytes(upload.file).read())))}`,
-    );
+    const sent = await submit(key);
     // A batch repeats its first verdicts, although their cause may be gone.
     return sent.hasOldRefusals && sent.newCalls === 0 ? await anew() : sent;
   } catch (error) {
-    // The batch was closed or cancelled before it had all rows.
+    // The batch was closed or cancelled before it had all rows, or has a gap.
     if (error instanceof SluiceError && ['conflict', 'resume_mismatch'].includes(error.code)) return anew();
     throw error;
+  }
+}
+
+/** Sends the lines. Throws a FileError if some are lost on the way. */
+async function countVerdicts(submission: LineSubmission, calls: Calls, { step }: Context) {
+  const sent = {
+    newCalls: 0,
+    knownRows: 0,
+    reportedRows: 0,
+    refusedRows: 0,
+    firstRefusals: [] as string[],
+    hasOldRefusals: false,
+  };
+  const over = new AbortController();
+  void lookForBatch(submission, over.signal);
+  try {
+    for await (const line of submission) {
+      step('Storing the rows', (line.index + 1) / calls.total);
+      const planned = plannedEntry(line.idempotency_key);
+      if (planned !== undefined) sent[planned.state === 'succeeded' ? 'knownRows' : 'reportedRows'] += 1;
+      else if (line.verdict === 'accepted' && line.replayed !== true) sent.newCalls += 1;
+      else if (line.verdict === 'accepted' || line.verdict === 'duplicate') sent.knownRows += 1;
+      else {
+        sent.hasOldRefusals ||= line.replayed === true;
+        if (sent.refusedRows++ >= shownRefusals) continue;
+        sent.firstRefusals.push(`row ${calls.numberOf(line.index)}: ${refusedEntry(line).answer.message}`);
+      }
+    }
+    return sent;
+  } catch (error) {
+    throw error instanceof SluiceLostLinesError ? lostRowsError(error, calls) : error;
+  } finally {
+    over.abort();
   }
 }
 

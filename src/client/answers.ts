@@ -1,8 +1,12 @@
-/** The answers of a batch, line by line. After a broken connection, it continues after the last received line. */
-import type { AnswerLine, ExportAnswersParams, Problem } from './api-types.ts';
+/**
+ * The answers of a batch, line by line. After a broken connection, it continues after the last received line. A proxy can end a
+ * broken response as if it were whole, so only a response without a new line ends the answers.
+ */
+import type { AnswerLine, BatchProgress, ExportAnswersParams, Problem } from './api-types.ts';
 import { SluiceError } from './errors.ts';
 import { textLines } from './ndjson.ts';
 import { Patience, type PatienceOptions } from './patience.ts';
+import { pause, waitMs } from './retries.ts';
 import type { Transport } from './transport.ts';
 
 /** The answer to one item. */
@@ -38,12 +42,15 @@ export interface AnswerText {
 
 export async function* readAnswers(
   transport: Transport,
-  path: string,
+  batchPath: string,
   { follow = false, ...options }: AnswerOptions,
 ): AsyncGenerator<AnswerText> {
   const { signal, state, status } = options;
   const patience = new Patience(options);
+  const path = `${batchPath}/answers`;
   let { after, cursor } = options;
+  /** Whether no more answers can come into being. */
+  let isFinal = !follow;
   for (;;) {
     const stop = new AbortController();
     const abort = () => stop.abort(signal?.reason);
@@ -54,15 +61,20 @@ export async function* readAnswers(
       const request = { query, headers: { accept: 'application/x-ndjson' }, signal: stop.signal };
       const response = await transport.once('GET', path, request);
       await transport.checked('GET', path, response, stop.signal);
-      for await (const text of linesOf(transport, path, response)) {
-        const line = JSON.parse(text) as Answer | { error: Problem };
+      let hasNews = false;
+      for await (const { line, text } of linesOf(transport, path, response)) {
         if ('error' in line) throw new SluiceError(`GET ${path}`, line.error);
         patience.restored();
+        hasNews = true;
         yield { answer: line, text };
         if (follow) cursor = line.cursor;
         else after = line.index;
       }
-      return;
+      if (isFinal && !hasNews) return;
+      if (isFinal) continue;
+      const batch = await transport.call<BatchProgress>('GET', batchPath, { signal, repeatable: false });
+      isFinal = batch.status === 'completed' || batch.status === 'cancelled';
+      if (!isFinal) await pause(waitMs(1, undefined), signal);
     } catch (error) {
       await patience.wait(error);
     } finally {
@@ -73,16 +85,16 @@ export async function* readAnswers(
   }
 }
 
-async function* linesOf(transport: Transport, path: string, { body }: Response): AsyncGenerator<string> {
+async function* linesOf(
+  transport: Transport,
+  path: string,
+  { body }: Response,
+): AsyncGenerator<{ readonly line: Answer | { error: Problem }; readonly text: string }> {
   const lines = textLines(body as AsyncIterable<Uint8Array> | null);
-  for (;;) {
-    let next: IteratorResult<string>;
-    try {
-      next = await lines.next();
-    } catch (error) {
-      throw transport.connectionError(`GET ${path}`, error);
-    }
-    if (next.done === true) return;
-    yield next.value;
+  try {
+    // Half a line is no JSON.
+    for await (const text of lines) yield { line: JSON.parse(text), text };
+  } catch (error) {
+    throw transport.connectionError(`GET ${path}`, error);
   }
 }

@@ -27,14 +27,12 @@ import type {
   JobSummary,
   JobsRetryInput,
   ListBatchesParams,
-  ListBatchItemsParams,
   ListCallsParams,
   ListedCall,
   ListJobsParams,
   ListRunsData,
   LookUpReceiptsData,
   Me,
-  Problem,
   PutBatchFileParams,
   Receipt,
   Result,
@@ -42,8 +40,8 @@ import type {
   RunRecord,
   SuspectGroup,
 } from './api-types.ts';
-import { SluiceError } from './errors.ts';
 import { type FollowOptions, followEvents } from './events.ts';
+import { type AnswerTableOptions, answerTable, exportItems, type ItemFilter } from './exports.ts';
 import {
   actOnJobs,
   eraseJobs,
@@ -56,7 +54,6 @@ import {
 import { jsonText } from './json-text.ts';
 import { checkNames } from './known-options.ts';
 import { type LiveFetchOptions, liveFetch } from './live-fetch.ts';
-import { decodeLines } from './ndjson.ts';
 import { itemsOf } from './pages.ts';
 import { Patience, type PatienceOptions } from './patience.ts';
 import { headerKey } from './request-key.ts';
@@ -82,12 +79,6 @@ export interface GetBatchOptions extends CallOptions {
   readonly wait?: number | undefined;
 }
 
-export interface AnswerTableOptions extends CallOptions, Pick<AnswerOptions, 'state' | 'status' | 'after'> {
-  readonly fields?: readonly string[] | undefined;
-  /** Adds a byte order mark, and ends rows with CRLF. */
-  readonly excel?: boolean | undefined;
-}
-
 /** The response of an upstream. */
 export interface StoredResponse {
   readonly status: number;
@@ -99,9 +90,6 @@ export interface StoredResponse {
 
 /** Filters for batches. */
 export type BatchListOptions = CallOptions & Omit<ListBatchesParams, 'cursor' | 'limit'>;
-
-/** Filters for items. */
-export type ItemFilter = Omit<ListBatchItemsParams, 'batchId' | 'cursor' | 'limit'>;
 
 /** Selects the failures to retry or dismiss. Default: all. `dryRun` only counts them. */
 export interface FailureOptions extends CallOptions {
@@ -126,7 +114,6 @@ const optionNames = {
   longestWaitMs: true,
   fetch: true,
 } as const;
-const ndjson = 'application/x-ndjson';
 
 export class SluiceClient {
   /** Definitions, rate windows, dead letters, workers and keys. Needs a key with the scope `admin`. */
@@ -226,7 +213,7 @@ export class SluiceClient {
   /** Like `answers`, but also returns each line as text. */
   answerLines(batchId: string, options: AnswerOptions = {}): AsyncGenerator<AnswerText> {
     checkNames('answers', options, answerOptionNames);
-    return readAnswers(this.#transport, `${batchPath(batchId)}/answers`, options);
+    return readAnswers(this.#transport, batchPath(batchId), options);
   }
 
   /** The results of all batches, as jobs end or become held. It waits for more until `signal` aborts, and reconnects by itself. */
@@ -236,8 +223,14 @@ export class SluiceClient {
   }
 
   /** Newest first. */
-  listBatches({ search, upstream, state, ...options }: BatchListOptions = {}): AsyncGenerator<BatchSummary> {
-    return itemsOf(this.#transport, '/v1/batches', { search, upstream, state }, options);
+  listBatches({
+    search,
+    upstream,
+    state,
+    idempotency_key,
+    ...options
+  }: BatchListOptions = {}): AsyncGenerator<BatchSummary> {
+    return itemsOf(this.#transport, '/v1/batches', { search, upstream, state, idempotency_key }, options);
   }
 
   /** Items in order, page by page. */
@@ -246,47 +239,16 @@ export class SluiceClient {
   }
 
   /** All items in one response. This is the fastest way to compare them with the receiver's records. Throws if it is cut off. */
-  async *exportItems(
-    batchId: string,
-    filter: ItemFilter = {},
-    { signal }: CallOptions = {},
-  ): AsyncGenerator<BatchItem> {
-    const path = `${batchPath(batchId)}/items`;
-    const transport = this.#transport;
-    const request = { query: filter, headers: { accept: ndjson }, signal };
-    const response = await transport.tries('GET', path, request, (answer) =>
-      transport.checked('GET', path, answer, signal),
-    );
-    try {
-      for await (const line of decodeLines(response.body as AsyncIterable<Uint8Array> | null)) {
-        if ('error' in (line as object)) throw new SluiceError(`GET ${path}`, (line as { error: Problem }).error);
-        yield line as BatchItem;
-      }
-    } catch (error) {
-      signal?.throwIfAborted();
-      if (error instanceof SluiceError) throw error;
-      throw transport.connectionError(`GET ${path}`, error);
-    }
+  exportItems(batchId: string, filter: ItemFilter = {}, options: CallOptions = {}): AsyncGenerator<BatchItem> {
+    return exportItems(this.#transport, batchPath(batchId), filter, options);
   }
 
   /**
    * The answers as a CSV table, in pieces. `fields` are the columns: members of the lines, headers such as `header:location`,
    * or JSON pointers into the body such as `/data/id`. Throws if the response is cut off.
    */
-  async *answerTable(batchId: string, options: AnswerTableOptions = {}): AsyncGenerator<Uint8Array> {
-    const { fields, signal, ...filter } = options;
-    const path = `${batchPath(batchId)}/answers`;
-    const request = { query: { ...filter, fields: fields?.join(',') }, headers: { accept: 'text/csv' }, signal };
-    const transport = this.#transport;
-    const response = await transport.tries('GET', path, request, (answer) =>
-      transport.checked('GET', path, answer, signal),
-    );
-    try {
-      yield* response.body as unknown as AsyncIterable<Uint8Array>;
-    } catch (error) {
-      signal?.throwIfAborted();
-      throw transport.connectionError(`GET ${path}`, error);
-    }
+  answerTable(batchId: string, options: AnswerTableOptions = {}): AsyncGenerator<Uint8Array> {
+    return answerTable(this.#transport, batchPath(batchId), options);
   }
 
   /** The events of a batch until it ends. Reconnects after a broken connection. */

@@ -34,6 +34,8 @@ export class SluiceConnectionError extends Error {
   }
 }
 
+export const bodyLimitAdvice = "Raise the proxy's limit on bodies (in nginx: client_max_body_size).";
+
 /** The maximum length of a quoted response in a message, in characters. */
 const excerptLength = 200;
 
@@ -54,15 +56,25 @@ export function asProblem(status: number, body: unknown): Problem {
       };
     }
   }
-  const text = typeof body === 'string' ? body : JSON.stringify(body ?? '');
-  const detail = text.length > excerptLength ? `${text.slice(0, excerptLength)}…` : text;
+  const detail = foreignDetail(status, typeof body === 'string' ? body : JSON.stringify(body ?? ''));
   return {
     type: 'about:blank',
     title: `HTTP ${status}`,
     status,
-    detail: detail === '' ? 'an answer without a body' : detail,
+    detail,
     code: `http_${status}`,
     errors: [],
     request_id: '',
   };
+}
+
+/** What another program has responded, in one line. */
+function foreignDetail(status: number, body: string): string {
+  if (status === 413) return `a proxy in front of Sluice has refused the request as too large. ${bodyLimitAdvice}`;
+  const isPage = /^\s*<(?:!doctype html|!--|html|head|body|title|h1)/i.test(body);
+  const text = isPage ? (/<(?:title|h1)\b[^<>]*>([^<]*)/i.exec(body)?.[1] ?? '') : body;
+  const line = text.replace(/[\s\p{Cc}]+/gu, ' ').trim();
+  const excerpt = line.length > excerptLength ? `${line.slice(0, excerptLength)}…` : line;
+  if (isPage) return `a web page from a proxy or another server${excerpt === '' ? '' : ` (${excerpt})`}`;
+  return excerpt === '' ? 'an answer without a body' : excerpt;
 }

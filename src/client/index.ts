@@ -11,18 +11,17 @@ export {
 export type { Answer, AnswerOptions, AnswerText } from './answers.ts';
 export type * from './api-types.ts';
 export {
-  type AnswerTableOptions,
   type BatchEvent,
   type FailureOptions,
   type FileSettings,
   type GetBatchOptions,
-  type ItemFilter,
   SluiceClient,
   type StoredResponse,
   type SubmitOptions,
 } from './client.ts';
 export { SluiceConnectionError, SluiceError } from './errors.ts';
 export type { FollowOptions } from './events.ts';
+export type { AnswerTableOptions, ItemFilter } from './exports.ts';
 export type { JobActionOptions, JobsFilter, JobsTotal, RetryOptions } from './job-actions.ts';
 export type { LiveFetchOptions } from './live-fetch.ts';
 export { SluiceLostLinesError } from './lost-lines.ts';

@@ -18,7 +18,10 @@ import {
 } from './submit-lines.ts';
 import type { Transport } from './transport.ts';
 
-export interface RunOptions extends PatienceOptions, StopOptions, Pick<SubmitLinesOptions, 'callback'> {
+export interface RunOptions
+  extends PatienceOptions,
+    StopOptions,
+    Pick<SubmitLinesOptions, 'callback' | 'respondAfterRequest' | 'onUpload'> {
   /** The idempotency key of the submission. Default: random. Set it to continue after your program has ended. */
   readonly idempotencyKey?: string | undefined;
   /** Fields for lines that do not have them. */
@@ -39,6 +42,8 @@ const optionNames: Readonly<Record<keyof RunOptions, true>> = {
   onStop: true,
   endOnStop: true,
   callback: true,
+  respondAfterRequest: true,
+  onUpload: true,
   onOutage: true,
   patienceMs: true,
   signal: true,
@@ -66,6 +71,8 @@ export async function* runLines(transport: Transport, lines: Lines, options: Run
       defaults,
       idempotencyKey,
       callback: options.callback,
+      respondAfterRequest: options.respondAfterRequest,
+      onUpload: options.onUpload,
       ...patience,
       onBatch: (id) => {
         onBatch?.(id);
@@ -73,13 +80,14 @@ export async function* runLines(transport: Transport, lines: Lines, options: Run
       },
     });
     // Answers arrive while lines are still sent. If the submission fails, the answers end too.
-    const submitted = readVerdicts(submission, onRefused);
+    const checked = new CheckedLines(stop.signal);
+    const submitted = readVerdicts(submission, checked, onRefused);
     let failure: { readonly error: unknown } | undefined;
     const fail = (error: unknown) => {
       failure ??= { error };
       stop.abort(error);
     };
-    submitted.catch(fail);
+    submitted.then(() => checked.advance(Infinity), fail);
     try {
       const batchId = await Promise.race([batch, submitted.then(() => batch)]);
       const stopped = new AbortController();
@@ -89,12 +97,12 @@ export async function* runLines(transport: Transport, lines: Lines, options: Run
           if (status === 'processing') stopped.abort();
         }, fail);
       }
-      yield* answersOf(
-        transport,
-        batchId,
-        patience,
-        AbortSignal.any([stopped.signal, options.stopWaiting ?? []].flat()),
-      );
+      const stopWaiting = AbortSignal.any([stopped.signal, options.stopWaiting ?? []].flat());
+      for await (const line of answersOf(transport, batchId, patience, stopWaiting)) {
+        // Behind a gap, an index stands for another line. So an answer waits until the verdict on its line is checked.
+        if (line.answer.index >= checked.count) await checked.reach(line.answer.index);
+        yield line;
+      }
       await submitted;
     } catch (error) {
       throw failure === undefined ? error : failure.error;
@@ -102,6 +110,33 @@ export async function* runLines(transport: Transport, lines: Lines, options: Run
   } finally {
     signal?.removeEventListener('abort', abort);
     stop.abort();
+  }
+}
+
+/** How many lines are known to have arrived in their places. */
+class CheckedLines {
+  readonly #signal: AbortSignal;
+  #wake: (() => void) | undefined;
+  count = 0;
+
+  constructor(signal: AbortSignal) {
+    this.#signal = signal;
+    signal.addEventListener('abort', () => this.#wake?.(), { once: true });
+  }
+
+  advance(count: number): void {
+    this.count = count;
+    this.#wake?.();
+  }
+
+  /** Waits until the line with this index is checked. Rejects if the signal aborts. */
+  async reach(index: number): Promise<void> {
+    while (index >= this.count) {
+      this.#signal.throwIfAborted();
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
   }
 }
 
@@ -114,7 +149,7 @@ async function* answersOf(
   patience: PatienceOptions & { readonly signal: AbortSignal },
   stopWaiting: AbortSignal,
 ): AsyncGenerator<AnswerText> {
-  const path = `/v1/batches/${batchId}/answers`;
+  const path = `/v1/batches/${batchId}`;
   const signal = AbortSignal.any([patience.signal, stopWaiting]);
   const returned = new Map<number, Answer['state']>();
   try {
@@ -135,10 +170,15 @@ async function* answersOf(
   }
 }
 
-async function readVerdicts(submission: LineSubmission, onRefused: RunOptions['onRefused']): Promise<void> {
+async function readVerdicts(
+  submission: LineSubmission,
+  checked: CheckedLines,
+  onRefused: RunOptions['onRefused'],
+): Promise<void> {
   let tell = onRefused ?? warn;
   let hasIgnored = false;
   for await (const verdict of submission) {
+    checked.advance(verdict.index + 1);
     if (verdict.ignored !== undefined && !hasIgnored) {
       hasIgnored = true;
       const text = `Item ${verdict.index} is a duplicate, so Sluice has ignored its ${verdict.ignored.join(', ')}. That may apply to other items too.`;

@@ -15,7 +15,7 @@ import { headerKey } from './request-key.ts';
 import { pause, waitMs } from './retries.ts';
 import type { CallOptions, Query, Transport } from './transport.ts';
 import { Upload } from './upload.ts';
-import { type Gap, type LineVerdict, VerdictCheck } from './verdict-check.ts';
+import { type Gap, type LineVerdict, type SourceKind, VerdictCheck } from './verdict-check.ts';
 
 export type { LineVerdict };
 
@@ -172,8 +172,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
         typeof this.#lines === 'function' ? this.#lines() : this.#lines,
         this.#options.onUpload,
       );
-      const isIndependent = this.#respondsAfterRequest || Array.isArray(this.#lines);
-      const attempt = { upload, check: new VerdictCheck(upload, isIndependent), acceptedAtMs: Infinity };
+      const attempt = { upload, check: new VerdictCheck(upload, this.#sourceKind), acceptedAtMs: Infinity };
       try {
         yield* this.#once(attempt);
       } catch (error) {
@@ -203,6 +202,11 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
 
   get #respondsAfterRequest(): boolean {
     return this.#options.respondAfterRequest ?? Array.isArray(this.#lines);
+  }
+
+  get #sourceKind(): SourceKind {
+    if (Array.isArray(this.#lines)) return 'list';
+    return this.#respondsAfterRequest ? 'independent' : 'may_wait';
   }
 
   get #isRepeatable(): boolean {
@@ -262,7 +266,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
           'idempotency-key': headerKey(this.idempotencyKey),
           ...(this.#respondsAfterRequest && { prefer: 'respond-after-request' }),
         },
-        stream: upload.pieces(),
+        stream: upload,
         signal: stop.signal,
       });
       await transport.checked('POST', path, response, stop.signal);

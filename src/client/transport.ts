@@ -2,7 +2,7 @@
  * Sends one call to the service with fetch. It repeats a call only if that cannot apply anything twice (`repeatable`), or if the
  * service refused it with a 429. The number of attempts is limited.
  */
-import { asProblem, SluiceConnectionError, SluiceError } from './errors.ts';
+import { asProblem, bodyLimitAdvice, SluiceConnectionError, SluiceError } from './errors.ts';
 import { jsonText } from './json-text.ts';
 import { pause, retryAfterMs, waitMs } from './retries.ts';
 
@@ -45,6 +45,14 @@ export interface ApiAnswer<T> {
   readonly body: T;
 }
 
+/** A body that is sent while it is made. */
+export interface RequestStream {
+  pieces(): AsyncIterable<Uint8Array>;
+  readonly sentBytes: number;
+}
+
+/** nginx's default limit on bodies. */
+const usualBodyLimit = 1_048_576;
 const defaultUrl = 'http://127.0.0.1:3000';
 /** Statuses of temporary failures: 429 and 503 from the service, 502 and 504 from a proxy. */
 const passing: ReadonlySet<number> = new Set([429, 502, 503, 504]);
@@ -101,7 +109,7 @@ export class Transport {
   async once(
     method: string,
     path: string,
-    request: ApiRequest & { readonly stream?: AsyncIterable<Uint8Array> },
+    request: ApiRequest & { readonly stream?: RequestStream },
   ): Promise<Response> {
     const { body, query, signal, stream } = request;
     signal?.throwIfAborted();
@@ -115,7 +123,7 @@ export class Transport {
       // Following a redirect would turn a POST into a GET, or lose its body.
       redirect: 'manual',
       // In every other mode, fetch keeps a copy of the whole stream for a redirect.
-      ...(stream !== undefined ? { body: stream, duplex: 'half', redirect: 'error', window: null } : {}),
+      ...(stream !== undefined ? { body: stream.pieces(), duplex: 'half', redirect: 'error', window: null } : {}),
       ...(body !== undefined ? { body: typeof body === 'string' || body instanceof Blob ? body : jsonText(body) } : {}),
       ...(signal == null ? {} : { signal }),
     } as RequestInit;
@@ -129,7 +137,13 @@ export class Transport {
         if (response.status >= 300 && response.status < 400) return response;
         await response.body?.cancel();
       }
-      throw this.connectionError(`${method} ${path}`, error);
+      const broken = this.connectionError(`${method} ${path}`, error);
+      // A proxy may close the connection before its 413 can be read.
+      const size = stream?.sentBytes ?? (init.body instanceof Blob ? init.body.size : String(init.body).length);
+      if (size > usualBodyLimit && /ECONNRESET|EPIPE|other side closed/.test(reasonOf(error))) {
+        broken.message += `. If a proxy is in front of Sluice, the request may be too large for it. ${bodyLimitAdvice}`;
+      }
+      throw broken;
     }
   }
 
@@ -161,7 +175,10 @@ export class Transport {
 
   async readBody(method: string, path: string, response: Response, signal?: AbortSignal): Promise<unknown> {
     try {
-      return parsed(await response.text());
+      const text = await response.text();
+      // Sluice writes only valid JSON, so anything else under that type was cut off. A live call passes on what it gets.
+      const isJson = response.ok && response.headers.get('content-type')?.startsWith('application/json');
+      return isJson && text !== '' && /^\/(?:v1|admin)\//.test(path) ? JSON.parse(text) : parsed(text);
     } catch (error) {
       signal?.throwIfAborted();
       throw this.connectionError(`${method} ${path}`, error);

@@ -16,30 +16,32 @@ export interface Gap {
   readonly isPlaceKnown: boolean;
 }
 
-/** A held verdict takes about 300 bytes. */
+/** `independent`: it ends without waiting for a verdict. */
+export type SourceKind = 'list' | 'independent' | 'may_wait';
+
+/** A stream must need bounded memory. A list has no such limit, because its lines are in memory already. */
 const maxHeld = 100_000;
 /** While a source may be waiting for its verdicts, only so many rejections in a row are held. */
 const maxHeldRejections = 100;
 
 export class VerdictCheck {
   readonly #upload: Upload;
-  readonly #isSourceIndependent: boolean;
+  readonly #source: SourceKind;
   #held: LineVerdict[] = [];
   #lastGoodIndex = -1;
   #hasUnprovenDerivedKeys = false;
   /** Set by the first verdict that belongs to another line. */
   gap: Gap | undefined;
 
-  /** @param isSourceIndependent the source ends without waiting for a verdict */
-  constructor(upload: Upload, isSourceIndependent: boolean) {
+  constructor(upload: Upload, source: SourceKind) {
     this.#upload = upload;
-    this.#isSourceIndependent = isSourceIndependent;
+    this.#source = source;
   }
 
   /** Takes the next verdict, and returns the verdicts that the caller may get now. */
   take(verdict: LineVerdict): readonly LineVerdict[] {
     if (this.gap !== undefined) return [];
-    const { lines, hasEnded } = this.#upload;
+    const { lines } = this.#upload;
     const standing = this.#standingOf(verdict);
     if (standing === 'foreign') {
       this.gap = this.gapHere();
@@ -52,8 +54,7 @@ export class VerdictCheck {
       return this.#release();
     }
     this.#hasUnprovenDerivedKeys ||= standing === 'derived';
-    if (this.#isSourceIndependent || hasEnded) return this.#held.length < maxHeld ? [] : this.#release();
-    return standing === 'rejected' && this.#held.length < maxHeldRejections ? [] : this.#release();
+    return this.#held.length < this.#mostHeld(standing) ? [] : this.#release();
   }
 
   /** A gap after the last proven line. */
@@ -68,13 +69,23 @@ export class VerdictCheck {
     return this.gap ?? (isWhole ? undefined : this.gapHere());
   }
 
-  #standingOf({ idempotency_key: key, key_source: source, verdict }: LineVerdict) {
+  #standingOf({
+    idempotency_key: key,
+    key_source: source,
+    verdict,
+  }: LineVerdict): 'own' | 'foreign' | 'derived' | 'rejected' {
     const { lines } = this.#upload;
     if (lines.answered === lines.count) return 'foreign';
     const found = lines.answer(key);
     if (verdict === 'rejected') return 'rejected';
     if (found === 'no_key') return source === 'given' ? 'foreign' : 'derived';
     return found === 'same_key' ? 'own' : 'foreign';
+  }
+
+  #mostHeld(standing: 'derived' | 'rejected'): number {
+    if (this.#source === 'list') return Infinity;
+    if (this.#source === 'independent' || this.#upload.hasEnded) return maxHeld;
+    return standing === 'rejected' ? maxHeldRejections : 0;
   }
 
   #release(): readonly LineVerdict[] {

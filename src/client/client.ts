@@ -53,6 +53,7 @@ import {
 } from './job-actions.ts';
 import { jsonText } from './json-text.ts';
 import { checkNames } from './known-options.ts';
+import type { SubmitLinesOptions } from './line-options.ts';
 import { type LiveFetchOptions, liveFetch } from './live-fetch.ts';
 import { itemsOf } from './pages.ts';
 import { Patience, type PatienceOptions } from './patience.ts';
@@ -60,7 +61,7 @@ import { headerKey } from './request-key.ts';
 import { type ResultOptions, readResults, resultOptionNames } from './results.ts';
 import { type RunOptions, run, runLines } from './run.ts';
 import { followStops, type StopOptions, watchesStops } from './stops.ts';
-import { LineSubmission, type Lines, type SubmitLinesOptions } from './submit-lines.ts';
+import { LineSubmission, type Lines } from './submit-lines.ts';
 import { type ApiAnswer, type ApiRequest, type CallOptions, type ClientOptions, Transport } from './transport.ts';
 
 /** The name of a table, how to read it, and the columns that a download adds. */

@@ -23,6 +23,7 @@ export { SluiceConnectionError, SluiceError } from './errors.ts';
 export type { FollowOptions } from './events.ts';
 export type { AnswerTableOptions, ItemFilter } from './exports.ts';
 export type { JobActionOptions, JobsFilter, JobsTotal, RetryOptions } from './job-actions.ts';
+export type { LineDefaults, SubmitLinesOptions } from './line-options.ts';
 export type { LiveFetchOptions } from './live-fetch.ts';
 export { SluiceLostLinesError } from './lost-lines.ts';
 export type { Line, LineSource } from './ndjson.ts';
@@ -30,11 +31,6 @@ export type { Outage, PatienceOptions } from './patience.ts';
 export type { ResultOptions } from './results.ts';
 export type { RunOptions } from './run.ts';
 export type { StopOptions } from './stops.ts';
-export {
-  type LineDefaults,
-  LineSubmission,
-  type Lines,
-  type LineVerdict,
-  type SubmitLinesOptions,
-} from './submit-lines.ts';
+export { LineSubmission, type Lines } from './submit-lines.ts';
 export type { ApiAnswer, ApiRequest, CallOptions, ClientOptions, Query } from './transport.ts';
+export type { LineVerdict } from './verdict-check.ts';

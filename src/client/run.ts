@@ -6,17 +6,13 @@
 import type { Answer, AnswerText } from './answers.ts';
 import { readAnswers } from './answers.ts';
 import { checkNames } from './known-options.ts';
+import type { LineDefaults, SubmitLinesOptions } from './line-options.ts';
 import { type PatienceOptions, usualPatienceMs } from './patience.ts';
 import { emitWarning } from './process-warning.ts';
 import { followStops, type StopOptions, watchesStops } from './stops.ts';
-import {
-  type LineDefaults,
-  LineSubmission,
-  type Lines,
-  type LineVerdict,
-  type SubmitLinesOptions,
-} from './submit-lines.ts';
+import { LineSubmission, type Lines } from './submit-lines.ts';
 import type { Transport } from './transport.ts';
+import type { LineVerdict } from './verdict-check.ts';
 
 export interface RunOptions
   extends PatienceOptions,

@@ -4,80 +4,21 @@
  * It checks that the service has received each line (`verdict-check.ts`).
  */
 import { systemClock } from '../system/clock.ts';
-import type { BatchInput, BatchProgress, Problem, SubmitBatchParams } from './api-types.ts';
+import type { BatchProgress, Problem } from './api-types.ts';
 import { lookUpBatch, mayBeOrdered } from './batch-lookups.ts';
 import { SluiceConnectionError, SluiceError } from './errors.ts';
-import { checkNames } from './known-options.ts';
+import { callbackParameters, checkOptions, type SubmitLinesOptions } from './line-options.ts';
 import { orderWarning, SluiceLostLinesError } from './lost-lines.ts';
 import { decodeLines, type LineSource } from './ndjson.ts';
-import type { Outage, PatienceOptions } from './patience.ts';
+import type { Outage } from './patience.ts';
 import { headerKey } from './request-key.ts';
 import { pause, waitMs } from './retries.ts';
-import type { CallOptions, Query, Transport } from './transport.ts';
+import type { CallOptions, Transport } from './transport.ts';
 import { Upload } from './upload.ts';
 import { type Gap, type LineVerdict, type SourceKind, VerdictCheck } from './verdict-check.ts';
 
-export type { LineVerdict };
-
-/** Fields for lines that do not have them. They are sent as query parameters. */
-export type LineDefaults = Omit<SubmitBatchParams, 'dry_run' | 'derive_keys' | 'name' | `callback_${string}`> & {
-  readonly derive_keys?: NonNullable<BatchInput['derive_keys']>;
-};
-
-/** `patienceMs`: how long to repeat a broken stream. Default: as many attempts as for any other call. */
-export interface SubmitLinesOptions extends CallOptions, PatienceOptions {
-  /** The idempotency key of the submission. The same lines with the same key are the same batch. Default: random. */
-  readonly idempotencyKey?: string | undefined;
-  readonly defaults?: LineDefaults;
-  /** What people call the batch, such as the name of its file. It does not decide whether two submissions are the same. */
-  readonly name?: string | undefined;
-  /** Where the service reports on the batch, as `callback` of `submitBatch`. */
-  readonly callback?: BatchInput['callback'] | undefined;
-  /**
-   * Asks the service to respond only after the last line, so that no proxy loses a line. The source must then not wait for a
-   * verdict. Default: true for a list, otherwise false.
-   */
-  readonly respondAfterRequest?: boolean | undefined;
-  /** Called with the number of lines that are sent so far. After a break, the number begins again. */
-  readonly onUpload?: ((sentLines: number) => void) | undefined;
-  /** Called with the id of the batch as soon as it is known. */
-  readonly onBatch?: (batchId: string) => void;
-  /** Called before each wait after a broken stream. */
-  readonly onBreak?: (error: SluiceError | SluiceConnectionError, waitMs: number) => void;
-}
-
 /** A list, or a function that opens the lines, can be sent again after a break. Any other iterable is sent only once. */
 export type Lines = LineSource | (() => LineSource);
-
-const optionNames = {
-  idempotencyKey: true,
-  defaults: true,
-  name: true,
-  callback: true,
-  respondAfterRequest: true,
-  onUpload: true,
-  onBatch: true,
-  onBreak: true,
-  onOutage: true,
-  patienceMs: true,
-  signal: true,
-} as const;
-const defaultNames: Readonly<Record<keyof LineDefaults, true>> = {
-  upstream: true,
-  queue: true,
-  method: true,
-  path: true,
-  partition_key: true,
-  priority: true,
-  run_at: true,
-  expires_at: true,
-  cost: true,
-  max_attempts: true,
-  timeout_ms: true,
-  payload_version: true,
-  correlation_id: true,
-  derive_keys: true,
-};
 
 const path = '/v1/batches';
 const request = `POST ${path}`;
@@ -118,12 +59,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
   #earlierFirstLine: number | undefined;
 
   constructor(transport: Transport, lines: Lines, options: SubmitLinesOptions) {
-    checkNames('submitLines', options, optionNames, (name) =>
-      Object.hasOwn(defaultNames, name)
-        ? `fields shared by all lines belong in defaults: { defaults: { ${name}: … } }`
-        : undefined,
-    );
-    if (options.callback) checkNames('callback', options.callback, { upstream: true, path: true, events: true });
+    checkOptions(options);
     this.idempotencyKey = options.idempotencyKey ?? crypto.randomUUID();
     this.#transport = transport;
     this.#lines = lines;
@@ -346,14 +282,6 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
       this.#farthest > sentLines || (await mayBeOrdered(this.#transport, lines, defaults?.queue, signal));
     return new SluiceLostLinesError({ ...gap, batchId: this.#batchId, sentLines, storedLines, isOrdered }, options);
   }
-}
-
-function callbackParameters({ callback }: SubmitLinesOptions): Query {
-  return {
-    callback_upstream: callback?.upstream,
-    callback_path: callback?.path,
-    callback_events: callback?.events?.join(','),
-  };
 }
 
 function waitOf({ code, retryAfterMs }: SluiceError): number | undefined {

@@ -3,7 +3,7 @@ import { systemClock } from '../system/clock.ts';
 import { encodeLines, type LineSource } from './ndjson.ts';
 import { SentLines } from './sent-lines.ts';
 
-/** A larger piece of the source is sent in parts, so that the progress moves and no huge text is made of it. */
+/** A larger piece of the source is sent in parts, so that the progress moves and the text of each part stays short. */
 const partBytes = 262_144;
 
 export class Upload {

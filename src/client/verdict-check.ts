@@ -54,7 +54,7 @@ export class VerdictCheck {
       return this.#release();
     }
     this.#hasUnprovenDerivedKeys ||= standing === 'derived';
-    return this.#held.length < this.#mostHeld(standing) ? [] : this.#release();
+    return this.#held.length < this.#maxHeldOf(standing) ? [] : this.#release();
   }
 
   /** A gap after the last proven line. */
@@ -82,7 +82,7 @@ export class VerdictCheck {
     return found === 'same_key' ? 'own' : 'foreign';
   }
 
-  #mostHeld(standing: 'derived' | 'rejected'): number {
+  #maxHeldOf(standing: 'derived' | 'rejected'): number {
     if (this.#source === 'list') return Infinity;
     if (this.#source === 'independent' || this.#upload.hasEnded) return maxHeld;
     return standing === 'rejected' ? maxHeldRejections : 0;

@@ -5,6 +5,7 @@ import {
   type LineSubmission,
   type LineVerdict,
   SluiceClient,
+  type SluiceError,
   SluiceLostLinesError,
 } from '../../../src/client/index.ts';
 import { droppingProxy, type Loss } from '../../support/dropping-proxy.ts';
@@ -170,7 +171,8 @@ t.test('a gap in an attempt whose response was lost is found by the next attempt
   });
   const options = { defaults, idempotencyKey: 'earlier' };
   const { verdicts, error } = await outcomeOf(client.submitLines(linesOf('earlier'), options));
-  t.hasStrict(error, { name: 'SluiceLostLinesError', lastGoodIndex: 3, cause: { code: 'resume_mismatch' } });
+  const { name, lastGoodIndex, cause } = error as SluiceLostLinesError;
+  t.same([name, lastGoodIndex, (cause as SluiceError).code], ['SluiceLostLinesError', 3, 'resume_mismatch']);
   t.equal(verdicts.length, 4);
   // Another run cannot know whether its lines are the same.
   await t.rejects(direct.submitLines(linesOf('earlier'), options).end(), { code: 'resume_mismatch', message: /proxy/ });

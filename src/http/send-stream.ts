@@ -1,6 +1,10 @@
 /** Answers that are sent piece by piece, at the pace of the client. */
+import type { ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
+
+/** For a response whose pieces must arrive as they are sent. Otherwise, nginx holds them back until its buffer is full. */
+export const unbuffered = { 'x-accel-buffering': 'no' } as const;
 
 /** The type is `never`, because the schema of the route describes these bytes and not this value. A HEAD gets none. */
 export function sendStream(
@@ -9,7 +13,19 @@ export function sendStream(
   pieces: AsyncGenerator<string | Uint8Array>,
 ): never {
   if (request.method === 'HEAD') return reply.send('') as never;
-  return reply.send(Readable.from(request.reading.pace(pieces), { objectMode: false })) as never;
+  const body = Readable.from(request.reading.pace(pieces), { objectMode: false });
+  body.once('error', () => resetIfUnframed(reply.raw));
+  return reply.send(body) as never;
+}
+
+/**
+ * For a response that breaks off. In HTTP/1.0, which nginx speaks by default, a closed connection is the usual end of a body. So
+ * only a reset keeps the client from taking a part for the whole.
+ */
+export function resetIfUnframed({ headersSent, req: { httpVersion, socket } }: ServerResponse): boolean {
+  const isNeeded = headersSent && httpVersion === '1.0' && !socket.destroyed;
+  if (isNeeded) socket.resetAndDestroy();
+  return isNeeded;
 }
 
 /** Aborts when the client disconnects or the server closes. Call `release` after the response. */

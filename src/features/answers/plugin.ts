@@ -9,7 +9,7 @@ import { harmlessDownload } from '../../http/harmless-download.ts';
 import { invalidParameter } from '../../http/invalid-parameter.ts';
 import { problemLine } from '../../http/problem-line.ts';
 import { batchParameter, jobParameter } from '../../http/schemas.ts';
-import { sendStream, untilGone } from '../../http/send-stream.ts';
+import { sendStream, unbuffered, untilGone } from '../../http/send-stream.ts';
 import { LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { Logger } from '../../system/logger.ts';
@@ -158,7 +158,7 @@ function batchAnswersRoute(app: FastifyInstance, deps: AnswerDependencies): void
         if (closing.aborted)
           throw new ProblemError('shutting_down', 'this process is shutting down; continue with the cursor');
       };
-      return sendLines(deps, request, untyped, followed());
+      return sendLines(deps, request, untyped.headers(unbuffered), followed());
     },
   );
 }

@@ -4,7 +4,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { batchParameter } from '../../http/schemas.ts';
-import { sendStream, untilGone } from '../../http/send-stream.ts';
+import { sendStream, unbuffered, untilGone } from '../../http/send-stream.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { Logger } from '../../system/logger.ts';
 import { type BatchEvent, followBatch } from './batch-events.ts';
@@ -72,12 +72,7 @@ export function eventsRoute(
       await requireBatch(deps.database, name.tenant, name.batchId);
       if (position.done && isDone(await request.reading.restUntil(counts.read(name.tenant, name.batchId))))
         return reply.code(204).send(null);
-      reply.headers({
-        'content-type': eventStream,
-        'cache-control': 'no-cache',
-        // Some proxies (nginx) would hold events back.
-        'x-accel-buffering': 'no',
-      });
+      reply.headers({ 'content-type': eventStream, 'cache-control': 'no-cache', ...unbuffered });
       const show = async function* (): AsyncGenerator<string> {
         const { signal, release } = untilGone(reply, closing);
         const following = watches.follow(name, request.reading);

@@ -3,6 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { LiveResponse } from '../../engine/io/live/exchange.ts';
 import { harmlessDownload } from '../../http/harmless-download.ts';
 import { type KeyPlace, sdkKeyHeaders } from '../../http/sdk-keys.ts';
+import { unbuffered } from '../../http/send-stream.ts';
 import { tenantHeader } from '../../http/tenant-header.ts';
 import { isConnectionHeader } from '../../system/request/request-rules.ts';
 
@@ -32,9 +33,13 @@ export function headersForCaller(headers: Headers, key: KeyPlace | null): Header
     [policy]: [harmlessDownload[policy], ...(passing.get(policy) ?? [])],
     vary: varyByAccount(passing.get('vary') ?? [], key),
     'x-content-type-options': 'nosniff',
-    // Otherwise, nginx holds events back.
-    ...(/^text\/event-stream/i.test(String(headers['content-type'])) && { 'x-accel-buffering': 'no' }),
+    ...(mayStream(headers) && unbuffered),
   };
+}
+
+/** APIs also stream lines of JSON, arrays and plain text. */
+function mayStream(headers: Headers): boolean {
+  return headers['content-length'] === undefined || /^text\/event-stream/i.test(String(headers['content-type']));
 }
 
 /** The API varies by credentials that the caller never sees. The caller selects them with its key, tenant and partition key. */

@@ -5,6 +5,7 @@
 import type { EventEmitter } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { type LiveResponse, ResponseCut } from '../../engine/io/live/exchange.ts';
+import { resetIfUnframed } from '../../http/send-stream.ts';
 import type { Clock } from '../../system/clock.ts';
 
 /** How long a caller may read nothing, as `send_timeout` of nginx. It holds a call in flight meanwhile. */
@@ -23,7 +24,7 @@ export async function sendResponse(
   { status, headers, body }: LiveResponse,
   caller: Caller,
 ): Promise<void> {
-  const { socket, httpVersion } = response.req;
+  const { socket } = response.req;
   const cutOff = () => {
     if (!caller.signal.aborted) caller.onCut(new ResponseCut(`the caller read nothing for ${maxStallMs} ms`, null));
     socket.destroy();
@@ -39,9 +40,7 @@ export async function sendResponse(
     if (!(await happens(response.end(), 'finish', caller))) cutOff();
   } catch (error) {
     if (error instanceof ResponseCut && !caller.signal.aborted) caller.onCut(error);
-    // In HTTP/1.0, a closed connection is the usual end of a body.
-    if (httpVersion === '1.0' && !socket.destroyed) socket.resetAndDestroy();
-    else await happens(socket.end(), 'finish', caller);
+    if (!resetIfUnframed(response)) await happens(socket.end(), 'finish', caller);
     socket.destroy();
   }
 }

@@ -1,4 +1,5 @@
 /** Asks the service about a stream that has failed. Each question is asked once and briefly, and a failure is an answer too. */
+import { systemClock } from '../system/clock.ts';
 import type { BatchProgress, BatchSummary, Queue } from './api-types.ts';
 import { SluiceError } from './errors.ts';
 import type { SentLines } from './sent-lines.ts';
@@ -44,7 +45,7 @@ async function ask<T extends object>(
   member: keyof T,
 ): Promise<T | Unanswered> {
   const stop = new AbortController();
-  const timer = setTimeout(() => stop.abort(), lookupMs);
+  void systemClock.sleep(lookupMs, stop.signal).then(() => stop.abort());
   try {
     const request = { query, repeatable: false, signal: AbortSignal.any([stop.signal, signal ?? []].flat()) };
     const answer = await transport.call<T>('GET', path, request);
@@ -52,6 +53,6 @@ async function ask<T extends object>(
   } catch (error) {
     return error instanceof SluiceError && error.status < 500 ? 'refused' : 'failed';
   } finally {
-    clearTimeout(timer);
+    stop.abort();
   }
 }

@@ -41,6 +41,16 @@ export interface Failure {
   readonly code: string;
 }
 
+/** An error that has its own words and exit code. */
+export class CommandError extends Error {
+  readonly failure: Failure;
+
+  constructor(failure: Failure, options?: ErrorOptions) {
+    super(failure.lines.join('\n'), options);
+    this.failure = failure;
+  }
+}
+
 /** The options that `clientCommand` adds. */
 export interface ServiceOptions {
   readonly url?: string | undefined;
@@ -108,6 +118,7 @@ export function tell({ lines }: Failure): void {
 }
 
 function failureOf(error: unknown): Failure | undefined {
+  if (error instanceof CommandError) return error.failure;
   if (error instanceof UsageError || error instanceof FileError)
     return { exitCode: exitCodes.usage, code: 'usage', lines: error.lines };
   if (error instanceof ConfigError) return { exitCode: exitCodes.usage, code: 'usage', lines: error.issues };
@@ -115,6 +126,8 @@ function failureOf(error: unknown): Failure | undefined {
     return { exitCode: exitCodes.unreachable, code: 'unreachable', lines: [error.message] };
   }
   if (!(error instanceof SluiceError)) return undefined;
+  // A proxy's limit on bodies is a setting, which neither another key nor another attempt changes.
+  if (error.code === 'http_413') return { exitCode: exitCodes.usage, code: error.code, lines: [error.message] };
   // A temporary failure is not a refusal.
   const away = error.status === 429 || error.status >= 500;
   // If a key is set, it is wrong.

@@ -30,7 +30,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'keep-going',
     'database',
   ],
-  'With a service:': ['url', 'tenant', 'upstream', 'method', 'path', 'queue'],
+  'With a service:': ['url', 'tenant', 'upstream', 'method', 'path', 'queue', 'respond-after-request'],
   'Keys and accounts:': ['partition-key', 'derive-keys', 'derive-keys-with-partition', 'key', 'correlation-id'],
 };
 const rest = 'Other options:';

@@ -14,6 +14,7 @@ export interface LineOptions {
   readonly correlationId?: string;
   readonly deriveKeys?: true;
   readonly deriveKeysWithPartition?: true;
+  readonly respondAfterRequest?: true;
 }
 
 const methods = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'];
@@ -28,7 +29,8 @@ export function lineOptions(command: Command): Command {
     .option('--correlation-id <id>', 'kept with the batch and its jobs')
     .option('--derive-keys', 'make the keys of lines without one from their content')
     .option('--derive-keys-with-partition', 'likewise, but from their partition key too: one call for each account')
-    .option('--key <key>', 'Idempotency-Key of the submission (default: made from the file and these options)');
+    .option('--key <key>', 'Idempotency-Key of the submission (default: made from the file and these options)')
+    .option('--respond-after-request', 'for a pipe behind a proxy: get verdicts and answers only after its last line');
 }
 
 export function defaultsOf(options: LineOptions): LineDefaults {

@@ -21,11 +21,11 @@ import {
   UsageError,
 } from '../../cli/run-client-command.ts';
 import type { BatchProgress, LineDefaults, LineSubmission, LineVerdict, SluiceClient } from '../../client/index.ts';
-import { SluiceConnectionError, SluiceError } from '../../client/index.ts';
 import { print, printData } from '../../system/terminal.ts';
 import type { Calls } from '../calls/calls.ts';
 import { prepareCalls } from '../calls/prepare-calls.ts';
 import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
+import { unlessUnreadable } from '../expected-errors.ts';
 import { dryRunLines, forecastOf } from '../submission/dry-run.ts';
 import { submissionKey } from '../submission/submission.ts';
 import { invalidItems } from './invalid-items.ts';
@@ -34,7 +34,9 @@ import type { ItemPipe } from './item-pipe.ts';
 import { type FileOptions, fileOptions, openCalls, openCallsOrPipe } from './open-calls.ts';
 import { groupOptions } from './option-groups.ts';
 import { confirmDoubts } from './run/doubts.ts';
+import { callsOfPipe } from './run/plan-pipe.ts';
 import { batchName, defaultsOf, type LineOptions, lineOptions } from './submission-options.ts';
+import { CheckedUpload, lostLinesCode, type UploadOrder } from './upload/checked-upload.ts';
 
 type Input = Calls | ItemPipe;
 
@@ -61,8 +63,9 @@ Progress and refused lines go to stderr, the result to stdout.
 Exit codes:
   ${exitCodes.ok}    every line was accepted or is a duplicate; with --wait: and every job succeeded
   ${exitCodes.notAll}    a line was rejected or is a conflict; with --wait: or a job failed, was cancelled or expired
-  ${exitCodes.usage}    wrong arguments or environment; or the file cannot be read, is empty, or has a row that cannot be sent
-  ${exitCodes.unreachable}    the service could not be reached, or the connection broke too often
+  ${exitCodes.usage}    wrong arguments or environment; or the file cannot be read, is empty, or has a row that cannot be sent; or it is
+       larger than a proxy allows
+  ${exitCodes.unreachable}    the service could not be reached, the connection broke too often, or a proxy has dropped lines
   ${exitCodes.refused}    refused: the API key has no access, or the lines differ from the ones stored under this --key; with --wait: or the lines are
        all stored, and only following them is refused
   ${exitCodes.held}    with --wait: the remaining jobs are held or stopped, and a person has to decide
@@ -112,16 +115,9 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
           : read;
       if ('kind' in input)
         await confirmDoubts([...input.doubts, ...repeatedPosts(input)], { ...options, yes: true }, view.say, signal);
-      const idempotencyKey = options.key ?? submissionKey(input, defaults);
-      const submission = client.submitLines(input.lines, {
-        defaults,
-        idempotencyKey,
-        name: input.sha256 === null ? undefined : batchName(file),
-        signal,
-        onBreak: (error, ms) => view.say(`${error.message}; retrying in ${(ms / 1000).toFixed(1)} s`),
-      });
-      run = new Run(file, options, input, submission, view);
+      run = new Run(file, options, input, { client, defaults, signal, view });
       await run.readVerdicts();
+      const { submission } = run;
       const batchId = submission.batchId as string;
       const batch = options.wait ? await followBatch({ client, batchId, view, signal }) : undefined;
       const end = batch === undefined ? undefined : { batch, words: await endOf(client, batch, signal) };
@@ -143,11 +139,6 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
       else run.fail(failure);
     },
   );
-}
-
-/** The lines are stored, and a key that may only submit cannot read more. */
-function unlessUnreadable(error: unknown): undefined {
-  if (!(error instanceof SluiceError || error instanceof SluiceConnectionError)) throw error;
 }
 
 /** Only `run` obeys the states of a result. */
@@ -185,39 +176,78 @@ interface FollowedBatch {
   readonly words: readonly string[];
 }
 
+function noCounts() {
+  return { total: 0, accepted: 0, duplicate: 0, conflict: 0, rejected: 0 };
+}
+
 /** One submission, from the first verdict to the result. */
 class Run {
   readonly #file: string;
   readonly #options: SubmitOptions;
   readonly #input: Input;
-  readonly #submission: LineSubmission;
+  readonly #upload: CheckedUpload;
   readonly #view: ProgressView;
-  readonly #issues: IssueLines;
-  readonly #counts = { total: 0, accepted: 0, duplicate: 0, conflict: 0, rejected: 0 };
-  readonly #notTaken: NotTaken[] = [];
+  readonly #signal: AbortSignal;
+  #issues: IssueLines;
+  #counts = noCounts();
+  #notTaken: NotTaken[] = [];
   #needRetry = 0;
   #advice: readonly string[] = [];
   #replayed = 0;
 
-  constructor(file: string, options: SubmitOptions, input: Input, submission: LineSubmission, view: ProgressView) {
+  constructor(
+    file: string,
+    options: SubmitOptions,
+    input: Input,
+    target: Pick<UploadOrder, 'client' | 'defaults' | 'signal' | 'view'>,
+  ) {
+    const { defaults, signal, view } = target;
     this.#file = file;
     this.#options = options;
     this.#input = input;
-    this.#submission = submission;
     this.#view = view;
+    this.#signal = signal;
     this.#issues = new IssueLines(view, input.unit);
+    const isPipe = !('kind' in input);
+    this.#upload = new CheckedUpload({
+      ...target,
+      calls: isPipe ? callsOfPipe(input) : input,
+      isPipe,
+      lines: input.lines,
+      idempotencyKey: options.key ?? submissionKey(input, defaults),
+      options,
+      sending: {
+        name: isPipe ? undefined : batchName(file),
+        onBreak: (error, ms) => view.say(`${error.message}; retrying in ${(ms / 1000).toFixed(1)} s`),
+      },
+      onRestart: () => this.#forgetVerdicts(),
+    });
+  }
+
+  get submission(): LineSubmission {
+    return this.#upload.submission;
   }
 
   async readVerdicts(): Promise<void> {
     try {
-      for await (const verdict of this.#submission) {
+      for await (const verdict of this.#upload.verdicts()) {
         this.#count(verdict);
         this.#view.show(this.#counts.total, this.#input.total, this.#countWords());
       }
     } finally {
       this.#view.end();
-      this.#issues.end(this.#itemsHint(), this.#submission.warnings);
+      this.#issues.end(this.#itemsHint(), this.submission.warnings);
+      // A response that waits has not named the batch yet.
+      if (this.#signal.aborted) await this.submission.findBatch();
     }
+  }
+
+  #forgetVerdicts(): void {
+    this.#issues = new IssueLines(this.#view, this.#input.unit);
+    this.#counts = noCounts();
+    this.#notTaken = [];
+    this.#needRetry = 0;
+    this.#replayed = 0;
   }
 
   /** The step for duplicates that have not succeeded. Only the poll knows what their retry would repeat or overtake. */
@@ -274,7 +304,7 @@ class Run {
   }
 
   fail(failure: Failure): void {
-    const { batchId, idempotencyKey, summary } = this.#submission;
+    const { batchId, idempotencyKey, summary } = this.submission;
     if (this.#options.json) {
       const known = summary === undefined ? {} : { status: summary.status, jobs: summary.jobs };
       const error = { code: failure.code, message: failure.lines.join('\n') };
@@ -289,10 +319,10 @@ class Run {
       return;
     }
     if (failure.exitCode === exitCodes.refused || failure.exitCode === exitCodes.usage) return;
-    const stored =
-      batchId === undefined
-        ? ''
-        : `${this.#counts.total} ${this.#input.unit}s have their verdicts, and batch ${batchId} is incomplete. `;
+    if (failure.code === lostLinesCode) return;
+    const { total } = this.#counts;
+    const answered = total === 0 ? '' : `${total} ${this.#input.unit}s have their verdicts, and `;
+    const stored = batchId === undefined ? '' : `${answered}batch ${batchId} is incomplete. `;
     const resume =
       this.#input.sha256 === null
         ? `pipe the same lines again with --key '${idempotencyKey}'`
@@ -302,7 +332,7 @@ class Run {
   }
 
   #writeJson(more: object): void {
-    const { batchId, idempotencyKey } = this.#submission;
+    const { batchId, idempotencyKey } = this.submission;
     const result = {
       batch_id: batchId ?? null,
       idempotency_key: idempotencyKey,
@@ -323,6 +353,6 @@ class Run {
   #itemsHint(): string {
     const { conflict, rejected } = this.#counts;
     const verdicts = [...(conflict > 0 ? ['conflict'] : []), ...(rejected > 0 ? ['rejected'] : [])];
-    return verdicts.map((each) => `GET /v1/batches/${this.#submission.batchId}/items?verdict=${each}`).join(', ');
+    return verdicts.map((each) => `GET /v1/batches/${this.submission.batchId}/items?verdict=${each}`).join(', ');
   }
 }

@@ -278,7 +278,8 @@ function shownWithoutCall(
   if (dispute === undefined) {
     return rows.doubts({
       cause: 'shown as succeeded and so not sent, but unlike other rows without a known call',
-      remedy: 'If it is a new row that began as a copy, clear its state',
+      remedy:
+        'If it is a new row that began as a copy, clear its state. Do the same if a proxy has dropped it from an upload',
     });
   }
   const other = dispute === 'destination' ? 'host, upstream or account' : 'method or path';
@@ -302,6 +303,10 @@ async function unknownAtOut(
   }
   const cause =
     'the result at --out shows a POST as succeeded, but its call is not known here, so this run can repeat it and overwrites its answer';
-  const remedy = sentence`Run the command in the folder of the first run, or use that result as the input. To send the rows anew, ${addOption('--again')}`;
+  // Up to 1.6.0, the rows after a gap got the answers of later rows.
+  const lost = hasCalls
+    ? 'If a proxy has dropped rows of that run, the result is wrong: give another name for --out. Otherwise run'
+    : 'Run';
+  const remedy = sentence`${lost} the command in the folder of the first run, or use that result as the input. To send the rows anew, ${addOption('--again')}`;
   return unknown.doubts({ cause, remedy });
 }

@@ -526,7 +526,10 @@ t.test('rows that still wait are sent once, with the header of the newest run', 
     const interrupt = new AbortController();
     shown.length = 0;
     const running = run(table, { header: [`X-Tenant: ${tenant}`] }, interrupt.signal);
-    await Promise.race([running, eventually('the rows are stored', () => shown.length > 0)]);
+    await Promise.race([
+      running,
+      eventually('the rows are stored', () => shown.some((rest) => !rest.endsWith('uploaded'))),
+    ]);
     interrupt.abort();
     await running;
   }

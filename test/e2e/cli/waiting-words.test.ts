@@ -26,7 +26,9 @@ t.test('when a daily quota is spent, run says so on stderr and in the waiting ro
   const shown = new EventTarget();
   const said: string[] = [];
   const view = {
-    show: () => void shown.dispatchEvent(new Event('progress')),
+    show(_done: number, _total: number | null, rest: string) {
+      if (!rest.endsWith('uploaded')) shown.dispatchEvent(new Event('progress'));
+    },
     end() {},
     say(text: string) {
       said.push(text);

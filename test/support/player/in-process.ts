@@ -79,7 +79,10 @@ export async function runHere(
 ): Promise<Ended> {
   const command = runOptions(new Command().argument('<file>')).exitOverride().parse(args, { from: 'user' });
   const said: string[] = [];
-  const view = { show: onProgress, end() {}, say: (line: string) => void said.push(line) };
+  const show = (_done: number, _total: number | null, rest: string) => {
+    if (!rest.endsWith('uploaded')) onProgress();
+  };
+  const view = { show, end() {}, say: (line: string) => void said.push(line) };
   try {
     const { exitCode, result } = await runFile(command.args[0]!, command.opts<RunOptions>(), view, signal);
     return { code: exitCode, stdout: result.join('\n'), stderr: said.join('\n') };

@@ -2,7 +2,6 @@
  * The plan for items from a pipe, which may stay open for hours. The lines that have arrived are planned like a small file and sent
  * at once. So the number of items, and what earlier runs did with them, are known only for the lines so far.
  */
-import { isUtf8 } from 'node:buffer';
 import { encodeLines } from '../../../client/ndjson.ts';
 import { type PatienceOptions, patiently } from '../../../client/patience.ts';
 import type { Calls } from '../../calls/calls.ts';
@@ -12,6 +11,7 @@ import { emptySummary } from '../../submission/plan-summary.ts';
 import type { Submission } from '../../submission/submission.ts';
 import type { ItemPipe } from '../item-pipe.ts';
 import { spoolWhileReading } from '../spool.ts';
+import { textsOf, wholeLines } from '../upload/whole-lines.ts';
 import { ownKeysChooser } from './own-keys.ts';
 
 /** What a run needs to know about its input after the plan is made. */
@@ -55,30 +55,8 @@ export function planPipe(
   return { lines: spoolWhileReading(encodeLines(lines())), idempotencyKey, attempts, succeeded, ...unused };
 }
 
-const lineFeed = 0x0a;
-
-/** Each result ends with a line, and the last one with the pipe. */
-async function* wholeLines(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
-  let held: Uint8Array[] = [];
-  for await (const piece of pieces) {
-    const end = piece.lastIndexOf(lineFeed) + 1;
-    if (end > 0) {
-      yield Buffer.concat([...held, piece.subarray(0, end)]);
-      held = [];
-    }
-    held.push(piece.subarray(end));
-  }
-  yield Buffer.concat(held);
-}
-
 function callsOf(bytes: Buffer): Calls {
-  const texts = bytes
-    .toString('latin1')
-    .split('\n')
-    .filter((line) => /[^ \t\r]/.test(line))
-    .map((line) => Buffer.from(line, 'latin1'))
-    // A line with damaged bytes must stay invalid.
-    .map((line) => (isUtf8(line) ? line.toString().replace(/^\ufeff(?=.*\S)/, '') : '\ufffd'));
+  const texts = textsOf(bytes);
   return {
     kind: 'items',
     total: texts.length,

@@ -8,18 +8,19 @@ import { followBatch, sayOnce } from '../../../cli/follow-batch.ts';
 import { beforeRetry } from '../../../cli/held-notes.ts';
 import type { ProgressView } from '../../../cli/progress-view.ts';
 import type { BatchProgress } from '../../../client/index.ts';
-import { patiently, usualPatienceMs } from '../../../client/patience.ts';
+import { patiently } from '../../../client/patience.ts';
+import { FileError } from '../../../system/text-file/file-error.ts';
 import { unlessEarlierRelease } from '../../expected-errors.ts';
 import { entriesOf } from '../../result/entries.ts';
 import { carryOut } from '../../submission/carry-out.ts';
-import { plannedEntry } from '../../submission/not-sent.ts';
 import type { Submission } from '../../submission/submission.ts';
-import { IssueLines } from '../issue-lines.ts';
+import { CheckedLines } from './checked-lines.ts';
 import type { RunOptions } from './options.ts';
 import type { Output } from './output.ts';
 import type { SentCalls } from './plan-pipe.ts';
 import type { RunPlan } from './plan-run.ts';
 import { RowResults } from './row-results.ts';
+import { RunUpload } from './run-upload.ts';
 import { type Tally, tally } from './tally.ts';
 import type { Connection } from './target.ts';
 
@@ -58,20 +59,23 @@ export async function sendCalls(run: Run): Promise<Outcome> {
   const onProgress = ({ condition }: BatchProgress) => {
     cause = condition?.cause == null ? null : run.named(condition.cause);
   };
+  const checked = new CheckedLines();
+  const upload = new RunUpload(together, checked, (id) => {
+    batchId = id;
+    if (!run.isPipe || together.signal.aborted) return;
+    following ??= follow(together, id, { rows, onProgress, checked });
+    following.catch((error: unknown) => failed.abort(error));
+  });
   try {
-    await submit(together, (id) => {
-      batchId = id;
-      if (!run.isPipe) return;
-      following ??= follow(together, id, rows, onProgress);
-      following.catch((error: unknown) => failed.abort(error));
-    });
+    await upload.send();
     isSubmitted = true;
     await retry(run, batchId!);
     await local?.send(batchId!);
-    await (following ?? follow(run, batchId!, rows, onProgress));
+    await (following ?? follow(run, batchId!, { rows, onProgress, checked }));
   } catch (error) {
     failed.abort(error);
     await following?.catch(() => undefined);
+    if (signal.aborted && !isSubmitted) await upload.findBatch();
     // The output of an earlier run knows more than a part of a submission.
     if (!signal.aborted || batchId === undefined || (!isSubmitted && output.existed)) throw failed.signal.reason;
   } finally {
@@ -85,31 +89,16 @@ export async function sendCalls(run: Run): Promise<Outcome> {
   const record = output.record();
   if (record) await patiently(() => client.recordRun(record), patience).catch(unlessEarlierRelease);
   const { good, incomplete, unanswered } = rows.counts;
-  if (good + incomplete + unanswered < calls.total)
-    await output.write(rows.noting(entriesOf(client, id, calls.total, { ...patience, cause })));
+  if (good + incomplete + unanswered < calls.total) {
+    const entries = entriesOf(client, id, calls.total, { ...patience, cause, rows: () => upload.rows() });
+    await output.write(rows.noting(entries)).catch((error: unknown) => {
+      // An interrupted upload can have a gap. The command ends as interrupted, which would hide why there is no output.
+      if (signal.aborted && error instanceof FileError) for (const line of error.lines) view.say(line);
+      throw error;
+    });
+  }
   await output.close();
   return { batch, ...sums, rows };
-}
-
-async function submit(
-  { client, calls, defaults, isPipe, local, name, plan, view, signal }: Run,
-  onBatch: (id: string) => void,
-) {
-  const { lines, idempotencyKey } = plan;
-  const patience = { onOutage: sayOnce(view), patienceMs: usualPatienceMs, signal };
-  const submission = client.submitLines(lines, { defaults, name, idempotencyKey, onBatch, ...patience });
-  const issues = new IssueLines(view, calls.unit);
-  for await (const verdict of submission) {
-    const stored = verdict.index + 1;
-    if (!isPipe && stored % 1000 === 0) view.show(stored, null, `of ${calls.total} ${calls.unit}s stored`);
-    // The plan has reported these rows.
-    if (plannedEntry(verdict.idempotency_key) !== undefined) continue;
-    if (verdict.verdict !== 'accepted') issues.tell(calls.numberOf(verdict.index), verdict);
-  }
-  issues.end(
-    local ? 'see the output' : `GET /v1/batches/${submission.batchId}/items?verdict=rejected, or verdict=conflict`,
-    submission.warnings,
-  );
 }
 
 async function retry({ client, local, plan, options, view, signal }: Run, batchId: string): Promise<void> {
@@ -128,13 +117,12 @@ async function retry({ client, local, plan, options, view, signal }: Run, batchI
 async function follow(
   { client, local, named, output, view, signal }: Run,
   batchId: string,
-  rows: RowResults,
-  onProgress: ShowBatch,
+  { rows, onProgress, checked }: { rows: RowResults; onProgress: ShowBatch; checked: CheckedLines },
 ) {
   const over = new AbortController();
   const running = AbortSignal.any([signal, over.signal, ...(local ? [local.gaveUp] : [])]);
   const answers = output.isLive
-    ? output.write(rows.noting(client.answerLines(batchId, { follow: true, signal: running })))
+    ? output.write(rows.noting(checked.only(client.answerLines(batchId, { follow: true, signal: running }), running)))
     : Promise.resolve();
   const naming: ProgressView = {
     ...view,

@@ -220,7 +220,7 @@ for (const keys of ['own', 'derived']) {
   t.test(`the live output of an open pipe with ${keys} keys has no answer of another line`, async (t) => {
     const { run, input, out, items, calls } = await setup(t);
     const { url, submissions } = await droppingProxy(t, service, { join: { from: 2, to: 4, at: '"body"' } });
-    execFileSync('mkfifo', [input]);
+    execFileSync('mkfifo', [input]); // cspell:ignore mkfifo
     const running = run(url, keys === 'own' ? {} : { deriveKeys: true });
     const writer = await open(input, 'w');
     t.teardown(() => writer.close());

@@ -51,6 +51,7 @@ export async function* readAnswers(
   let { after, cursor } = options;
   /** Whether no more answers can come into being. */
   let isFinal = !follow;
+  let isRepeated = false;
   for (;;) {
     const stop = new AbortController();
     const abort = () => stop.abort(signal?.reason);
@@ -71,10 +72,19 @@ export async function* readAnswers(
         else after = line.index;
       }
       if (isFinal && !hasNews) return;
-      if (isFinal) continue;
+      if (isFinal && !isRepeated) {
+        isRepeated = true;
+        continue;
+      }
       const batch = await transport.call<BatchProgress>('GET', batchPath, { signal, repeatable: false });
-      isFinal = batch.status === 'completed' || batch.status === 'cancelled';
-      if (!isFinal) await pause(waitMs(1, undefined), signal);
+      const hasEnded = batch.status === 'completed' || batch.status === 'cancelled';
+      if (follow) {
+        isFinal = hasEnded;
+        if (!isFinal) await pause(waitMs(1, undefined), signal);
+      } else if (batch.status === 'incomplete' || (!hasEnded && (state ?? status) !== undefined)) {
+        // Such an export grows, so more requests would follow the batch to its end.
+        return;
+      }
     } catch (error) {
       await patience.wait(error);
     } finally {

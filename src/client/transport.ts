@@ -178,7 +178,9 @@ export class Transport {
       const text = await response.text();
       // Sluice writes only valid JSON, so anything else under that type was cut off. Live calls and answers come from an API.
       const isJson = response.ok && response.headers.get('content-type')?.startsWith('application/json');
-      return isJson && text !== '' && /^\/(?:v1|admin)\/(?!jobs\/[^/]+\/answer\b)/.test(path) ? JSON.parse(text) : parsed(text);
+      return isJson && text !== '' && /^\/(?:v1|admin)\/(?!jobs\/[^/]+\/answer\b)/.test(path)
+        ? JSON.parse(text)
+        : parsed(text);
     } catch (error) {
       signal?.throwIfAborted();
       throw this.connectionError(`${method} ${path}`, error);

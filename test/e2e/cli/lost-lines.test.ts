@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import { CommandError } from '../../../src/cli/run-client-command.ts';
+import { SluiceClient } from '../../../src/client/index.ts';
 import { fn } from '../../../src/db/functions.ts';
 import type { RunOptions } from '../../../src/tables/commands/run/options.ts';
 import { runFile } from '../../../src/tables/commands/run.ts';
@@ -201,19 +202,42 @@ for (const order of ['ordering keys', 'a FIFO queue']) {
   });
 }
 
-t.test('no new batch repeats the calls whose keys are forgotten', async (t) => {
-  const { run, input, items, batches } = await setup(t);
-  const { url } = await droppingProxy(t, service, middle);
-  await writeFile(input, items());
-  await run(url);
-  const [{ id }] = (await batches()) as [{ id: string }];
-  await working('the end of the batch', async () => {
-    await intake.app.app.inject({ method: 'POST', url: `/v1/batches/${id}/close` });
-    return (await intake.get<{ status: string }>(`/v1/batches/${id}`)).body.status === 'completed';
+for (const stored of ['accepted', 'duplicates']) {
+  t.test(`no new batch repeats the calls whose keys are forgotten, if their lines were ${stored}`, async (t) => {
+    const { run, input, items, batches } = await setup(t);
+    const { url } = await droppingProxy(t, service, middle);
+    await writeFile(input, items());
+    if (stored === 'duplicates') await run(service, { key: 'the day before' });
+    await run(url);
+    const ids = (await batches()).map(({ id }) => id);
+    for (const id of ids) {
+      await working('the end of the batch', async () => {
+        await intake.app.app.inject({ method: 'POST', url: `/v1/batches/${id}/close` });
+        return (await intake.get<{ status: string }>(`/v1/batches/${id}`)).body.status === 'completed';
+      });
+    }
+    await intake.database.query(`select ${fn}.expire_keys($1, 0, 99, 'infinity')`, [ids]);
+    t.match(await run(url), strictly({ exitCode: 4, words: /has forgotten their keys/ }));
+    t.equal((await batches()).length, ids.length);
   });
-  await intake.database.query(`select ${fn}.expire_keys($1, 0, 99, 'infinity')`, [[id]]);
-  t.match(await run(url), strictly({ exitCode: 4, words: /has forgotten their keys/ }));
-  t.equal((await batches()).length, 1);
+}
+
+t.test('a key that cannot read the batch with the gap starts no new one by itself', async (t) => {
+  const adminKey = 'bootstrap-key-of-the-tests';
+  const { app: guarded, count } = await useIntake(t, { app: { adminKey } });
+  const baseUrl = await guarded.app.listen({ host: '127.0.0.1', port: 0 });
+  t.teardown(() => guarded.app.server.closeAllConnections());
+  const { admin } = new SluiceClient({ baseUrl, apiKey: adminKey });
+  const env = { SLUICE_API_KEY: (await admin.apiKeys.create({ name: 'shop', scopes: ['submit'] })).key };
+  const { url } = await droppingProxy(t, baseUrl, middle);
+  const input = join(t.testdir({ in: table }), 'in');
+  const submit = (...more: string[]) =>
+    startProgram(t, ['submit', input, '--url', url, '--upstream', 'api', '--path', '/c', ...more], { env }).ended;
+  t.equal((await submit()).code, 3);
+  const second = await submit();
+  t.match(second, strictly({ code: 4, stderr: /cannot read it/ }));
+  t.equal(await count('batches'), 1);
+  t.match((await submit('--key', keyIn(second.stderr))).stdout, /accepted 3, duplicate 9/);
 });
 
 for (const keys of ['own', 'derived']) {

@@ -26,7 +26,10 @@ t.test('answers without follow do not follow a batch whose jobs keep ending', as
 
 t.test('an answer of an API that is no valid JSON is no broken connection', async (t) => {
   const api = createServer((_request, response) => response.setHeader('content-type', 'application/json').end('OK'));
-  await intake.putUpstream('sloppy', { base_url: `http://127.0.0.1:${await listen(t, api)}`, allow_private_addresses: true });
+  await intake.putUpstream('sloppy', {
+    base_url: `http://127.0.0.1:${await listen(t, api)}`,
+    allow_private_addresses: true,
+  });
   const worker = await startWorker(t, { ...intake, awake: true });
   const [item] = await intake.submit([{ ...defaults, upstream: 'sloppy', idempotency_key: 'sloppy' }]);
   await eventually('the job ends', async () => {

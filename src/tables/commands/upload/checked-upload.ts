@@ -171,6 +171,11 @@ export class CheckedUpload {
     if (obstacle === 'cancelled')
       throw refusal(`${differs} It was cancelled.`, ...orderLines(gap, calls), wayOn(calls, isPipe, key));
     if (obstacle === 'ordered') throw refusal(cause, ...advice, wayOn(calls, isPipe, key));
+    if (obstacle === 'unreadable') {
+      const risk =
+        'This command cannot read it. If its keys are forgotten, by default after 7 days, a new batch repeats its calls.';
+      throw refusal(cause, ...advice, risk, wayOn(calls, isPipe, key));
+    }
     if (obstacle === 'forgotten') {
       const alone = `Send a file with only the ${calls.unit}s that GET /v1/batches/${gap.batchId}/items lacks.`;
       throw refusal(

@@ -84,8 +84,7 @@ export async function sendCalls(run: Run): Promise<Outcome> {
   await local?.halt();
   const id = batchId!;
   const patience = { onOutage: sayOnce(view), ...(signal.aborted ? { patienceMs: 0 } : { signal }) };
-  const counted = () => tally(client, id, plan, signal.aborted ? uninterrupted : signal);
-  const [batch, sums] = await patiently(async () => [await client.getBatch(id), await counted()] as const, patience);
+  const batch = await patiently(() => client.getBatch(id), patience);
   const record = output.record();
   if (record) await patiently(() => client.recordRun(record), patience).catch(unlessEarlierRelease);
   const { good, incomplete, unanswered } = rows.counts;
@@ -98,6 +97,8 @@ export async function sendCalls(run: Run): Promise<Outcome> {
     });
   }
   await output.close();
+  // After an interrupt, the service goes on. An earlier count would be lower than the answers in the output.
+  const sums = await patiently(() => tally(client, id, plan, signal.aborted ? uninterrupted : signal), patience);
   return { batch, ...sums, rows };
 }
 

@@ -5,9 +5,10 @@
  */
 import { systemClock } from '../system/clock.ts';
 import type { BatchProgress, Problem } from './api-types.ts';
-import { lookUpBatch, mayBeOrdered } from './batch-lookups.ts';
+import { lookUpBatch, tryDryRun } from './batch-lookups.ts';
 import { SluiceConnectionError, SluiceError } from './errors.ts';
 import { callbackParameters, checkOptions, type SubmitLinesOptions } from './line-options.ts';
+import { mayBeOrdered } from './line-order.ts';
 import { orderWarning, SluiceLostLinesError } from './lost-lines.ts';
 import { decodeLines, type LineSource } from './ndjson.ts';
 import type { Outage } from './patience.ts';
@@ -279,7 +280,8 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     const sentLines = lines.count;
     // An earlier attempt may have stored lines that this one has not read.
     const isOrdered =
-      this.#farthest > sentLines || (await mayBeOrdered(this.#transport, lines, defaults?.queue, signal));
+      this.#farthest > sentLines ||
+      (await mayBeOrdered(lines, defaults ?? {}, (batch) => tryDryRun(this.#transport, batch, signal)));
     return new SluiceLostLinesError({ ...gap, batchId: this.#batchId, sentLines, storedLines, isOrdered }, options);
   }
 }

@@ -62,8 +62,8 @@ t.test('findBatch gives nothing if the service refuses or fails', async (t) => {
 });
 
 t.test('a summary before the end of the source is a loss, and an unread queue may keep an order', async (t) => {
-  const client = clientOf(async (_url, init) => {
-    if (init.method !== 'POST') return new Response(null, { status: 403 });
+  const client = clientOf(async (url, init) => {
+    if (url.searchParams.has('dry_run')) return new Response(null, { status: 403 });
     await (init.body as unknown as AsyncIterator<Uint8Array>).next();
     return new Response(text(verdict(0, 'a'), summary(1)), named);
   });

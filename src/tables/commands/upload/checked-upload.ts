@@ -12,7 +12,7 @@ import type { LineOptions } from '../submission-options.ts';
 import { DerivedKeys } from './derived-keys.ts';
 import { obstacleOf } from './earlier-batch.ts';
 import { checkLine, type Gap, gapLines, type Numbering, nextKey, orderLines, wayOn, whereOf } from './gap-words.ts';
-import { mayBeOrdered } from './may-be-ordered.ts';
+import { mayFileBeOrdered } from './may-be-ordered.ts';
 
 export interface UploadOrder extends Omit<Submission, 'calls'> {
   /** For a pipe, `total` is the number of lines so far. */
@@ -126,7 +126,7 @@ export class CheckedUpload {
       batchId,
       lastGoodIndex: lastGoodIndex ?? known,
       isPlaceKnown: lastGoodIndex !== undefined,
-      isOrdered: isPipe ? (found?.isOrdered ?? true) : await mayBeOrdered(this.#order, lines),
+      isOrdered: isPipe ? (found?.isOrdered ?? true) : await mayFileBeOrdered(this.#order, lines),
     };
   }
 

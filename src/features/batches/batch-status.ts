@@ -88,3 +88,7 @@ export function batchStatus(batch: {
   if (batch.incomplete) return 'incomplete';
   return batch.hasUnfinished ? 'processing' : 'completed';
 }
+
+export function countActive({ jobs }: CountedBatch): number {
+  return jobs.scheduled + jobs.ready + jobs.running;
+}

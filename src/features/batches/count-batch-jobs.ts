@@ -12,6 +12,7 @@ import { fn } from '../../db/functions.ts';
 import { maxCounted } from '../../engine/decisions/reports/cause.ts';
 import type { Failures } from '../../engine/decisions/reports/condition.ts';
 import type { StoredState } from '../../engine/io/jobs/job-state.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
 
 export interface JobCount {
   /** null: their rows are deleted. */
@@ -122,8 +123,14 @@ export async function countUnreplacedFailures(
   return new Map(rows.map(({ id, ...failures }) => [id, failures]));
 }
 
-/** Whether none of the scheduled and ready jobs can go on without a person. @param waiting their number */
-export async function areJobsStuck(database: Database, batchId: string, waiting: number): Promise<boolean> {
+/** Whether none of the unfinished jobs can go on without a person. */
+export async function isStuck(
+  database: Database,
+  { batchId, jobs }: { readonly batchId: string; readonly jobs: Readonly<Record<JobState, number>> },
+): Promise<boolean> {
+  if (jobs.running > 0) return false;
+  const waiting = jobs.scheduled + jobs.ready;
+  if (waiting === 0) return true;
   const [row] = await database.query<{ isStuck: boolean }>(
     `select ${fn}.is_batch_stuck($1::uuid, $2, ${fn}.at_us(${fn}.clock_us())) as "isStuck"`,
     [batchId, waiting],

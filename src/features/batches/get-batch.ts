@@ -10,36 +10,24 @@ import {
   stuckCondition,
   unfinishedCondition,
 } from '../../engine/decisions/reports/condition.ts';
-import { hasEta, type Obstacle, traitsOf } from '../../engine/decisions/reports/obstacle.ts';
+import { hasEta, type Obstacle } from '../../engine/decisions/reports/obstacle.ts';
 import { type HeldBy, heldByOf } from '../../engine/decisions/reports/states.ts';
 import { readBlownFuse } from '../../engine/io/jobs/stopped-lanes.ts';
 import { type Obstacles, readBatchObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { ProblemError } from '../../system/errors.ts';
-import { adviseOnBatch, pollAgain } from '../advice/advise.ts';
-import { type Finding, outlookOfSuspects } from '../advice/outlook.ts';
-import { withReplacements } from '../advice/replacements.ts';
-import type { Words } from '../advice/say.ts';
-import { adviseOnSuspectsOf } from '../advice/suspects.ts';
-import { type CountedBatch, withCounts } from './batch-status.ts';
-import { goesOnByItself } from './conclusion.ts';
+import { type CountedBatch, countActive, withCounts } from './batch-status.ts';
 import {
-  areJobsStuck,
   countBatchJobs,
   countFollowingJobs,
   countJobsOfBatches,
   countUnreplacedFailures,
-  findBatchOfJob,
-  findRefusedPoll,
-  findSendingBatch,
-  findThrottledAlone,
+  isStuck,
   type JobCount,
   noFailures,
-  type RefusedPoll,
   readRepeats,
-  type Warnings,
 } from './count-batch-jobs.ts';
-import { readDoublesWarning } from './doubles-warning.ts';
 import { type Eta, estimateBatch } from './estimate.ts';
+import { type AdviceFacts, readAdvice } from './read-advice.ts';
 import { readBatch, readBatches, type StoredBatch } from './read-batches.ts';
 import { type Callbacks, readCallbacks } from './read-callbacks.ts';
 
@@ -74,7 +62,7 @@ export interface BatchDependencies extends WorkHints {
   readonly database: Database;
 }
 
-export interface BatchProgress extends CountedBatch {
+export interface BatchProgress extends CountedBatch, AdviceFacts {
   readonly callbacks: Callbacks;
   readonly condition: Condition;
   /** No unfinished job goes on before a person acts. */
@@ -90,23 +78,6 @@ export interface BatchProgress extends CountedBatch {
   readonly superseded: number;
   /** Jobs that wait for an operation of the API. */
   readonly following: number;
-  /** The last poll of such a job, if the API has refused it. */
-  readonly refusedPoll?: RefusedPoll | null;
-  /** The same for the last lookup of a job in doubt. */
-  readonly failedLookup?: RefusedPoll | null;
-  /** For a job whose repeats may each store another record. */
-  readonly doublesWarning?: Words | null;
-  /** A job that gets only 429s while other calls succeed. */
-  readonly throttledAlone?: string | null;
-  /** The next step for its held and unsuccessful jobs. */
-  readonly jobAdvice?: Finding | null;
-  readonly suspectAdvice?: Finding | null;
-  /** Of a cancelled batch: the batch in which the jobs of its duplicates go on. */
-  readonly sendingBatch?: string | null;
-  /** Of a cancelled batch: the unfinished jobs of its duplicates wait for a person. */
-  readonly areDuplicatesStuck?: boolean;
-  /** If it waits for a person: the batch of an earlier job that is in its way. */
-  readonly blockingBatch?: string | null;
   /** When the batch is expected to end; null: it has ended, or the time is unknown. */
   readonly eta: Eta | null;
 }
@@ -151,68 +122,6 @@ async function readEta(
   // A held job waits for a person, and a following one for the API, so the end is unknown.
   if (batch.jobs.held + following > 0 || countActive(batch) === 0 || !hasEta(obstacles)) return null;
   return estimateBatch(database, { tenant, batchId: batch.batchId, items: batch.counts.total }, obstacles);
-}
-
-function countActive({ jobs }: CountedBatch): number {
-  return jobs.scheduled + jobs.ready + jobs.running;
-}
-
-/** The facts for `advice.ts`. */
-async function readAdvice(
-  database: Database,
-  tenant: string,
-  batch: CountedBatch & Waits & Pick<BatchProgress, 'superseded'>,
-  counts: readonly JobCount[],
-  warnings: Warnings | null,
-): Promise<Partial<BatchProgress>> {
-  const { batchId, jobs, suspects, obstacles, following, waitsForPerson } = batch;
-  const blocker =
-    waitsForPerson && obstacles.find((each) => each.is === 'order' && traitsOf(each).ends === 'person')?.job_id;
-  const mayBeThrottled =
-    jobs.scheduled > following || obstacles.some(({ is }) => is === 'cooldown' || is === 'probing');
-  const outlivesCancel = batch.cancelledAt !== null && countActive(batch) > 0;
-  const ofJobs = await readJobAdvice(database, batch, counts, batch.superseded);
-  const restsOnReplacements = ofJobs !== null && ofJobs.outlook !== 'open_step' && !goesOnByItself(batch);
-  return {
-    failedLookup: warnings?.failedLookup ?? null,
-    doublesWarning: warnings?.riskyJob ? await readDoublesWarning(database, warnings.riskyJob) : null,
-    refusedPoll: following === 0 ? null : await findRefusedPoll(database, batchId),
-    throttledAlone: mayBeThrottled ? await findThrottledAlone(database, batchId) : null,
-    jobAdvice: restsOnReplacements ? await withReplacements(database, tenant, batchId, ofJobs) : ofJobs,
-    suspectAdvice: suspects > 0 ? await readSuspectAdvice(database, tenant, batch) : null,
-    sendingBatch: outlivesCancel ? await findSendingBatch(database, batchId) : null,
-    areDuplicatesStuck: outlivesCancel && (await isStuck(database, batch)),
-    blockingBatch: blocker ? await findBatchOfJob(database, tenant, blocker) : null,
-  };
-}
-
-/** Reads nothing for a healthy batch. */
-async function readJobAdvice(
-  database: Database,
-  batch: CountedBatch,
-  counts: readonly JobCount[],
-  superseded: number,
-): Promise<Finding | null> {
-  const { batchId, jobs } = batch;
-  const unsuccessful = jobs.failed + jobs.held + jobs.expired + jobs.cancelled - superseded;
-  if (unsuccessful === 0 && !counts.some(({ state, uncalled = 0 }) => state === null || uncalled > 0)) return null;
-  const advice = await adviseOnBatch(database, batchId, countActive(batch) > 0);
-  if (advice !== null || unsuccessful === 0 || batch.status !== 'completed') return advice;
-  // A retry since the count must not look like a success.
-  return withCounts(batch, await countBatchJobs(database, batchId)).status === 'completed' ? null : pollAgain(batchId);
-}
-
-async function readSuspectAdvice(database: Database, tenant: string, batch: CountedBatch & Waits): Promise<Finding> {
-  const { batchId, suspects } = batch;
-  const advice = await adviseOnSuspectsOf(database, tenant, batchId, suspects);
-  const outlook = goesOnByItself(batch) ? 'goes_on' : await outlookOfSuspects(database, batchId, suspects, advice);
-  return { ...advice, outlook };
-}
-
-async function isStuck(database: Database, { batchId, jobs }: CountedBatch): Promise<boolean> {
-  if (jobs.running > 0) return false;
-  const waiting = jobs.scheduled + jobs.ready;
-  return waiting === 0 || areJobsStuck(database, batchId, waiting);
 }
 
 /** By id, with two statements. Deleted batches are left out. */

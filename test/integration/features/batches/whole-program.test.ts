@@ -9,36 +9,43 @@ import { lost, type Respond, response } from '../../../support/packed-jobs.ts';
 
 const [{ text: program }] = fences(section(readDocument('docs/reference/advice.md'), '## A whole program'));
 
-async function setup(t: Test, names: string[], api: Respond) {
+/** What the program gets instead of Sluice's response. `deliver` passes the request on. */
+type Network = (method: string, deliver: () => Promise<Response>) => Promise<Response>;
+
+async function setup(t: Test, names: string[], api: Respond, network: Network = (_, deliver) => deliver()) {
   const store = await useAdvisedJobs(t);
   await store.add(...names.map((name) => order(name)));
-  const { batch_id } = await store.job(names[0]);
   const seen = { minutes: 0, requests: 0 };
   let nowMs = await databaseNowMs(store);
   const finish = runInNewContext(`${program}; finish`, {
     Date: { parse: Date.parse, now: () => nowMs },
     async setTimeout(resume: () => void) {
       seen.minutes += 1;
+      if (seen.minutes > 100) throw new Error('The program does not end.');
       await store.after(60, api);
       nowMs = await databaseNowMs(store);
       resume();
     },
     async fetch(url: string, { method, headers, body }) {
-      if (seen.minutes > 100) throw new Error('The program does not end.');
       if (method !== 'GET') seen.requests += 1;
-      const reply = await store.app.app.inject({ method, url, headers: { ...headers }, payload: body });
-      return new Response(reply.body, { status: reply.statusCode });
+      return network(method, async () => {
+        const reply = await store.inject(method, url, body, { ...headers });
+        return new Response(reply.body, { status: reply.statusCode });
+      });
     },
   });
   return {
     ...store,
     seen,
-    finish: async (user: object, bound?: number) => (await finish(batch_id, user, bound)).conclusion,
+    async finish(user: object, { bound, name = names[0] }: { bound?: number; name?: string } = {}) {
+      const { batch_id } = await store.job(name);
+      return (await finish(batch_id, { replacedKey() {}, ...user }, bound)).conclusion;
+    },
   };
 }
 
-t.test('it has fewer than 40 lines', async (t) => {
-  t.ok(program.trimEnd().split('\n').length < 40);
+t.test('it has fewer than 50 lines', async (t) => {
+  t.ok(program.trimEnd().split('\n').length < 50);
 });
 
 t.test('it repairs a lost call, a slow insert and a refused token, and doubles nothing', async (t) => {
@@ -53,7 +60,7 @@ t.test('it repairs a lost call, a slow insert and a refused token, and doubles n
     return isRefused ? response(403) : created;
   });
   const user = {
-    exists: async (key: string) => s.seen.minutes > 5 && records.includes(key),
+    tookEffect: async (key: string) => s.seen.minutes > 5 && records.includes(key),
     async isFixed() {
       isRefused = false;
       return true;
@@ -66,7 +73,64 @@ t.test('it repairs a lost call, a slow insert and a refused token, and doubles n
 t.test('it stops at a step that it may not take, at its bound, and at a dismissed job', async (t) => {
   const s = await setup(t, ['a'], response(422));
   t.strictSame([await s.finish({ isFixed: () => false }), s.seen.requests], ['action_required', 0]);
-  t.strictSame([await s.finish({ isFixed: () => true }, 2), s.seen.requests], ['action_required', 2]);
+  t.strictSame([await s.finish({ isFixed: () => true }, { bound: 2 }), s.seen.requests], ['action_required', 2]);
+  t.strictSame([await s.finish({ isFixed: () => true }), s.seen.requests], ['action_required', 22]);
   await s.act('a', 'dismiss');
   t.equal(await s.finish({}), 'failure');
+});
+
+t.test('it stops if the record cannot show the effect', async (t) => {
+  const s = await setup(t, ['a'], lost);
+  t.strictSame([await s.finish({ tookEffect: () => null }), s.seen.requests], ['action_required', 0]);
+});
+
+t.test('it sends a correction only if no replaced item has taken effect', async (t) => {
+  const s = await setup(t, ['a'], ({ names }) => (names === 'a' ? lost : created));
+  await s.after(60, lost);
+  await s.add(order('b', { replaces: 'a' }));
+  await s.add(order('c', { replaces: 'b' }));
+  const replacedKey = (key: string) => ({ c: 'b', b: 'a' })[key];
+  const stopped = await s.finish({ replacedKey, tookEffect: (key: string) => key === 'a' }, { name: 'c' });
+  t.strictSame([stopped, s.seen.requests], ['action_required', 0]);
+  t.equal(await s.finish({ replacedKey, tookEffect: () => false }, { name: 'c' }), 'success');
+});
+
+const breakOff = () => Promise.reject(new TypeError('fetch failed'));
+const mishaps = {
+  'a 503': async () => new Response('<html>', { status: 503 }),
+  'a 429': async () => new Response('{}', { status: 429 }),
+  'a broken connection': breakOff,
+  'a broken body': async () => new Response(new ReadableStream({ pull: breakOff })),
+};
+
+for (const [name, mishap] of Object.entries(mishaps)) {
+  t.test(`after ${name} it polls again, and repeats only a request that is still listed`, async (t) => {
+    const tries = { GET: 0, PUT: 0 };
+    const s = await setup(t, ['a'], lost, async (method, deliver) => {
+      tries[method] += 1;
+      if (tries[method] === 1) return mishap();
+      const reply = await deliver();
+      return method === 'PUT' ? mishap() : reply;
+    });
+    t.strictSame([await s.finish({ tookEffect: () => true }), tries.PUT], ['success', 2]);
+  });
+}
+
+t.test('any other error ends it', async (t) => {
+  const s = await setup(t, ['a'], lost, async () => new Response('no such key', { status: 401 }));
+  await t.rejects(s.finish({}), { message: 'no such key' });
+});
+
+t.test('its default bound is above the jobs that a crash leaves in doubt', async (t) => {
+  const [, jobs] = /that is ([\d,]+) jobs/.exec(readDocument('docs/reference/guarantees.md'))!;
+  let held = Number(jobs!.replace(',', ''));
+  const finish = runInNewContext(`${program}; finish`, {
+    setTimeout: (resume: () => void) => resume(),
+    async fetch(_url: string, { method }) {
+      if (method === 'PUT') held -= 1;
+      const receipt = { when: 'record_exists', method: 'PUT', path: `/v1/receipts?key=${held}` };
+      return Response.json({ conclusion: held > 0 ? 'action_required' : 'success', advised_requests: [receipt] });
+    },
+  });
+  t.equal((await finish('id', { tookEffect: () => true })).conclusion, 'success');
 });

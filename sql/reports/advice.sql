@@ -163,6 +163,31 @@ begin
                   (select max(a.ended_at) from sluice.attempts a where a.job_id = p_job));
 end $$;
 
+-- The jobs that this one replaces, and whose own calls may have taken effect: [{key, method}], the oldest first.
+-- An element of nulls stands for such jobs that retention has deleted.
+create function fn.replaced_calls(p_job uuid) returns json language plpgsql stable set sluice.plan = 'lookups' as $$
+begin
+  return (
+    with recursive chain as (
+      select p_job as job_id, false as is_unknown
+       union
+      select d.job_id, d.outcome_unknown from chain c
+       cross join lateral (select x.job_id, x.outcome_unknown from sluice.done_jobs x
+                            where x.replaced_by = c.job_id and x.reason <> 'superseded' offset 0) d),
+    member as (
+      select j.*, c.is_unknown from chain c
+       cross join lateral (select x.id, x.idempotency_key, x.method, x.inherited_doubt_at from sluice.jobs x
+                            where x.id = c.job_id offset 0) j)
+    select coalesce(json_agg(json_build_object('key', r.key, 'method', r.method) order by r.id nulls first), '[]')
+      from (select m.id, m.idempotency_key as key, m.method from member m
+             where m.id <> p_job and (fn.own_doubt(m.id, m.is_unknown) is not null or fn.has_unrefused_call(m.id))
+             union all
+            select null, null, null from member m
+             where m.inherited_doubt_at is not null
+               and (select true from sluice.done_jobs x
+                     where x.replaced_by = m.id and x.reason <> 'superseded' limit 1) is null) r);
+end $$;
+
 -- Picks the ordered failures that can be retried together without a question: no other failure comes before them, and
 -- no later job has passed them. They are sorted by position, so the first one can also go alone.
 create function fn.free_in_order(p_jobs uuid[]) returns uuid[] language plpgsql stable strict as $$

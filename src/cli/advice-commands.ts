@@ -9,12 +9,12 @@ export interface Caller {
 }
 
 const conditions: Readonly<Record<NonNullable<AdvisedRequest['when']>, string>> = {
-  record_exists: 'If the record exists',
-  record_absent: 'If the record is missing',
+  record_exists: 'If the call has taken effect',
+  record_absent: 'If the call had no effect',
   cause_fixed: 'Once the cause is fixed',
   still_wanted: 'If still wanted',
-  record_absent_and_still_wanted: 'If the record is missing, and still wanted',
-  record_absent_and_cause_fixed: 'If the record is missing, and the cause is fixed',
+  record_absent_and_still_wanted: 'If the call had no effect, and is still wanted',
+  record_absent_and_cause_fixed: 'If the call had no effect, and the cause is fixed',
   not_wanted: 'If no longer wanted',
 };
 

@@ -1,6 +1,8 @@
 /** What a person must know before held jobs are sent again: their calls may have taken effect, and that can be recorded. */
+
 import { countInDoubt, retryPollsNote } from '../client/held-jobs.ts';
 import type { FailureOptions, SluiceClient } from '../client/index.ts';
+import { signsOfEffect } from '../system/effect-question.ts';
 import { batchArguments } from './batch-arguments.ts';
 import { areHeldForPolls } from './failure-lines.ts';
 
@@ -26,6 +28,7 @@ export async function beforeRetry(
   const calls = `${jobs} held ${jobs === 1 ? 'call' : 'calls'}`;
   return [
     `${calls} may have taken effect already. A retry can repeat the effect.`,
+    signsOfEffect(),
     ...wentThrough(batchArguments(batchId, client), isLocal),
   ];
 }

@@ -45,7 +45,7 @@ export function jobCommand(): Command {
     )
     .addCommand(
       stepCommand('retry', retry)
-        .description('send the job again; if it is in doubt, look for its record at the API first')
+        .description('send the job again; if it is in doubt, first check at the API that its call had no effect')
         .argument('<key>', keyOrId)
         .option('--fresh-key', 'send a new idempotency key, if the API replays an error under the old one')
         .addOption(lookOnlyOption()),

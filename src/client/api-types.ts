@@ -426,7 +426,7 @@ export interface AdvisedRequest {
   headers?: Partial<Record<string, string>>;
   /** Body to send */
   body: Partial<Record<string, unknown>>;
-  /** Send the request only if this is true. null: it is safe and useful without a question. Later releases may add values; send no request whose `when` you do not know */
+  /** Send the request only if this is true. null: it is safe and useful without a question. `record_exists` means that the call has taken effect, and `record_absent` that it has not. After a create, the record exists. After an update, the record shows this change; that it exists proves nothing. After a delete, the record is gone. A POST can be an update too. If the record cannot show the effect, as after an increment, a person must decide. Later releases may add values; send no request whose `when` you do not know */
   when:
     | "record_exists"
     | "record_absent"
@@ -436,10 +436,10 @@ export interface AdvisedRequest {
     | "record_absent_and_cause_fixed"
     | "not_wanted"
     | null;
-  /** The key of the job that `when` asks about. Absent: many jobs */
+  /** The key of the job that `when` asks about. If that job replaces others, search for their items too. Absent: many jobs */
   idempotency_key?: string;
   /**
-   * Present if `when` needs an absent record. A search before this time proves no absence, because the API may still store the record
+   * Present if `when` needs a call without an effect. A search before this time does not prove that, because the API may still apply the call
    * @format date-time
    */
   search_after?: string;
@@ -2314,7 +2314,7 @@ export interface Explanation {
   failing: string | null;
   /** For people: the job is sealed in a pack, was split, or is held because of its pack. null: none of these */
   pack: string | null;
-  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: look for the record at the API before any retry. `none`: send nothing. Later releases may add steps */
+  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: check at the API whether the call has taken effect, before any retry. `none`: send nothing. Later releases may add steps */
   step?:
     | "retry"
     | "correct"
@@ -2449,7 +2449,7 @@ export interface FailureGroup {
   label: string | null;
   /** How many of the jobs have a call that may have taken effect */
   in_doubt: number;
-  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: look for the record at the API before any retry. `none`: send nothing. Later releases may add steps */
+  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: check at the API whether the call has taken effect, before any retry. `none`: send nothing. Later releases may add steps */
   step:
     | "retry"
     | "correct"
@@ -3949,7 +3949,7 @@ export interface OverviewProblem {
   advice: string;
   /** The actions in `advice`, for programs. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
   advised_requests: AdvisedRequest[];
-  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: look for the record at the API before any retry. `none`: send nothing. Later releases may add steps */
+  /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: check at the API whether the call has taken effect, before any retry. `none`: send nothing. Later releases may add steps */
   step?:
     | "retry"
     | "correct"

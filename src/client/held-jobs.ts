@@ -1,4 +1,5 @@
 /** Which jobs a retry could apply twice. The command line and the dashboard say so before they send one again. */
+import { signsOfEffect } from '../system/effect-question.ts';
 import { holdsBeforeCall } from '../system/job-values.ts';
 import type { BatchRetried } from './api-types.ts';
 
@@ -7,11 +8,11 @@ export function mayHaveTakenEffect(reason: string | null | undefined): boolean {
   return !holdsBeforeCall.includes(reason ?? '');
 }
 
-export const cancelledInDoubtNote =
-  'Some cancelled calls may have taken effect, so a retry can apply them twice. Look in the records of the API first.';
+const checkFirst = `Check that at the API first. ${signsOfEffect()}`;
 
-export const inDoubtNote =
-  'A call that is in doubt may have taken effect, so a retry can apply it twice. Look in the records of the API first.';
+export const cancelledInDoubtNote = `Some cancelled calls may have taken effect, so a retry can apply them twice. ${checkFirst}`;
+
+export const inDoubtNote = `A call that is in doubt may have taken effect, so a retry can apply it twice. ${checkFirst}`;
 
 export const retryPollsNote =
   'The API has accepted these calls. A retry polls for their results again, and repeats no call.';
@@ -33,7 +34,7 @@ export function repeatWarning({ state, reason, in_doubt }: Selection): string | 
   if (state === 'cancelled') return cancelledInDoubtNote;
   if (state !== 'held' && in_doubt !== undefined) return inDoubtNote;
   if (state !== 'held' || !mayHaveTakenEffect(reason)) return undefined;
-  return 'Held calls may have taken effect, so a retry can apply them twice. Look in the records of the API first.';
+  return `Held calls may have taken effect, so a retry can apply them twice. ${checkFirst}`;
 }
 
 /**

@@ -10,7 +10,7 @@ const stepWords: Record<FailureGroup['step'], string | null> = {
   correct:
     'If an item is wrong, send a correction from the page of its job. A retry helps only after another cause is fixed.',
   fresh_key: 'The API keeps giving this error for the same key, so the calls need new keys.',
-  search: 'The API may have applied a call. Look for its record there before you retry.',
+  search: 'The API may have applied a call. Check there whether it has taken effect before you retry.',
   poll_again: retryPollsNote,
   dismiss: 'Another job has used the same key since, so dismiss instead of retrying.',
   retry_pack: null,

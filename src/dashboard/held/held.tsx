@@ -2,9 +2,11 @@
  * Decides many calls in doubt at once. A person gives the API's answer for each call that went through, and retries the rest.
  * The answers stay in the page until they are recorded.
  */
+
 import { useRef, useState } from 'preact/hooks';
 import type { Explanation, JobSummary } from '../../client/api-types.ts';
 import { mayHaveTakenEffect } from '../../client/held-jobs.ts';
+import { signsOfEffect } from '../../system/effect-question.ts';
 import { may } from '../access.ts';
 import { Action } from '../action.tsx';
 import { save } from '../api.ts';
@@ -128,6 +130,7 @@ function Calls({ jobs, answers: { evidence, change, fill, textFor } }: CallsProp
       </section>
       <section class="held">
         <h2>2. Check the list, and decide</h2>
+        <p class="soft">{signsOfEffect()}</p>
         <Decisions rows={rows} fill={fill} />
         <Table
           caption="Calls in doubt, oldest first"

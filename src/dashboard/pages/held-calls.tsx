@@ -1,6 +1,8 @@
 /** The question before held jobs are sent again, and its other answer: a receipt that says that the call went through. */
+
 import { useRef, useState } from 'preact/hooks';
 import type { JobSummary, LookUpReceiptsData } from '../../client/api-types.ts';
+import { signsOfEffect } from '../../system/effect-question.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
 import { counted } from '../format.ts';
@@ -11,7 +13,8 @@ export function MayRepeat({ jobs, state = 'held' }: { readonly jobs: number; rea
   return (
     <p>
       <strong>{counted(jobs, `${state} call`)} may have taken effect already.</strong> A retry can repeat the effect.
-      Look in the records of the API first. If a call went through, record that instead.
+      Check that at the API first. If a call went through, record that instead.
+      <span class="under">{signsOfEffect()}</span>
     </p>
   );
 }
@@ -55,6 +58,7 @@ function AnswerField({ written }: { readonly written: { current: string } }) {
   return (
     <div class="held">
       <p>The job ends as succeeded, without another call. This cannot be undone.</p>
+      <p class="under">{signsOfEffect()}</p>
       <label>
         The API’s answer: the new id, or JSON
         <textarea rows={3} spellcheck={false} value={text} onInput={(event) => setText(event.currentTarget.value)} />

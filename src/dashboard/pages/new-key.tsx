@@ -1,7 +1,9 @@
 /** The two ways to send a job's call under another idempotency key: unchanged, or as a corrected item. */
+
 import { useRef } from 'preact/hooks';
 import type { BatchAnswer, Job } from '../../client/api-types.ts';
 import { systemClock } from '../../system/clock.ts';
+import { signsOfEffect } from '../../system/effect-question.ts';
 import { Action } from '../action.tsx';
 import { call, clockAheadMs, read } from '../api.ts';
 import { requireOwnKey } from './held-calls.tsx';
@@ -44,7 +46,8 @@ function Replace({ job }: { readonly job: Job }) {
       <div class="held">
         <p>
           Sluice submits this item in a new batch, and never sends the old job again.{' '}
-          {job.in_doubt && <strong>The old call may have taken effect. Look in the records of the API first.</strong>}
+          {job.in_doubt && <strong>The old call may have taken effect. Check that at the API first.</strong>}
+          {job.in_doubt && <span class="under">{signsOfEffect()}</span>}
         </p>
         <label>
           The corrected item

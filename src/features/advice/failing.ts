@@ -2,6 +2,7 @@
 import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { describeHoldRule } from './doubles.ts';
+import { askAboutCalls, type ReplacedCall } from './question.ts';
 import { receipt } from './requests.ts';
 import { say, type Words } from './say.ts';
 
@@ -21,6 +22,7 @@ export interface FailingFacts {
   readonly is_throttled: boolean;
   readonly holds_replacement: boolean;
   readonly is_fifo: boolean;
+  readonly replaced_calls?: readonly ReplacedCall[];
 }
 
 export function adviseOnFailing(job: FailingFacts, proof: Proof | undefined): Words {
@@ -31,7 +33,7 @@ export function adviseOnFailing(job: FailingFacts, proof: Proof | undefined): Wo
     );
   if (status !== null) {
     return say(
-      `Each repeat after a ${status} can store another record, so look for the record of ${JSON.stringify(key)} at the API now.`,
+      `Each repeat after a ${status} can take effect again, so search for ${JSON.stringify(key)} now.`,
       describeHoldRule(job, status),
       afterSearch(job),
     );
@@ -47,15 +49,16 @@ export function adviseOnFailing(job: FailingFacts, proof: Proof | undefined): Wo
     );
   if (proof?.is === 'no_effect' && job.in_doubt === 0)
     return say(goesOn, 'If the error stays for five minutes while other calls succeed,', replace(job));
-  return say(goesOn, 'If the error stays for five minutes, look for the record at the API.', afterSearch(job));
+  return say(goesOn, `If the error stays for five minutes, search for ${JSON.stringify(key)}.`, afterSearch(job));
 }
 
 function afterSearch(job: FailingFacts): Words {
   return say(
-    job.repeated_status === null ? 'If it is missing,' : 'If it is missing, and the error stays for five minutes,',
+    askAboutCalls(job.method, job.replaced_calls),
+    `If the call had no effect,${job.repeated_status === null ? '' : ' and the error stays for five minutes,'}`,
     replace(job),
     job.holds_replacement && 'The new job is held until you retry it, as the advice of its batch says.',
-    'If it exists, end the job:',
+    'If the call has taken effect, end the job:',
     receipt(job),
   );
 }

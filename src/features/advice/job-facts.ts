@@ -1,6 +1,7 @@
 /** All that the choice of a next step may know about a job. `read-facts.ts` reads it. */
 import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
+import type { ReplacedCall } from './question.ts';
 
 export interface JobFacts {
   readonly jobId: string;
@@ -31,6 +32,8 @@ export interface JobFacts {
   readonly isInDoubt: boolean;
   /** Only the call of a job that it replaces may have taken effect. */
   readonly isUnappliedCorrection?: boolean;
+  /** The jobs that it replaces, and whose calls may have taken effect. */
+  readonly replacedCalls?: readonly ReplacedCall[];
   /** Why a retry under the same key cannot apply its call twice. */
   readonly proof: Proof | null;
   /** `look_only` takes it, and the present lookup has not yet searched for it in vain. */

@@ -85,6 +85,7 @@ const factsText = `
          job.method = 'POST' and not api.definition ? 'lookups' as "lacksLookups",
          queue.definition ->> 'ordering' = 'fifo' as "isFifo",
          ${inheritsDoubtOfRows} and not ${fn}.has_unrefused_call(job.id) as "isUnappliedCorrection",
+         ${fn}.replaced_calls(job.id) as "replacedCalls",
          -- A deleted queue may have been a FIFO queue.
          queue.name is null and job.ordering_key is null or asked.id in (select ${fn}.passed_jobs($2)) as "isPassed"
     from unnest((select $1::uuid[])) asked (id) ${jobRows('asked.id')}

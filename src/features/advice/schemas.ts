@@ -1,6 +1,7 @@
 /** A next step in the API: its name, and its requests. */
 import { z } from 'zod';
 import { instant } from '../../http/schemas.ts';
+import { signsOfEffect } from '../../system/effect-question.ts';
 
 export const stepSchema = z
   .enum([
@@ -20,7 +21,7 @@ export const stepSchema = z
     'none',
   ])
   .describe(
-    'The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: look for the record at the API before any retry. `none`: send nothing. Later releases may add steps',
+    'The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: check at the API whether the call has taken effect, before any retry. `none`: send nothing. Later releases may add steps',
   );
 
 export const stepJobSchema = z
@@ -48,13 +49,18 @@ const advisedRequestSchema = z
       ])
       .nullable()
       .describe(
-        'Send the request only if this is true. null: it is safe and useful without a question. Later releases may add values; send no request whose `when` you do not know',
+        `Send the request only if this is true. null: it is safe and useful without a question. \`record_exists\` means that the call has taken effect, and \`record_absent\` that it has not. ${signsOfEffect()} Later releases may add values; send no request whose \`when\` you do not know`,
       ),
-    idempotency_key: z.string().optional().describe('The key of the job that `when` asks about. Absent: many jobs'),
+    idempotency_key: z
+      .string()
+      .optional()
+      .describe(
+        'The key of the job that `when` asks about. If that job replaces others, search for their items too. Absent: many jobs',
+      ),
     search_after: instant
       .optional()
       .describe(
-        'Present if `when` needs an absent record. A search before this time proves no absence, because the API may still store the record',
+        'Present if `when` needs a call without an effect. A search before this time does not prove that, because the API may still apply the call',
       ),
   })
   .meta({

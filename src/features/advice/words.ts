@@ -7,6 +7,7 @@ import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { describeHoldRule } from './doubles.ts';
 import type { Closed, JobFacts } from './job-facts.ts';
 import type { Send, Step } from './next-step.ts';
+import { askAboutCalls } from './question.ts';
 import { post, type Requests, requestsOf, type Scope, wasRetriedInVain } from './requests.ts';
 import { say, type Words } from './say.ts';
 
@@ -81,7 +82,7 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
       );
     case 'correction_unsent':
       return say(
-        `A receipt has ended job ${last.jobId} before its call, so the correction was not sent. Submit an update of the existing record as a new item, ${testNewBatch}.`,
+        `A receipt has ended job ${last.jobId} before its call, so the correction was not sent. Submit the remaining change as a new item, ${testNewBatch}.`,
       );
     case 'dismiss':
       return say(
@@ -146,7 +147,9 @@ function describePoll(job: JobFacts, scope: Scope, { act, ifFound }: Requests): 
     act,
     ifFound &&
       say(
-        'If the API has forgotten the operation, look for its record. If it is there:',
+        'The API may have forgotten the operation.',
+        askAboutCalls(job.method, job.replacedCalls),
+        'If it has taken effect:',
         ifFound,
         `If not, even after ${job.searchAfter}:`,
         newItem(job, 'the item'),
@@ -189,9 +192,10 @@ function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: R
     warnings(job),
     job.hasStoredError && 'The API replays a stored error for its key.',
     job.state === 'held' && status !== null && status < 300 && `Its ${status} does not prove that nothing was stored.`,
-    `Look for its record at the API. It may appear as late as ${job.searchAfter}.`,
+    askAboutCalls(job.isUnappliedCorrection ? null : job.method, job.replacedCalls),
+    `The effect may appear as late as ${job.searchAfter}.`,
     isCorrection && 'A receipt does not send the correction.',
-    'If it is there:',
+    'If it has taken effect:',
     requests.ifFound,
     `${listConditions(job, requests).join(', and ')}:`,
     // A redirect does not say that the item is wrong.

@@ -73,7 +73,8 @@ export async function readFailing(database: Database, batchId: string): Promise<
     [batchId, maxJobs],
   );
   const rows = await database.query<Row>(
-    `select g.*, ${fn}.label_in($1, g.job_id) as label from ${fn}.failing_groups($2, $3) g`,
+    `select g.*, ${fn}.label_in($1, g.job_id) as label, ${fn}.replaced_calls(g.job_id) as replaced_calls
+       from ${fn}.failing_groups($2, $3) g`,
     [batchId, found!.job_ids, maxGroups],
   );
   const proofs = await proveRepeats(

@@ -1,8 +1,10 @@
 /** The items of a batch that were not accepted, in groups by their first error. Index used: batch_items_pkey. */
+
 import { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { inDoubtOfRows, jobRows } from '../../engine/io/jobs/job-state.ts';
+import { askForEffect } from '../../system/effect-question.ts';
 import { advisedRequestsSchema } from '../advice/schemas.ts';
 import type { BatchProgress } from '../batches/get-batch.ts';
 import { maxGroups } from './max-groups.ts';
@@ -96,7 +98,7 @@ function adviseOnConflicts({ items, succeeded, inDoubt }: FirstJobs): string {
   if (succeeded > 0) sentences.push(`${subject(succeeded)} has succeeded, so a new key would be a second call.`);
   if (inDoubt > 0)
     sentences.push(
-      `${subject(inDoubt)} is in doubt. Look for its record at the API: if it is there, a new key would be a second call.`,
+      `${subject(inDoubt)} is in doubt. ${askForEffect()} If the call has taken effect, a new key would be a second call.`,
     );
   const others = items - succeeded - inDoubt;
   if (others > 0) sentences.push(`${subject(others)} has not succeeded, and is not in doubt.`);

@@ -57,7 +57,7 @@ function whyNot(outcome: Exclude<RetryOutcome, { kind: 'retried' | 'overtaken' }
     case 'elsewhere':
       return `only jobs that are ${retryable.join(', ')} can be retried`;
     case 'outcome_unknown':
-      return 'the outcome of a call is unknown, so a fresh key could do its work twice. Look in the records of the API, then put a receipt or retry it with its own key. If the API marks its error as a replay, fresh_key is then allowed. If the error stays without that mark, submit the item under a new key with "replaces", and retry the new job if it is held';
+      return 'the outcome of a call is unknown, so a fresh key could do its work twice. Check at the API whether the call has taken effect, then put a receipt or retry it with its own key. If the API marks its error as a replay, fresh_key is then allowed. If the error stays without that mark, submit the item under a new key with "replaces", and retry the new job if it is held';
     case 'no_lookup':
       return `${lookOnlyRule}. The explanation of the job has its next step`;
     case 'undefined':

@@ -15,7 +15,7 @@ const earlierValue =
 
 const rejectedDoubt =
   'An item replaces a job that the API has rejected, so it is sent. But that job is in doubt: an earlier call may have taken effect. ' +
-  'Look for a second record at the API. GET /v1/jobs?state=failed&in_doubt=true lists such jobs.';
+  'Check at the API whether both calls have taken effect, for example as a second record. GET /v1/jobs?state=failed&in_doubt=true lists such jobs.';
 
 const expiredKey =
   'Some accepted items have the expired key of an earlier job, so their calls are sent again. ' +

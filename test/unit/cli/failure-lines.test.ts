@@ -34,10 +34,10 @@ t.test('an advised request becomes a command if its condition is known, and a co
   ];
   t.same(await linesOf('Decide.', requests), [
     '  Decide.',
-    "    If the record exists: sluice job receipt 'it'\\''s $5' --tenant acme",
-    '    If the record exists: PUT /v1/receipts?key=-1',
-    '    If the record exists: PUT /v1/receipts?key=a%0Ab',
-    '    If the record is missing: sluice job retry J --fresh-key --tenant acme',
+    "    If the call has taken effect: sluice job receipt 'it'\\''s $5' --tenant acme",
+    '    If the call has taken effect: PUT /v1/receipts?key=-1',
+    '    If the call has taken effect: PUT /v1/receipts?key=a%0Ab',
+    '    If the call had no effect: sluice job retry J --fresh-key --tenant acme',
     '    Now: sluice retry B --like J --look-only --tenant acme',
     '    If no longer wanted: sluice dismiss B --in-doubt false --tenant acme',
     '    Now: POST /v1/batches/B/retry {"filter":{"status":500}}',
@@ -52,7 +52,7 @@ t.test('a command and a request keep the tenant of their headers', async (t) => 
     { ...post('/admin/dead-letter/redrive', null), headers },
   ];
   t.same((await linesOf('Decide.', requests)).slice(1), [
-    '    If the record exists: sluice job receipt a --tenant shop',
+    '    If the call has taken effect: sluice job receipt a --tenant shop',
     '    Now: (with "Sluice-Tenant: shop") POST /admin/dead-letter/redrive',
   ]);
 });

@@ -35,6 +35,6 @@ function describeFirstJob(conflict: KeyVerdict, inDoubt: ReadonlySet<string>): s
   if ('known' in conflict && conflict.known.jobState === 'succeeded')
     return 'the first job has succeeded, so a new key would be a second call';
   if ('known' in conflict && inDoubt.has(conflict.known.jobId))
-    return 'the first job is in doubt. Look for its record at the API. If it is there, a new key would be a second call';
+    return 'the first job is in doubt. Check at the API whether its call has taken effect. If it has, a new key would be a second call';
   return 'the first job is untouched. To correct that job, use a new key and set "replaces" to the old key. Another call needs only its own key';
 }

@@ -11,6 +11,7 @@ import type { TransactionClient } from '../../../db/transaction.ts';
 import type { ItemVerdict, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import { inDoubtOfRows, jobRows, stateOfRows } from '../../../engine/io/jobs/job-state.ts';
 import type { JobState } from '../../../engine/model/jobs/job.ts';
+import { askForEffect } from '../../../system/effect-question.ts';
 import type { Issue } from '../../../system/errors.ts';
 import type { BatchRow } from './batch-rows.ts';
 
@@ -65,7 +66,7 @@ export async function lockReplaced(
     if (earlier.has(key)) return null;
     if (former.has(key))
       return `the key ${key} has expired (SLUICE_KEY_RETENTION_DAYS); ${adviseOnFormer(former.get(key)!)}`;
-    return `no job with the key ${key} is known. If that key has expired, look for its record at the API, and leave out "replaces" only if there is none`;
+    return `no job with the key ${key} is known. If that key has expired, check at the API whether its call has taken effect, and leave out "replaces" only if it has not`;
   };
   return {
     replaces: true,
@@ -102,7 +103,7 @@ async function readFormerJobs(client: Queryable, tenant: string, keys: string[])
 function adviseOnFormer(job: FormerJob): string {
   if (job.state === 'succeeded') return `the job ${job.jobId} has succeeded, so a new item would be a second call`;
   const finding = job.isInDoubt
-    ? 'its job is in doubt. Look for its record at the API. If it is not there,'
+    ? `its job is in doubt. ${askForEffect()} If the call had no effect,`
     : 'its job has not succeeded, so';
   const dismissal = `Dismiss the old job: POST /v1/jobs/${job.jobId}/dismiss`;
   return whyNot(job) ?? `${finding} submit the item without "replaces", then poll and test the new batch. ${dismissal}`;

@@ -5,6 +5,7 @@ import { areHeldForPolls, areHeldOvertaken, needsOtherCommand } from '../../../c
 import { advisedRetry, allowsPlainRetry } from '../../../client/advice/advised-retry.ts';
 import type { BatchProgress, FailureGroup } from '../../../client/index.ts';
 import { maxGroups } from '../../../features/failures/max-groups.ts';
+import { signsOfEffect } from '../../../system/effect-question.ts';
 import { hasRows } from '../../submission/submission.ts';
 import { errorAdvice } from '../local/error-advice.ts';
 import type { FirstFailures } from '../local/first-calls.ts';
@@ -64,7 +65,7 @@ export function nextSteps(
   const isInDoubt = held.length > 0 && mayRepeat;
   const isOvertaken = rows.count('held') <= batch.jobs.held && areHeldOvertaken(groups);
   const heldAdvice = isInDoubt
-    ? 'A held call may have taken effect. Check that at the API; --retry-held sends it again.'
+    ? `A held call may have taken effect. Check that at the API; --retry-held sends it again. ${signsOfEffect()}`
     : `Correct the cause, and then add --retry-held${areHeldForPolls(groups) ? ', which only polls again' : ''}.`;
   const heldStep = hasOtherStep ? '' : ` ${isOvertaken ? overtakenHeld : heldAdvice}`;
   const correct = `Correct ${listOf(refused)} and run again. The API refused ${refused.length === 1 ? 'it' : 'them'}, and ${options.out} says why.`;

@@ -105,7 +105,7 @@ t.test('a held job waits for a person once no other job can go on, and the advic
   const { waits_for_person, advice } = await s.poll(id);
   t.ok(waits_for_person);
   for (const text of [advice!, (await s.failures(id)).items[0]!.advice]) {
-    t.match(text, /may have taken effect.*record .*at the API.*PUT \/v1\/receipts\?key=a If not.*retry$/);
+    t.match(text, /may have taken effect.*Check at the API.*PUT \/v1\/receipts\?key=a If not.*retry$/);
   }
   await s.app.app.inject({ method: 'PUT', url: '/v1/receipts?key=a' });
   t.hasStrict(await s.poll(id), { waits_for_person: false, condition: { state: 'completed' }, advice: undefined });
@@ -163,7 +163,7 @@ t.test('the advice for a refused call names the doubt about an earlier call', as
   await passTime(s, 3_700_000);
   await s.work(refused);
   const { advice, in_doubt } = (await s.failures(id)).items[0]!;
-  t.match(advice, /Look for its record.*key=a .*"replaces":"a"/);
+  t.match(advice, /Check at the API whether.*key=a .*"replaces":"a"/);
   t.equal(in_doubt, 1);
 });
 

@@ -59,7 +59,7 @@ t.test('only a repeated 504 gets the hold rule, and a 409 after it means waiting
   const batchId = await submit(create('a'));
   for (const [status, advice] of [
     [504, /^Sluice tries again/],
-    [504, /look for the record of "a".*\{"status":504,"then":"hold"\}/],
+    [504, /search for "a".*\{"status":504,"then":"hold"\}/],
     [409, /send nothing/],
   ] as const) {
     await respond(status);

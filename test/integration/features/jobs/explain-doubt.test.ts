@@ -39,8 +39,8 @@ t.test('a held job asks for a look at the records, and names lookups unless it i
   const { add, work, detail } = await setup(t);
   await add(item('a', '/refunds'), item('b', '/orders/1', 'PATCH'));
   await work(lost);
-  t.match(await detail('a'), /no idempotency keys\. .*"lookups".*Look for its record/);
-  t.match(await detail('b'), /no idempotency keys\. Job .*Look for its record/);
+  t.match(await detail('a'), /no idempotency keys\. .*"lookups".*Check at the API whether/);
+  t.match(await detail('b'), /no idempotency keys\. Job .*Check at the API whether/);
 });
 
 for (const [method, result, isInDoubt] of [

@@ -73,7 +73,10 @@ t.test('a held or cancelled job says whether its retry polls or calls again', as
     t.match(lines.replaceAll('\n ', ''), containing(message));
     t.match(lines, containing(name === 'b' ? ': unknown, 202' : ': accepted, 202'));
   }
-  t.match((await read('/admin/overview')).summary, /No job is waiting\. This is one of 2 causes.*Look for its record/);
+  t.match(
+    (await read('/admin/overview')).summary,
+    /No job is waiting\. This is one of 2 causes.*Check at the API whether/,
+  );
 });
 
 t.test('the status of a deciding poll is not taken for a throttle', async (t) => {
@@ -96,5 +99,8 @@ t.test('no report proposes lookups for a job that a rule of follow holds', async
   t.match(lines, /a person decides/);
   t.notMatch(lines, /lookups|success/);
   t.same(lookupAdvice((await batch('a', '/failures')).items[0], {}), []);
-  t.match((await read('/admin/overview')).summary, /An API is working on accepted calls\. Job .*Look for its record/);
+  t.match(
+    (await read('/admin/overview')).summary,
+    /An API is working on accepted calls\. Job .*Check at the API whether/,
+  );
 });

@@ -148,7 +148,7 @@ t.test('`replaces` with an expired key says what became of its job', async (t) =
     items.map(({ errors }) => errors![0]!.message),
     strictly([
       /has expired.*second call/,
-      /has expired.*Look for its record/,
+      /has expired.*Check at the API whether/,
       containing(`POST /v1/jobs/${failed}/dismiss`),
     ]),
   );

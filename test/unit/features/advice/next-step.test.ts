@@ -3,6 +3,7 @@ import t from 'tap';
 import type { JobFacts } from '../../../../src/features/advice/job-facts.ts';
 import { nextStep } from '../../../../src/features/advice/next-step.ts';
 import { describeStep } from '../../../../src/features/advice/words.ts';
+import { askForEffect } from '../../../../src/system/effect-question.ts';
 
 const failed: JobFacts = {
   jobId: 'J',
@@ -46,11 +47,11 @@ const cases: [name: string, facts: Partial<JobFacts>, jobs: number, step: string
   ['refused', refused, 30, 'correct', /batches\/B\/retry \{"filter":\{"like_job":"J","in_doubt":false\}\} /],
   ['refused, key expired', { ...refused, keyOwner: null }, 1, 'correct', /new key, then poll and test the new batch/],
   ['refused in doubt', { ...refused, ...doubt }, 1, 'search', /If not by then: .*"replaces"/],
-  ['redirected', { ...refused, status: 303, proof: null }, 1, 'search', /there: POST \S+dismiss/],
+  ['redirected', { ...refused, status: 303, proof: null }, 1, 'search', /has taken effect: POST \S+dismiss/],
   ['duplicates', { batchId: 'A', state: 'cancelled' }, 5, 'retry', /has not sent.*batches\/B\/retry/],
   ['young keys', doubt, 30, 'retry', /until 1970.*\{"like_job":"J"\}\}$/],
   ['unsafe', unsafe, 30, 'search', /key=a%2Fb%26c%27 If not by then: POST \/v1\/jobs\/J\/retry$/],
-  ['unsafe, key expired', { ...unsafe, keyOwner: null }, 1, 'search', /there: POST \S+dismiss/],
+  ['unsafe, key expired', { ...unsafe, keyOwner: null }, 1, 'search', /has taken effect: POST \S+dismiss/],
   ['unsafe, with a lookup', { ...unsafe, isSearchable: true }, 30, 'look_only', /"J"\},"look_only":true\}$/],
   ['young keys, with a lookup', { ...doubt, isSearchable: true }, 1, 'retry', /retry$/],
   ['omitted 2xx', { ...refused, status: 201, proof: null, succeedsIfJudged: 'once_listed' }, 3, 'judge', /B\/judge$/],
@@ -90,7 +91,7 @@ for (const [name, facts, jobs, expected, words] of cases) {
     t.equal(step.is, expected);
     const { text } = describeStep(step, job, { batchId: 'B', jobs, inDoubt: job.isInDoubt ? jobs : 0 });
     t.ok(words.test(text), text);
-    t.ok(text.split(' ').length <= 50, text);
+    t.ok(text.replace(askForEffect(job.method), '').split(' ').length <= 50, text);
   });
 }
 

@@ -1,0 +1,74 @@
+/** The search by hand asks the question that fits the call in doubt, and names the item of that call. */
+import t from 'tap';
+import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
+import { order } from '../../../support/looked-up-jobs.ts';
+import { response } from '../../../support/packed-jobs.ts';
+
+const holding = { idempotency_header: null, on_unknown: 'hold' };
+const signs = { create: /create, the record exists/, update: /shows this change.*proves nothing/, delete: /is gone/ };
+
+function kindsIn(advice: string): string[] {
+  return Object.entries(signs).flatMap(([kind, sign]) => (sign.test(advice) ? [kind] : []));
+}
+
+t.test('each method gets its own question', async (t) => {
+  const s = await useAdvisedJobs(t, holding);
+  const expected = {
+    POST: ['create', 'update', 'delete'],
+    PUT: ['create', 'update'],
+    PATCH: ['update'],
+    DELETE: ['delete'],
+  };
+  for (const [method, kinds] of Object.entries(expected)) {
+    await s.add(order(method, { method }));
+    await s.work(response(504));
+    const { advice } = await s.poll(method);
+    t.strictSame(kindsIn(advice), kinds, advice);
+    t.match(advice, /a person must decide/);
+  }
+  t.match((await s.poll('POST')).advice, /A POST can be an update too/);
+});
+
+t.test('a group with mixed methods asks about the job that its requests name', async (t) => {
+  const s = await useAdvisedJobs(t, holding);
+  await s.add(order('a', { method: 'DELETE' }), order('b', { method: 'PATCH' }));
+  await s.drain(response(504));
+  t.strictSame(kindsIn((await s.poll('a')).advice), ['delete']);
+  await s.follow('a', 'record_exists');
+  t.strictSame(kindsIn((await s.poll('a')).advice), ['update']);
+});
+
+t.test('a chain of replacements names the key and asks for the method of the call in doubt', async (t) => {
+  const s = await useAdvisedJobs(t, holding);
+  await s.add(order('first', { method: 'DELETE' }));
+  await s.work(response(504));
+  await s.add(order('second', { method: 'PATCH', replaces: 'first' }));
+  await s.add(order('third', { method: 'PATCH', replaces: 'second' }));
+  const { advice, advised_requests } = await s.poll('third');
+  t.match(advice, /replaced job with the key "first"/);
+  t.notMatch(advice, /"second"/, 'that job has made no call');
+  t.strictSame(kindsIn(advice), ['delete']);
+  t.strictSame(
+    advised_requests.map(({ idempotency_key }) => idempotency_key),
+    ['third', 'third'],
+  );
+
+  await s.follow('third', 'record_absent');
+  await s.after(60, response(504));
+  await s.add(order('fourth', { method: 'PATCH', replaces: 'third' }));
+  const ofBoth = (await s.poll('fourth')).advice;
+  t.match(ofBoth, /replaced jobs with the keys "first", "third"/);
+  t.strictSame(kindsIn(ofBoth), ['create', 'update', 'delete']);
+});
+
+t.test('a replacement that Sluice still tries names the replaced call too', async (t) => {
+  const s = await useAdvisedJobs(t, { idempotency_header: 'Idempotency-Key', retry: { max_attempts: 2 } });
+  await s.add(order('old', { method: 'PATCH' }));
+  await s.work(response(504));
+  await s.after(60, response(422));
+  await s.add(order('new', { method: 'PATCH', replaces: 'old' }));
+  await s.after(60, response(504));
+  const { failing } = (await s.get(`/v1/batches/${(await s.poll('new')).batch_id}/failures`)).body;
+  t.match(failing[0].advice, /replaced job with the key "old"/);
+  t.strictSame(kindsIn(failing[0].advice), ['update']);
+});

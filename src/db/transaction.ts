@@ -81,6 +81,13 @@ export async function inTransaction<T>(
   }
 }
 
+/** All statements of `read` see the same moment. It must use only `query`, because it has one connection. */
+export function inSnapshot<T>(database: Database, read: (snapshot: Database) => Promise<T>): Promise<T> {
+  return inTransaction(database, ({ query }) => read({ ...database, query }), {
+    isolation: 'REPEATABLE READ, READ ONLY',
+  });
+}
+
 function runOnce<T>(
   database: Database,
   work: (client: PipelinedClient) => Promise<T>,

@@ -23,8 +23,10 @@ export function adviceFor(batch: BatchProgress): Finding | undefined {
 }
 
 function adviseOnStream({ batchId, status, stream, counts }: BatchProgress): Finding | undefined {
-  if (stream === null || stream === 'writing' || status === 'cancelled') return undefined;
+  if (stream === null || stream === 'writing') return undefined;
   const broke = `The stream broke off after ${counts.total.toLocaleString('en-US')} of its items.`;
+  if (status === 'cancelled')
+    return stream === 'abandoned' ? finding('final', broke, 'Sluice has closed it since.') : undefined;
   const sendAsNew =
     'Send it again as a new batch, and test that one. Keep the keys of the items, and leave out the stored items that had no key, because they would be sent twice.';
   if (stream === 'abandoned')

@@ -15,9 +15,8 @@ interface Facts extends Pick<CountedBatch, 'status' | 'stream'> {
 export function conclusionOf(batch: Facts, advice: Finding | undefined): Conclusion | null {
   if (goesOnByItself(batch)) return null;
   if (advice === undefined) {
-    if (batch.condition.state === 'completed') return 'success';
-    // Failures without advice were repaired between two reads of this poll.
-    return batch.status === 'cancelled' ? 'failure' : null;
+    if (batch.status !== 'completed' && batch.status !== 'cancelled') return null;
+    return batch.condition.cause === null ? 'success' : 'failure';
   }
   switch (advice.outlook) {
     case 'goes_on':

@@ -3,6 +3,7 @@
 import { validate as isUuid } from 'uuid';
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
+import { inSnapshot } from '../../db/transaction.ts';
 import {
   type Condition,
   endedCondition,
@@ -27,7 +28,7 @@ import {
   readRepeats,
 } from './count-batch-jobs.ts';
 import { type Eta, estimateBatch } from './estimate.ts';
-import { type AdviceFacts, readAdvice } from './read-advice.ts';
+import { type AdviceFacts, mayNeedJobAdvice, readAdvice } from './read-advice.ts';
 import { readBatch, readBatches, type StoredBatch } from './read-batches.ts';
 import { type Callbacks, readCallbacks } from './read-callbacks.ts';
 
@@ -38,9 +39,39 @@ export async function getBatch(
   batchId: string,
   { withAdvice = true } = {},
 ): Promise<BatchProgress> {
+  const count = await countBatch(database, tenant, batchId);
+  if (!withAdvice || !needsSnapshot(count)) return readProgress(database, tenant, count, withAdvice);
+  return inSnapshot(database, async (snapshot) =>
+    readProgress(snapshot, tenant, await countBatch(snapshot, tenant, batchId), withAdvice),
+  );
+}
+
+interface Count {
+  readonly counted: CountedBatch;
+  readonly counts: readonly JobCount[];
+}
+
+async function countBatch(database: Database, tenant: string, batchId: string): Promise<Count> {
   const batch = await requireBatch(database, tenant, batchId);
   const counts = await countBatchJobs(database, batchId);
-  const counted = withCounts(batch, counts);
+  return { counted: withCounts(batch, counts), counts };
+}
+
+/**
+ * The count alone proves the success of a healthy batch. The conclusion of any other ended batch rests on several
+ * statements, and a retry between two of them could look like a success, or like a failure without a next step.
+ */
+function needsSnapshot({ counted: { status, suspects }, counts }: Count): boolean {
+  return (status === 'completed' || status === 'cancelled') && (suspects > 0 || mayNeedJobAdvice(counts));
+}
+
+async function readProgress(
+  database: Database,
+  tenant: string,
+  { counted, counts }: Count,
+  withAdvice: boolean,
+): Promise<BatchProgress> {
+  const { batchId } = counted;
   const waits = await readWaits(database, counted, counts);
   const failures = await readFailures(database, counted);
   const superseded = counts.reduce((sum, count) => sum + (count.superseded ?? 0), 0);
@@ -51,10 +82,10 @@ export async function getBatch(
     failures,
     superseded,
     condition: conditionOf(counted, waits, failures),
-    callbacks: await readCallbacks(database, tenant, batch.batchId),
+    callbacks: await readCallbacks(database, tenant, batchId),
     repeated,
     eta: await readEta(database, tenant, counted, waits),
-    ...(withAdvice && (await readAdvice(database, tenant, { ...counted, ...waits, superseded }, counts, warnings))),
+    ...(withAdvice && (await readAdvice(database, tenant, { ...counted, ...waits }, counts, warnings))),
   };
 }
 
@@ -106,9 +137,9 @@ async function readFailures(database: Database, { batchId, jobs }: CountedBatch)
   return (await countUnreplacedFailures(database, [batchId])).get(batchId) ?? noFailures;
 }
 
-function conditionOf({ status, jobs, counts }: CountedBatch, waits: Waits, failures: Failures): Condition {
+function conditionOf({ status, jobs, counts, incomplete }: CountedBatch, waits: Waits, failures: Failures): Condition {
   const { obstacles, now, following } = waits;
-  if (status === 'completed' || status === 'cancelled') return endedCondition(status, failures, counts);
+  if (status === 'completed' || status === 'cancelled') return endedCondition(status, failures, counts, incomplete);
   if (waits.waitsForPerson) return stuckCondition(jobs, obstacles, now);
   return unfinishedCondition(status, { ...jobs, following }, obstacles, now);
 }

@@ -69,7 +69,12 @@ export async function listBatches(
     const isLate = deps.clock.monotonicMs() >= endMs;
     if (hasEnded && (isLate || !batch.hasUnfinished)) {
       const progress = batch.hasUnfinished ? null : finished;
-      const condition = endedCondition(status, failures.get(batch.batchId) ?? noFailures, batch.counts);
+      const condition = endedCondition(
+        status,
+        failures.get(batch.batchId) ?? noFailures,
+        batch.counts,
+        batch.incomplete,
+      );
       summaries.push({ ...batch, condition, waitsForPerson: false, heldBy: null, progress });
       continue;
     }

@@ -2,15 +2,14 @@
 
 import type { Database } from '../../db/database.ts';
 import { type Obstacle, traitsOf } from '../../engine/decisions/reports/obstacle.ts';
-import { adviseOnBatch, pollAgain } from '../advice/advise.ts';
+import { adviseOnBatch } from '../advice/advise.ts';
 import { type Finding, outlookOfSuspects } from '../advice/outlook.ts';
 import { withReplacements } from '../advice/replacements.ts';
 import type { Words } from '../advice/say.ts';
 import { adviseOnSuspectsOf } from '../advice/suspects.ts';
-import { type CountedBatch, countActive, withCounts } from './batch-status.ts';
+import { activeStates, type CountedBatch, countActive } from './batch-status.ts';
 import { goesOnByItself } from './conclusion.ts';
 import {
-  countBatchJobs,
   findBatchOfJob,
   findRefusedPoll,
   findSendingBatch,
@@ -47,7 +46,6 @@ interface PolledBatch extends CountedBatch {
   readonly obstacles: readonly Obstacle[];
   readonly following: number;
   readonly waitsForPerson: boolean;
-  readonly superseded: number;
 }
 
 export async function readAdvice(
@@ -63,14 +61,12 @@ export async function readAdvice(
   const mayBeThrottled =
     jobs.scheduled > following || obstacles.some(({ is }) => is === 'cooldown' || is === 'probing');
   const outlivesCancel = batch.cancelledAt !== null && countActive(batch) > 0;
-  const ofJobs = await readJobAdvice(database, batch, counts, batch.superseded);
-  const restsOnReplacements = ofJobs !== null && ofJobs.outlook !== 'open_step' && !goesOnByItself(batch);
   return {
     failedLookup: warnings?.failedLookup ?? null,
     doublesWarning: warnings?.riskyJob ? await readDoublesWarning(database, warnings.riskyJob) : null,
     refusedPoll: following === 0 ? null : await findRefusedPoll(database, batchId),
     throttledAlone: mayBeThrottled ? await findThrottledAlone(database, batchId) : null,
-    jobAdvice: restsOnReplacements ? await withReplacements(database, tenant, batchId, ofJobs) : ofJobs,
+    jobAdvice: mayNeedJobAdvice(counts) ? await readJobAdvice(database, tenant, batch) : null,
     suspectAdvice: suspects > 0 ? await readSuspectAdvice(database, tenant, batch) : null,
     sendingBatch: outlivesCancel ? await findSendingBatch(database, batchId) : null,
     areDuplicatesStuck: outlivesCancel && (await isStuck(database, batch)),
@@ -78,20 +74,18 @@ export async function readAdvice(
   };
 }
 
-/** Reads nothing for a healthy batch. */
-async function readJobAdvice(
-  database: Database,
-  batch: CountedBatch,
-  counts: readonly JobCount[],
-  superseded: number,
-): Promise<Finding | null> {
-  const { batchId, jobs } = batch;
-  const unsuccessful = jobs.failed + jobs.held + jobs.expired + jobs.cancelled - superseded;
-  if (unsuccessful === 0 && !counts.some(({ state, uncalled = 0 }) => state === null || uncalled > 0)) return null;
-  const advice = await adviseOnBatch(database, batchId, countActive(batch) > 0);
-  if (advice !== null || unsuccessful === 0 || batch.status !== 'completed') return advice;
-  // A retry since the count must not look like a success.
-  return withCounts(batch, await countBatchJobs(database, batchId)).status === 'completed' ? null : pollAgain(batchId);
+/** False for a healthy batch. */
+export function mayNeedJobAdvice(counts: readonly JobCount[]): boolean {
+  return counts.some(({ state, jobs, superseded = 0, uncalled = 0 }) => {
+    if (state === null || uncalled > 0) return true;
+    return state !== 'succeeded' && !activeStates.has(state) && jobs > superseded;
+  });
+}
+
+async function readJobAdvice(database: Database, tenant: string, batch: PolledBatch): Promise<Finding | null> {
+  const advice = await adviseOnBatch(database, batch.batchId, countActive(batch) > 0);
+  if (advice === null || advice.outlook === 'open_step' || goesOnByItself(batch)) return advice;
+  return withReplacements(database, tenant, batch.batchId, advice);
 }
 
 async function readSuspectAdvice(database: Database, tenant: string, batch: PolledBatch): Promise<Finding> {

@@ -164,10 +164,12 @@ export function endedCondition(
   status: 'completed' | 'cancelled',
   { failed, expired }: Failures,
   { rejected, conflict }: Readonly<Record<'rejected' | 'conflict', number>>,
+  isIncomplete: boolean,
 ): Condition {
   const jobs = (count: number) => `${count < maxCounted ? '' : 'At least '}${numberOfJobs(count)}`;
   const items = (count: number) => (count === 1 ? '1 item was' : `${count.toLocaleString('en-US')} items were`);
   const kinds = [
+    isIncomplete && 'The batch was cancelled before its stream had ended.',
     failed > 0 && `${jobs(failed)} failed.`,
     expired > 0 && `${jobs(expired)} expired.`,
     rejected > 0 && `${items(rejected)} rejected.`,

@@ -103,7 +103,37 @@ t.test('a cancelled batch has no conclusion while the jobs of its duplicates go 
   t.equal((await s.read(id)).conclusion, 'action_required');
   await s.define({ paused: false });
   await s.work(created);
-  t.equal((await s.read(id)).conclusion, 'failure');
+  t.equal((await s.read(id)).conclusion, 'success');
+});
+
+t.test('a cancelled batch succeeds once its advised retry has sent all jobs', async (t) => {
+  const s = await setup(t);
+  await s.add(order('a'), order('b'));
+  t.equal(await s.cancel((await s.job('a')).batch_id), 'failure');
+  await s.follow('a', 'still_wanted');
+  await s.work(created);
+  t.hasStrict(await s.poll('a'), { status: 'cancelled', conclusion: 'success', advice: undefined });
+});
+
+t.test('a batch that was cancelled before the end of its stream says why it is a failure', async (t) => {
+  const s = await setup(t);
+  const holder = randomUUID();
+  const stream = { tenant: 'default', correlationId: null, requestKey: null, holder, holdSeconds: 3_600 };
+  const { batchId } = await beginStream(s.database, stream);
+  await releaseStream(s.database, batchId, holder);
+  t.equal(await s.cancel(batchId), 'failure');
+  t.match((await s.read(batchId)).condition.cause, /before its stream had ended/);
+  await closeSilentStreams(s.database, { silentSeconds: 0, max: 10 });
+  t.match(await s.read(batchId), strictly({ conclusion: 'failure', advice: /Sluice has closed it/ }));
+});
+
+t.test('a read without advice runs no statement for it', async (t) => {
+  const s = await setup(t);
+  await s.add(order('a'));
+  await s.work(response(422));
+  const counted = countStatements(s.database);
+  const batch = await getBatch(counted, 'default', (await s.job('a')).batch_id, { withAdvice: false });
+  t.strictSame([batch.jobAdvice, counted.count()], [undefined, 5]);
 });
 
 t.test('a suspect success requires its rule, and then the judgement', async (t) => {

@@ -167,6 +167,11 @@ t.test('a ramp hides a lack of slots only while it holds calls back', async (t) 
   }
 });
 
+t.test('an obstacle is not the condition of a batch whose last jobs are running', async (t) => {
+  const running = { ...jobs, scheduled: 0, ready: 0, running: 1 };
+  t.equal(unfinishedCondition('processing', running, [examples.paused], now).state, 'processing');
+});
+
 t.test('a stop says whether and when Sluice tries again', async (t) => {
   const textsOf = (until: string | null) => {
     const stop = { ...examples.stop, until, has_untried: false };

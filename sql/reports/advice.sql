@@ -14,21 +14,19 @@ begin
      limit p_max);
 end $$;
 
--- A job of a batch that is not among its failures, but lacks a success: it was dismissed, replaced in vain or deleted,
--- or it is a correction that was not sent. null: none. A replaced job comes first, because it still has a next step.
-create function fn.closed_job(p_batch uuid) returns uuid language plpgsql stable set sluice.plan = 'lookups' as $$
+-- Up to p_max jobs of a batch that are not among its failures, but lack a success: they were dismissed, replaced in
+-- vain or deleted, or are corrections that were not sent. Replaced jobs come first, because they may have a next step.
+create function fn.closed_jobs(p_batch uuid, p_max int) returns uuid[] language plpgsql stable
+set sluice.plan = 'lookups' as $$
 declare
-  k_sample constant int := 1000;
   ends record := fn.ends_of_batch(p_batch);
 begin
-  return (
+  return array(
     with candidate as (
       select x.id
         from (select d.job_id, d.dismissed_at is not null from sluice.done_jobs d
                where d.job_id between ends.first_id and ends.last_id and fn.is_closed(d)
-                 -- Most replacements succeed at once.
-                 and (select r.state = 'succeeded' and r.suspect is null and r.calls > 0 and r.replaced_by is null
-                        from sluice.done_jobs r where r.job_id = d.replaced_by) is not true
+                 and (select fn.is_plain_success(r) from sluice.done_jobs r where r.job_id = d.replaced_by) is not true
               union all
               select p.job_id, true from sluice.parked_jobs p
                where p.job_id between ends.first_id and ends.last_id and p.state = 'held' and p.dismissed_at is not null
@@ -51,10 +49,14 @@ begin
               from candidate c cross join lateral fn.last_replacement(c.id) l
              -- A replacement in the same batch answers for itself.
              where l.result <> 'passed' and (l.job_id = c.id or l.batch_id is distinct from p_batch)
-             limit k_sample) s
-     order by s.is_replaced desc, s.id
-     limit 1);
+             limit p_max) s
+     order by s.is_replaced desc, s.id);
 end $$;
+
+-- Most replacements succeed at once. This test is much cheaper than `fn.last_replacement`.
+create function fn.is_plain_success(d sluice.done_jobs) returns boolean language sql immutable as $$
+  select d.state = 'succeeded' and d.suspect is null and d.calls > 0 and d.replaced_by is null
+$$;
 
 -- The condition of the index done_jobs_closed. The cast hides the statistics.
 create function fn.is_closed(d sluice.done_jobs) returns boolean language sql immutable as $$

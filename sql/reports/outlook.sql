@@ -26,29 +26,40 @@ create function fn.is_open_failure(f fn.failure) returns boolean language sql st
       or f.may_have_unrefused_call and fn.own_doubt(f.job_id, false) is not null
 $$;
 
--- Up to p_max last replacements of a batch's jobs that are in other batches, and have no clear success.
-create function fn.open_replacements(p_batch uuid, p_max int) returns table (job_id uuid, batch_id uuid, state text)
+-- The last replacements of a batch's jobs that are in other batches, and have no clear success: up to p_max in each
+-- state. `unsent`: cancelled or expired without a doubt. p_closed: all of `fn.closed_jobs`, or null if unknown.
+create function fn.open_replacements(p_batch uuid, p_closed uuid[], p_max int)
+returns table (job_id uuid, batch_id uuid, state text)
 language plpgsql stable set sluice.plan = 'lookups' as $$
 declare
   ends record := fn.ends_of_batch(p_batch);
+  v_counts jsonb := '{}';
+  v_count int;
 begin
   if not exists (select from sluice.done_jobs d where d.replaced_by is not null and d.reason <> 'superseded') then
     return;
   end if;
-  return query
+  for job_id, batch_id, state in
     with replaced as (
       select d.job_id from sluice.done_jobs d
-       where d.job_id between ends.first_id and ends.last_id and fn.is_closed(d) and d.replaced_by is not null
+       where p_closed is null
+         and d.job_id between ends.first_id and ends.last_id and fn.is_closed(d) and d.replaced_by is not null
+         and (select fn.is_plain_success(r) from sluice.done_jobs r where r.job_id = d.replaced_by) is not true
          and (select j.batch_id from sluice.jobs j where j.id = d.job_id) = p_batch
       union all
-      select i.job_id from fn.duplicated_jobs(p_batch) i
+      select i.job_id
+        from (select x.job_id from fn.duplicated_jobs(p_batch) x where p_closed is null
+              union all
+              select unnest(p_closed)) i
        where (select d.replaced_by from sluice.done_jobs d where d.job_id = i.job_id) is not null
       offset 0)
     select l.job_id, l.batch_id,
            case when fn.is_held(l.job_id) then 'held'
                 when done.state = 'succeeded' then 'suspect'
                 when done.dismissed_at is not null then 'dismissed'
-                when done.job_id is not null then 'ended'
+                when done.job_id is not null then
+                  case when (select fn.is_open_failure(f) from fn.failures() f where f.job_id = l.job_id)
+                         or fn.inherited_doubt_at(l.job_id) is not null then 'failed' else 'unsent' end
                 when (select true from sluice.running_jobs x where x.job_id = l.job_id) then 'running'
                 else 'waiting' end
       from replaced r
@@ -56,5 +67,12 @@ begin
       left join lateral (select x.job_id, x.state, x.dismissed_at from sluice.done_jobs x
                           where x.job_id = l.job_id offset 0) done on true
      where l.result = 'open' and l.batch_id <> p_batch
-     limit p_max;
+  loop
+    v_count := coalesce((v_counts ->> state)::int, 0) + 1;
+    continue when v_count > p_max;
+    v_counts := v_counts || jsonb_build_object(state, v_count);
+    return next;
+    -- So many in one of these states rule out a `failure`. In the other states, they could hide an open one.
+    exit when v_count = p_max and state in ('held', 'failed', 'running', 'waiting');
+  end loop;
 end $$;

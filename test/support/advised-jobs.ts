@@ -2,9 +2,9 @@
 import type { Test } from 'tap';
 import { useLookedUpJobs } from './looked-up-jobs.ts';
 
-export async function useAdvisedJobs(t: Test, upstream = {}) {
+export async function useAdvisedJobs(t: Test, upstream = {}, options = {}) {
   const definition = { packs: [], lookups: [], outage: null, retry: { max_attempts: 1 }, ...upstream };
-  const store = await useLookedUpJobs(t, definition, {}, { app: { strict: true } });
+  const store = await useLookedUpJobs(t, definition, {}, { app: { strict: true }, ...options });
   const inject = (method, url, payload?, headers = {}) => store.app.app.inject({ method, url, payload, headers });
   /** Reads the batch of the job with this name. */
   const poll = async (name: string, path = '') =>

@@ -4,8 +4,8 @@ import { holdsAlone } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { proveRepeats } from '../../engine/io/jobs/repeats.ts';
 import type { JobFacts } from './job-facts.ts';
 import { nextStep, type Step } from './next-step.ts';
-import { combineOutlooks, type Finding, outlookOfManyFailures, outlookOfStep } from './outlook.ts';
-import { findClosedJob, findFailuresOfBatch, type Group, readFacts, readGroupsOf } from './read-facts.ts';
+import { combineOutlooks, type Finding, type JobFinding, outlookOfManyFailures, outlookOfStep } from './outlook.ts';
+import { findClosedJobs, findFailuresOfBatch, type Group, readFacts, readGroupsOf } from './read-facts.ts';
 import { adviseOnSafePart } from './safe-part.ts';
 import { say } from './say.ts';
 import { describeRetryOfAll, describeStep } from './words.ts';
@@ -115,7 +115,11 @@ export async function adviseOnJob(database: Database, jobId: string): Promise<Ad
  * The first step for the held and ended jobs of a batch. null: each of them, or its last replacement, has succeeded.
  * @param mayFailMore it has unfinished jobs, so a retry of all causes could select a failure that nothing has checked
  */
-export async function adviseOnBatch(database: Database, batchId: string, mayFailMore = false): Promise<Finding | null> {
+export async function adviseOnBatch(
+  database: Database,
+  batchId: string,
+  mayFailMore = false,
+): Promise<JobFinding | null> {
   const seeFailures = async (why: string): Promise<Finding> => ({
     ...say(why, `Each cause has its next step in GET /v1/batches/${batchId}/failures`),
     outlook: await outlookOfManyFailures(database, batchId),
@@ -135,11 +139,13 @@ export async function adviseOnBatch(database: Database, batchId: string, mayFail
   const [first] = open.toSorted((a, b) => effortOf(a) - effortOf(b));
   if (first !== undefined)
     return { ...say(open.length > 1 && `This is one of ${open.length} causes in /failures.`, first), outlook };
-  const closedJob = await findClosedJob(database, batchId);
+  const closedJobs = await findClosedJobs(database, batchId, maxFailures);
+  const [closedJob = null] = closedJobs;
   if (closedJob === null && failures.length === 0) return null;
   const ofClosed = closedJob === null ? null : await adviseOnJob(database, closedJob);
   const closed = { ...say(advice[0], ofClosed), outlook: combineOutlooks([outlook, ofClosed?.outlook]) };
-  return closed.text === '' ? pollAgain(batchId) : closed;
+  if (closed.text === '') return pollAgain(batchId);
+  return closedJobs.length < maxFailures ? { ...closed, closedJobs } : closed;
 }
 
 /** What Sluice can decide comes first. A refused item may never succeed, nor a cancelled one be wanted, so these must hide no step. */

@@ -12,6 +12,11 @@ export interface Finding extends Words {
   readonly outlook: Outlook;
 }
 
+export interface JobFinding extends Finding {
+  /** All rows of `fn.closed_jobs`, if they were read. This saves a second pass over the replaced jobs. */
+  readonly closedJobs?: readonly string[];
+}
+
 /** A poll groups no more suspects than these, and otherwise leaves their steps to `/failures`. */
 const maxSuspects = 1_000;
 

@@ -177,8 +177,9 @@ export async function findFreeInOrder(database: Database, jobIds: readonly strin
   return (await database.query<{ ids: string[] }>(`select ${fn}.free_in_order($1) as ids`, [jobIds]))[0]!.ids;
 }
 
-export async function findClosedJob(database: Database, batchId: string): Promise<string | null> {
-  return (await database.query<{ id: string | null }>(`select ${fn}.closed_job($1) as id`, [batchId]))[0]!.id;
+export async function findClosedJobs(database: Database, batchId: string, max: number): Promise<string[]> {
+  const text = `select ${fn}.closed_jobs($1, $2) as ids`;
+  return (await database.query<{ ids: string[] }>(text, [batchId, max]))[0]!.ids;
 }
 
 export async function findSuspectExamples(database: Database, batchId: string, max: number): Promise<string[]> {

@@ -6,14 +6,19 @@ import { fn } from '../../db/functions.ts';
 export interface Replacement {
   readonly jobId: string;
   readonly batchId: string;
-  readonly state: 'waiting' | 'running' | 'held' | 'suspect' | 'dismissed' | 'ended';
+  readonly state: 'waiting' | 'running' | 'held' | 'suspect' | 'dismissed' | 'failed' | 'unsent';
 }
 
-export function readOpenReplacements(database: Database, batchId: string, max: number): Promise<Replacement[]> {
+export function readOpenReplacements(
+  database: Database,
+  batchId: string,
+  closedJobs: readonly string[] | null,
+  max: number,
+): Promise<Replacement[]> {
   return database.query<Replacement>(
     `select distinct r.job_id as "jobId", r.batch_id as "batchId", r.state
-       from ${fn}.open_replacements($1, $2) r order by 1`,
-    [batchId, max],
+       from ${fn}.open_replacements($1, $2, $3) r order by 1`,
+    [batchId, closedJobs, max],
   );
 }
 

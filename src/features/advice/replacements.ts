@@ -1,7 +1,7 @@
 /** Follows the replaced jobs of a batch into other batches, because their outlook is that of their replacements. */
 import type { Database } from '../../db/database.ts';
 import { adviseOnGroups } from './advise.ts';
-import { type Finding, outlookOfSuspects } from './outlook.ts';
+import { type Finding, type JobFinding, outlookOfSuspects } from './outlook.ts';
 import { readGroupsOf } from './read-facts.ts';
 import { areStuck, type Replacement, readOpenReplacements } from './read-outlook.ts';
 import { say } from './say.ts';
@@ -16,12 +16,17 @@ export async function withReplacements(
   database: Database,
   tenant: string,
   batchId: string,
-  advice: Finding,
+  { closedJobs, ...advice }: JobFinding,
 ): Promise<Finding> {
-  const all = await readOpenReplacements(database, batchId, maxReplacements);
+  const all = await readOpenReplacements(database, batchId, closedJobs ?? null, maxReplacements);
   if (all.length === 0) return advice;
   const inState = (...states: Replacement['state'][]) => all.filter(({ state }) => states.includes(state));
-  const failures = await examineFailures(database, inState('ended'));
+  // As with the batch's own failures, only `/failures` has the steps for so many.
+  const failed = inState('failed');
+  const failures =
+    failed.length === maxReplacements
+      ? { open: failed[0] }
+      : await examineFailures(database, inState('failed', 'unsent'));
   const open =
     inState('held')[0] ??
     failures.open ??

@@ -95,9 +95,14 @@ async function byAsking(following: Following, show: ShowBatch, onOutage: OnOutag
 /** The exit code for scripts. */
 export function exitCodeOf(batch: BatchProgress): number {
   if (batch.status !== 'completed' && batch.status !== 'cancelled') return exitCodes.held;
-  const { jobs, status, superseded = 0 } = batch;
+  const { jobs, status, superseded = 0, abandoned } = batch;
   const failures = jobs.failed + jobs.expired + jobs.cancelled - superseded;
-  return status === 'completed' && failures === 0 ? exitCodes.ok : exitCodes.notAll;
+  return status === 'completed' && failures === 0 && !abandoned ? exitCodes.ok : exitCodes.notAll;
+}
+
+/** The advice for a batch whose stream Sluice has closed by itself. Its counts do not show that items are missing. */
+export function abandonedNote({ abandoned, advice }: BatchProgress): string[] {
+  return abandoned && advice !== undefined ? [advice] : [];
 }
 
 /** `completed: 5 succeeded, 1 failed`, why jobs failed, and what to do. */
@@ -107,7 +112,11 @@ export async function endOf(
   signal: AbortSignal,
   advice?: readonly string[],
 ): Promise<string[]> {
-  return [...(await resultOf(client, batch, signal)), ...(await failuresOf(client, batch, signal, advice))];
+  return [
+    ...(await resultOf(client, batch, signal)),
+    ...abandonedNote(batch),
+    ...(await failuresOf(client, batch, signal, advice)),
+  ];
 }
 
 async function resultOf(client: SluiceClient, batch: BatchProgress, signal: AbortSignal): Promise<string[]> {

@@ -1133,6 +1133,8 @@ export interface BatchProgress {
    * @min 0
    */
   superseded?: number;
+  /** true: its stream broke off, and Sluice has closed it by itself, so items may be missing. Absent: no */
+  abandoned?: boolean;
   /** Its last 20 callbacks, newest first. Absent: none */
   callbacks?: {
     /**

@@ -190,6 +190,10 @@ export const batchProgressSchema = z
     superseded: count
       .optional()
       .describe('How many of the cancelled jobs were superseded, which is no failure. Absent: none'),
+    abandoned: z
+      .boolean()
+      .optional()
+      .describe('true: its stream broke off, and Sluice has closed it by itself, so items may be missing. Absent: no'),
     callbacks: z
       .array(
         z.object({

@@ -26,6 +26,7 @@ export function showProgress(batch: BatchProgress): z.output<typeof batchProgres
     repeated: batch.repeated,
     ...(batch.following > 0 && { following: batch.following }),
     ...(batch.superseded > 0 && { superseded: batch.superseded }),
+    ...(batch.stream === 'abandoned' && { abandoned: true }),
     ...(batch.callbackOf !== null && { callback_of: batch.callbackOf }),
     ...batch.callbacks,
     progress: batch.progress,

@@ -2,10 +2,12 @@
 
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { batchCommand, type NamedBatch } from '../../cli/batch-command.ts';
+import { abandonedNote } from '../../cli/follow-batch.ts';
 import { exitCodes, UsageError } from '../../cli/run-client-command.ts';
 import type { AnswerOptions } from '../../client/index.ts';
 import { jobStates } from '../../system/job-values.ts';
-import { printStream } from '../../system/terminal.ts';
+import { print, printStream } from '../../system/terminal.ts';
+import { unlessUnreadable } from '../expected-errors.ts';
 import { openaiForm, plainForm } from './answer-form.ts';
 
 const help = `
@@ -18,6 +20,7 @@ into the body, like /data/id, or kept headers, like header:location.
 
 Exit codes:
   ${exitCodes.ok}    printed
+  ${exitCodes.notAll}    with --follow: printed, but Sluice has closed the batch's broken stream, so items may be missing
   ${exitCodes.usage}    wrong arguments or environment
   ${exitCodes.unreachable}    the service did not respond for 5 minutes
   ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access`;
@@ -42,7 +45,11 @@ export function answersCommand(): Command {
     .addOption(new Option('--format <format>', 'form of the lines').choices(['sluice', 'openai']).default('sluice'));
   return batchCommand(command, help, async (batch, options: AnswersCommandOptions) => {
     await printStream(piecesOf(batch, options), options.csv ? 'csv' : 'lines', batch.signal);
-    return exitCodes.ok;
+    if (!options.follow) return exitCodes.ok;
+    const poll = await batch.client.getBatch(batch.batchId, { signal: batch.signal }).catch(unlessUnreadable);
+    if (!poll?.abandoned) return exitCodes.ok;
+    print(abandonedNote(poll), 'stderr');
+    return exitCodes.notAll;
   });
 }
 

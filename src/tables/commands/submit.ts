@@ -7,7 +7,7 @@ import { Command } from 'commander';
 import { adviceLines } from '../../cli/advice-commands.ts';
 import { batchArguments } from '../../cli/batch-arguments.ts';
 import { notesOf } from '../../cli/batch-notes.ts';
-import { endOf, exitCodeOf, followBatch } from '../../cli/follow-batch.ts';
+import { abandonedNote, endOf, exitCodeOf, followBatch } from '../../cli/follow-batch.ts';
 import { openProgressView, type ProgressView } from '../../cli/progress-view.ts';
 import {
   clientCommand,
@@ -62,7 +62,8 @@ Progress and refused lines go to stderr, the result to stdout.
 
 Exit codes:
   ${exitCodes.ok}    every line was accepted or is a duplicate; with --wait: and every job succeeded
-  ${exitCodes.notAll}    a line was rejected or is a conflict; with --wait: or a job failed, was cancelled or expired
+  ${exitCodes.notAll}    a line was rejected or is a conflict; with --wait: or a job failed, was cancelled or expired,
+       or Sluice has closed the broken stream
   ${exitCodes.usage}    wrong arguments or environment; or the file cannot be read, is empty, or has a row that cannot be sent; or it is
        larger than a proxy allows
   ${exitCodes.unreachable}    the service could not be reached, the connection broke too often, or a proxy has dropped lines
@@ -130,7 +131,7 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
       });
       if (end === undefined) await run.readAdvice(client, batchId, signal);
       const exitCode = run.finish(summary, end);
-      print(notes, 'stderr');
+      print([...(batch && options.json ? abandonedNote(batch) : []), ...notes], 'stderr');
       return exitCode;
     },
     (failure) => {

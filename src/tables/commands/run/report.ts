@@ -3,7 +3,7 @@
 import { notesOf } from '../../../cli/batch-notes.ts';
 import { stateWords } from '../../../cli/batch-progress.ts';
 import { failureLines, shortMessage } from '../../../cli/failure-lines.ts';
-import { endOf, exitCodeOf } from '../../../cli/follow-batch.ts';
+import { abandonedNote, endOf, exitCodeOf } from '../../../cli/follow-batch.ts';
 import { exitCodes } from '../../../cli/run-client-command.ts';
 import type { BatchProgress, FailureGroup, SuspectGroup } from '../../../client/index.ts';
 import { counted } from '../../../system/counted.ts';
@@ -48,7 +48,10 @@ export async function reportOf(run: Run, outcome: Outcome, api: string): Promise
     ...takenLines(run.plan.summary.kept.count),
     tallyLine({ ...outcome, unanswered, isPacked: run.plan.isPacked }, batch.counts.rejected > 0),
   ];
-  if (missing === 0 && !signal.aborted) return { exitCode: exitCodes.ok, result: [written, ...last] };
+  if (missing === 0 && !signal.aborted) {
+    const exitCode = batch.abandoned ? exitCodes.notAll : exitCodes.ok;
+    return { exitCode, result: [...abandonedNote(batch), written, ...last] };
+  }
   const isAsked = !signal.aborted || batch.jobs.held > 0;
   const groups = isAsked ? await run.client.batchFailures(batch.batch_id, { signal: uninterrupted }) : [];
   const { hints, retry, held } = nextSteps(run, outcome, groups);

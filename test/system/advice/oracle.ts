@@ -33,7 +33,7 @@ export function assertRecovered(script: Script): void {
 
 /** The test of success in programs that do not know `conclusion`. */
 function passes({ condition, advice }: Poll): boolean {
-  return condition.state === 'completed' && advice === undefined;
+  return ['completed', 'cancelled'].includes(condition.state) && advice === undefined;
 }
 
 export function isWanted(script: Script, item: Item): boolean {

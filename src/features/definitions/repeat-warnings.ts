@@ -1,8 +1,10 @@
 /** Finds the settings of an upstream under which a call can take effect twice, or count as done too early (`warnings.ts`). */
 
 import { matchesStatus } from '../../engine/decisions/outcome/conditions.ts';
+import { isNeverRepeated } from '../../engine/decisions/outcome/effect.ts';
 import { matchesMethod } from '../../engine/decisions/outcome/rules.ts';
 import { type Upstream, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
+import { matchPath } from '../../engine/model/definitions/path-pattern.ts';
 import { soundFields } from '../../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../../system/errors.ts';
 import { membersOf } from '../../system/json/members.ts';
@@ -24,6 +26,7 @@ export function repeatWarnings(definition: unknown): Issue[] {
     ...(upstream.reconcile ? [reconcileWarning(upstream)] : []),
     ...(upstream.idempotency_header === null ? keylessWarnings(upstream) : []),
     ...unjudgedRecordWarnings(upstream),
+    ...repeatedPutWarnings(upstream),
   ];
 }
 
@@ -49,6 +52,21 @@ export function unjudgedRecordWarnings({ lookups = [], rules = [] }: Partial<Ups
     if (!rules.some((rule) => rule.follow && matchesMethod(rule, entry.method))) return [];
     const message = `an entry of "lookups" has no "rules", although the API works on after its response: the job of ${entry.method} ${entry.path} succeeds as soon as its record exists, also if the work fails later. Add rules that read the record, as in [{ "body": { "/status": "done" }, "then": "success" }, { "body": { "/status": "failed" }, "then": "fail" }]. If a record exists only after a success, write [{ "then": "success" }]`;
     return entry.rules ? [] : [{ pointer: `/lookups/${at}`, code: 'unjudged_record', message }];
+  });
+}
+
+/** A lookup only takes the place of a hold, and a PUT counts as safe to repeat. */
+function repeatedPutWarnings(upstream: Partial<Upstream>): Issue[] {
+  const { lookups = [], packs = [], reconcile, idempotency_header = null, on_unknown = null } = upstream;
+  // With `reconcile`, Sluice asks before each repeat.
+  if (reconcile) return [];
+  return lookups.flatMap(({ method, path }, at) => {
+    const pack = packs.find((entry) => entry.method === method && matchPath(entry.path, path) !== null);
+    // A pack is as unsafe as a POST, unless it is repeatable.
+    const call = { method: pack?.repeatable === false ? 'POST' : method } as const;
+    if (method !== 'PUT' || isNeverRepeated(call, { idempotency_header, on_unknown, key_ttl_s: Infinity })) return [];
+    const message = `a PUT can create a record twice, because Sluice repeats PUT ${path} after a lost response, and does not use its entry of "lookups". To search for the record first, set "on_unknown": "hold". Sluice then also holds each other call in doubt that has no lookup`;
+    return [{ pointer: `/lookups/${at}`, code: 'unused_lookup', message }];
   });
 }
 

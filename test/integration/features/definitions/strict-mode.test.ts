@@ -41,6 +41,7 @@ async function check(t: Test, file: object, ...options: string[]) {
 const bothForms = /"idempotency_header": null.*"idempotency_header": "Idempotency-Key"/;
 const bulk = { method: 'POST', path: '/bulk', items: '', max_items: 50, unlisted: 'success' };
 const lookup = { method: 'POST', path: '/orders', key: '/ref', get: '/orders/{key}' };
+const ofPut = { ...lookup, method: 'PUT' };
 const rules = [{ status: 202, then: 'follow', follow: { get: '/tasks/{/id}', rules: [{ then: 'success' }] } }];
 const cases: Array<[kind: string, definition: object, warning?: RegExp, refusedAt?: string]> = [
   ['upstreams', keyless],
@@ -61,6 +62,13 @@ const cases: Array<[kind: string, definition: object, warning?: RegExp, refusedA
   ['upstreams', { ...keyless, packs: [bulk] }, /hold 50 jobs/],
   ['upstreams', { ...keyless, rules, lookups: [lookup] }, /no "rules".*POST \/orders/, '/lookups/0'],
   ['upstreams', { ...keyless, rules, lookups: [{ ...lookup, rules: [{ then: 'success' }] }] }],
+  ['upstreams', { ...keyless, lookups: [lookup, ofPut] }, /PUT \/orders.*"on_unknown": "hold"/],
+  ['upstreams', { base_url, idempotency_header: 'Key', lookups: [ofPut] }, /"on_unknown": "hold"/],
+  ['upstreams', { ...keyless, lookups: [ofPut], on_unknown: 'hold' }],
+  [
+    'upstreams',
+    { ...keyless, lookups: [{ ...ofPut, path: '/bulk' }], packs: [{ ...bulk, method: 'PUT', max_items: 1 }] },
+  ],
   ['rate_limits', { limit: 60, per: 60, queues }],
   ['rate_limits', { limit: 60, queues }, /"per": 60/, '/per'],
   ['rate_limits', { limit: 60, scope: 'process', queues }, /"per": 60/, '/per'],

@@ -36,6 +36,17 @@ export function kindOfCreate(job: JobSummary): string | null {
   return parts.at(-1) === '*' ? null : `POST /${parts.join('/')}${query} at ${job.upstream}`;
 }
 
+/** The jobs with the latest call of each kind, the latest first. A job without a call has the time of the job that it replaces. */
+export function latestOfEachKind(jobs: readonly JobSummary[]): JobSummary[] {
+  const endOf = (job: JobSummary) => job.last_call?.ended_at ?? job.created_at;
+  const latest = new Map<string, JobSummary>();
+  for (const job of [...jobs].sort((a, b) => Date.parse(endOf(b)) - Date.parse(endOf(a)))) {
+    const kind = job.last_call ? (kindOfCreate(job) ?? `${job.method} at ${job.upstream}`) : job.job_id;
+    if (!latest.has(kind)) latest.set(kind, job);
+  }
+  return [...latest.values()];
+}
+
 const verbOfChange = /^(update|upsert|edit|modify|patch|set|save|merge|cancel|close|void|archive|delete|remove)$/i;
 
 /** Many APIs change a record with a POST that has its id in the body, such as `/contacts/batch/update`. */

@@ -26,6 +26,7 @@ import { type Answer, readAnswer, undecided } from './answer.ts';
 import { firstCallAt } from './calls.ts';
 import { listAsCsv } from './own-list.ts';
 import { RecordsForm } from './records-form.tsx';
+import { SearchTime } from './search-time.tsx';
 import { type Fill, useAnswers } from './use-answers.ts';
 
 const rowsAtOnce = 200;
@@ -126,6 +127,7 @@ function Calls({ jobs, answers: { evidence, change, fill, textFor } }: CallsProp
           page here. Each create gets its record as the answer. Or write the new ids into the column “answer” of the
           list, here or in a spreadsheet.
         </p>
+        <SearchTime jobs={jobs} />
         <RecordsForm jobs={jobs} evidence={evidence} change={change} />
       </section>
       <section class="held">

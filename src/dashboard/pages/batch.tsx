@@ -102,6 +102,7 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
         <p>
           <StateOf state={condition} detail={isStopped(batch) ? 'brief' : 'full'} isFlawed={batch.suspects > 0} />
         </p>
+        <Replaced batch={batch} />
         {batch.waits_for_person && (
           <p>
             <State is="held" word="This batch waits for you." />
@@ -190,6 +191,19 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
         </div>
       </dl>
     </>
+  );
+}
+
+/** A batch with failures has the condition `completed` only if each of them was replaced. */
+function Replaced({ batch: { condition, conclusion, jobs } }: { readonly batch: BatchProgress }) {
+  const failed = jobs.failed + jobs.expired;
+  if (condition.state !== 'completed' || failed === 0) return null;
+  const [were, replacements] = failed === 1 ? ['was', 'replacement has'] : ['were', 'replacements have'];
+  return (
+    <p>
+      {counted(failed, 'unsuccessful job')} {were} replaced
+      {conclusion === 'success' && `, and the ${replacements} succeeded`}.
+    </p>
   );
 }
 

@@ -55,3 +55,37 @@ t.test('a person decides failed jobs in doubt, lets Sluice search, and reads the
   await sees('of 18 at once, then 10 per 1 s');
   t.same(errors, []);
 });
+
+t.test('the dashboard says that failures were replaced, and from when a search proves an absence', async (t) => {
+  t.setTimeout(180_000);
+  const api = await useUpstream(t, {
+    rules: [
+      { path: '/wrong', answer: { status: 422 } },
+      { path: '/lost', answer: { status: 500 } },
+    ],
+  });
+  const { connectionString } = await createTestDatabase(t);
+  const { url, client } = await startService(t, { databaseUrl: connectionString });
+  await client.putUpstream('shop', api.url, { idempotency_header: null });
+  const run = async (items: Parameters<typeof client.submit>[1]) => {
+    const { batch_id } = await client.submit('shop', items);
+    await eventually('a conclusion', async () => (await client.batch(batch_id)).conclusion !== null);
+    return batch_id;
+  };
+  const replaced = await run(['a', 'b'].map((key) => ({ idempotency_key: key, path: '/wrong' })));
+  await run(['a', 'b'].map((key) => ({ idempotency_key: `${key}2`, path: '/right', replaces: key })));
+  await run([{ idempotency_key: 'c', path: '/lost' }]);
+  const held = await run([{ idempotency_key: 'd', path: '/lost' }]);
+  const time = (await client.batch(held)).advised_requests!.find((each) => each.search_after)!.search_after;
+
+  const { page, errors, sees } = await openBrowser(t, { width: 1280, height: 800 });
+  await page.goto(`${url}/#/held`);
+  await sees('that it exists proves nothing');
+  const shown = page.locator('p', { hasText: 'proves no absence' }).locator('time');
+  t.equal(await shown.getAttribute('datetime'), time, 'the time of the latest call');
+  await page.goto(`${url}/#/batches/${replaced}`);
+  await sees('2 unsuccessful jobs were replaced, and the replacements have succeeded.');
+  await page.goto(`${url}/#/batches`);
+  await sees('2 failed, and replaced');
+  t.same(errors, []);
+});

@@ -56,7 +56,8 @@ const cases: Record<string, Case> = {
   'all are duplicates': {
     fate: some('n = 7', 'cancelled', 'succeeded'),
     isRepeated: true,
-    perJob: { poll: 11, failures: 7 },
+    // The poll of an ended batch with a failure counts again, in its snapshot.
+    perJob: { poll: 15, failures: 7 },
   },
   'half are replaced': { fate: some('n % 2 = 1', 'replaced', 'succeeded'), perJob: { poll: 2, filters: 9, retry: 8 } },
   'all have receipts': { fate: all('receipt'), perJob: { poll: 6 } },

@@ -18,6 +18,7 @@ declare
 begin
   if v_upstreams = '{}' then return 0; end if;
   perform fn.pass_upstreams(v_upstreams);
+  perform fn.resume_questions(fn.asking_lanes(p_upstream, p_partition), false);
   if exists (select from sluice.stops s where s.lane_id = any (v_lanes) and s.state <> 'resumed') then
     perform fn.resume_lanes(v_lanes);
   else

@@ -12,7 +12,7 @@ declare
 begin
   for upstream in
     select o.name from jsonb_to_recordset(p_obstacles) o ("is" text, name text)
-     where o."is" in ('stop', 'no_token', 'outage', 'unsent')
+     where o."is" in ('stop', 'no_token', 'outage', 'unsent', 'refused_questions')
     union
     select x ->> 'upstream' from jsonb_array_elements(p_blocking || p_live_refusals) x
   loop
@@ -45,14 +45,20 @@ create function fn.signs_of_trouble(
    where t.name = p_upstream collate "C" and (t.kind = 'upstream' or t.kind = 'host' and t.partition_key = '')
      and (fn.is_down(t, p_now) or t.failed_job is not null and fn.refused_since(t) is not null)
   union all
-  select 'stopped', l.partition_key, s.at,
+  select 'stopped', s.key, s.at,
          -- A 401 is shared if an operator's account has no credentials, headers or address of its own.
-         exists (select from fn.account(p_upstream, l.partition_key) a
+         exists (select from fn.account(p_upstream, s.key) a
                   where s.status = 401 and (a.credentials, a.headers, a.base_url, a.written_by) is null)
-    from sluice.stops s
-   cross join lateral fn.lanes_by_id(array[s.lane_id]) l
-    join sluice.lane_groups g on g.id = l.group_id
-   where g.upstream = p_upstream collate "C" and s.state <> 'resumed'
+    from (select l.partition_key, x.at, x.status
+            from sluice.stops x
+           cross join lateral fn.lanes_by_id(array[x.lane_id]) l
+            join sluice.lane_groups g on g.id = l.group_id
+           where g.upstream = p_upstream collate "C" and x.state <> 'resumed'
+          union all
+          select unnest(o.partition_keys), o.since, o.status
+            from jsonb_to_recordset(p_obstacles)
+                 o ("is" text, name text, partition_keys text[], since timestamptz, status int)
+           where o."is" = 'refused_questions' and o.name = p_upstream) s (key, at, status)
   union all
   select case when t.refused_at is null then 'no_token' else 'stopped' end, t.partition_key,
          coalesce(t.refused_at, t.retry_at), false

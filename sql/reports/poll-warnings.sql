@@ -1,5 +1,5 @@
 -- Finds examples for the warnings that a poll gives while Sluice still tries a job (src/features/batches/advice.ts).
--- It reads only unfinished jobs that have made a call, and only a sample of those.
+-- It reads only unfinished jobs that have made a call, and only a sample of those. Only `refusal` may read more.
 
 -- `riskyJob`: each of its repeats may store another record. `failedLookup`: the API has refused a job's last lookup.
 create function fn.poll_warnings(p_batch uuid) returns json language plpgsql stable
@@ -8,8 +8,10 @@ declare
   k_sample constant int := 50;
 begin
   return (
-    with called as materialized (select * from fn.called_jobs_near(p_batch))
+    with called as materialized (select * from fn.called_jobs_near(p_batch)),
+    own as materialized (select x.job_id from called x where fn.is_in_batch(x.job_id, p_batch) limit k_sample)
     select json_build_object(
+      'refusal', fn.batch_refusal(p_batch, array(table own), fn.at_us(fn.clock_us())),
       'riskyJob',
       (select j.id
          from (select c.job_id
@@ -22,7 +24,7 @@ begin
         limit 1),
       'failedLookup',
       (select json_build_object('jobId', c.job_id, 'status', q.status)
-         from (select x.job_id from called x where fn.is_in_batch(x.job_id, p_batch) limit k_sample) c
+         from own c
         cross join lateral (select * from sluice.reconciliations x
                              where x.job_id = c.job_id order by x.epoch desc limit 1) q
         where q.verdict in ('unclear', 'throttled') and q.status >= 300 and q.status <> 429

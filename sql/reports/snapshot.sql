@@ -34,12 +34,15 @@ declare
   v_sample jsonb := fn.sample_states(v_same->'sample');
   v_at_rest jsonb := fn.jobs_at_rest(p_now, v_sample, v_same);
   v_obstacles jsonb := fn.service_obstacles(p_now);
+  v_refused jsonb := fn.refused_work(p_now);
   v_live_refusals jsonb := (select coalesce(jsonb_agg(r), '[]') from fn.live_refusals(p_now) r);
 begin
   return v_at_rest || jsonb_build_object(
     'obstacles', v_obstacles,
+    'refused_questions', v_refused,
     'partial_troubles', (select coalesce(jsonb_agg(p), '[]')
-                           from fn.partial_troubles(v_obstacles, v_at_rest->'blocking', v_live_refusals, p_now) p),
+                           from fn.partial_troubles(v_obstacles || v_refused, v_at_rest->'blocking',
+                                                    v_live_refusals, p_now) p),
     'sampled', fn.sample_percent('sluice.done_jobs') < 100,
     'sample', v_sample,
     'writes', v_writes,

@@ -56,13 +56,8 @@ begin
     ends.last_id := 'ffffffff-ffff-ffff-ffff-ffffffffffff';
   end if;
   return query
-    select s.job_id, s.calls::int, s.throttles::int
-      from (select job_id, throttles, calls, outcome_unknown from sluice.running_jobs
-            union all
-            select job_id, throttles, calls, outcome_unknown from sluice.parked_jobs where state = 'scheduled'
-            union all
-            select job_id, throttles, calls, outcome_unknown from sluice.ready_jobs) s
-     where (s.calls > 0 or s.outcome_unknown)::int = 1 and s.job_id between ends.first_id and ends.last_id
+    select s.job_id, s.calls, s.throttles from fn.called_jobs() s
+     where s.job_id between ends.first_id and ends.last_id
      limit k_max_called;
 end $$;
 

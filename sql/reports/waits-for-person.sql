@@ -8,7 +8,6 @@ create function fn.is_batch_stuck(p_batch uuid, p_waiting int, p_now timestamptz
 language plpgsql stable
 set sluice.plan = 'lookups generic' as $$
 declare
-  k_sample_size constant int := 20;
   batch sluice.batches := (select b from sluice.batches b where b.id = p_batch);
   v_jobs uuid[];
   v_waiting int;
@@ -20,12 +19,7 @@ begin
     return true;
   end if;
   -- One sampled job that can move saves the read of the whole batch.
-  if batch.total > k_sample_size then
-    v_jobs := array(select s.id from unnest(fn.sample_jobs(p_batch, k_sample_size)) s (id)
-                     where (select true from sluice.done_jobs d where d.job_id = s.id) is null
-                       and (select p.state from sluice.parked_jobs p where p.job_id = s.id) is distinct from 'held');
-    if not fn.are_stuck(v_jobs, p_now) then return false; end if;
-  end if;
+  if not fn.are_stuck(fn.unfinished_sample(p_batch), p_now) then return false; end if;
   -- Reads all waiting jobs. The first way is faster, but does not see the jobs of duplicate items.
   if batch.duplicate = 0 and fn.is_dense(p_batch) then
     select * into v_jobs, v_waiting from fn.waiting_examples(p_batch);
@@ -36,9 +30,24 @@ begin
   return v_waiting = p_waiting and fn.are_stuck(v_jobs, p_now);
 end $$;
 
+-- The jobs in a sample of a batch that are neither ended nor held. Empty for a batch that is as fast to read whole.
+create function fn.unfinished_sample(p_batch uuid) returns uuid[] language plpgsql stable
+set sluice.plan = 'lookups generic' as $$
+declare
+  k_sample_size constant int := 20;
+begin
+  if (select b.total from sluice.batches b where b.id = p_batch) <= k_sample_size then return '{}'; end if;
+  return array(select s.id from unnest(fn.sample_jobs(p_batch, k_sample_size)) s (id)
+                where (select true from sluice.done_jobs d where d.job_id = s.id) is null
+                  and (select p.state from sluice.parked_jobs p where p.job_id = s.id) is distinct from 'held');
+end $$;
+
 -- Counts the jobs of a batch that are neither ended nor held, in one pass. Among the jobs that fn.are_stuck cannot tell
 -- apart, the oldest and the newest one are the examples.
-create function fn.waiting_examples(p_batch uuid, out examples uuid[], out jobs int) language plpgsql stable
+-- p_with_questions: so is each job that sends a lookup or a poll.
+create function fn.waiting_examples(
+  p_batch uuid, p_with_questions boolean default false, out examples uuid[], out jobs int
+) language plpgsql stable
 set sluice.plan = 'merges' as $$
 declare
   ends record := fn.ends_of_batch(p_batch);
@@ -51,7 +60,7 @@ begin
                         where d.job_id = j.id and d.job_id between ends.first_id and ends.last_id)
        and not exists (select from sluice.parked_jobs p
                         where p.job_id = j.id and p.state = 'held' and p.job_id between ends.first_id and ends.last_id)
-     group by j.lane_id, j.ordering_key,
+     group by j.lane_id, j.ordering_key, case when p_with_questions and j.asks_first then j.id end,
               case when j.headers is not null and j.lane_id in (select s.lane_id from sluice.stops s)
                    then j.headers end)
   select array(select a.ids[1] from alike a union select a.ids[cardinality(a.ids)] from alike a),
@@ -61,7 +70,9 @@ end $$;
 
 -- Whether each of these waiting jobs is paused, is in a stopped lane or waits behind a held job, or waits behind
 -- such a job of its ordering key. Jobs that share all that fn.is_stuck_in_lane reads are judged once.
-create function fn.are_stuck(p_jobs uuid[], p_now timestamptz) returns boolean language plpgsql stable
+-- p_with_refused: a job behind a refused question (refused-questions.sql) counts too.
+create function fn.are_stuck(p_jobs uuid[], p_now timestamptz, p_with_refused boolean default false) returns boolean
+language plpgsql stable
 set sluice.plan = 'lookups generic' as $$
 declare
   alike record;
@@ -89,19 +100,20 @@ begin
     end if;
     -- The oldest and the newest job stand for those between. A held job blocks all jobs after it, and only jobs that
     -- were submitted after a stop may pass it (fn.passes_stop).
-    continue when fn.is_stuck_in_lane(alike.ids[1], p_now)
-              and (cardinality(alike.ids) = 1 or fn.is_stuck_in_lane(alike.ids[cardinality(alike.ids)], p_now));
+    continue when fn.is_stuck_in_lane(alike.ids[1], p_now, p_with_refused)
+              and (cardinality(alike.ids) = 1
+                   or fn.is_stuck_in_lane(alike.ids[cardinality(alike.ids)], p_now, p_with_refused));
     -- The lane lets a job move, so only an order can still block them all.
     if not alike.all_have_keys and not (select g.fifo from sluice.lane_groups g where g.id = alike.group_id) then
       return false;
     end if;
-    if not fn.are_stuck_behind_heads(alike.ids, p_now) then return false; end if;
+    if not fn.are_stuck_behind_heads(alike.ids, p_now, p_with_refused) then return false; end if;
   end loop;
   return true;
 end $$;
 
 -- Whether the first job (*head*) of each job's ordering key is held or stuck. A job without a key is its own head.
-create function fn.are_stuck_behind_heads(p_jobs uuid[], p_now timestamptz) returns boolean
+create function fn.are_stuck_behind_heads(p_jobs uuid[], p_now timestamptz, p_with_refused boolean) returns boolean
 language plpgsql stable as $$
 begin
   -- Searches for a head that can move (true). An ended head counts, because the next job will take over.
@@ -111,9 +123,10 @@ begin
      cross join lateral (select coalesce(x.job_id, (select fn.next_head(k) from sluice.ordering_keys k
                                                      where k.id = x.order_id)) as id offset 0) head
      where case when (select p.state from sluice.parked_jobs p where p.job_id = head.id) = 'held' then false
+                when p_with_refused and exists (select from fn.refused_questions(array[head.id], p_now)) then false
                 when (select true from sluice.running_jobs r where r.job_id = head.id) then true
                 when (select true from sluice.done_jobs d where d.job_id = head.id) then true
-                else not fn.is_stuck_in_lane(head.id, p_now) end);
+                else not fn.is_stuck_in_lane(head.id, p_now, p_with_refused) end);
 end $$;
 
 -- Whether a pause applies to all accounts of a group.
@@ -127,7 +140,8 @@ begin
 end $$;
 
 -- Whether a waiting job is in a stopped or paused lane, or behind a held job of its FIFO lane.
-create function fn.is_stuck_in_lane(p_job uuid, p_now timestamptz) returns boolean language plpgsql stable as $$
+create function fn.is_stuck_in_lane(p_job uuid, p_now timestamptz, p_with_refused boolean) returns boolean
+language plpgsql stable as $$
 declare
   job record;
   lane fn.lane_ref[];
@@ -139,6 +153,11 @@ begin
   if not found then return false; end if;
   if job.fifo and exists (select from sluice.parked_jobs p
                            where p.lane_id = job.lane_id and p.seq < job.seq and p.state = 'held') then
+    return true;
+  end if;
+  if job.fifo and p_with_refused and exists (
+    select from fn.refused_questions(
+      array(select f.job_id from fn.front_of_lane(job.lane_id) f where f.seq < job.seq), p_now)) then
     return true;
   end if;
   lane := fn.lane_refs(array[job.lane_id], array[p_job]);

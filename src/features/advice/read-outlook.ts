@@ -24,7 +24,7 @@ export function readOpenReplacements(
 
 /** Whether none of these waiting jobs can go on without a person. */
 export async function areStuck(database: Database, jobIds: readonly string[]): Promise<boolean> {
-  const text = `select ${fn}.are_stuck($1, ${fn}.at_us(${fn}.clock_us())) as "areStuck"`;
+  const text = `select ${fn}.are_refused_or_stuck($1, ${fn}.at_us(${fn}.clock_us())) as "areStuck"`;
   return (await database.query<{ areStuck: boolean }>(text, [jobIds]))[0]!.areStuck;
 }
 

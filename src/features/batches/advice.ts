@@ -1,5 +1,6 @@
 /** The advice of a poll: the next step for its jobs (src/features/advice), and what concerns the batch as a whole. Pure. */
-import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
+import { numberOfJobs, stopCause } from '../../engine/decisions/reports/cause.ts';
+import { findStop } from '../../engine/decisions/reports/obstacle.ts';
 import { pollAgain } from '../advice/advise.ts';
 import { combineOutlooks, type Finding, type Outlook } from '../advice/outlook.ts';
 import { post } from '../advice/requests.ts';
@@ -8,11 +9,13 @@ import type { BatchProgress } from './get-batch.ts';
 
 /** undefined: the batch needs nothing. */
 export function adviceFor(batch: BatchProgress): Finding | undefined {
-  if (batch.sendingBatch) return adviseOnDuplicates(batch);
+  const ofDuplicates = adviseOnDuplicates(batch);
+  if (batch.sendingBatch) return finding(ofDuplicates!.outlook, ofDuplicates, adviseOnRefusal(batch));
   const findings = [
     adviseOnStream(batch),
-    adviseOnDuplicates(batch),
+    ofDuplicates,
     adviseOnWait(batch),
+    adviseOnRefusal(batch),
     batch.jobAdvice,
     reportUnsentItems(batch),
     warnOfTries(batch),
@@ -60,8 +63,11 @@ function adviseOnWait(batch: BatchProgress): Finding | undefined {
   if (condition.state === 'stopped') {
     // A resume opens only the lanes of the batch's own jobs.
     const stopped = obstacles.some(({ is }) => is === 'stop') ? batchId : (blockingBatch ?? batchId);
+    const stop = findStop(obstacles);
     return finding(
       'open_step',
+      stop && stopCause(stop),
+      stop?.refused && `${stop.message}.`,
       'A stopped lane may still heal by itself. Otherwise, correct the cause and',
       post(`/v1/batches/${stopped}/resume`, 'cause_fixed'),
     );
@@ -82,6 +88,22 @@ function adviseOnWait(batch: BatchProgress): Finding | undefined {
   );
 }
 
+/** While other jobs go on, it is only a warning. */
+function adviseOnRefusal({ batchId, refusal, condition, waitsForPerson }: BatchProgress): Finding | undefined {
+  if (!refusal) return undefined;
+  const { jobId, status, error, keepsAll } = refusal;
+  const cause = `The API refuses a lookup or poll for job ${jobId} (${error ?? status}).`;
+  const correct = `Sluice keeps trying. Correct ${status === 401 ? 'the credentials' : 'the cause'}`;
+  // The advice for a stopped lane has the same request.
+  if (!keepsAll || (waitsForPerson && condition.state === 'stopped')) return finding('final', cause, `${correct}.`);
+  return finding(
+    'open_step',
+    cause,
+    `${correct}, and try at once with`,
+    post(`/v1/batches/${batchId}/resume`, 'cause_fixed'),
+  );
+}
+
 function reportUnsentItems({ batchId, counts, elsewhere }: BatchProgress): Finding | undefined {
   return finding(
     'final',
@@ -94,13 +116,15 @@ function reportUnsentItems({ batchId, counts, elsewhere }: BatchProgress): Findi
 
 /** A warning opens no step, because Sluice still tries these jobs. */
 function warnOfTries(batch: BatchProgress): Finding | undefined {
-  const { batchId, refusedPoll, failedLookup, throttledAlone } = batch;
+  const { batchId, refusedPoll, failedLookup, refusal, throttledAlone } = batch;
   return finding(
     'final',
     batch.doublesWarning,
     refusedPoll &&
+      refusedPoll.status !== refusal?.status &&
       `The poll of an operation has got a ${refusedPoll.status}. If operation_path in GET /v1/jobs/${refusedPoll.jobId} is wrong, correct follow.get, and the next polls use it.`,
     failedLookup &&
+      failedLookup.status !== refusal?.status &&
       `The lookup for job ${failedLookup.jobId} has got a ${failedLookup.status}, and Sluice looks again. If that status stays, check "get" in the upstream's lookups, and whether its credentials may read there.`,
     throttledAlone &&
       `Job ${throttledAlone} gets only 429s, although other calls have succeeded. See "failing" in GET /v1/batches/${batchId}/failures`,

@@ -65,8 +65,18 @@ export async function findThrottledAlone(database: Database, batchId: string): P
   return (await database.query<{ id: string | null }>(text, [batchId], 'find-throttled-alone'))[0]!.id;
 }
 
+/** A lookup or poll that the API refuses, and for which a job of the batch waits. */
+export interface BatchRefusal {
+  readonly jobId: string;
+  readonly status: number;
+  readonly error: string | null;
+  /** Each unfinished job waits for such a question, behind one, or for a person. */
+  readonly keepsAll: boolean;
+}
+
 /** What `fn.poll_warnings` has found. */
 export interface Warnings {
+  readonly refusal: BatchRefusal | null;
   readonly riskyJob: string | null;
   readonly failedLookup: RefusedPoll | null;
 }

@@ -10,6 +10,7 @@ import { adviseOnSuspectsOf } from '../advice/suspects.ts';
 import { activeStates, type CountedBatch, countActive } from './batch-status.ts';
 import { goesOnByItself } from './conclusion.ts';
 import {
+  type BatchRefusal,
   findBatchOfJob,
   findRefusedPoll,
   findSendingBatch,
@@ -22,6 +23,7 @@ import {
 import { readDoublesWarning } from './doubles-warning.ts';
 
 export interface AdviceFacts {
+  readonly refusal?: BatchRefusal | null;
   /** The last poll of a job that waits for an operation, if the API has refused it. */
   readonly refusedPoll?: RefusedPoll | null;
   /** The same for the last lookup of a job in doubt. */
@@ -42,7 +44,7 @@ export interface AdviceFacts {
 }
 
 /** What the poll has read so far. */
-interface PolledBatch extends CountedBatch {
+interface PolledBatch extends CountedBatch, Pick<AdviceFacts, 'refusal'> {
   readonly obstacles: readonly Obstacle[];
   readonly following: number;
   readonly waitsForPerson: boolean;
@@ -61,15 +63,17 @@ export async function readAdvice(
   const mayBeThrottled =
     jobs.scheduled > following || obstacles.some(({ is }) => is === 'cooldown' || is === 'probing');
   const outlivesCancel = batch.cancelledAt !== null && countActive(batch) > 0;
+  const refusal = warnings?.refusal ?? null;
   return {
+    refusal,
     failedLookup: warnings?.failedLookup ?? null,
     doublesWarning: warnings?.riskyJob ? await readDoublesWarning(database, warnings.riskyJob) : null,
     refusedPoll: following === 0 ? null : await findRefusedPoll(database, batchId),
     throttledAlone: mayBeThrottled ? await findThrottledAlone(database, batchId) : null,
-    jobAdvice: mayNeedJobAdvice(counts) ? await readJobAdvice(database, tenant, batch) : null,
+    jobAdvice: mayNeedJobAdvice(counts) ? await readJobAdvice(database, tenant, { ...batch, refusal }) : null,
     suspectAdvice: suspects > 0 ? await readSuspectAdvice(database, tenant, batch) : null,
     sendingBatch: outlivesCancel ? await findSendingBatch(database, batchId) : null,
-    areDuplicatesStuck: outlivesCancel && (await isStuck(database, batch)),
+    areDuplicatesStuck: outlivesCancel && (refusal?.keepsAll || (await isStuck(database, batch))),
     blockingBatch: blocker ? await findBatchOfJob(database, tenant, blocker) : null,
   };
 }

@@ -172,7 +172,7 @@ export function isLongOutage({ since, closed_until, has_failing_jobs }: Obstacle
   return since !== null && lastSeenMs - Date.parse(since) >= longOutageMs && !isIdle;
 }
 
-function cureOfStop(stop: ObstacleOf<'stop'>, now: Date): Pick<Fields, 'advice' | 'fix' | 'cure'> {
+export function cureOfStop(stop: ObstacleOf<'stop'>, now: Date): Pick<Fields, 'advice' | 'fix' | 'cure'> {
   const { name, of_account, refused, message } = stop;
   const request = credentialsRequest(name, of_account ? (accountsOf(stop).only ?? 'KEY') : null);
   const form = credentialsForm(stop, of_account);

@@ -7,6 +7,7 @@ import { countJobs } from './glance.ts';
 import { outageProblems } from './outages.ts';
 import { editUpstream, openLimit, problem, problemOf, seeWorkers } from './problem-of.ts';
 import type { EndedJobs, LiveRefusals, Snapshot } from './read-snapshot.ts';
+import { refusedQuestions } from './refused-questions.ts';
 import { type Problem, problemKinds } from './schemas.ts';
 import { isStale } from './snapshots.ts';
 
@@ -36,6 +37,7 @@ export function findProblems(snapshot: Snapshot, now: Date, error: unknown = nul
     ...(isStale(snapshot) ? [stale(takenAt, now)] : []),
     ...outages,
     ...others.flatMap((obstacle) => problemOf(obstacle, now) ?? []),
+    ...(snapshot.refused_questions ?? []).map((each) => refusedQuestions(each, now)),
     ...notStarting(snapshot),
     ...snapshot.live_refusals.map(liveRefused),
     ...snapshot.blocking.map(orderBlocked),

@@ -38,6 +38,16 @@ export interface LiveRefusals extends Pick<JobGroup, 'upstream' | 'first_at'> {
   readonly reason: string | null;
 }
 
+/** Refused lookups and polls have the cure of a stopped lane, but close none, so they are no obstacle. */
+export interface RefusedQuestions
+  extends Pick<
+    ObstacleOf<'stop'>,
+    'kind' | 'name' | 'partitions' | 'partition_keys' | 'since' | 'job_id' | 'status' | 'of_account' | 'jobs'
+  > {
+  readonly tenant: string;
+  readonly error: string | null;
+}
+
 export interface Snapshot {
   readonly obstacles: readonly Obstacle[];
   /** `ready`: blocked by their ordering keys, and so not in `waiting`. */
@@ -67,6 +77,8 @@ export interface Snapshot {
   readonly failing: ReadonlyArray<ObstacleOf<'failing'> & { readonly is_down: boolean }>;
   /** Counts the jobs of all upstreams from their first failure on, and has one of them as an example. */
   readonly all_failing: ObstacleOf<'failing'> | null;
+  /** A snapshot of an earlier release lacks them. */
+  readonly refused_questions?: readonly RefusedQuestions[];
   readonly live_refusals: readonly LiveRefusals[];
   /** See `fn.partial_troubles`. */
   readonly partial_troubles: ReadonlyArray<{ readonly upstream: string; readonly shared: readonly string[] }>;

@@ -15,7 +15,8 @@ export const problemKinds = {
   stale: 'the figures are old, so the state is unknown',
   no_workers: 'no worker is running',
   not_starting: 'jobs could start, but do not',
-  stopped: 'an upstream refuses all calls, for example with a 401, or its token endpoint refuses the credentials',
+  stopped:
+    'an upstream refuses all calls, or lookups or polls, for example with a 401, or its token endpoint refuses the credentials',
   cannot_connect: 'connections fail for a reason that waiting cannot cure, such as an untrusted certificate',
   no_token: 'requests for an OAuth token fail, and Sluice repeats them',
   live_refused: 'Sluice or the API has refused at least half of the recent live calls to an upstream',

@@ -14,6 +14,7 @@ import { type CallResult, isWithdrawn, type UpstreamAnswer } from '../../model/j
 import { throttleOf } from '../outcome/decide-answer.ts';
 import { tryForMs } from '../outcome/give-up.ts';
 import { readAnswer, readRetryAfter, requestedDelayMs } from '../outcome/meaning.ts';
+import { describeStop } from '../outcome/refused-question.ts';
 import { applyRules } from '../outcome/rules.ts';
 import {
   type SettleContext,
@@ -93,10 +94,12 @@ export function decidePoll(
     return { ...unclear(job, error), next: nextPoll(patient, isOurs ? 0 : operation.ageMs, null) };
   }
   const { answer, bodyError } = result;
-  const { meaning, status, retryAfter } = readAnswer(answer, upstream, nowWallMs);
+  const reading = readAnswer(answer, upstream, nowWallMs);
+  const { meaning, status, retryAfter } = reading;
+  const seen = `the poll was answered ${status}`;
   const askedMs = requestedDelayMs(retryAfter) ?? requestedDelayMs(readRetryAfter(answer, upstream, nowWallMs));
   const failed: Polled = {
-    ...unclear(job, bodyError ?? `the poll was answered ${status}`),
+    ...unclear(job, bodyError ?? seen),
     next: nextPoll(patient, operation.ageMs, askedMs),
   };
   if (meaning === 'throttle') {
@@ -104,7 +107,8 @@ export function decidePoll(
   }
   if (meaning === 'unavailable') return { ...failed, code: 'unavailable' };
   const answered = { ...failed, answeredWithoutThrottle: true };
-  if (meaning === 'stop') return { ...answered, reception: 'refused' };
+  if (meaning === 'stop')
+    return { ...answered, reception: 'refused', error: describeStop(seen, answer, reading, upstream) };
   if (status >= 500 || bodyError !== undefined) return answered;
   const next = nextPoll(follow, operation.ageMs, askedMs);
   if (status > 299) return { ...answered, next, reception: 'answered' };

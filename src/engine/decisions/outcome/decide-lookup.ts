@@ -16,6 +16,7 @@ import { givesUp, hasTime, longestPauseMs, outlastsThrottle, overtimePauseMs } f
 import { findLookup, findRecord, type JobLookup } from './lookup.ts';
 import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
 import { type Finding, findVerdict, notListed } from './reconcile-verdict.ts';
+import { describeStop } from './refused-question.ts';
 import { backoffMs } from './retry-policy.ts';
 import {
   exhausted,
@@ -81,6 +82,8 @@ function decideAnswer(facts: LookupFacts, answer: UpstreamAnswer): LookupDecisio
   const answered = { answeredWithoutThrottle: true };
   if (found.verdict === 'unclear') {
     const error = seen + found.why;
+    if (meaning === 'stop' && lookup)
+      return afterRefusal(facts, reading, describeStop(seen, answer, reading, upstream));
     if (meaning === 'throttle' || meaning === 'stop') return afterRefusal(facts, reading, error);
     if (meaning === 'unavailable') return { ...afterFailure(facts, delayMs, error), code: 'unavailable' };
     if (status >= 500) return { ...afterFailure(facts, delayMs, error), ...answered };

@@ -39,9 +39,7 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
     case 'paused':
       return `The ${obstacle.kind === 'limit' ? 'rate limit' : obstacle.kind} ${name} is paused${words}.`;
     case 'stop':
-      return obstacle.refused
-        ? `The token endpoint of ${name} gives no token${words}.`
-        : `${name} refuses all calls${words}${refusalOf(obstacle)}.`;
+      return stopCause(obstacle);
     case 'checking':
       return `${name} has refused a call${words}${refusalOf(obstacle)}. One more call checks whether all fail.`;
     case 'no_token':
@@ -90,6 +88,13 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
       return `${subject} ${jobs === 1 ? 'has been failing' : 'have been failing, the oldest'} ${failingSince(obstacle, now)}.${addressHint(obstacle, obstacle.message)}`;
     }
   }
+}
+
+export function stopCause(stop: ObstacleOf<'stop'>): string {
+  const { words } = accountsOf(stop);
+  return stop.refused
+    ? `The token endpoint of ${stop.name} gives no token${words}.`
+    : `${stop.name} refuses all calls${words}${refusalOf(stop)}.`;
 }
 
 /** An error with its own remedy needs no hint. */

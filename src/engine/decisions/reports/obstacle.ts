@@ -200,6 +200,12 @@ export function traitsOf(obstacle: Obstacle): Traits {
   }
 }
 
+/** The stop of a lane of these jobs, or else of a job ahead of them. */
+export function findStop(obstacles: readonly Obstacle[]): ObstacleOf<'stop'> | undefined {
+  const ahead = obstacles.flatMap((each) => (each.is === 'order' && each.obstacles) || []);
+  return [...obstacles, ...ahead].find((each) => each.is === 'stop');
+}
+
 /** Whether the end of work behind these obstacles can be estimated. */
 export function hasEta(obstacles: readonly Obstacle[]): boolean {
   return obstacles.every(

@@ -1,5 +1,6 @@
 /**
- * Reads and resumes lanes that a response has stopped. The statements are in sql/reports/batch-stops.sql and sql/actions/resume.sql.
+ * Reads and resumes lanes that a response has stopped, and resumes refused lookups and polls. The statements are in
+ * sql/reports/batch-stops.sql, sql/actions/resume.sql and sql/actions/resume-questions.sql.
  */
 
 import { eq } from 'drizzle-orm';
@@ -25,10 +26,12 @@ export async function waitsOnlyInStoppedLanes(database: Database, batchId: strin
 }
 
 export async function resumeLanesOfBatch(database: Database, batchId: string): Promise<void> {
+  await database.query(`select ${fn}.resume_questions(${fn}.asking_lanes_of_batch($1), true)`, [batchId]);
   await database.query(`select ${fn}.resume_lanes(array(select s.lane_id from ${fn}.batch_stops($1) s))`, [batchId]);
 }
 
 export async function resumeLanesOfUpstream(database: Database, upstream: string): Promise<void> {
+  await database.query(`select ${fn}.resume_questions(${fn}.asking_lanes($1, null), false)`, [upstream]);
   await database.query(`select ${fn}.resume_lanes(${fn}.stopped_lanes($1))`, [upstream]);
 }
 
@@ -38,6 +41,7 @@ export async function resumeUpstreamNow(
   upstream: string,
   partitionKey: string | null,
 ): Promise<void> {
+  await database.query(`select ${fn}.resume_questions(${fn}.asking_lanes($1, $2), true)`, [upstream, partitionKey]);
   await database.query(`select ${fn}.resume_upstream($1, $2)`, [upstream, partitionKey]);
 }
 

@@ -23,6 +23,7 @@ export const labels = {
   rows: 'Hidden rows',
   columns: 'Rows with other columns',
   spelling: 'Keys with another spelling',
+  emptyQuery: 'Rows with an empty query',
 } satisfies Record<keyof Settings, string>;
 
 /** The values of the options that settle a doubt. */
@@ -36,6 +37,7 @@ export const choices = {
     ['new', 'They are new rows'],
   ],
   spelling: [['new', 'They are new rows']],
+  emptyQuery: [['send', 'Send them with an empty query']],
 } as const;
 
 const controls: Readonly<Record<FormOption, keyof Settings>> = {

@@ -17,10 +17,8 @@ export function Questions({ doubts }: { readonly doubts: readonly Doubt[] }) {
 
 function Question({ doubt }: { readonly doubt: Doubt }) {
   const { name = '', values = [] } = doubt.option ?? {};
-  const offered =
-    name === 'rows' || name === 'columns' || name === 'spelling'
-      ? choices[name].filter(([value]) => values.includes(value))
-      : [];
+  const all = Object.hasOwn(choices, name) ? choices[name as keyof typeof choices] : [];
+  const offered = all.filter(([value]) => values.includes(value));
   // A single button is only one of the answers, so the remedy and the tick stay.
   const mustChoose = offered.length > 1;
   const [text] = inPageWords([doubtSentence(mustChoose ? { ...doubt, remedy: 'Choose one' } : doubt)]).lines;

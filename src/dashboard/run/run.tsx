@@ -127,6 +127,7 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
             'columns',
             'spelling',
             'empty',
+            'emptyQuery',
             'first',
             'updates',
           ]}
@@ -151,6 +152,9 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
           </div>
           <div class="row">
             {hasBody && <Choice name="empty" among={empties} hint="Where a cell is a whole value in the body" />}
+            {method !== 'GET' && method !== 'POST' && (
+              <Choice name="emptyQuery" among={[['', 'Ask'], ...choices.emptyQuery]} hint="Such as /members?email=" />
+            )}
             <Text name="first" example="all" hint="How many to send now. The other rows wait for a later run." />
           </div>
           <Tick name="mergeEqual" hint="one call for rows with the same POST" />

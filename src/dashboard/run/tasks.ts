@@ -31,6 +31,7 @@ export interface Settings {
   readonly rows: '' | 'visible' | 'all';
   readonly columns: '' | 'same' | 'new';
   readonly spelling: '' | 'new';
+  readonly emptyQuery: '' | 'send';
 }
 
 export interface Upload {

@@ -24,6 +24,8 @@ export interface CallOptions {
   readonly body?: string | undefined;
   /** What an empty cell becomes where it is the whole value of a member. Default: `keep`. */
   readonly empty?: EmptyMode | undefined;
+  /** A write whose query has only empty cells is meant, and is no doubt. */
+  readonly emptyQuery?: 'send' | undefined;
   /** The columns of the file, once it is open. One of them may be named like `a:path`. */
   readonly columnNames?: readonly string[];
   readonly keyColumn?: string | undefined;
@@ -65,8 +67,12 @@ export interface Calls {
   readonly warnings?: readonly Sentence[];
   /** For POSTs with empty cells: the keys that their rows have with another `--empty`. */
   readonly emptyVariants?: () => AsyncIterable<EmptyVariant>;
+  /** The writes whose query has only empty cells, unless an option says that they are meant. */
+  readonly lostFilters?: { readonly indexes: ReadonlySet<number>; readonly isWithheld: boolean };
   /** With a key column: its cell for each index. */
   readonly keyCells?: () => AsyncIterable<string>;
+  /** The start of that cell, for messages. It needs no file, which the output may have replaced. */
+  readonly shortKeyOf?: (index: number) => string;
   /** The `state` that a result shows for this row, if its own columns belong to this method and path. */
   readonly shownState?: (index: number) => string | undefined;
   readonly total: number;

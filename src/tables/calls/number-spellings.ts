@@ -23,13 +23,14 @@ function toPlain(json: string): string {
   return after === '' ? `${sign}${before}` : `${sign}${before}.${after}`;
 }
 
-/** @param plain from `plainNumbers` */
+/** The other ways in which a normal form is usually written. Only a number has any. */
 export function usualSpellings(plain: string): Set<string> {
+  if (!/^-?\d+(?:\.\d+)?$/.test(plain)) return new Set();
   const [whole = '', fraction = ''] = plain.split('.');
   const decimals = [1, 2].map((places) => fraction.padEnd(places, '0'));
   const withMark = decimals.flatMap((digits) => [`${whole}.${digits}`, `${whole},${digits}`]);
   if (fraction !== '') return new Set(withMark);
   const grouped = [',', '.'].map((mark) => whole.replace(/\B(?=(\d{3})+$)/g, mark));
   const padded = paddedWidths.map((width) => whole.padStart(width, '0'));
-  return new Set([whole, ...withMark, `+${whole}`, ...grouped, ...padded]);
+  return new Set([...withMark, `+${whole}`, ...grouped, ...padded]);
 }

@@ -8,12 +8,15 @@ import { isExactNumber } from './cell-values.ts';
 import { Digest } from './digest.ts';
 import { FirstIndexes } from './first-indexes.ts';
 import { type DecimalMark, MarkFinder } from './number-cells.ts';
-import { NumberList } from './packed-lists.ts';
+import { NumberList, TextList } from './packed-lists.ts';
 import { Problems, RowProblem } from './problems.ts';
 import type { RowItem, RowItems } from './row-items.ts';
 import { withLabel } from './row-label.ts';
 import type { RowSource } from './row-sources.ts';
 import type { Placeholder } from './template.ts';
+
+/** More than `quoted` shows, so that it marks a cut. */
+const shortKeyLength = 81;
 
 /** Throws a FileError that lists the problems. */
 export async function planRows(
@@ -27,6 +30,8 @@ export async function planRows(
   const [problems, numbers, digest] = [new Problems(), new NumberList(), new Digest()];
   const [keys, keyCells] = [new FirstIndexes(), new FirstIndexes()];
   const warnings = new RowWarnings(maker);
+  const shortKeys = new TextList();
+  const unfiltered = new Set<number>();
   let hasEmpty = false;
 
   /** Why the row cannot be sent beside an earlier one; null: it can. */
@@ -48,7 +53,9 @@ export async function planRows(
     try {
       const item = maker.itemOf(row, marks);
       digest.add(`${item.text}\n`);
+      if (item.keyCell !== undefined) shortKeys.push(item.keyCell.slice(0, shortKeyLength));
       warnings.look(row, item);
+      if (options.emptyQuery === undefined && maker.lacksFilter(row)) unfiltered.add(numbers.length - 1);
       hasEmpty ||= item.hasEmpty;
       const clash = clashOf(item, row.number);
       if (clash !== null) problems.add(clash);
@@ -89,7 +96,8 @@ export async function planRows(
     // In JSON, an empty value is written on purpose.
     warnings: await warnings.warnings(numberedItems(), options.empty !== undefined || unit === 'line'),
     ...(hasEmpty && maker.method === 'POST' && { emptyVariants }),
-    ...(options.keyColumn !== undefined && { keyCells: readKeyCells }),
+    ...(unfiltered.size > 0 && { lostFilters: { indexes: unfiltered, isWithheld: maker.filter!.isWholeDelete } }),
+    ...(options.keyColumn !== undefined && { keyCells: readKeyCells, shortKeyOf: (index) => shortKeys.at(index) }),
     sha256: digest.hex(),
     unit,
     lines: items,

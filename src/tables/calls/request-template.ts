@@ -44,6 +44,24 @@ export function idsOf(path: Template): Placeholder[] {
   return placeholdersOf(path).filter((part) => !isInQuery(part) || /id$/i.test(part.column));
 }
 
+/** The cells of a query that alone choose the records of a write. */
+export interface Filter {
+  readonly cells: readonly Placeholder[];
+  /** Without them, the URL of this DELETE has no value of its row. */
+  readonly isWholeDelete: boolean;
+}
+
+/** undefined: the path names the record, the query has no cell, or the method changes no existing record. */
+export function filterOf(method: string, path: Template): Filter | undefined {
+  const before = (part: Placeholder) => withSamples(path.slice(0, path.indexOf(part)));
+  const cells = placeholdersOf(path).filter((part) => before(part).includes('?'));
+  const lastInPath = placeholdersOf(path).findLast((part) => !cells.includes(part));
+  if (cells.length === 0 || !['PUT', 'PATCH', 'DELETE'].includes(method)) return undefined;
+  if (lastInPath === undefined) return { cells, isWholeDelete: method === 'DELETE' };
+  const isInLastSegment = /^[^/?]*\/*\?/.test(withSamples(path.slice(path.indexOf(lastInPath))));
+  return method === 'DELETE' && !isInLastSegment ? { cells, isWholeDelete: false } : undefined;
+}
+
 function withSamples(template: Template): string {
   return template.map((part) => (typeof part === 'string' ? part : 'x')).join('');
 }

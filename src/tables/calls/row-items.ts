@@ -17,10 +17,12 @@ import type { DecimalMark } from './number-cells.ts';
 import { RowProblem } from './problems.ts';
 import {
   type BodyTemplate,
+  type Filter,
   fillBody,
   fillHeader,
   fillPath,
   fillWholeBody,
+  filterOf,
   type HeaderTemplate,
   idsOf,
   parseBody,
@@ -55,6 +57,7 @@ export class RowItems {
   readonly inUrl: readonly Placeholder[];
   readonly placeholders: readonly Placeholder[];
   readonly ids: readonly Placeholder[];
+  readonly filter: Filter | undefined;
   readonly #scope: string;
   readonly #empty: EmptyMode;
   readonly #destination: string;
@@ -77,6 +80,7 @@ export class RowItems {
     this.#empty = options.empty ?? 'keep';
     this.#path = parsePath(path, options.columnNames);
     this.ids = idsOf(this.#path);
+    this.filter = filterOf(method, this.#path);
     this.#headers = parseHeaders(headers);
     this.#body = body === undefined ? undefined : parseBody(body);
     this.#keyColumn =
@@ -101,6 +105,11 @@ export class RowItems {
   /** undefined: there is no key column. */
   keyCellOf(row: SourceRow): string | undefined {
     return this.#keyColumn && row.cell(this.#keyColumn).text.trim();
+  }
+
+  /** Whether the row leaves the whole filter empty. */
+  lacksFilter(row: SourceRow): boolean {
+    return this.filter?.cells.every((placeholder) => row.cell(placeholder).text.trim() === '') === true;
   }
 
   /** Throws a FileError for `{{column}}`, which other tools read as a placeholder. */

@@ -6,6 +6,7 @@
 import type { ProgressView } from '../../cli/progress-view.ts';
 import type { LineVerdict } from '../../client/index.ts';
 import { counted } from '../../system/counted.ts';
+import { plannedEntry } from '../submission/not-sent.ts';
 
 type Issue = NonNullable<LineVerdict['errors']>[number];
 
@@ -52,7 +53,8 @@ export class IssueLines {
     const reported = errors.slice(0, maxIssues).map(issueWords);
     if (errors.length > maxIssues) reported.push(`… and ${errors.length - maxIssues} more faults`);
     const isEdit = this.#unit === 'row' && errors[0]?.code === 'cannot_replace';
-    const refusal = isEdit ? editedRow : `${verdict}: ${reported.join('; ')}`;
+    const planned = plannedEntry(idempotency_key)?.message;
+    const refusal = planned ? `is ${planned}` : isEdit ? editedRow : `${verdict}: ${reported.join('; ')}`;
     const why = ignored === undefined ? refusal : ignoredWords(ignored);
     const kind = this.#kinds.get(why);
     if (kind !== undefined) {

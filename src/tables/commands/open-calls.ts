@@ -14,6 +14,7 @@ import { spool } from './spool.ts';
 export interface FileOptions extends Omit<TableOptions, 'wanted'> {
   readonly body?: string | undefined;
   readonly empty?: CallOptions['empty'];
+  readonly emptyQuery?: CallOptions['emptyQuery'];
   readonly header?: readonly string[] | undefined;
   readonly keyColumn?: string | undefined;
   readonly mergeEqual?: true | undefined;
@@ -36,6 +37,7 @@ export function fileOptions(command: Command): Command {
       (header, earlier: string[] = []) => [...earlier, header],
     )
     .addOption(new Option('--empty <value>', 'an empty cell in the body (default: keep)').choices(emptyModes))
+    .addOption(new Option('--empty-query <what>', 'send a write whose query has only empty cells').choices(['send']))
     .option('--key-column <column>', 'the column that identifies a row')
     .option('--merge-equal', 'send one call for rows with the same POST')
     .addOption(new Option('--decimal <mark>', 'decimal mark of {column:number}').choices(Object.keys(decimalMarks)))

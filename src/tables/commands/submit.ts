@@ -25,6 +25,7 @@ import { print, printData } from '../../system/terminal.ts';
 import type { Calls } from '../calls/calls.ts';
 import { prepareCalls } from '../calls/prepare-calls.ts';
 import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
+import { lostFilterDoubts, withholdLostFilters } from '../doubts/lost-filters.ts';
 import { unlessUnreadable } from '../expected-errors.ts';
 import { dryRunLines, forecastOf } from '../submission/dry-run.ts';
 import { submissionKey } from '../submission/submission.ts';
@@ -101,9 +102,9 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
       const client = openClient(options);
       const open = { ...options, scope: options.upstream ?? '' };
       if (options.dryRun) {
-        const calls = await openCalls(file, open, signal);
+        const calls = withholdLostFilters(await openCalls(file, open, signal));
         const defaults = defaultsFor(calls, options);
-        await confirmDoubts([...calls.doubts, ...repeatedPosts(calls)], { ...options, yes: true }, view.say, signal);
+        await confirmDoubts(doubtsOf(calls), { ...options, yes: true }, view.say, signal);
         const forecast = await forecastOf(calls, client, defaults, await invalidItems(calls, defaults), signal);
         print(await dryRunLines(calls, { ...options, target: open.scope, ...forecast }));
         return exitCodes.ok;
@@ -112,10 +113,11 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
       const defaults = defaultsFor(read, options);
       const input =
         'kind' in read
-          ? await prepareCalls({ client, calls: read, defaults, signal }, { name: batchName(file) })
+          ? withholdLostFilters(
+              await prepareCalls({ client, calls: read, defaults, signal }, { name: batchName(file) }),
+            )
           : read;
-      if ('kind' in input)
-        await confirmDoubts([...input.doubts, ...repeatedPosts(input)], { ...options, yes: true }, view.say, signal);
+      if ('kind' in input) await confirmDoubts(doubtsOf(input), { ...options, yes: true }, view.say, signal);
       run = new Run(file, options, input, { client, defaults, signal, view });
       await run.readVerdicts();
       const { submission } = run;
@@ -140,6 +142,10 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
       else run.fail(failure);
     },
   );
+}
+
+function doubtsOf(calls: Calls): Doubt[] {
+  return [...calls.doubts, ...lostFilterDoubts(calls), ...repeatedPosts(calls)];
 }
 
 /** Only `run` obeys the states of a result. */

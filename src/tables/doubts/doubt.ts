@@ -10,7 +10,7 @@ export interface Doubt {
   readonly cause: Sentence;
   /** What settles it, as a sentence without a full stop. */
   readonly remedy: Sentence;
-  /** The option that settles it, without its dashes. */
+  /** The option that settles it, as code names it: `emptyQuery` for `--empty-query`. */
   readonly option?: { readonly name: string; readonly values: string[] };
   /** The run goes on without its rows. */
   readonly isWithheld?: true;

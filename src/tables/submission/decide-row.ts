@@ -38,8 +38,10 @@ export interface RowFacts {
   readonly shown?: 'succeeded' | 'held' | undefined;
   /** A known POST belongs to no row, so a row without a call may be its edit. */
   readonly mayBeEdited?: boolean;
-  /** Its key cell is new, but a known POST has the same number in another spelling. */
+  /** No call with its key cell has had an effect, but a known POST has that cell in another spelling. */
   readonly isRespelled?: boolean;
+  /** It is a DELETE whose URL has no value of the row. */
+  readonly isUnfiltered?: boolean;
 }
 
 /** What the user has asked for this row. */
@@ -57,6 +59,7 @@ export type NotSent =
   | 'reshaped'
   | 'rekeyed'
   | 'respelled'
+  | 'unfiltered'
   | 'running'
   | 'held'
   | 'shown'
@@ -84,9 +87,20 @@ export type Decision = RowReport & {
 };
 
 export function decideRow(row: RowFacts, wishes: Wishes): Decision {
+  const decision = compareRow(row, wishes);
+  const { kind, action } = decision;
+  const startsCall = action === 'send' || action === 'replace' || action === 'retry';
+  if (row.isUnfiltered && startsCall) return { kind, action: 'report', why: 'unfiltered' };
+  const isSpellingSettled = wishes.again || wishes.spelling === 'new';
+  if (!row.isRespelled || isSpellingSettled || !(startsCall || row.call === undefined)) return decision;
+  if (row.method !== 'POST') return { ...decision, doubtsSpelling: true };
+  return { kind: row.call === undefined ? 'new' : kind, action: 'report', why: 'respelled', doubtsSpelling: true };
+}
+
+function compareRow(row: RowFacts, wishes: Wishes): Decision {
   const { call } = row;
   const isDeclaredNew = call?.match === 'reshaped' && !call.hasKeyCell && wishes.columns === 'new';
-  if (call === undefined || isDeclaredNew) return decideNewRow(row, wishes);
+  if (call === undefined || isDeclaredNew) return unlessShown(row, wishes, { kind: 'new', action: 'send' });
 
   const isDeclaredSame = call.match === 'reshaped' && wishes.columns === 'same' && mayHaveActed(call);
   const isStale = call.isOverwritten && call.state !== 'running';
@@ -118,11 +132,9 @@ export function mayHaveActed({ state, isOutcomeUnknown = false }: Pick<KnownCall
   return state === 'succeeded' || state === 'held' || state === 'running' || isOutcomeUnknown;
 }
 
-function decideNewRow(row: RowFacts, wishes: Wishes): Decision {
-  const doubtsSpelling = row.isRespelled && !wishes.again && wishes.spelling !== 'new';
-  if (!doubtsSpelling) return unlessShown(row, wishes, { kind: 'new', action: 'send' });
-  if (row.method === 'POST') return { kind: 'new', action: 'report', why: 'respelled', doubtsSpelling };
-  return { kind: 'new', action: 'send', doubtsSpelling };
+/** The call has ended, and has changed nothing at the API. */
+export function hadNoEffect(call: KnownCall): boolean {
+  return call.state === 'failed' && !mayHaveActed(call) && !call.retryPolls;
 }
 
 /** Whether this run sends an unchanged row. */

@@ -6,7 +6,7 @@ import type { ListedCall, Receipt } from '../../client/index.ts';
 import { fitsPattern, type PathPattern, pathPattern } from '../calls/path-pattern.ts';
 import { membersByPath, overlap } from './body-members.ts';
 import { CallList, type StoredCall, stateOf } from './call-list.ts';
-import { type KnownCall, mayHaveActed } from './decide-row.ts';
+import { hadNoEffect, type KnownCall, mayHaveActed } from './decide-row.ts';
 import { formerKeys } from './former-keys.ts';
 import { HashIndex, hashOf } from './hash-index.ts';
 import { keyIn, type RowKey, rowKeyOf } from './item-keys.ts';
@@ -28,6 +28,8 @@ export interface GatherOptions {
   readonly columns?: 'same' | 'new' | undefined;
   /** Whether every call keeps its key and its id. */
   readonly namesAll?: boolean;
+  /** The numbers of the rows for `history`. */
+  readonly historyOf?: ReadonlySet<number>;
 }
 
 export class KnownCalls {
@@ -45,6 +47,8 @@ export class KnownCalls {
   readonly writes: LaterWrites | undefined;
   /** The ids for `StoredCall.batch`. */
   readonly batchIds = new Map<number, string>();
+  /** By the first row with a key: all its calls, also the older and the replaced ones. */
+  readonly history = new Map<number, StoredCall[]>();
   readonly #options: GatherOptions;
   readonly #calls: CallList;
   readonly #byFormerKey = new HashIndex();
@@ -79,10 +83,16 @@ export class KnownCalls {
       calls.options?.body,
     );
     if (client === undefined || rows.count === 0) return known;
+    for (let index = 0; options.historyOf?.size && index < rows.count; index++) {
+      if (options.historyOf.has(calls.numberOf(index))) known.history.set(rows.first[index]!, []);
+    }
     if (hasRows(calls)) await known.#read({ ...submission, client });
     const looksUp = !hasRows(calls) || known.isEarlierRelease;
     if (looksUp || known.#hasHeaders) await known.#askByKey({ ...submission, client }, own, looksUp);
-    await known.respelled.findRows(calls, (index) => known.callOf(rows.first[index]!) === undefined);
+    await known.respelled.findRows(calls, (index) => {
+      const call = known.callOf(rows.first[index]!);
+      return call === undefined || hadNoEffect(call);
+    });
     await known.strays.findReshaped(own.items, known.#calls);
     if (rows.comparedAs === 'POST') await known.strays.findRekeyed(calls, known.#calls);
     return known;
@@ -173,12 +183,18 @@ export class KnownCalls {
       const hasOwnKey = rows.byKey.get(key!.hash) === own;
       if (hasOwnKey) this.lastRepeat[own] = Math.max(this.lastRepeat[own]!, call.repeat);
       this.hasCalls = true;
+      this.history.get(own)?.push(call);
       if (!listed.replaced) this.#offer(own, { ...call, match: 'same', hasOwnKey });
       return;
     }
     const head = path === null || rows.byUrl.size === 0 ? undefined : rows.byUrl.get(hashOf(path));
     const isOfTable = key !== undefined && method === rows.method && fitsPattern(path!, this.#pattern);
     if (head !== undefined && isWrite) this.#noteWrite(listed, call, head, key);
+    const byKeyCell = key && rows.byKeyCell.get(key.keyCell);
+    const hasOwnUrl =
+      head !== undefined && !rows.hasKeyColumn && this.#pattern.literals.length > 1 && !rows.sharesUrl[head];
+    const index = hasOwnUrl ? head : byKeyCell;
+    if (index !== undefined && isOfTable) this.history.get(index)?.push(call);
     if (key === undefined || listed.replaced || !(isOfTable || method === null)) return;
     this.hasCalls ||= isOfTable;
     const reshaped = this.#mayBeReshaped.get(key.hash);
@@ -189,12 +205,8 @@ export class KnownCalls {
       this.#offer(variant, { ...call, match: mayHaveActed(call) ? 'same' : 'edited' });
       return;
     }
-    const byKeyCell = rows.byKeyCell.get(key.keyCell);
     const hasLostKeyCell = rows.hasKeyColumn && key.keyCell !== 0 && byKeyCell === undefined;
-    if (hasLostKeyCell && rows.method === 'POST') this.respelled.add(listed, key.keyCell);
-    const hasOwnUrl =
-      head !== undefined && !rows.hasKeyColumn && this.#pattern.literals.length > 1 && !rows.sharesUrl[head];
-    const index = hasOwnUrl ? head : byKeyCell;
+    if (hasLostKeyCell && rows.method === 'POST' && !hadNoEffect(call)) this.respelled.add(listed, key.keyCell);
     if (index !== undefined && isOfTable) {
       const isSame = rows.requests[index] === key.request;
       if (isSame || concerns(index)) {
@@ -251,10 +263,9 @@ export class KnownCalls {
         const { index } = unseen[at]!;
         this.lastRepeat[index] = repeat;
         this.hasCalls = true;
-        this.#offer(index, {
-          ...callOfReceipt(receipt, repeat),
-          isDeleted: hasRows(calls) && receipt.ended_at !== null,
-        });
+        const call = { ...callOfReceipt(receipt, repeat), isDeleted: hasRows(calls) && receipt.ended_at !== null };
+        this.history.get(index)?.push(call);
+        this.#offer(index, call);
       }
       // Users choose the keys of items, so a conflict there is theirs to see.
       if (calls.kind === 'items') continue;

@@ -45,8 +45,13 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
   },
   respelled: {
     state: 'rejected',
-    cause: 'the key cell is another spelling of the number in an earlier POST',
+    cause: 'the key cell is another spelling of the key of an earlier POST',
     remedy: sentence`If these are the same rows, restore the earlier spelling in just these rows, because each row must keep the spelling that it was sent with. If they are new, ${wording('add --spelling new', 'choose “They are new rows”')}`,
+  },
+  unfiltered: {
+    state: 'rejected',
+    cause: 'all cells in the query are empty, so the API may apply the call to every record',
+    remedy: sentence`Fill the cells or remove the row. If the call is meant, ${wording('add --empty-query send', 'choose “Send them with an empty query”')}`,
   },
   shown: {
     state: 'rejected',

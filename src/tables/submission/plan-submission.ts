@@ -9,23 +9,31 @@ import { FileError } from '../../system/text-file/file-error.ts';
 import { addOption, option, type Sentence, sentence, terminalOption } from '../../system/text-file/sentence.ts';
 import type { Calls } from '../calls/calls.ts';
 import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
+import { lostFilterDoubts } from '../doubts/lost-filters.ts';
 import type { StoredCall } from './call-list.ts';
 import { noSteps, type Steps } from './carry-out.ts';
 import { changedCells } from './changed-cells.ts';
 import { type Decision, decideRow, mayHaveActed, type RowFacts, type Wishes } from './decide-row.ts';
+import { type HeldChoices, heldListDoubts, keyWords, numbersIn } from './held-lists.ts';
 import { keyIn, keyNotSent, rowKeyOf, withKey } from './item-keys.ts';
 import { type GatherOptions, KnownCalls } from './known-calls.ts';
 import { OldAnswers } from './old-answers.ts';
-import { countRow, emptySummary, isOnlyPolled, isSent, type PlanSummary, planNotes, rowWords } from './plan-summary.ts';
+import {
+  countRow,
+  emptySummary,
+  holdsUnsentRows,
+  isOnlyPolled,
+  isSent,
+  type PlanSummary,
+  planNotes,
+  rowWords,
+} from './plan-summary.ts';
 import { type OwnItem, type OwnKeys, type PlannedSubmission, submissionKey } from './submission.ts';
 
-export interface PlanOptions extends GatherOptions {
+export interface PlanOptions extends GatherOptions, HeldChoices {
   readonly again?: boolean | undefined;
   readonly retry?: boolean | undefined;
   readonly spelling?: Wishes['spelling'];
-  /** All held rows, or those with these numbers. */
-  readonly retryHeld?: boolean | readonly number[] | undefined;
-  readonly heldDone?: boolean | readonly number[] | undefined;
   /** Whether the notes name the cells that changed. */
   readonly dryRun?: boolean | undefined;
   /** The most calls that the run sends. */
@@ -76,9 +84,15 @@ export async function planSubmission(
   options: PlanOptions,
 ): Promise<FilePlan> {
   const { calls, defaults } = submission;
-  const known = await KnownCalls.gather(submission, own, options);
+  const historyOf = numbersIn(options.heldDone, options.retryHeld);
+  const known = await KnownCalls.gather(submission, own, { ...options, historyOf });
+  const listDoubts = await heldListDoubts(submission, known, options);
   const { count, first } = known.rows;
-  const wantedAt = decider(calls, known, options);
+  const wantedAt = decider(
+    calls,
+    known,
+    listDoubts.length > 0 ? { ...options, heldDone: false, retryHeld: false } : options,
+  );
   const rowAt = options.first === undefined ? wantedAt : limited(wantedAt, first, options.first);
   const oldAnswers = new OldAnswers(submission, known);
   const [summary, steps] = [emptySummary(calls.unit), noSteps()];
@@ -116,12 +130,14 @@ export async function planSubmission(
     notes: [
       ...otherNotes(known, options, conflicts),
       ...(await oldAnswers.notes(options.name)),
-      ...notHeld(calls, count, rowAt, options),
       ...planNotes(summary),
+      ...(holdsUnsentRows(summary) ? heldNote(calls, summary) : []),
       ...(options.dryRun ? await changedCells(submission, own, known, summary.kinds.changed.rows) : []),
     ],
     leavesAgain: options.unfinishedAgain !== undefined && summary.notSent.later !== undefined,
     doubts: [
+      ...listDoubts,
+      ...lostFilterDoubts(calls, (index) => fateOf(rowAt(index).decision)),
       ...oldAnswers.doubts(),
       ...known.respelled.doubts(calls, (index) => rowAt(index).decision),
       ...(summary.kinds.new.count > 0 && !options.again ? await unknownAtOut(known, wantedAt, options) : []),
@@ -147,7 +163,7 @@ function decider(calls: Calls, known: KnownCalls, options: PlanOptions): (index:
   const shown = new Uint8Array(count);
   const shownStates: ReadonlyArray<RowFacts['shown']> = [undefined, 'held', 'succeeded'];
   const listed = new Map<number, Wishes['held']>();
-  const [toRetry, done] = [new Set(numbersIn(retryHeld)), new Set(numbersIn(heldDone))];
+  const [toRetry, done] = [numbersIn(retryHeld), numbersIn(heldDone)];
   for (let index = 0; index < count; index++) {
     const state = calls.shownState?.(index);
     const rank = state === 'succeeded' ? 2 : Number(state === 'held' || state === 'running');
@@ -167,6 +183,7 @@ function decider(calls: Calls, known: KnownCalls, options: PlanOptions): (index:
         shown: shownStates[shown[index]!],
         mayBeEdited: known.hasStrayPosts,
         isRespelled: known.respelled.has(index),
+        isUnfiltered: calls.lostFilters?.isWithheld === true && calls.lostFilters.indexes.has(index),
       },
       { again, retry, columns, spelling, held: listed.get(index) ?? otherHeld },
     );
@@ -188,8 +205,9 @@ function limited(rowAt: (index: number) => PlannedRow, first: Uint32Array, maxCa
   };
 }
 
-function numbersIn(option: PlanOptions['heldDone']): readonly number[] {
-  return typeof option === 'object' ? option : [];
+function fateOf(decision: Decision): 'withheld' | 'sent' | undefined {
+  if (decision.action === 'report' && decision.why === 'unfiltered') return 'withheld';
+  return isSent(decision) ? 'sent' : undefined;
 }
 
 /** Whether the key of the row is sure to find the call when the row is submitted. */
@@ -247,17 +265,8 @@ function otherNotes(known: KnownCalls, { unfinishedAgain }: PlanOptions, conflic
   return notes.filter((note) => note !== false);
 }
 
-/** A wrong row number must not pass for a decision about the row that the user meant. */
-function notHeld(calls: Calls, count: number, rowAt: (index: number) => PlannedRow, options: PlanOptions): string[] {
-  const left = new Set([...numbersIn(options.retryHeld), ...numbersIn(options.heldDone)]);
-  for (let index = 0; left.size > 0 && index < count; index++) {
-    if (!left.has(calls.numberOf(index))) continue;
-    const { call } = rowAt(index);
-    const isHeld = call?.state === 'held' || call?.isOutcomeUnknown || calls.shownState?.(index) === 'held';
-    if (isHeld) left.delete(calls.numberOf(index));
-  }
-  const rows = { count: left.size, rows: [...left] };
-  return left.size === 0 ? [] : [`${rowWords(calls.unit, rows)} ${left.size === 1 ? 'is' : 'are'} not held`];
+function heldNote(calls: Calls, { unit, held }: PlanSummary): string[] {
+  return keyWords(calls, held.rows).map((keys) => `Held: ${rowWords(unit, held)}. ${keys}.`);
 }
 
 /** Rows that only their own state keeps from being sent, although the records or the other rows speak against that state. */

@@ -146,7 +146,7 @@ export function planNotes(summary: PlanSummary): Sentence[] {
     ),
     ...Object.entries(summary.notSent).flatMap(([why, group]) => {
       // A doubt names these rows.
-      if (why === 'respelled') return [];
+      if (why === 'respelled' || why === 'unfiltered') return [];
       const { isEdit, cause, remedy } = notSentWords[why as NotSent];
       const [one, many] = isEdit ? ['was edited and is', 'were edited and are'] : ['is', 'are'];
       return line(group, one, many, sentence` not sent, because ${cause}. ${remedy}`);

@@ -15,6 +15,7 @@ import { planSubmission } from '../../../src/tables/submission/plan-submission.t
 import type { Row, Table } from '../../../src/tables/table/table.ts';
 import { useIntake } from '../../support/intake.ts';
 import { listen } from '../../support/listen.ts';
+import { startProgram } from '../../support/program.ts';
 import { thisFile } from '../../support/this-file.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -25,13 +26,14 @@ const worker = await startWorker(thisFile, { ...intake, awake: true });
 const client = new SluiceClient({ baseUrl: url });
 let upstreams = 0;
 
-/** The API refuses a body with `bad`, and gives no answer to one with `lost`. */
+/** The API refuses a body with `bad`, and gives no answer to one with `lost`, or to the first with `missed once`. */
 async function setup(t: Test, common: RunOptions = {}) {
   const calls: string[] = [];
   const server = createServer(async (request, response) => {
     const body = await text(request);
     const number = calls.push(`${request.method} ${request.url} ${body}`);
-    if (body.includes('lost')) request.socket.destroy();
+    const isMissed = body.includes('missed once') && calls.indexOf(calls.at(-1)!) === number - 1;
+    if (body.includes('lost') || isMissed) request.socket.destroy();
     else response.writeHead(body.includes('bad') ? 422 : 200).end(`{"number":${number}}`);
   });
   const base_url = `http://127.0.0.1:${await listen(t, server)}`;
@@ -115,6 +117,83 @@ t.test('another spelling is found in either direction, also if no request shows 
     t.match(await plan('7.0', '8', '1234', '4930', '1.2E+03', '5e-1'), /; 0 calls$/, form);
     t.match(await plan('70', '-8', '12', '0.05', 'A7', '9007199254740993'), /; 6 calls$/, 'other numbers');
     t.match(await plan('007', '7'), /1 unchanged, 0 changed, 1 new; 1 call$/, 'the table has both');
+  }
+});
+
+t.test('another letter case of an address, another Unicode form and invisible characters are spellings', async (t) => {
+  const earlier = ['ada@example.com', 'Bo@Example.com', 'Zo\u00eb', 'a\u200bb', 'c d', '12', 'Key'];
+  const later = ['Ada@Example.com', 'bo@example.com', 'Zoe\u0308', 'ab', 'c\u00a0d', '\u200e１２.0'];
+  const others = Array.from({ length: 30 }, (_, at) => at + 100).join();
+  const table = (ids: string[]) =>
+    `${others.replace(/\d+/g, 'c$&')},id\n${ids.map((id) => `${others},${id}\n`).join('')}`;
+  for (const request of [{}, { path: '/c/{id}' }, { path: '/c?to={id}&x=1' }]) {
+    const { run } = await setup(t, { keyColumn: 'id', ...request });
+    await run(table(earlier));
+    const { sent, states } = await run(table([...later, 'key']));
+    t.same([sent.length, states], [1, [...later.map(() => 'rejected'), 'succeeded']]);
+    await t.rejects(run(table(['ab']), { strict: true }), /"ab" for "a\\u200bb"/, 'the message shows the difference');
+    t.equal((await run(table(later), { spelling: 'new', strict: true })).sent.length, later.length);
+  }
+});
+
+t.test('a request that does not show its key cell hides an unusual spelling, as the manual says', async (t) => {
+  const { run } = await setup(t, { keyColumn: 'id', body: '{"n":"{n}"}' });
+  await run('id,n\n121.0000,a\nAda@Example.com,b\nbo@example.com,c\n');
+  const { states } = await run('id,n\n121,a\nada@example.com,b\nBo@Example.com,c\n');
+  t.same(states, ['succeeded', 'succeeded', 'rejected']);
+});
+
+t.test('a refused POST does not withhold its corrected spelling, but a held one does', async (t) => {
+  const { run } = await setup(t, { keyColumn: 'id' });
+  await run('id,say\n101.0,bad\n102.0,lost\n');
+  const corrected = await run('id,say\n101,fine\n102,fine\n');
+  t.same([corrected.sent, corrected.states], [['POST /c {"id":"101","say":"fine"}'], ['succeeded', 'rejected']]);
+  t.same((await run('id,say\n101.0,fine\n')).sent, [], 'the refused spelling now repeats a success');
+});
+
+t.test('a DELETE whose URL has no value of its row is sent only with --empty-query', async (t) => {
+  const { run } = await setup(t, { method: 'DELETE', path: '/members?email={email}&team=1' });
+  const table = 'name,email\nAda,a@example.com\nBo,\nCy," "\n';
+  for (const more of [{}, { empty: 'keep' }] as const) {
+    await t.rejects(run(table, { ...more, strict: true }), /rows 3, 4: not sent, .*--empty-query send/);
+  }
+  const first = await run(table);
+  t.same(first.sent, ['DELETE /members?email=a%40example.com&team=1 ']);
+  t.same([first.exitCode, first.states], [1, ['succeeded', 'rejected', 'rejected']]);
+  t.same((await run(table, { again: true })).sent, first.sent);
+  t.equal((await run(table, { emptyQuery: 'send', strict: true })).sent.length, 2);
+  t.has(await run(table, { strict: true }), { exitCode: 0, sent: { length: 0 } }, 'the option is needed only once');
+});
+
+t.test('submit does not send such a DELETE either', async (t) => {
+  const { upstream } = await setup(t);
+  const file = join(t.testdirName, 'members.csv');
+  await writeFile(file, 'name,email\nAda,a\nBo,\n');
+  const request = ['--url', url, '--upstream', upstream, '--method', 'DELETE', '--path', '/members?email={email}'];
+  const submit = (...more: string[]) => startProgram(t, ['submit', file, ...request, ...more]).ended;
+  const { code, stdout, stderr } = await submit();
+  t.equal(code, 1);
+  t.match(stdout, /accepted 1, duplicate 0, conflict 0, rejected 1/);
+  t.match(stderr, /row 3 is not sent, because all cells/);
+  t.match((await submit('--empty-query', 'send')).stdout, /accepted 1, duplicate 1, conflict 0, rejected 0/);
+});
+
+t.test('another write that may have lost its filter is sent after a warning', async (t) => {
+  const { run } = await setup(t);
+  const cases = [
+    ['DELETE', '/teams/{id}/members?email={a}', true],
+    ['PATCH', '/members?email={a}&name={b}', true],
+    ['PUT', '/members?email={a}', true],
+    ['DELETE', '/members/{id}?force={a}', false],
+    ['DELETE', '/members/{id}/?force={a}', false],
+    ['DELETE', '/members?id={id}&email={a}', false],
+    ['PATCH', '/teams/{id}/members?notify={a}', false],
+    ['POST', '/members?ref={a}', false],
+    ['GET', '/members?email={a}', false],
+  ] as const;
+  for (const [method, path, isDoubt] of cases) {
+    const { said, sent } = await run('id,a,b\n1,,\n', { method, path, empty: 'omit' });
+    t.same([/row 2: .*--empty-query/.test(said.join('\n')), sent.length], [isDoubt, 1], `${method} ${path}`);
   }
 });
 
@@ -237,15 +316,44 @@ t.test('--held-done and --retry-held settle held rows, also by their numbers', a
   const { run } = await setup(t, patch);
   const table = (last: string) => `id,say\n1,lost\n2,lost\n3,${last}\n`;
   await run(table('lost'));
-  const some = await run(table('fine'), { heldDone: [2, 9] });
+  const some = await run(table('fine'), { heldDone: [2] });
   t.same([some.exitCode, some.states, some.sent], [5, ['succeeded', 'held', 'held'], []]);
-  t.ok(some.said.includes('row 9 is not held'));
   const retried = await run(table('fine'), { retryHeld: [4] });
   t.same([retried.states, retried.sent], [['succeeded', 'held', 'succeeded'], ['PATCH /c/3 {"say":"fine"}']]);
   for (const options of [{ heldDone: true }, {}]) {
     const { exitCode, sent } = await run(table('fine'), options);
     t.same([exitCode, sent], [0, []]);
   }
+});
+
+t.test('a listed row that was never held is a doubt, and then neither list acts', async (t) => {
+  const { run } = await setup(t, { keyColumn: 'ticket' });
+  const table = 'ticket,say\n1,a\n2,a\n3,a\n4,lost\n5,lost\n';
+  t.match((await run(table)).result.join('\n'), /^Held: rows 5, 6\. .*\nTheir keys are "4" in row 5, "5" in row 6\.$/m);
+  const mistaken = { heldDone: [4], retryHeld: [5] };
+  await t.rejects(run(table, { ...mistaken, strict: true }), /--held-done 4 names no held row.*"4" in row 5/);
+  for (const lists of [mistaken, { heldDone: [5, 99] }, { retryHeld: [{ first: 2, last: 4 }, 6] }]) {
+    const { exitCode, states, sent } = await run(table, lists);
+    t.same([exitCode, states.slice(3), sent], [5, ['held', 'held'], []]);
+  }
+  const meant = { heldDone: [{ first: 2, last: 5 }], retryHeld: [6], strict: true };
+  t.same((await run(table, meant)).sent, ['POST /c {"ticket":"5","say":"lost"}']);
+  const edited = table.replace('5,lost', '5,fine');
+  t.has(await run(edited, meant), { exitCode: 0, sent: { length: 1 } }, 'row 5 was held');
+  t.has(await run(edited, meant), { exitCode: 0, sent: { length: 0 } }, 'both rows were held');
+});
+
+t.test('a result that is updated in place also gets the keys of its held rows', async (t) => {
+  const { run } = await setup(t, { keyColumn: 'id' });
+  const { output } = await run('id,say\na,fine\n');
+  t.match((await run(`${output}b,lost,,,\n`, {}, 'out.csv')).result.join('\n'), /^Its key is "b" in row 3\.$/m);
+});
+
+t.test('a row that has succeeded after --retry-held can stay in the list', async (t) => {
+  const { run } = await setup(t);
+  await run('say\nmissed once\nlost\n');
+  t.same((await run('say\nmissed once\nlost\n', { retryHeld: [2] })).states, ['succeeded', 'held']);
+  t.equal((await run('say\nmissed once\nlost\n', { retryHeld: [2], heldDone: [3], strict: true })).exitCode, 0);
 });
 
 t.test('a result with POSTs that are not known here is a doubt at --out, and is kept as the input', async (t) => {

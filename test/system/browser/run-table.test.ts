@@ -327,6 +327,15 @@ t.test('a person without a terminal runs a table', async (t) => {
     await field('Go on without these rows').check();
     await page.getByRole('button', { name: 'They are new rows' }).click();
     await sees('2 rows: 0 unchanged, 0 changed, 2 new; 2 calls');
+
+    await upload('id,tier\n1,tin\n2,\n');
+    await field('Method').selectOption('DELETE');
+    await field('Path').fill('/people?tier={tier}');
+    await click('Preview the calls');
+    await sees('Row 3: not sent, because all cells in the query are empty');
+    await sees('2 rows: 0 unchanged, 0 changed, 2 new; 1 call');
+    await page.getByRole('button', { name: 'Send them with an empty query' }).click();
+    await sees('2 rows: 0 unchanged, 0 changed, 2 new; 2 calls');
     t.same(
       scripts.slice(firstRequest).filter((address) => address.includes('/admin/')),
       [],

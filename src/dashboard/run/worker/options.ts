@@ -31,6 +31,7 @@ export function planOptions(settings: Settings): PlanOptions {
     keyColumn: keyColumn || undefined,
     mergeEqual,
     empty: settings.empty || undefined,
+    emptyQuery: settings.emptyQuery || undefined,
     decimal: decimal || undefined,
     rows: settings.rows || undefined,
     add: addedColumns(linesOf(settings.add)),

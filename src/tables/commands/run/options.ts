@@ -2,11 +2,12 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { clientCommand, type ServiceOptions, UsageError } from '../../../cli/run-client-command.ts';
 import { type AddedColumn, addedColumn } from '../../result/added-cells.ts';
+import { numbersIn, type RowChoice } from '../../submission/held-lists.ts';
 import { type LocalFlags, localOptions } from '../local/options.ts';
 import { type FileOptions, fileOptions, wholeNumber } from '../open-calls.ts';
 import { groupOptions } from '../option-groups.ts';
 import { type LineOptions, lineOptions } from '../submission-options.ts';
-import { allowFileAfter, parseRowNumbers, type RowChoice } from './row-numbers.ts';
+import { allowFileAfter, parseRowNumbers } from './row-numbers.ts';
 
 export interface RunOptions extends LineOptions, FileOptions, LocalFlags, ServiceOptions {
   readonly to?: string;
@@ -120,8 +121,8 @@ function heldIssues({ heldDone, retryHeld }: RunOptions): string[] {
       '--held-done and --retry-held each need a list of rows if you give both, like --held-done 3,4 --retry-held 7',
     ];
   }
-  const done = new Set(heldDone);
-  const both = retryHeld.find((row) => done.has(row));
+  const done = numbersIn(heldDone);
+  const both = [...numbersIn(retryHeld)].find((row) => done.has(row));
   return both === undefined
     ? []
     : [`row ${both} is in the lists of both --held-done and --retry-held: remove it from one`];

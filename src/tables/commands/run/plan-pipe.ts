@@ -15,7 +15,10 @@ import { textsOf, wholeLines } from '../upload/whole-lines.ts';
 import { ownKeysChooser } from './own-keys.ts';
 
 /** What a run needs to know about its input after the plan is made. */
-export type SentCalls = Pick<Calls, 'kind' | 'table' | 'options' | 'total' | 'unit' | 'numberOf' | 'customIdOf'>;
+export type SentCalls = Pick<
+  Calls,
+  'kind' | 'table' | 'options' | 'total' | 'unit' | 'numberOf' | 'customIdOf' | 'shortKeyOf'
+>;
 
 export function callsOfPipe(pipe: ItemPipe): SentCalls {
   return {

@@ -7,12 +7,13 @@ import { abandonedNote, endOf, exitCodeOf } from '../../../cli/follow-batch.ts';
 import { exitCodes } from '../../../cli/run-client-command.ts';
 import type { BatchProgress, FailureGroup, SuspectGroup } from '../../../client/index.ts';
 import { counted } from '../../../system/counted.ts';
+import { keyWords } from '../../submission/held-lists.ts';
 import { holdsUnsentRows } from '../../submission/plan-summary.ts';
 import { hasRows } from '../../submission/submission.ts';
 import type { FirstFailures } from '../local/first-calls.ts';
 import { nextSteps } from './next-steps.ts';
 import { type Outcome, type Run, uninterrupted } from './send-calls.ts';
-import { suspectRows } from './suspect-rows.ts';
+import { maxRows, suspectRows } from './suspect-rows.ts';
 import { takenLines, tallyLine } from './tally.ts';
 
 export interface Report {
@@ -56,13 +57,15 @@ export async function reportOf(run: Run, outcome: Outcome, api: string): Promise
   const groups = isAsked ? await run.client.batchFailures(batch.batch_id, { signal: uninterrupted }) : [];
   const { hints, retry, held } = nextSteps(run, outcome, groups);
   for (const hint of hints) view.say(hint);
+  const heldRows = rows.first(maxRows, 'held').map((index) => calls.numberOf(index));
+  const keys = keyWords(calls, heldRows).map((words) => `${words}.`);
   const result = [
     ...(signal.aborted
       ? [`Interrupted${local ? '' : '; the service continues the calls'}. Run the same command again to continue.`]
       : local
         ? [...causesWithoutService(run, batch, groups, api), ...retry]
         : await endOf(run.client, batch, signal, hasRows(calls) ? retry : undefined)),
-    ...held,
+    ...held.toSpliced(1, 0, ...keys),
     `${written}; ${missing} ${missing === 1 ? 'call has' : 'calls have'} no successful, complete answer`,
     ...last,
   ];

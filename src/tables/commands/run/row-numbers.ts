@@ -1,16 +1,15 @@
 /** Options that take an optional list of rows, such as `--held-done 20,47` or `--retry-held 3-9`. */
 import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError } from 'commander';
-
-/** true: all rows that the option applies to. */
-export type RowChoice = boolean | readonly number[];
+import { type ListEntry, numbersIn, type RowChoice } from '../../submission/held-lists.ts';
 
 /** A range is expanded in memory. This is the number of rows that a sheet can have. */
 const maxRows = 1_048_576;
 
-/** Returns the numbers in ascending order. A repeated option adds to its list. */
-export function parseRowNumbers(text: string, earlier?: RowChoice): number[] {
-  const numbers = new Set(typeof earlier === 'object' ? earlier : []);
+/** A range stays one entry, because not each of its rows must be held. A repeated option adds to its list. */
+export function parseRowNumbers(text: string, earlier?: RowChoice): ListEntry[] {
+  const entries = typeof earlier === 'object' ? [...earlier] : [];
+  const numbers = numbersIn(earlier);
   for (const part of text.split(',')) {
     const [, from, to = from] = /^\s*([1-9]\d{0,8})(?:-([1-9]\d{0,8}))?\s*$/.exec(part) ?? [];
     if (from === undefined) {
@@ -22,8 +21,9 @@ export function parseRowNumbers(text: string, earlier?: RowChoice): number[] {
       throw new InvalidArgumentError(`It has more than ${maxRows} rows. For all held rows, leave out the list.`);
     }
     for (let number = first; number <= last; number++) numbers.add(number);
+    entries.push(first === last ? first : { first, last });
   }
-  return [...numbers].sort((a, b) => a - b);
+  return entries;
 }
 
 /** In `run --retry-held FILE`, commander would take the file for the list. So the file is moved before the flag. */

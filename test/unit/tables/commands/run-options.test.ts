@@ -15,8 +15,8 @@ function parse(...args: string[]) {
 }
 
 t.test('a list has numbers and ranges, and a repeated option adds to it', async (t) => {
-  t.strictSame(parse('a.csv', '--held-done', '47,20, 3-5,4').heldDone, [3, 4, 5, 20, 47]);
-  t.strictSame(parse('--retry-held', '7', '--retry-held=2', 'a.csv'), { file: 'a.csv', retryHeld: [2, 7] });
+  t.strictSame(parse('a.csv', '--held-done', '47,20, 3-5,4').heldDone, [47, 20, { first: 3, last: 5 }, 4]);
+  t.strictSame(parse('--retry-held', '7', '--retry-held=2', 'a.csv'), { file: 'a.csv', retryHeld: [7, 2] });
   t.strictSame(parse('a.csv', '--held-done', '--yes'), { file: 'a.csv', heldDone: true, yes: true });
   for (const list of ['0', '20,', 'all', '1.5', '3-']) {
     t.throws(() => parse('a.csv', '--held-done', list), /Write 20,47 or 3-9/, list);

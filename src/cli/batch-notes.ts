@@ -6,6 +6,7 @@
 import { refusedWords } from '../client/advice/refused-words.ts';
 import { cancelledInDoubtNote, inDoubtNote } from '../client/held-jobs.ts';
 import { type BatchProgress, type Job, type SluiceClient, SluiceError, type SuspectGroup } from '../client/index.ts';
+import { signsOfEffect } from '../system/effect-question.ts';
 import { isRedirected, labelNote, shortMessage } from './failure-lines.ts';
 import { type AdviceContext, longerRetryAdvice, lookupAdvice, suspectAdvice, throttleAdvice } from './rule-advice.ts';
 
@@ -33,11 +34,11 @@ export async function notesOf(client: SluiceClient, batch: BatchProgress, option
     ...new Set(failures.flatMap((group) => throttleAdvice(group, context))),
     ...new Set(failures.flatMap((group) => longerRetryAdvice(group, context))),
     ...(failures.some(isRedirected) ? [redirectNote] : []),
-    ...(failures.some((group) => group.cancelled_in_doubt) ? [cancelledInDoubtNote] : []),
+    ...(failures.some((group) => group.cancelled_in_doubt) ? [`${cancelledInDoubtNote} ${signsOfEffect()}`] : []),
     ...new Set(failures.flatMap((group) => lookupAdvice(group, context))),
     ...(options.isRun &&
     failures.some(({ step, state }) => step === 'search' && state !== 'held' && state !== 'cancelled')
-      ? [inDoubtNote]
+      ? [`${inDoubtNote} ${signsOfEffect()}`]
       : []),
     ...(repeated > 0 ? [repeatedNote(repeated)] : []),
   ];

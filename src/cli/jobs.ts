@@ -1,9 +1,11 @@
 /** `sluice jobs cancel`, `retry`, `dismiss` and `erase`: act on the jobs that the filters select, in all batches of a tenant. */
+
 import { createInterface } from 'node:readline';
 import { Command } from 'commander';
 import { doubtNotes, repeatWarning } from '../client/held-jobs.ts';
 import type { JobsFilter, JobsRetryInput, JobsTotal, SluiceClient } from '../client/index.ts';
 import { counted } from '../system/counted.ts';
+import { signsOfEffect } from '../system/effect-question.ts';
 import { print } from '../system/terminal.ts';
 import { overtakenAdvice } from './failure-lines.ts';
 import { filterOptions, toFilter } from './job-filter-options.ts';
@@ -106,7 +108,8 @@ async function runAction(action: Action, options: ActionOptions, signal: AbortSi
       return exitCodes.notAll;
     }
   }
-  if (action === 'retry' && !selection.lookOnly) print(repeatWarning(selection.filter) ?? [], 'stderr');
+  const warning = action === 'retry' && !selection.lookOnly && repeatWarning(selection.filter);
+  if (warning) print(`${warning} ${signsOfEffect()}`, 'stderr');
   return report(await send(action, selection, dryRun));
 }
 

@@ -1,5 +1,4 @@
 /** Which jobs a retry could apply twice. The command line and the dashboard say so before they send one again. */
-import { signsOfEffect } from '../system/effect-question.ts';
 import { holdsBeforeCall } from '../system/job-values.ts';
 import type { BatchRetried } from './api-types.ts';
 
@@ -8,7 +7,7 @@ export function mayHaveTakenEffect(reason: string | null | undefined): boolean {
   return !holdsBeforeCall.includes(reason ?? '');
 }
 
-const checkFirst = `Check that at the API first. ${signsOfEffect()}`;
+const checkFirst = 'Check that at the API first.';
 
 export const cancelledInDoubtNote = `Some cancelled calls may have taken effect, so a retry can apply them twice. ${checkFirst}`;
 

@@ -1,8 +1,10 @@
 /** Retries or dismisses jobs that a person has picked. It first asks, and then changes exactly these jobs. */
+
 import { useRef } from 'preact/hooks';
 import type { JobSummary, Redriven } from '../../client/api-types.ts';
 import { SluiceError } from '../../client/errors.ts';
 import { inDoubtNote, mayHaveTakenEffect } from '../../client/held-jobs.ts';
+import { signsOfEffect } from '../../system/effect-question.ts';
 import { may, shownTenant } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call, needsKey } from '../api.ts';
@@ -90,7 +92,7 @@ function Plan({ verb, jobs, byState }: PlanProps) {
       {hasSeveralTenants.value && <p>This applies only to the tenant {shownTenant.value}.</p>}
       {verb === 'retry' && endedInDoubt > 0 && (
         <p>
-          <strong>{counted(endedInDoubt, 'job')} ended in doubt.</strong> {inDoubtNote}
+          <strong>{counted(endedInDoubt, 'job')} ended in doubt.</strong> {inDoubtNote} {signsOfEffect()}
         </p>
       )}
       {verb === 'retry' && inDoubt > 0 && <MayRepeat jobs={inDoubt} />}

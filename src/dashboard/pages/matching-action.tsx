@@ -1,7 +1,9 @@
 /** Acts on all jobs that fit the filters of the list. A dry run counts them first, and the client's loop reports the progress. */
+
 import { useRef } from 'preact/hooks';
 import { doubtNotes, repeatWarning } from '../../client/held-jobs.ts';
 import { actOnJobs, eraseJobs, type JobsFilter, type JobsTotal } from '../../client/job-actions.ts';
+import { signsOfEffect } from '../../system/effect-question.ts';
 import { shownTenant } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call, type Request } from '../api.ts';
@@ -52,7 +54,8 @@ export function MatchingAction({ verb, filter }: MatchingProps) {
 function Plan({ verb, filter, total }: MatchingProps & { readonly total: JobsTotal }) {
   const counts = Object.entries(total.by_state).map(([state, jobs]) => counted(jobs, `${state} job`));
   const conditions = Object.entries(filter).map(([name, value]) => `${words(name)} “${value}”`);
-  const warning = verb === 'retry' && repeatWarning(filter);
+  const note = verb === 'retry' && repeatWarning(filter);
+  const warning = note && `${note} ${signsOfEffect()}`;
   return (
     <>
       <p>

@@ -1,4 +1,4 @@
-/** A seed draws a mishap, a program follows the advice, and the API's ledger judges. `SEEDS=7,12` runs only these seeds. */
+/** A seed draws a mishap, the manual's program follows the advice, and the API's records judge. `SEEDS=7,12` runs only these seeds. */
 import t from 'tap';
 import { bySize, seedsUpTo } from '../../support/size.ts';
 import { drawCase } from './draw-case.ts';
@@ -16,8 +16,11 @@ const guards = {
   'it asks only whether the call is wanted after a retry has failed': [53],
   'it lets a search begin before a late effect appears': [74, 197],
   'it names no tenant for a receipt': [197],
+  'it asks whether the record of an update or a delete exists': [4, 281],
+  'it names only the new key of a replaced job in doubt': [23],
+  'it leaves the conclusion null while each lookup gets a 401': [5],
 };
-const small = [...new Set([...seedsUpTo(10), ...Object.values(guards).flat()])];
+const small = [...new Set([...seedsUpTo(2), ...Object.values(guards).flat()])];
 const seeds = process.env.SEEDS?.split(',').map(Number) ?? bySize({ small, full: seedsUpTo(300) });
 
 t.test('a program that follows the advice gets each wanted effect once, and in order', async (t) => {

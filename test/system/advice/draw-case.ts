@@ -38,10 +38,45 @@ const events = [
   'replace a job',
 ] as const;
 
-export type Event = (typeof events)[number];
+export type Event = (typeof events)[number] | 'replace a job in doubt';
 export type Case = ReturnType<typeof drawCase>;
 
+/** Its own dice leave the mishap of a seed as it is. With this offset, the first guards draw plain creates. */
+const workOffset = 779000;
+
+/** What the calls do to the API's records. Two hard cases would be rare, and so get a share of their own. */
 export function drawCase(seed: number) {
+  const mishap = drawMishap(seed);
+  const dice = new Dice(seed + workOffset);
+  const work = dice.pick(['create', 'create', 'create', 'create', 'PATCH', 'PATCH', 'POST', 'DELETE']);
+  const hardCase = dice.pick(['replacement', 'token', 'none', 'none', 'none', 'none']);
+  const drawn = {
+    ...mishap,
+    action: 'create' as 'create' | 'update' | 'delete',
+    /** `"on_unknown": "hold"`, without which Sluice repeats a DELETE by itself. */
+    holdsUnknown: false,
+    /** From the first lookup or poll on, each call gets a 401 until the user renews the token. */
+    tokenEndsAtRead: false,
+  };
+  const { items } = drawn;
+  if (hardCase !== 'none') {
+    const faults: Fault[] = [{ gives: 'no response', acts: dice.next() < 0.7 }];
+    const last = { ...items.at(-1)!, hasReference: true, faults, alwaysGets: undefined };
+    Object.assign(drawn, { items: items.with(-1, last), hasKeys: false, rounds: null, tokenLasts: null });
+  }
+  if (hardCase === 'replacement') drawn.events.unshift('replace a job in doubt');
+  // After a 401, Sluice tries another job, even in a FIFO lane.
+  if (hardCase === 'token' && drawn.order !== 'fifo')
+    return { ...drawn, method: 'POST', lookups: 'work', lagS: Math.min(drawn.lagS, 59), tokenEndsAtRead: true };
+  if (work === 'create') return drawn;
+  // Only a create gets a lookup, and only a POST is packed.
+  Object.assign(drawn, { method: work, lookups: 'none', isPacked: drawn.isPacked && work === 'POST' });
+  drawn.action = work === 'DELETE' ? 'delete' : 'update';
+  drawn.holdsUnknown = work === 'DELETE' && dice.next() < 0.7;
+  return drawn;
+}
+
+function drawMishap(seed: number) {
   const dice = new Dice(seed);
   const chance = (share: number) => dice.next() < share;
   const order = dice.pick(['none', 'key', 'fifo']);
@@ -64,7 +99,7 @@ export function drawCase(seed: number) {
     /** How often the worker claims before the events. null: until it has no more work. */
     rounds: dice.pick([0, 1, 1, null, null, null, null, null, null, null]),
     isRunAgain: chance(0.3),
-    events: dice.several(0, 2, () => dice.pick(events)),
+    events: dice.several<Event>(0, 2, () => dice.pick(events)),
     reads: dice.pick(['poll', 'poll', 'failures', 'dead letters', 'explain']),
     readsBackwards: chance(0.5),
     /** So often, the user believes in vain that the API works again. */

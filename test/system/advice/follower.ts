@@ -1,23 +1,28 @@
 /**
- * A program that follows `conclusion`, sends only `advised_requests`, and reads no text. It searches for a record, or removes
- * a cause, only if a `when` asks for that. Where it stops, `#actAsPerson` plays its user, and the program then runs again.
+ * Runs the manual's program on each batch that requires an action, and on the advice of the other pages. A cause is removed
+ * only if a `when` asks for that. Where the program stops, `#actAsPerson` plays its user, and the program then runs again.
  */
 import assert from 'node:assert/strict';
 import type { AdvisedRequest } from '../../../src/client/api-types.ts';
+import { loadFinish, type User } from '../../support/advice-program.ts';
+import { databaseNowMs } from '../../support/counted-clock.ts';
 import { following } from '../../support/operations.ts';
 import type { Item } from './draw-case.ts';
 import { assertNeighbourUntouched, neighbourHeaders } from './neighbour.ts';
-import { assertNoHarm, assertRecovered, isMissing, isWanted, laterItems } from './oracle.ts';
+import { assertNoHarm, assertRecovered, isMissing, laterItems } from './oracle.ts';
 import type { Script } from './script.ts';
+import { readerOf, userOf } from './user.ts';
 
 interface Advised {
+  readonly batch_id?: string;
+  readonly conclusion?: string | null;
   readonly advice?: string;
   readonly advised_requests?: readonly AdvisedRequest[];
 }
 
 /** The same request may meet a fault, and then a stored error. One more time without a change by the user is a circle. */
 const maxRepeats = 3;
-/** The bound of the program. A case that reaches it fails. */
+/** A case fails if the program needs more runs, or more pauses in one run. */
 const maxSteps = 30;
 
 export class Follower {
@@ -74,29 +79,78 @@ export class Follower {
     return pages.flatMap((page) => [...(page.items ?? [page]), ...(page.suspects ?? [])]);
   }
 
-  async #follow(all: readonly Advised[]): Promise<boolean> {
+  /** Runs the program until it has sent a request. */
+  async #follow(all: readonly Advised[], isPerson = false): Promise<boolean> {
     const script = this.#script;
-    for (const { advice, advised_requests = [] } of script.case.readsBackwards ? all.toReversed() : all) {
-      for (const { search_after } of advised_requests) if (search_after) await script.waitUntil(search_after);
-      const request = advised_requests.find((each) => this.#isTrue(each));
-      if (request === undefined) continue;
-      const { method, path, body, when } = request;
-      const line = `${when}: ${method} ${path} ${JSON.stringify(body)}`;
-      const isCircle = this.#sent.filter((each) => each === line).length >= maxRepeats;
-      // The user cannot remove the cause of an item that always fails, and stops claiming so.
-      if (isCircle && when !== null && script.case.items.some((item) => this.#isWrong(item))) continue;
-      script.log.push(`advice: ${advice}`, line);
-      assert(!isCircle, 'The advice goes in a circle.');
-      if (when?.endsWith('cause_fixed')) await this.#removeCause(this.#itemOf(request));
-      // The user knows of the deletion without a question.
-      if (!script.isDefined && when !== null && when !== 'record_exists' && when !== 'not_wanted')
-        await script.define();
-      this.#sent.push(line);
-      this.#hasDismissed ||= when === 'not_wanted' || path.endsWith('/dismiss');
-      await this.#send(request);
-      return true;
+    for (const advised of script.case.readsBackwards ? all.toReversed() : all) {
+      if (await this.#runProgram(advised, isPerson ? readerOf(script, advised.advice) : userOf(script), isPerson))
+        return true;
     }
     return false;
+  }
+
+  /**
+   * The program follows a batch that requires an action for as long as it can. It gets any other advice in the form of
+   * a poll, and is ended after one request. false: it has sent nothing.
+   */
+  async #runProgram(first: Advised, user: User, isPerson: boolean): Promise<boolean> {
+    const script = this.#script;
+    const followsBatch = first.conclusion === 'action_required' && !isPerson;
+    let poll: Advised = { advised_requests: [], ...first, conclusion: 'action_required' };
+    let nowMs = await databaseNowMs(script.service);
+    let hasSent = false;
+    let pauses = 0;
+    let chosen: AdvisedRequest | undefined;
+    // The program takes an error of `fetch` for a broken connection, so all that can fail happens in its pause.
+    const finish = loadFinish({
+      nowMs: () => nowMs,
+      async fetch(url, { method, body }) {
+        if (method === 'GET') return Response.json(poll);
+        chosen = poll.advised_requests!.find((each) => url.endsWith(each.path) && JSON.stringify(each.body) === body);
+        return Response.json({});
+      },
+      pause: async () => {
+        assert(++pauses < maxSteps, 'The program does not end.');
+        const request = chosen;
+        chosen = undefined;
+        const isSent = request !== undefined && (await this.#carryOut(request, poll.advice));
+        hasSent ||= isSent;
+        if (request !== undefined && !(isSent && followsBatch)) poll = { conclusion: 'ended by the user' };
+        else if (request !== undefined || poll.conclusion === null) poll = await this.#pollAgain(poll);
+        else await script.waitUntil(poll.advised_requests!.find((each) => each.search_after)!.search_after!);
+        nowMs = await databaseNowMs(script.service);
+      },
+    });
+    await finish(first.batch_id ?? 'none', user);
+    return hasSent;
+  }
+
+  async #pollAgain({ batch_id, conclusion }: Advised): Promise<Advised> {
+    const script = this.#script;
+    if (conclusion === null || !script.api.hidesEffect) await script.work();
+    const poll = await script.send('GET', `/v1/batches/${batch_id}`);
+    assertNoHarm(script, [poll]);
+    return poll;
+  }
+
+  /** false: the user has stopped the program before this request. */
+  async #carryOut(request: AdvisedRequest, advice: string | undefined): Promise<boolean> {
+    const script = this.#script;
+    const { method, path, body, when, idempotency_key: key } = request;
+    const line = `${when}: ${method} ${path} ${JSON.stringify(body)}`;
+    const isCircle = this.#sent.filter((each) => each === line).length >= maxRepeats;
+    // The user cannot remove the cause of an item that always fails, and stops claiming so.
+    if (isCircle && when !== null && script.case.items.some((item) => this.#isWrong(item))) return false;
+    script.log.push(`advice: ${advice}`, line);
+    assert(!isCircle, 'The advice goes in a circle.');
+    if (when?.endsWith('cause_fixed'))
+      await this.#removeCause(key === undefined ? undefined : script.jobWith(key).item);
+    // The user knows of the deletion without a question.
+    if (!script.isDefined && when !== null && when !== 'record_exists' && when !== 'not_wanted') await script.define();
+    this.#sent.push(line);
+    this.#hasDismissed ||= when === 'not_wanted' || path.endsWith('/dismiss');
+    await this.#send(request);
+    return true;
   }
 
   /** The operator sends a request as it is given, and names the tenant only after a 404. */
@@ -109,29 +163,6 @@ export class Follower {
       if (code === undefined) return;
     }
     await script.send(method, path, body);
-  }
-
-  #itemOf({ idempotency_key }: AdvisedRequest): Item | undefined {
-    return this.#script.jobs.find(({ key }) => key === idempotency_key)?.item;
-  }
-
-  #isTrue(request: AdvisedRequest): boolean {
-    const script = this.#script;
-    const { when } = request;
-    const item = this.#itemOf(request);
-    assert(item !== undefined || !when?.startsWith('record'), 'A condition on a record lacks its key.');
-    const exists = item !== undefined && script.api.search(item.name).length > 0;
-    const wanted = item === undefined || isWanted(script, item);
-    const answers = {
-      cause_fixed: true,
-      record_exists: exists,
-      record_absent: !exists,
-      still_wanted: wanted,
-      record_absent_and_still_wanted: !exists && wanted,
-      record_absent_and_cause_fixed: !exists,
-      not_wanted: !wanted,
-    };
-    return when === null || answers[when];
   }
 
   /** Corrects the definition at once, and one cause at the API perhaps later. false: no cause is left. */
@@ -161,7 +192,8 @@ export class Follower {
       return true;
     }
     if ((await this.#takeStep(failed)) || (await this.#removeCause())) return true;
-    return (await this.#follow(open.flatMap(readUnlistedRetry))) || this.#submitAnew();
+    if (await this.#follow(open, true)) return true;
+    return (await this.#follow(open.flatMap(readUnlistedRetry), true)) || this.#submitAnew();
   }
 
   async #submitAnew(): Promise<boolean> {

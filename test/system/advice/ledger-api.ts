@@ -1,30 +1,52 @@
-/** A model of an API that writes records. Its ledger has each effect, and it knows no rule of Sluice. */
+/** A model of an API that creates, updates or deletes records. It also lists each effect, and it knows no rule of Sluice. */
 import type { CallResult } from '../../../src/engine/model/jobs/outcome.ts';
 import { lost, response, type SentCall } from '../../support/packed-jobs.ts';
 import type { Case, Fault } from './draw-case.ts';
 
-interface Input {
+export interface Input {
+  /** The name of the item. */
   readonly id: string;
-  readonly alwaysGets?: number;
+  readonly record: string;
+  /** The idempotency key of the item, so a correction has another value. */
+  readonly value: string;
+  readonly alwaysGets?: number | undefined;
+}
+
+interface StoredRecord {
+  readonly id: string;
+  readonly value: string;
 }
 
 export class LedgerApi {
-  /** The name of the item, once for each effect. */
-  readonly ledger: string[] = [];
+  readonly effects: Input[] = [];
   /** The response for each idempotency key. */
   readonly keys = new Map<string, CallResult>();
   /** The remaining faults of each item. */
   readonly faults: Map<string, readonly Fault[]>;
   readonly #operations: Fault[] = [];
   readonly #case: Case;
-  /** The items whose effect no search shows yet, with the time that is left. */
+  /** The values that no search shows yet, with the time that is left. */
   readonly #hiddenForMs = new Map<string, number>();
+  readonly #firstRecords: readonly StoredRecord[];
   #writesLeft: number;
+  #tokenEndsAtRead: boolean;
 
-  constructor(drawn: Case) {
+  /** @param recordIds the records that the items name */
+  constructor(drawn: Case, recordIds: readonly string[]) {
     this.#case = drawn;
+    this.#firstRecords = drawn.action === 'create' ? [] : [...new Set(recordIds)].map((id) => ({ id, value: 'old' }));
+    this.#tokenEndsAtRead = drawn.tokenEndsAtRead;
     this.faults = new Map(drawn.items.map(({ name, faults }) => [name, faults]));
     this.#writesLeft = drawn.tokenLasts ?? Infinity;
+  }
+
+  /** The name of the item, once for each effect. */
+  get ledger(): string[] {
+    return this.effects.map(({ id }) => id);
+  }
+
+  get records(): readonly StoredRecord[] {
+    return this.#recordsAfter(this.effects);
   }
 
   get hidesEffect(): boolean {
@@ -50,21 +72,34 @@ export class LedgerApi {
     }
   }
 
-  search(name: string): string[] {
-    return this.#hiddenForMs.has(name) ? [] : this.ledger.filter((each) => each === name);
+  /** The records as a reader sees them now. */
+  search(): readonly StoredRecord[] {
+    return this.#recordsAfter(this.effects.filter(({ value }) => !this.#hiddenForMs.has(value)));
+  }
+
+  #recordsAfter(effects: readonly Input[]): readonly StoredRecord[] {
+    const { action, method } = this.#case;
+    return effects.reduce((records, { record: id, value }) => {
+      const kept = action === 'create' && method === 'POST' ? records : records.filter((each) => each.id !== id);
+      return action === 'delete' ? kept : [...kept, { id, value }];
+    }, this.#firstRecords);
   }
 
   respond({ method, key, body }: SentCall, path: string): CallResult {
-    if (this.isTokenExpired) return response(403, { error: 'token expired' });
+    if (method === 'GET' && this.#tokenEndsAtRead) {
+      this.#tokenEndsAtRead = false;
+      this.#writesLeft = 0;
+    }
+    if (this.isTokenExpired) return response(this.#case.tokenEndsAtRead ? 401 : 403, { error: 'token expired' });
     if (method === 'GET') return this.#read(path);
     this.#writesLeft -= 1;
     const inputs: Input[] = JSON.parse(body).inputs;
     const fault = this.#takeFault(inputs);
     const stored = key === undefined ? undefined : this.keys.get(key);
     if (stored !== undefined) return fault === undefined || fault.stores ? stored : this.#show(fault);
-    if (fault?.acts ?? fault === undefined) this.ledger.push(...inputs.map(({ id }) => id));
+    if (fault?.acts ?? fault === undefined) this.effects.push(...inputs);
     const { lagS } = this.#case;
-    if (fault?.acts && lagS > 0) for (const { id } of inputs) this.#hiddenForMs.set(id, lagS * 1_000);
+    if (fault?.acts && lagS > 0) for (const { value } of inputs) this.#hiddenForMs.set(value, lagS * 1_000);
     const success = response(this.#case.omitsStatus ? 201 : 200, { results: inputs });
     const result = fault === undefined ? success : this.#show(fault);
     if (key === undefined) return result;
@@ -96,7 +131,8 @@ export class LedgerApi {
       const truth = acts ? 'done' : 'failed';
       return response(200, { status: this.faults.size > 0 ? (pollSays ?? truth) : truth });
     }
-    const found = this.#case.lookups === 'are unclear' ? ['other'] : this.search(id!);
+    const values = this.search().map(({ value }) => value);
+    const found = this.#case.lookups === 'are unclear' ? ['other'] : values.filter((value) => value === id);
     return response(200, { orders: found.map((ref) => ({ ref })) });
   }
 }

@@ -48,6 +48,11 @@ const plays: Record<Event, (script: Script) => Promise<unknown>> = {
     const { state } = await script.send('GET', `/v1/jobs/${id}`);
     if (state === 'held' || !script.api.ledger.includes(item.name)) await script.submitCorrected(item, key);
   },
+  async 'replace a job in doubt'(script) {
+    const { id, item, key } = script.jobs.at(-1)!;
+    const { state } = await script.send('GET', `/v1/jobs/${id}`);
+    if (state === 'held') await script.submitCorrected(item, key);
+  },
 };
 
 async function cancelBatches(script: Script): Promise<void> {

@@ -1,4 +1,4 @@
-/** Judges a recovery by the API's ledger and by what the user wants. It knows no state of a job, and no rule of Sluice. */
+/** Judges a recovery by the API's records and by what the user wants. It knows no state of a job, and no rule of Sluice. */
 import assert from 'node:assert/strict';
 import type { Item } from './draw-case.ts';
 import type { Script } from './script.ts';
@@ -11,13 +11,38 @@ interface Poll {
 }
 
 /** Holds after each step. */
-export function assertNoHarm({ api: { ledger }, case: drawn, batches }: Script, polls: readonly Poll[]): void {
-  assert(drawn.method === 'PUT' || new Set(ledger).size === ledger.length, 'A call has taken effect twice.');
+export function assertNoHarm(script: Script, polls: readonly Poll[]): void {
+  const { api, batches } = script;
+  assert(isUnique(api.records.map(({ id }) => id)), 'A record exists twice.');
+  const mayRepeat = script.case.method === 'PUT' || script.case.method === 'DELETE';
+  assert(mayRepeat || isUnique(api.effects.map(({ value }) => value)), 'A call has taken effect twice.');
   for (const poll of polls) {
-    const hasEffects = batches.get(poll.batch_id)!.every(({ name }) => ledger.includes(name));
-    assert(hasEffects || !passes(poll), 'A batch passes without its effects.');
+    const isDone = batches.get(poll.batch_id)!.every((item) => isAsAsked(script, item));
+    assert(isDone || !passes(poll), 'A batch passes, but the records are not as its items asked.');
     assert.equal(poll.conclusion === 'success', passes(poll), 'The two tests of success disagree.');
   }
+}
+
+function isUnique(names: readonly string[]): boolean {
+  return new Set(names).size === names.length;
+}
+
+/** The record shows the item's last correction, or a later update that has followed it. */
+function isAsAsked(script: Script, item: Item): boolean {
+  const { records, effects } = script.api;
+  const record = records.find(({ id }) => id === script.recordOf(item));
+  if (script.case.action === 'delete') return record === undefined;
+  const { key } = script.jobOf(item);
+  const isShown = record !== undefined && [key, ...newerKeys(script, key)].includes(record.value);
+  return isShown && effects.some(({ value }) => value === key);
+}
+
+/** The keys of the item's later corrections, and of the later items of its record. */
+export function newerKeys(script: Script, key: string): string[] {
+  const own = script.jobWith(key);
+  const later = laterItems(script, own.item);
+  const corrections = script.jobs.slice(script.jobs.indexOf(own) + 1).filter(({ item }) => item === own.item);
+  return [...corrections, ...script.jobs.filter(({ item }) => later.includes(item))].map((job) => job.key);
 }
 
 /** Holds when the advice asks for nothing more. */

@@ -8,7 +8,7 @@ import { emptyTables } from '../../support/empty-tables.ts';
 import { following } from '../../support/operations.ts';
 import { usePackedJobs } from '../../support/packed-jobs.ts';
 import type { Case, Item } from './draw-case.ts';
-import { LedgerApi } from './ledger-api.ts';
+import { type Input, LedgerApi } from './ledger-api.ts';
 
 export type Service = Awaited<ReturnType<typeof useService>>;
 
@@ -28,7 +28,7 @@ export class Script {
   /** What has happened, for the report of a failure. */
   readonly log: string[] = [];
   readonly batches = new Map<string, readonly Item[]>();
-  readonly jobs: Array<{ id: string; key: string; item: Item }> = [];
+  readonly jobs: Array<{ id: string; key: string; item: Item; replaces: string | undefined }> = [];
   /** The user no longer wants these. */
   readonly givenUp = new Set<Item>();
   isDefined = false;
@@ -38,7 +38,10 @@ export class Script {
   constructor(service: Service, drawn: Case) {
     this.service = service;
     this.case = drawn;
-    this.api = new LedgerApi(drawn);
+    this.api = new LedgerApi(
+      drawn,
+      drawn.items.map((item) => this.recordOf(item)),
+    );
   }
 
   async setUp(): Promise<void> {
@@ -52,6 +55,7 @@ export class Script {
       outage: null,
       ...following({ for_s: 1_000 }),
       idempotency_header: hasKeys ? 'Idempotency-Key' : null,
+      ...(this.case.holdsUnknown && { on_unknown: 'hold' }),
       success_statuses: omitsStatus ? [200] : null,
       ...(lookups !== 'none' && lookups !== 'come later' && this.lookups),
     });
@@ -91,20 +95,24 @@ export class Script {
   }
 
   /** false: an item has got no job. */
-  async submit(items: readonly Item[], fields: object = {}): Promise<boolean> {
+  async submit(
+    items: readonly Item[],
+    fields: { replaces?: string | undefined; [name: string]: unknown } = {},
+  ): Promise<boolean> {
     const { order, hasAccount } = this.case;
     const defaults = { ...this.#route, upstream: 'api', queue: 'line', partition_key: hasAccount ? 'one' : undefined };
     const calls = items.map((item) => ({
       idempotency_key: item.name,
       ordering_key: order === 'key' ? item.record : undefined,
       expires_at: this.#deadline,
-      body: bodyOf(item),
+      body: this.#bodyOf(item, item.name),
       ...fields,
     }));
     const batch = await this.send('POST', '/v1/batches', { defaults, items: calls }, [422]);
     if (batch.batch_id === undefined || batch.counts.accepted + batch.counts.duplicate === 0) return false;
     for (const { job_id, idempotency_key, index, verdict } of batch.items) {
-      if (verdict === 'accepted') this.jobs.push({ id: job_id, key: idempotency_key, item: items[index]! });
+      if (verdict === 'accepted')
+        this.jobs.push({ id: job_id, key: idempotency_key, item: items[index]!, replaces: fields.replaces });
     }
     this.batches.set(batch.batch_id, items);
     return true;
@@ -114,8 +122,26 @@ export class Script {
   submitCorrected(item: Item, replaces?: string): Promise<boolean> {
     const idempotency_key = `${item.name}${this.jobs.length}`;
     this.log.push(`submit ${idempotency_key}, which replaces ${replaces}`);
-    const body = bodyOf({ ...item, alwaysGets: undefined });
+    const body = this.#bodyOf({ ...item, alwaysGets: undefined }, idempotency_key);
     return this.submit([item], { idempotency_key, replaces, body, expires_at: undefined });
+  }
+
+  #bodyOf(item: Item, key: string): { inputs: Array<Input & { ref: string | undefined }> } {
+    const { name, hasReference, alwaysGets } = item;
+    return {
+      inputs: [{ id: name, record: this.recordOf(item), value: key, ref: hasReference ? key : undefined, alwaysGets }],
+    };
+  }
+
+  /** Only updates share a record at the API. */
+  recordOf({ name, record }: Item): string {
+    return this.case.action === 'update' ? record : name;
+  }
+
+  jobWith(key: string) {
+    const job = this.jobs.findLast((each) => each.key === key);
+    assert(job !== undefined, `The advice asks about the unknown key ${key}.`);
+    return job;
   }
 
   jobOf(item: Item) {
@@ -138,14 +164,20 @@ export class Script {
   async work(rounds = 60): Promise<void> {
     for (let round = 0, goesOn = true; round < rounds && goesOn; round++) {
       goesOn = false;
+      const claim = () =>
+        this.service.work((call, { path }) => {
+          const result = this.api.respond(call, path);
+          const status = result.kind === 'answered' ? result.answer.status : result.kind;
+          this.log.push(
+            `${call.method} ${call.names}: ${status}, effects ${this.api.effects.map(({ value }) => value)}`,
+          );
+          goesOn ||= status !== 401;
+          return result;
+        });
       await this.wait(roundMs);
-      await this.service.work((call, { path }) => {
-        const result = this.api.respond(call, path);
-        const status = result.kind === 'answered' ? result.answer.status : result.kind;
-        this.log.push(`${call.method} ${call.names}: ${status}, ledger ${this.api.ledger}`);
-        goesOn ||= status !== 401;
-        return result;
-      });
+      // A refused lookup is due in each round, and must not always take the only turn of a resumed lane.
+      let calls = await claim();
+      for (let nth = 0; nth < 3 && !goesOn && calls[0]?.method === 'GET'; nth++) calls = await claim();
       if (this.api.hidesEffect) return;
     }
   }
@@ -160,8 +192,4 @@ export class Script {
     }
     throw new Error('The polling loop does not end.');
   }
-}
-
-function bodyOf({ name, hasReference, alwaysGets }: Item) {
-  return { inputs: [{ id: name, ref: hasReference ? name : undefined, alwaysGets }] };
 }

@@ -1,13 +1,11 @@
 /** Runs the program of docs/reference/advice.md as written. Each of its pauses lets a minute pass, and a worker run. */
-import { runInNewContext } from 'node:vm';
 import t, { type Test } from 'tap';
+import { loadFinish, program, type User } from '../../../support/advice-program.ts';
 import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
 import { databaseNowMs } from '../../../support/counted-clock.ts';
-import { fences, readDocument, section } from '../../../support/documents.ts';
+import { readDocument } from '../../../support/documents.ts';
 import { created, order } from '../../../support/looked-up-jobs.ts';
 import { lost, type Respond, response } from '../../../support/packed-jobs.ts';
-
-const [{ text: program }] = fences(section(readDocument('docs/reference/advice.md'), '## A whole program'));
 
 /** What the program gets instead of Sluice's response. `deliver` passes the request on. */
 type Network = (method: string, deliver: () => Promise<Response>) => Promise<Response>;
@@ -17,14 +15,13 @@ async function setup(t: Test, names: string[], api: Respond, network: Network = 
   await store.add(...names.map((name) => order(name)));
   const seen = { minutes: 0, requests: 0 };
   let nowMs = await databaseNowMs(store);
-  const finish = runInNewContext(`${program}; finish`, {
-    Date: { parse: Date.parse, now: () => nowMs },
-    async setTimeout(resume: () => void) {
+  const finish = loadFinish({
+    nowMs: () => nowMs,
+    async pause() {
       seen.minutes += 1;
       if (seen.minutes > 100) throw new Error('The program does not end.');
       await store.after(60, api);
       nowMs = await databaseNowMs(store);
-      resume();
     },
     async fetch(url: string, { method, headers, body }) {
       if (method !== 'GET') seen.requests += 1;
@@ -37,9 +34,9 @@ async function setup(t: Test, names: string[], api: Respond, network: Network = 
   return {
     ...store,
     seen,
-    async finish(user: object, { bound, name = names[0] }: { bound?: number; name?: string } = {}) {
+    async finish(user: Partial<User>, { bound, name = names[0] }: { bound?: number; name?: string } = {}) {
       const { batch_id } = await store.job(name);
-      return (await finish(batch_id, { replacedKey() {}, ...user }, bound)).conclusion;
+      return (await finish(batch_id, { replacedKey: () => undefined, ...user }, bound)).conclusion;
     },
   };
 }
@@ -124,8 +121,9 @@ t.test('any other error ends it', async (t) => {
 t.test('its default bound is above the jobs that a crash leaves in doubt', async (t) => {
   const [, jobs] = /that is ([\d,]+) jobs/.exec(readDocument('docs/reference/guarantees.md'))!;
   let held = Number(jobs!.replace(',', ''));
-  const finish = runInNewContext(`${program}; finish`, {
-    setTimeout: (resume: () => void) => resume(),
+  const finish = loadFinish({
+    nowMs: () => 0,
+    pause: async () => {},
     async fetch(_url: string, { method }) {
       if (method === 'PUT') held -= 1;
       const receipt = { when: 'record_exists', method: 'PUT', path: `/v1/receipts?key=${held}` };

@@ -8,7 +8,7 @@ import { combineOutlooks, type Finding, type JobFinding, outlookOfManyFailures, 
 import { findClosedJobs, findFailuresOfBatch, type Group, readFacts, readGroupsOf } from './read-facts.ts';
 import { adviseOnSafePart } from './safe-part.ts';
 import { say } from './say.ts';
-import { describeRetryOfAll, describeStep } from './words.ts';
+import { describeCause, describeRetryOfAll, describeStep } from './words.ts';
 
 export type { Group };
 
@@ -18,6 +18,7 @@ export interface Advice extends Finding {
   readonly stepJobId?: string;
   /** One retry of all causes suits this group too. */
   readonly suitsRetryOfAll: boolean;
+  readonly cause: string;
 }
 
 /** The jobs that decide the step of a group. */
@@ -60,9 +61,11 @@ export async function adviseOnGroups(
     const suitsRetryOfAll = deciding[at]!.earlier === undefined && suitsOneRetry(group, job, step, sharesOrder);
     const firstId = findFirstInOrder(group, deciding[at]!, job, step);
     const outlook = outlookOfStep(step, job);
-    if (firstId === null) return { step, outlook, ...describeStep(step, job, { ...group, batchId }), suitsRetryOfAll };
+    const cause = describeCause(job);
+    if (firstId === null)
+      return { step, outlook, ...describeStep(step, job, { ...group, batchId }), suitsRetryOfAll, cause };
     const first = adviseOnFirst(factsOf(firstId), batchId);
-    return { ...first, outlook: combineOutlooks([outlook, first.outlook]), suitsRetryOfAll };
+    return { ...first, outlook: combineOutlooks([outlook, first.outlook]), suitsRetryOfAll, cause };
   });
   for (const [at, each] of advice.entries()) {
     if (each?.step.is === 'search')
@@ -94,7 +97,7 @@ function findFirstInOrder(group: Group, { own, earlier }: Deciding, job: JobFact
   return head ?? (group.jobs > 1 ? group.passed : null);
 }
 
-function adviseOnFirst(facts: JobFacts, batchId: string | null): Omit<Advice, 'suitsRetryOfAll'> {
+function adviseOnFirst(facts: JobFacts, batchId: string | null): Omit<Advice, 'suitsRetryOfAll' | 'cause'> {
   // A cancel of this job has not ended its doubt.
   const job = { ...facts, closed: null };
   const step = nextStep(job);
@@ -131,7 +134,14 @@ export async function adviseOnBatch(
   if (groups.length > maxCauses) return seeFailures(`The failures have ${groups.length} causes.`);
   const advice = await adviseOnGroups(database, batchId, groups);
   if (groups.length > 1 && !mayFailMore && advice.every((each) => each?.suitsRetryOfAll))
-    return { ...describeRetryOfAll(batchId, failures.length, groups.length), outlook: 'open_step' };
+    return {
+      ...describeRetryOfAll(
+        batchId,
+        failures.length,
+        advice.map((each) => each!.cause),
+      ),
+      outlook: 'open_step',
+    };
   const outlook = combineOutlooks(advice.map((each) => each?.outlook ?? 'goes_on'));
   const open = advice
     .filter((each) => each !== null)

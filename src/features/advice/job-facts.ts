@@ -51,6 +51,8 @@ export interface JobFacts {
   readonly wasRetried: boolean;
   /** It has failed or is held after a call that a person's last retry has sent. */
   readonly hasFailedRetry?: boolean;
+  /** Of the last lookup or poll since its last call. */
+  readonly questionError?: string | null;
   /** The ISO time before which a search proves no absence. undefined: no call has had an effect. */
   readonly searchAfter?: string | undefined;
   /** The 5xx after which each of its repeats may have stored a record (`fn.risky_status`). */

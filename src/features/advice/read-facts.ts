@@ -50,6 +50,8 @@ const factsText = `
   select asked.id as "jobId", job.batch_id as "batchId", job.idempotency_key as key, ${stateOfRows} as state,
          ${reasonOfRows} as reason, coalesce(done.status, call.status) as status,
          coalesce(done.message, call.message, call.error) as message,
+         (select q.error from sluice.reconciliations q
+           where q.job_id = job.id and q.epoch > call.epoch order by q.epoch desc limit 1) as "questionError",
          case when job.erased_at is not null then 'erased'
               when coalesce(done.dismissed_at, parked.dismissed_at) is not null then 'dismissed'
               when asked.id in (select o.job_id from ${fn}.overtaken($1) o) then 'overtaken'

@@ -41,6 +41,7 @@ const exampleLookup = JSON.stringify({
   ],
 });
 const maxMessageLength = 160;
+const maxNamedCauses = 3;
 
 export function describeStep(step: Step, job: JobFacts, scope: Scope): Words {
   const requests = requestsOf(step, job, scope);
@@ -126,9 +127,10 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
 }
 
 /** One retry for several causes keeps the jobs of an order in their order. */
-export function describeRetryOfAll(batchId: string, jobs: number, causes: number): Words {
+export function describeRetryOfAll(batchId: string, jobs: number, causes: readonly string[]): Words {
+  const named = causes.slice(0, maxNamedCauses);
   return say(
-    `This batch has not sent ${numberOfJobs(jobs)} successfully, for ${causes} causes that its /failures lists. None is in doubt. Once the causes are fixed, retry:`,
+    `This batch has not sent ${numberOfJobs(jobs)} successfully, for ${causes.length} causes that its /failures lists (${named.join('; ')}${causes.length > named.length ? '; and more' : ''}). None is in doubt. Once the causes are fixed, retry:`,
     post(`/v1/batches/${batchId}/retry`, 'cause_fixed', { filter: { in_doubt: false } }),
   );
 }
@@ -142,6 +144,7 @@ function describeJudgement({ succeedsIfJudged, status, upstream }: JobFacts): st
 function describePoll(job: JobFacts, scope: Scope, { act, ifFound }: Requests): Words {
   const jobs = act?.idempotency_key === undefined ? scope.jobs : 1;
   return say(
+    quoteQuestion(job),
     warnings(job),
     `A retry polls again for the result of ${subject(job, jobs)}, which the API has accepted, and does not repeat the call:`,
     act,
@@ -214,12 +217,20 @@ function quoteRetry(job: JobFacts): string | false {
   return job.hasFailedRetry === true && `The last retry got ${job.status ?? 'no response'}${quoteMessage(job)}.`;
 }
 
-function quoteMessage({ message }: JobFacts): string {
+function quoteQuestion({ questionError: message = null }: JobFacts): string | false {
+  return message !== null && `The last try ended with${quoteMessage({ message })}.`;
+}
+
+function quoteMessage({ message }: Pick<JobFacts, 'message'>): string {
   return message === null ? '' : `: ${JSON.stringify([...message].slice(0, maxMessageLength).join(''))}`;
 }
 
+export function describeCause(job: JobFacts): string {
+  return `${job.status ?? job.reason}${quoteMessage(job)}`;
+}
+
 function whatHappened(job: JobFacts, scope: Scope): Words {
-  const { state, status, reason } = job;
+  const { state } = job;
   const who =
     subject(job, scope.jobs).replace(/^j/, 'J') +
     (job.isPassed && scope.jobs === 1 ? ` (key ${JSON.stringify(job.key)})` : '');
@@ -229,10 +240,7 @@ function whatHappened(job: JobFacts, scope: Scope): Words {
     return say(notSent, `${who} ${isOne ? 'was cancelled with its' : 'were cancelled with their'} batch.`);
   if (state === 'expired') return say(notSent, `${who} expired.`);
   if (state === 'held') return say(notSent, `${who} ${isOne ? 'is' : 'are'} held.`, quoteRetry(job));
-  return say(
-    notSent,
-    `${who} failed ${job.hasFailedAgain ? 'again ' : ''}with ${status ?? reason}${quoteMessage(job)}.`,
-  );
+  return say(notSent, `${who} failed ${job.hasFailedAgain ? 'again ' : ''}with ${describeCause(job)}.`);
 }
 
 /** What a person must know before any retry. */

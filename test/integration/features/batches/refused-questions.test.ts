@@ -206,6 +206,27 @@ t.test('the refused lookups of one account open a ticket, and page nobody', asyn
   t.match((await s.inject('GET', '/metrics')).body, /^sluice_account_problems\{kind="stopped"\} 1$/m);
 });
 
+t.test('the retry of a poll that was refused again names the refusal', async (t) => {
+  const s = await setup(t, following({ for_s: 10 }));
+  await s.add(order('a'));
+  await s.work(accepted);
+  await s.after(100_000, expired);
+  await s.follow('a', null);
+  await s.after(100_000, expired);
+  t.equal((await s.advised('a'))![0], 'cause_fixed: retry a');
+  t.match((await s.poll('a')).advice, /401: token expired/);
+});
+
+t.test('one retry for several causes names them', async (t) => {
+  const s = await setup(t, { lookups: [] });
+  await s.add(order('a', { ordering_key: 'k' }), order('b', { ordering_key: 'k' }));
+  await s.drain(({ names }) => response(names === 'a' ? 403 : 422, { message: `bad ${names}` }));
+  t.same(await s.advised('a'), ['cause_fixed: retry all']);
+  const { advice } = await s.poll('a');
+  t.match(advice, /403: "bad a"/);
+  t.match(advice, /422: "bad b"/);
+});
+
 t.test('the advice for a stopped lane names its cause, also behind an ordering key', async (t) => {
   const s = await setup(t);
   await s.inject('PUT', '/admin/queues/other', {});

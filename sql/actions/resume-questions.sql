@@ -21,10 +21,10 @@ begin
   with refused as materialized (select * from fn.refused_tries(v_jobs)),
   due as (
     update sluice.parked_jobs p set due_at = v_now, budget_id = null
-     where p.job_id = any (array(
-       select x.job_id from sluice.parked_jobs x
-        where x.job_id = any (array(select r.job_id from refused r)) and x.due_at > v_now
-          for no key update skip locked))),
+      from refused r
+     cross join lateral (select x.job_id, x.due_at from sluice.parked_jobs x
+                          where x.job_id = r.job_id for no key update skip locked) locked
+     where p.job_id = any (array[locked.job_id]) and locked.due_at > v_now),
   noted as (
     update sluice.reconciliations q set error = concat(q.error, fn.note_of_resume())
       from (select own.* from (select distinct r.asked_by, r.epoch from refused r) r

@@ -94,10 +94,12 @@ begin
 end $$;
 
 -- `BatchRefusal` (src/features/batches/count-batch-jobs.ts); null: none was found. p_called: some unfinished jobs of
--- the batch that have made a call. As in fn.is_batch_stuck, a sample can refute `keepsAll`, but only all jobs prove it.
+-- the batch that have made a call. As in fn.is_batch_stuck, a small sample can refute `keepsAll`. Then it
+-- examines all unfinished jobs, or k_max_jobs evenly spaced ones. So it may ask early, but only for a real refusal.
 create function fn.batch_refusal(p_batch uuid, p_called uuid[], p_now timestamptz) returns jsonb
 language plpgsql stable set sluice.plan = 'lookups generic' as $$
 declare
+  k_max_jobs constant int := 2000;
   v_jobs uuid[];
   keeps_all boolean;
 begin
@@ -106,17 +108,22 @@ begin
   keeps_all := fn.are_refused_or_stuck(v_jobs, p_now);
   if keeps_all then
     v_jobs := fn.unfinished_examples(p_batch);
+    v_jobs := array(select u.id from unnest(v_jobs) with ordinality u (id, nth)
+                     where u.nth % ceil(cardinality(v_jobs)::float8 / k_max_jobs)::int = 0);
     keeps_all := fn.are_refused_or_stuck(v_jobs, p_now);
   end if;
   return coalesce(fn.first_refusal(p_called, p_now), fn.first_refusal(fn.with_fronts(v_jobs), p_now))
       || jsonb_build_object('keepsAll', keeps_all);
 end $$;
 
--- The lanes of the refused questions for which, or behind which, jobs of a batch wait.
+-- The lanes of the questions for which, or behind which, jobs of a batch wait.
 create function fn.asking_lanes_of_batch(p_batch uuid) returns bigint[] language plpgsql stable as $$
 begin
   if not fn.any_has_questions() then return '{}'; end if;
-  return array(select distinct r.lane_id from fn.refused_tries(fn.with_fronts(fn.unfinished_examples(p_batch))) r);
+  return array(
+    select distinct j.lane_id from unnest(fn.with_fronts(fn.unfinished_examples(p_batch))) u (id)
+     cross join lateral (select x.lane_id, x.asks_first from sluice.jobs x where x.id = u.id offset 0) j
+     where j.asks_first);
 end $$;
 
 create function fn.first_refusal(p_jobs uuid[], p_now timestamptz) returns jsonb language sql stable as $$

@@ -2,7 +2,7 @@
  * The dashboard shows the last eight characters of an id, as in `#60a79900`, and commands accept that form. Any other text, and a
  * short id without a match, is returned unchanged, so that the service refuses it as usual.
  */
-import { type SluiceClient, SluiceError } from '../client/index.ts';
+import { type JobSummary, type SluiceClient, SluiceError } from '../client/index.ts';
 import { UsageError } from './run-client-command.ts';
 
 const uuid = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
@@ -13,8 +13,8 @@ export function fullBatchId(client: SluiceClient, given: string, signal: AbortSi
 
 /** Finds the newest job with this key, or the job with this id. A key can be the id of another job, and then it refuses. */
 export async function findJob(client: SluiceClient, given: string, signal: AbortSignal): Promise<string> {
-  const byId = await fullJobId(client, given, signal);
-  for await (const { job_id: byKey } of client.listJobs({ idempotency_key: given }, { signal })) {
+  for await (const { job_id: byKey, created_at } of client.listJobs({ idempotency_key: given }, { signal })) {
+    const byId = await fullId(given, 'job_id', (shortId) => findJustBefore(client, shortId, created_at, signal));
     if (byKey === byId || !(await isJobId(client, byId, signal))) return byKey;
     const otherForm = byId === given ? byId.slice(-8) : byId;
     throw new UsageError([
@@ -23,7 +23,18 @@ export async function findJob(client: SluiceClient, given: string, signal: Abort
       `${byKey} for the job with this key`,
     ]);
   }
-  return byId;
+  return fullJobId(client, given, signal);
+}
+
+/** A short id has no index, so this reads one page. A key can only have been copied from the id of an earlier job. */
+async function* findJustBefore(
+  client: SluiceClient,
+  shortId: string,
+  createdAt: string,
+  signal: AbortSignal,
+): AsyncGenerator<JobSummary> {
+  const query = { short_id: shortId, until: new Date(Date.parse(createdAt) + 1).toISOString() };
+  yield* (await client.call<{ items: JobSummary[] }>('GET', '/v1/jobs', { query, signal })).items;
 }
 
 async function isJobId(client: SluiceClient, text: string, signal: AbortSignal): Promise<boolean> {

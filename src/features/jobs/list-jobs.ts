@@ -20,8 +20,8 @@ const searchBounds: WalkBounds = { ...usualBounds, maxLookedAt: 5_000, largestLo
 
 function chooseBounds(filter: JobFilter): WalkBounds {
   const { shortId, lastCallStatus, partitionKey, pathContains, orderingKey, metadata } = filter;
-  if (shortId !== undefined) return shortIdBounds;
   const time = filter.since ?? filter.until ?? filter.endedSince ?? filter.endedUntil;
+  if (shortId !== undefined && time === undefined) return shortIdBounds;
   const searched = lastCallStatus ?? partitionKey ?? pathContains ?? orderingKey ?? metadata ?? time;
   return searched === undefined ? usualBounds : searchBounds;
 }

@@ -3,11 +3,13 @@ import t, { type Test } from 'tap';
 import { findJob } from '../../../../src/cli/short-ids.ts';
 import { SluiceClient } from '../../../../src/client/index.ts';
 import { useIntake } from '../../../support/intake.ts';
+import { readsOver } from '../../../support/rows-read.ts';
 
 async function setup(t: Test) {
-  const { app, submit } = await useIntake(t);
+  const { app, submit, database } = await useIntake(t, { max: 1, breaks: 'all' });
   const client = new SluiceClient({ baseUrl: await app.app.listen({ host: '127.0.0.1', port: 0 }) });
   return {
+    database,
     add: async (idempotency_key: string) => (await submit([{ idempotency_key }]))[0]!.job_id!,
     find: (text: string) => findJob(client, text, new AbortController().signal),
   };
@@ -31,4 +33,17 @@ t.test('a key that only looks like an id finds its job', async (t) => {
     const jobId = await add(key);
     t.equal(await find(key), jobId);
   }
+});
+
+t.test('a key that looks like a short id does not cost a read of all jobs', async (t) => {
+  const { add, find, database } = await setup(t);
+  await add('first');
+  await database.query(
+    `insert into sluice.jobs (id, tenant, batch_id, lane_id, rank, seq, queue, upstream, partition_key, idempotency_key,
+                              key_source, method, path)
+     select ('00000000-0000-7000-8000-' || lpad(to_hex(n), 12, '0'))::uuid, tenant, batch_id, lane_id, rank, -n, queue,
+            upstream, partition_key, n, key_source, method, path from sluice.jobs, generate_series(1, 30000) n`,
+  );
+  const jobId = await add('20270117');
+  t.strictSame(await readsOver({ database }, 15_000, async () => t.equal(await find('20270117'), jobId)), {});
 });

@@ -197,8 +197,9 @@ function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: R
     job.state === 'held' && status !== null && status < 300 && `Its ${status} does not prove that nothing was stored.`,
     askAboutCalls(job.isUnappliedCorrection ? null : job.method, job.replacedCalls),
     `The effect may appear as late as ${job.searchAfter}.`,
-    isCorrection && 'A receipt does not send the correction.',
-    'If it has taken effect:',
+    isCorrection || job.replacedCalls?.length
+      ? 'A receipt does not send the correction. Afterwards, submit missing changes as a new item. If either call has taken effect:'
+      : 'If it has taken effect:',
     requests.ifFound,
     `${listConditions(job, requests).join(', and ')}:`,
     // A redirect does not say that the item is wrong.

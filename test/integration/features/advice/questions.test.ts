@@ -46,6 +46,7 @@ t.test('a chain of replacements names the key and asks for the method of the cal
   await s.add(order('third', { method: 'PATCH', replaces: 'second' }));
   const { advice, advised_requests } = await s.poll('third');
   t.match(advice, /replaced job with the key "first"/);
+  t.match(advice, /submit missing changes as a new item\. If either call/);
   t.notMatch(advice, /"second"/, 'that job has made no call');
   t.strictSame(kindsIn(advice), ['delete']);
   t.strictSame(
@@ -58,6 +59,7 @@ t.test('a chain of replacements names the key and asks for the method of the cal
   await s.add(order('fourth', { method: 'PATCH', replaces: 'third' }));
   const ofBoth = (await s.poll('fourth')).advice;
   t.match(ofBoth, /replaced jobs with the keys "first", "third"/);
+  t.match(ofBoth, /submit missing changes as a new item\. If either call/);
   t.strictSame(kindsIn(ofBoth), ['create', 'update', 'delete']);
 });
 

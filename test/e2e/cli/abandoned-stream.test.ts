@@ -36,5 +36,9 @@ t.test('each command shows the advice, and exits with 1', async (t) => {
     const { code, stdout, stderr } = await sluice(...args);
     t.equal(code, 1, args.join(' '));
     t.match(stdout + stderr, /Sluice has closed it/);
+    if (args === run) t.match(stdout, /add --key/);
   }
+  const asNewBatch = await sluice(...run, '--key', 'new');
+  t.equal(asNewBatch.code, 0);
+  t.match(asNewBatch.stdout, /sent nothing/);
 });

@@ -50,8 +50,9 @@ export async function reportOf(run: Run, outcome: Outcome, api: string): Promise
     tallyLine({ ...outcome, unanswered, isPacked: run.plan.isPacked }, batch.counts.rejected > 0),
   ];
   if (missing === 0 && !signal.aborted) {
-    const exitCode = batch.abandoned ? exitCodes.notAll : exitCodes.ok;
-    return { exitCode, result: [...abandonedNote(batch), written, ...last] };
+    if (!batch.abandoned) return { exitCode: exitCodes.ok, result: [written, ...last] };
+    const newBatch = 'For a new batch, add --key with a new value. That repeats no call.';
+    return { exitCode: exitCodes.notAll, result: [...abandonedNote(batch), newBatch, written, ...last] };
   }
   const isAsked = !signal.aborted || batch.jobs.held > 0;
   const groups = isAsked ? await run.client.batchFailures(batch.batch_id, { signal: uninterrupted }) : [];

@@ -16,9 +16,10 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     # As root on Debian, .ci/run installs the programs that it needs. Tests kill processes, and `--init` reaps their children.
+    # The network tests create namespaces, mount a file and turn on forwarding, which only a privileged container may do.
     container:
       image: node:20-bookworm
-      options: --init
+      options: --init --privileged
     steps:
       - uses: actions/checkout@v7
         with:

@@ -258,7 +258,7 @@ function warnOfDoubles(job: JobFacts): Words | null {
   const { repeatedStatus: status, key } = job;
   if (status == null) return null;
   return say(
-    `Each repeat after a ${status} can store another record, so count the records of ${JSON.stringify(key)} at the API.`,
+    `Each repeat after a ${status} can take effect again, so count the effects of ${JSON.stringify(key)} at the API.`,
     describeHoldRule(job, status),
   );
 }

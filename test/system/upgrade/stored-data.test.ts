@@ -41,7 +41,7 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
     return expected === now ? [] : [`${at}: ${JSON.stringify(then)} became ${JSON.stringify(now)}`];
   }
   // A poll that has gained the warning of doubles has gained its receipt too.
-  const warns = (poll: object) => /can store another record/.test(Reflect.get(poll, 'advice') ?? '');
+  const warns = (poll: object) => /can take effect again/.test(Reflect.get(poll, 'advice') ?? '');
   if (warns(now) && !warns(then))
     now = { ...now, advised_requests: Reflect.get(now, 'advised_requests')?.slice(0, -1) };
   const names = Array.isArray(then) ? [...then.keys(), 'length'] : Object.keys(then);

@@ -134,7 +134,7 @@ for (const calls of [2, 3]) {
       await s.repeat(calls, response(500));
       t.strictSame(await s.advised('a'), ['cause_fixed: retry a']);
       t.equal(
-        /another record.*"method":"POST","status":500,"then":"hold"/.test((await s.poll('a')).advice),
+        /take effect again.*"method":"POST","status":500,"then":"hold"/.test((await s.poll('a')).advice),
         calls === 3,
       );
     },

@@ -193,7 +193,7 @@ for (const [status, calls] of [
     t.equal((await s.poll('a')).advice, undefined);
     await s.repeat(1, response(status));
     for (const poll of [await s.poll('a'), await s.read(await s.batch(order('a')))]) {
-      t.match(poll.advice, new RegExp(`another record.*"status":${status},"then":"hold"`));
+      t.match(poll.advice, new RegExp(`take effect again.*"status":${status},"then":"hold"`));
       t.equal(poll.conclusion, null);
     }
   });

@@ -96,6 +96,7 @@ export async function openStore(
   const database = openDatabase({
     connectionString,
     pooled,
+    leaseSeconds: config.leaseSeconds,
     max: config.poolMax,
     logger,
     faultPoints,

@@ -8,6 +8,7 @@ import { clientConfig } from './client-config.ts';
 import type { Database } from './database.ts';
 import type { DatabaseUrl } from './database-url.ts';
 import { findRoute } from './route.ts';
+import { selectOptionalSettings } from './settings.ts';
 
 /** Any fixed number. */
 const runLock = 7305003;
@@ -36,7 +37,7 @@ export async function reserveForRun(connectionString: DatabaseUrl, mayMark = tru
     await client.connect();
     await checkServer(client);
     // The lock ends with the session, which is idle from now on.
-    await client.query('set idle_session_timeout = 0');
+    await client.query(`set idle_session_timeout = 0; ${selectOptionalSettings()}`);
     const obstacle = await lockAndMark(client, mayMark);
     if (obstacle === undefined) return { release };
     await release();

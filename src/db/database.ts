@@ -17,7 +17,7 @@ import { type Connections, connectPatiently, trackConnection, withClient } from 
 import type { DatabaseUrl } from './database-url.ts';
 import { type EndedJobs, type HeldJobs, readEndedJobs, readHeldJobs } from './ended-jobs.ts';
 import { firstFree } from './first-free.ts';
-import { liftTransactionTimeout } from './settings.ts';
+import { selectOptionalSettings } from './settings.ts';
 import { SilenceWatch } from './silence-watch.ts';
 import { queryAlone, type RowsOptions } from './statements.ts';
 import { asUnavailable, DatabaseUnavailableError } from './unavailable.ts';
@@ -33,6 +33,7 @@ export interface Database extends Connections {
    * prepared statements, settings or session locks.
    */
   readonly pooled: boolean;
+  readonly leaseSeconds: number | undefined;
   /** Runs one statement and returns its rows. With a `name`, each connection prepares it once. */
   query<R>(text: string, values?: readonly unknown[], name?: string, options?: StatementOptions): Promise<R[]>;
   /** Closes all connections after their current work. */
@@ -52,6 +53,8 @@ export interface DatabaseOptions {
   readonly logger: Logger;
   /** Whether there is a connection pooler, such as PgBouncer, in front of the server. */
   readonly pooled?: boolean;
+  /** The server keeps the sessions of a process that is stopped or cut off for this time. */
+  readonly leaseSeconds?: number;
   readonly applicationName?: string;
   readonly limits?: Partial<Deadlines>;
   readonly faultPoints?: FaultPoints;
@@ -66,6 +69,7 @@ export function openDatabase({
   max,
   logger,
   pooled = false,
+  leaseSeconds,
   applicationName = 'sluice',
   limits: changed = {},
   faultPoints = noFaultPoints,
@@ -95,7 +99,7 @@ export function openDatabase({
     trackConnection(pool, client);
     client.on('error', (err) => logger.debug({ err }, 'a PostgreSQL connection was lost'));
     // If this fails, the connection is lost, and the first caller notices that.
-    if (!pooled) client.query(`SELECT ${liftTransactionTimeout('session')}`).catch(() => undefined);
+    if (!pooled) client.query(selectOptionalSettings(leaseSeconds)).catch(() => undefined);
     client.on('notice', (notice) => {
       const ended = readEndedJobs(notice);
       if (ended !== undefined) onEndedJobs?.(ended);
@@ -119,6 +123,7 @@ export function openDatabase({
     max,
     watch,
     pooled,
+    leaseSeconds,
     close: () => pool.end().finally(() => watch.close()),
   });
 }

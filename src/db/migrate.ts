@@ -23,6 +23,7 @@ import { type LockHolder, lockHolders } from './lock-holders.ts';
 import { definitionsLock, lockTables, shortTryMs } from './lock-tables.ts';
 import { withOwnClient } from './own-client.ts';
 import { type OldestVersion, OutdatedError, programVersion, selectOldestVersion } from './program-version.ts';
+import { allowLongStatements } from './settings.ts';
 import { begin, queryRows } from './statements.ts';
 import { previousRelease } from './take-over.ts';
 
@@ -105,7 +106,7 @@ async function inTransaction<T>(client: pg.Client, work: () => Promise<T>): Prom
   await begin({ pooled: true }, client);
   try {
     // A migration can read whole tables.
-    await client.query('SET LOCAL statement_timeout = 0; SET LOCAL enable_seqscan = on');
+    await client.query(`${allowLongStatements}; SET LOCAL enable_seqscan = on`);
     const result = await work();
     await client.query('COMMIT');
     return result;

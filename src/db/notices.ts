@@ -17,6 +17,7 @@ import { Client } from './client.ts';
 import { clientConfig } from './client-config.ts';
 import type { Database } from './database.ts';
 import type { DatabaseUrl } from './database-url.ts';
+import { selectOptionalSettings } from './settings.ts';
 
 const channel = 'sluice_work';
 const recallChannel = 'sluice_recall';
@@ -155,7 +156,7 @@ export class Notices implements Recalls {
 
   /** Uses one connection from its start to its end. Returns when stopped, throws when the connection fails. */
   async #listenOnce(connectionString: DatabaseUrl, onListening: () => void): Promise<void> {
-    const { clock, heartbeatMs = 2 * deadlines.pingMs } = this.#options;
+    const { database, clock, heartbeatMs = 2 * deadlines.pingMs } = this.#options;
     const client = new Client({
       // A pooler in session mode can listen, but refuses settings at the start.
       ...clientConfig(connectionString, 'sluice listen', { pooled: true }),
@@ -176,7 +177,8 @@ export class Notices implements Recalls {
     this.#stopping.signal.addEventListener('abort', stop);
     try {
       await client.connect();
-      await client.query(`SET idle_session_timeout = 0; LISTEN ${recallChannel}; LISTEN ${channel}`);
+      const settings = selectOptionalSettings(database.leaseSeconds);
+      await client.query(`SET idle_session_timeout = 0; ${settings}; LISTEN ${recallChannel}; LISTEN ${channel}`);
       this.#isListening = true;
       onListening();
       this.#call(this.#onWork);

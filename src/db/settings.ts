@@ -4,6 +4,8 @@
  * `default_transaction_read_only` is not among them: providers set it to protect a server whose disk is full.
  */
 
+import { deadlines } from '../system/deadlines.ts';
+
 /** PgBouncer takes these at the start too, and keeps them for each client. Other proxies drop them without an error. */
 export const everywhereSettings = {
   DateStyle: 'ISO, MDY',
@@ -54,17 +56,53 @@ export function sessionSettings(limits: TimeLimits): Readonly<Record<string, str
  * One statement that makes the same settings until its transaction ends, for a connection through a pooler. It returns only the
  * process id of the session. The time limit holds from the next statement on.
  */
-export function selectSettings(limits: TimeLimits): string {
+export function selectSettings(limits: TimeLimits, leaseSeconds?: number): string {
   const settings = Object.entries({ ...everywhereSettings, ...otherSettings, ...timeSettings(limits) });
   const calls = settings.map(([name, value]) => `set_config('${name}', '${value}', true)`);
-  return `SELECT pg_backend_pid() AS pid WHERE concat(${calls.join(', ')}, ${liftTransactionTimeout('transaction')}) <> ''`;
+  return `SELECT pg_backend_pid() AS pid WHERE concat(${calls.join(', ')}, ${optionalSettings('transaction', leaseSeconds)}) <> ''`;
+}
+
+/** The first statement of a session that is ours from its start to its end. It makes the settings that some servers lack. */
+export function selectOptionalSettings(leaseSeconds?: number): string {
+  return `SELECT ${optionalSettings('session', leaseSeconds)}`;
+}
+
+type Scope = 'session' | 'transaction';
+
+function optionalSettings(scope: Scope, leaseSeconds: number | undefined): string {
+  return `${liftTransactionTimeout(scope)}, ${endIfClientVanishes(scope, leaseSeconds)}`;
 }
 
 /** An expression, because servers before version 17 refuse a session or a SET that names this setting. */
-export function liftTransactionTimeout(scope: 'session' | 'transaction'): string {
+function liftTransactionTimeout(scope: Scope): string {
   return `CASE WHEN current_setting('transaction_timeout', true) <> '0'
                THEN set_config('transaction_timeout', '0', ${scope === 'transaction'}) END`;
 }
+
+/** Other systems log a line for each `tcp_user_timeout`, and some refuse `client_connection_check_interval`. */
+const isOnLinux = `version() LIKE '%-linux%'`;
+/** For a session that works for no worker. This is the default of SLUICE_LEASE_SECONDS. */
+const usualLeaseSeconds = 30;
+
+/**
+ * Makes the server's system close the connection of a machine that has vanished, which frees the session's locks. PostgreSQL's own
+ * time limits do not apply while it sends a result, or waits for the rest of a message.
+ *
+ * The system of a slow or stopped client still answers the probes. But Linux also closes a connection whose client reads nothing of a
+ * large result for `tcp_user_timeout`, so that time is at least the lease. The driver always reads, however slow an export's reader is.
+ */
+function endIfClientVanishes(scope: Scope, leaseSeconds = usualLeaseSeconds): string {
+  const seconds = Math.max(leaseSeconds, Math.ceil(deadlines.idleInTransactionMs / 1000));
+  const set = (name: string, value: number) =>
+    `set_config('${name}', '${Math.ceil(value)}', ${scope === 'transaction'})`;
+  // Linux probes until `tcp_user_timeout`. Windows cannot set the number of probes, and sends ten: 1/3 + 10/15 = 1.
+  return `${set('tcp_keepalives_idle', seconds / 3)}, ${set('tcp_keepalives_interval', seconds / 15)},
+          CASE WHEN ${isOnLinux} THEN ${set('tcp_user_timeout', seconds * 1000)} END`;
+}
+
+/** For the rest of a transaction. A statement without a time limit must look at its connection, or it outlives its client. */
+export const allowLongStatements = `SET LOCAL statement_timeout = 0;
+  SELECT set_config('client_connection_check_interval', '1s', true) WHERE ${isOnLinux}`;
 
 function timeSettings({ statementMs, idleInTransactionMs }: TimeLimits) {
   return {

@@ -8,6 +8,7 @@ import type { SilenceWatch } from './silence-watch.ts';
 
 interface Sender {
   readonly pooled: boolean;
+  readonly leaseSeconds?: number | undefined;
   readonly watch?: SilenceWatch;
 }
 
@@ -19,7 +20,7 @@ const refuseWrites = 'SET TRANSACTION READ ONLY; SET LOCAL lock_timeout = 100';
 
 /** Begins a transaction in which all settings are those that Sluice relies on. */
 export async function begin(
-  { pooled, watch }: Sender,
+  { pooled, leaseSeconds, watch }: Sender,
   connection: pg.ClientBase,
   isolation = 'READ COMMITTED',
 ): Promise<void> {
@@ -30,7 +31,9 @@ export async function begin(
     return;
   }
   client.pooledPid = 'awaited';
-  const results = await client.query(`BEGIN ISOLATION LEVEL ${isolation}; ${selectSettings(deadlines)}${refusal}`);
+  const results = await client.query(
+    `BEGIN ISOLATION LEVEL ${isolation}; ${selectSettings(deadlines, leaseSeconds)}${refusal}`,
+  );
   client.pooledPid = (results as unknown as pg.QueryResult<{ pid: number }>[])[1]!.rows[0]!.pid;
 }
 

@@ -3,11 +3,13 @@
  * offers it. Each session starts with the settings that Sluice relies on (settings.ts).
  */
 import { existsSync } from 'node:fs';
-import type { Socket } from 'node:net';
+import { Socket } from 'node:net';
 import { userInfo } from 'node:os';
 import pg from 'pg';
 import { systemClock } from '../system/clock.ts';
 import { codeOf } from '../system/error-code.ts';
+import { noAnswer, systemResolver } from '../system/names/resolver.ts';
+import { socketLookup } from '../system/names/socket-lookup.ts';
 import { ChannelBinding } from './channel-binding.ts';
 import {
   currentUrl,
@@ -74,7 +76,8 @@ export class Client extends pg.Client {
     if (callback === undefined) {
       return new Promise((resolve, reject) => this.connect((error?: Error) => (error ? reject(error) : resolve(this))));
     }
-    const end = (error?: Error) => callback(error && withoutPassword(error, this.#config.connectionString));
+    const end = (error?: Error) =>
+      callback(error && withoutPassword(withSilentResolver(error, this.host), this.#config.connectionString));
     const { hosts, parameters } = this.#target;
     if (hosts.length === 1 && (parameters.target_session_attrs ?? 'any') === 'any') return super.connect(end);
     findServer(this.#config, this.#target)
@@ -96,6 +99,11 @@ export class Client extends pg.Client {
     if (callback === undefined) return ending;
     ending.then(() => callback(), callback);
   }
+}
+
+/** The driver's deadline does not say which step has taken the time. */
+function withSilentResolver(error: Error, host: string): Error {
+  return error.message === 'timeout expired' && systemResolver.isAwaited(host) ? noAnswer(host) : error;
 }
 
 /** A host or a database that does not exist may be a part of the password. */
@@ -176,6 +184,14 @@ function shuffled<T>(items: readonly T[]): T[] {
     .map(({ item }) => item);
 }
 
+/** The driver has no option for the lookup. It keeps the name, against which TLS checks the certificate. */
+class ResolvingSocket extends Socket {
+  override connect(portOrPath: unknown, host?: unknown): this {
+    if (typeof host !== 'string') return super.connect(portOrPath as string);
+    return super.connect({ port: portOrPath as number, host, lookup: socketLookup });
+  }
+}
+
 /** Members of the driver that its types do not have. */
 interface DriverConnection {
   readonly stream: Socket;
@@ -205,7 +221,7 @@ class Connection extends DriverConnection {
     config: pg.ClientConfig & { readonly sslNegotiation?: string | undefined },
     { tls, binding, settings }: ConnectionOptions,
   ) {
-    super(config);
+    super({ ...config, stream: new ResolvingSocket() });
     this.#tlsIsOptional = tls?.optional === true && config.sslNegotiation !== 'direct';
     this.#settings = settings;
     this.#binding = binding;

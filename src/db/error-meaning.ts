@@ -26,7 +26,7 @@ const codes: Meanings = [
   // Read-only, such as the old primary after a failover; the time limits of transactions and statements.
   ['passing', /^(25006|25P0[34]|57014)$/],
   // The socket and the name resolution.
-  ['passing', /^(ECONNREFUSED|ECONNRESET|ECONNABORTED|EPIPE|ETIMEDOUT|ENOTFOUND|EAI_AGAIN)$/],
+  ['passing', /^(ECONNREFUSED|ECONNRESET|ECONNABORTED|EPIPE|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|EAI_FAIL)$/],
   ['passing', /^(EHOSTUNREACH|ENETUNREACH|EHOSTDOWN|ENETDOWN)$/],
   // A wrong role or password; an unknown database.
   ['lasting', /^(28...|3D000)$/],

@@ -2,9 +2,9 @@
 import { createServer } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Test } from 'tap';
-import type { Lookup } from '../../src/engine/io/outbound/address-guard.ts';
 import { maxSilentMs } from '../../src/engine/io/outbound/spare-connections.ts';
 import { type Clock, systemClock } from '../../src/system/clock.ts';
+import type { Names } from '../../src/system/names/resolver.ts';
 import { listen } from './listen.ts';
 import { setupSender } from './setup-sender.ts';
 
@@ -22,10 +22,16 @@ export async function setupDistantServer(t: Test, { keepsConnections = false } =
 
   let handshakes = 0;
   let failures = 0;
-  const lookup: Lookup = (_hostname, _options, callback) => {
-    handshakes += 1;
-    const error = failures-- > 0 ? Object.assign(new Error('no answer'), { code: 'EAI_AGAIN' }) : null;
-    void systemClock.sleep(30).then(() => callback(error, [{ address: '127.0.0.1', family: 4 }]));
+  const names: Names = {
+    async resolve() {
+      handshakes += 1;
+      const fails = failures-- > 0;
+      await systemClock.sleep(30);
+      if (fails) throw Object.assign(new Error('no answer'), { code: 'EAI_AGAIN' });
+      return ['127.0.0.1'];
+    },
+    isAwaited: () => false,
+    isUnresolved: () => false,
   };
   const silences = new Map<() => void, number>();
   const clock: Clock = {
@@ -41,7 +47,7 @@ export async function setupDistantServer(t: Test, { keepsConnections = false } =
     },
   };
   return {
-    ...setupSender(t, { clock, lookup }),
+    ...setupSender(t, { clock, names }),
     url,
     requests,
     /** How many connections the sender has begun to open. */

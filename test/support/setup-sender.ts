@@ -9,6 +9,7 @@ import {
 } from '../../src/engine/io/outbound/send-request.ts';
 import type { CallResult } from '../../src/engine/model/jobs/outcome.ts';
 import { systemClock } from '../../src/system/clock.ts';
+import { type Lookup, Resolver } from '../../src/system/names/resolver.ts';
 import { SteppedClock } from './stepped-clock.ts';
 
 export type Call = Partial<OutboundRequest> & Partial<SendOptions> & { readonly url: URL };
@@ -20,9 +21,13 @@ export interface TestSender {
   send(call: Call): Promise<CallResult>;
 }
 
-export function setupSender(t: Test, options: Partial<SenderOptions> = {}): TestSender {
+/** @param lookup takes the place of `dns.lookup` */
+export function setupSender(
+  t: Test,
+  { lookup, ...options }: Partial<SenderOptions> & { readonly lookup?: Lookup } = {},
+): TestSender {
   const clock = senderClock();
-  const sender = createSender({ clock, ...options });
+  const sender = createSender({ clock, names: new Resolver(options.clock ?? clock, lookup), ...options });
   t.teardown(() => sender.close());
   return {
     sender,

@@ -4,21 +4,13 @@
  * that resolves to public and private addresses together is refused as a whole.
  * Which addresses are public is decided in `src/engine/decisions/requests/ip-address.ts`.
  */
-import dns from 'node:dns';
 import net from 'node:net';
+import type { Names } from '../../../system/names/resolver.ts';
 import { isPublicAddress } from '../../decisions/requests/ip-address.ts';
-
-/** Like `dns.lookup` with `all: true`. */
-export type Lookup = (
-  hostname: string,
-  options: dns.LookupAllOptions,
-  callback: (error: NodeJS.ErrnoException | null, addresses: dns.LookupAddress[]) => void,
-) => void;
 
 export interface GuardOptions {
   readonly allowPrivateAddresses: boolean;
-  /** Resolver; `dns.lookup` by default. */
-  readonly lookup?: Lookup | undefined;
+  readonly names: Names;
 }
 
 /** No socket was opened: the host is not on the public Internet. */
@@ -33,20 +25,9 @@ export class AddressRefusedError extends Error {
 }
 
 /** One or more addresses that a socket may connect to. Throws an AddressRefusedError, or the error of the resolver. */
-export async function allowedAddresses(hostname: string, options: GuardOptions): Promise<string[]> {
-  const addresses = net.isIP(hostname) === 0 ? await resolveName(hostname, options.lookup ?? dns.lookup) : [hostname];
+export async function allowedAddresses(hostname: string, options: GuardOptions): Promise<readonly string[]> {
+  const addresses = net.isIP(hostname) === 0 ? await options.names.resolve(hostname) : [hostname];
   const refused = options.allowPrivateAddresses ? undefined : addresses.find((address) => !isPublicAddress(address));
   if (refused !== undefined) throw new AddressRefusedError(hostname, refused);
   return addresses;
-}
-
-function resolveName(hostname: string, lookup: Lookup): Promise<string[]> {
-  return new Promise((resolve, reject) => {
-    // As in `net.connect`: only the families for which this machine has an address.
-    lookup(hostname, { all: true, hints: dns.ADDRCONFIG }, (error, found) => {
-      if (error !== null) reject(error);
-      else if (found.length > 0) resolve(found.map(({ address }) => address));
-      else reject(Object.assign(new Error(`${hostname} has no address`), { code: 'ENOTFOUND' }));
-    });
-  });
 }

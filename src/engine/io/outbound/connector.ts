@@ -7,6 +7,7 @@ import type { Socket } from 'node:net';
 import type { SecureContext, TLSSocket } from 'node:tls';
 import { buildConnector, Client } from 'undici';
 import type { Clock } from '../../../system/clock.ts';
+import { stallMs } from '../../../system/names/lookup-queue.ts';
 import { proxyCredentialsCode, proxyRefusedCode } from '../../model/jobs/connection-failure.ts';
 import { AddressRefusedError, allowedAddresses, type GuardOptions } from './address-guard.ts';
 import { firstSocket } from './first-socket.ts';
@@ -100,14 +101,13 @@ export class Connector {
 
   /** Many networks with a proxy have no DNS for outside names, or one that does not respond. The proxy then decides. */
   async #checkBehindProxy(): Promise<void> {
-    const { allowPrivateAddresses, clock, timeoutMs } = this.#options;
+    const { allowPrivateAddresses, clock, names, timeoutMs } = this.#options;
     if (allowPrivateAddresses) return;
+    const host = hostOf(this.#origin);
+    const waitMs = Math.min(timeoutMs / 2, names.isUnresolved(host) ? stallMs : Infinity);
     const done = new AbortController();
     try {
-      await Promise.race([
-        allowedAddresses(hostOf(this.#origin), this.#options),
-        clock.sleep(timeoutMs / 2, done.signal),
-      ]);
+      await Promise.race([allowedAddresses(host, this.#options), clock.sleep(waitMs, done.signal)]);
     } catch (error) {
       if (error instanceof AddressRefusedError) throw error;
     } finally {

@@ -8,6 +8,7 @@ import { createSecureContext, type SecureContext } from 'node:tls';
 import { Agent, type Dispatcher } from 'undici';
 import type { Clock } from '../../../system/clock.ts';
 import { deadlines } from '../../../system/deadlines.ts';
+import { type Names, noAnswerText, systemResolver } from '../../../system/names/resolver.ts';
 import { pemIssues, type Tls } from '../../decisions/definitions/pem-issues.ts';
 import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
 import {
@@ -18,9 +19,8 @@ import {
   unprocessedCode,
 } from '../../model/jobs/connection-failure.ts';
 import type { CallResult } from '../../model/jobs/outcome.ts';
-import type { Lookup } from './address-guard.ts';
 import { Connector, type ConnectorOptions, proxyRefusal } from './connector.ts';
-import { type Proxies, type ProxyServer, proxyFor } from './proxies.ts';
+import { hostOf, type Proxies, type ProxyServer, proxyFor } from './proxies.ts';
 import { SpareConnections } from './spare-connections.ts';
 
 export interface RouteOptions {
@@ -30,8 +30,8 @@ export interface RouteOptions {
    * back-to-back calls open extra sockets, because a socket becomes free one tick of the event loop late.
    */
   readonly connectionsPerOrigin?: number;
-  /** Resolver in place of `dns.lookup`. */
-  readonly lookup?: Lookup;
+  /** Default: the resolver of the process. */
+  readonly names?: Names;
   /** Default: none. */
   readonly proxies?: Proxies;
 }
@@ -116,13 +116,13 @@ export class Route {
   #forwarding: Agent | undefined;
 
   constructor(request: OutboundRequest, secureContext: SecureContext | undefined, options: RouteOptions) {
-    const { clock, lookup, proxies } = options;
+    const { clock, names = systemResolver, proxies } = options;
     this.#origin = new URL(request.url.origin);
     this.#options = options;
     this.#proxy = request.proxy && proxies !== undefined ? proxyFor(proxies, request.url) : undefined;
     this.#terms = {
       clock,
-      lookup,
+      names,
       secureContext,
       proxy: this.#proxy,
       allowPrivateAddresses: request.allowPrivateAddresses,
@@ -150,8 +150,16 @@ export class Route {
     this.#dispatch(guarded, begin, (result) => {
       this.calls -= 1;
       if (result.kind === 'answered') this.spares.answered();
-      end(result);
+      end(this.#withSilentResolver(result));
     });
+  }
+
+  /** Adds the cause to the error of a call whose time has ended during the lookup of its host or proxy. */
+  #withSilentResolver(result: CallResult): CallResult {
+    if (result.kind !== 'not_sent' || !['connect_timeout', 'timeout'].includes(result.code)) return result;
+    const host = hostOf(this.#proxy === undefined ? this.#origin : new URL(this.#proxy.origin));
+    if (!this.#terms.names.isAwaited(host)) return result;
+    return { ...result, error: `${result.error}: ${noAnswerText}` };
   }
 
   #dispatch(...[request, begin, end]: Parameters<Route['send']>): void {

@@ -2,6 +2,8 @@ import type { LookupAddress } from 'node:dns';
 import net from 'node:net';
 import t from 'tap';
 import { allowedAddresses } from '../../../../src/engine/io/outbound/address-guard.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
+import { Resolver } from '../../../../src/system/names/resolver.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { answer, rawUpstream } from '../../../support/raw-upstream.ts';
 import { answered, setupSender } from '../../../support/setup-sender.ts';
@@ -46,12 +48,19 @@ t.test('a private address in the URL is refused without a socket, however it is 
 
 t.test('a metadata address is not given to a socket', async (t) => {
   for (const host of ['169.254.169.254', 'fd00:ec2::254', '100.100.100.200'])
-    await t.rejects(allowedAddresses(host, { allowPrivateAddresses: false }), { code: 'address_refused' }, host);
+    await t.rejects(
+      allowedAddresses(host, { allowPrivateAddresses: false, names: new Resolver(systemClock, resolver([]).lookup) }),
+      { code: 'address_refused' },
+      host,
+    );
 });
 
 t.test('a name that leads to a private address is refused, also where public ones stand beside it', async (t) => {
   const allowed = (addresses: string[]) =>
-    allowedAddresses('rebind.test', { allowPrivateAddresses: false, lookup: resolver(addresses).lookup });
+    allowedAddresses('rebind.test', {
+      allowPrivateAddresses: false,
+      names: new Resolver(systemClock, resolver(addresses).lookup),
+    });
   for (const addresses of [
     ['127.0.0.1'],
     ['93.184.216.34', '127.0.0.1'],

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import net from 'node:net';
 import t from 'tap';
-import type { Lookup } from '../../../../src/engine/io/outbound/address-guard.ts';
+import type { Lookup } from '../../../../src/system/names/resolver.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { answer, type RawConnection, rawUpstream } from '../../../support/raw-upstream.ts';
 import { answered, setupSender } from '../../../support/setup-sender.ts';

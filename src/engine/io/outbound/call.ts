@@ -13,6 +13,8 @@ import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
 import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
 import { type CallResult, cancelledCode, type ResponseHead } from '../../model/jobs/outcome.ts';
 import type { CallWatch, WatchedCall } from './call-watch.ts';
+import type { Connection } from './connection.ts';
+import type { PooledCall } from './connection-pool.ts';
 import { codingsOf, withoutCodings } from './content-coding.ts';
 import { codedPartText, passedHead } from './passed-head.ts';
 import type { SpareConnections } from './spare-connections.ts';
@@ -61,7 +63,8 @@ export interface CallContext {
 }
 
 /** One call, as undici reports its progress and as the watch ends it. The first end counts; what comes later is ignored. */
-export class Call implements Dispatcher.DispatchHandler, WatchedCall {
+export class Call implements PooledCall, WatchedCall {
+  carrier: PooledCall['carrier'];
   readonly #options: SendOptions;
   readonly #context: CallContext;
   readonly #resolve: (result: CallResult) => void;
@@ -76,7 +79,10 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
   readonly #isHead: boolean;
   readonly #connectTimeoutMs: number;
   readonly #connectDeadlineMs: number;
+  readonly #requestBody: OutboundRequest['body'];
   #ended = false;
+  /** From the write until the end of the response. Afterwards, it may serve another call. */
+  #connection: Connection | undefined;
   /** null: not written. */
   #sentAfterMs: number | null = null;
   #controller: Dispatcher.DispatchController | null = null;
@@ -106,6 +112,7 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
     this.#idleTimeoutMs = request.idleTimeoutMs;
     this.#keepBytes = request.keepBytes;
     this.#parsesBody = request.parsesBody ?? false;
+    this.#requestBody = request.body;
     this.#isHead = request.method === 'HEAD';
     this.#connectTimeoutMs = request.connectTimeoutMs;
     const nowMs = context.clock.monotonicMs();
@@ -128,6 +135,8 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
     if (!this.#ended && !this.#options.mayStillSend()) this.#end({ kind: 'permit_expired' });
     if (this.#ended) throw givenUp;
     this.#controller = controller;
+    this.#connection = this.carrier?.connection;
+    this.#connection?.begin(Buffer.byteLength(this.#requestBody ?? ''));
     this.#sentAfterMs = clock.monotonicMs() - this.#options.startedAtMs;
     void faultPoints.pass('send.after');
   }
@@ -245,13 +254,17 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
     if (this.#head === null) return;
     const isShort = this.#hasBody && Number(this.#head.headers['content-length']) > this.#receivedBytes;
     const error = isShort ? 'the body is shorter than its content-length' : null;
+    if (error === null) this.#connection?.finish(this.#head.status);
+    else this.#connection?.close();
+    this.#connection = undefined;
     if (this.#coded !== null) this.#endCoded(error);
     else if (error !== null) this.#breakOff(error);
     else this.#endAnswered(true);
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {
-    if (this.#ended) return;
+    // In HTTP/2, the close of a connection can still be reported while the whole response is being decoded.
+    if (this.#ended || this.#coded?.writableEnded) return;
     const text = errorText(error);
     if (this.#sentAfterMs === null) this.endUnsent((error as NodeJS.ErrnoException).code ?? error.name, text);
     else if (this.#head === null) this.#endSent('reset', text);
@@ -267,6 +280,7 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
 
   /** The call ends when the decoder has read the rest. The socket may serve another call by then. */
   #endCoded(error: string | null): void {
+    this.#dropConnection();
     this.#controller = null;
     this.#lastByteMs = Number.POSITIVE_INFINITY;
     this.#codedError ??= error;
@@ -336,13 +350,20 @@ export class Call implements Dispatcher.DispatchHandler, WatchedCall {
   #end(result: CallResult): void {
     if (this.#ended) return;
     this.#ended = true;
+    this.#dropConnection();
     this.#context.watch.delete(this);
     this.#coded?.destroy();
     this.#decodeOn?.();
     this.#resolve(result);
   }
 
-  /** Destroys the socket, because the rest of the response is not needed. */
+  /** Resets the connection, unless the whole response has come. */
+  #dropConnection(): void {
+    this.#connection?.close();
+    this.#connection = undefined;
+  }
+
+  /** Tells undici that the call has ended. */
   #abort(): void {
     this.#controller?.abort(givenUp);
   }

@@ -130,10 +130,18 @@ function proxyFailure({ origin }: ProxyServer, cause: unknown): Error {
   return Object.assign(new Error(`the proxy ${origin} failed: ${message} (${code})`), { code: 'proxy_failed' });
 }
 
+const plainSockets = new WeakMap<Socket, Socket>();
+
+/** The TCP socket under a connection. A tunnel through an https proxy has two layers of TLS above it. */
+export function plainSocketOf(socket: Socket): Socket {
+  return plainSockets.get(socket) ?? socket;
+}
+
 async function secure(connector: buildConnector.connector, url: URL, httpSocket: Socket): Promise<TLSSocket> {
   const target = { protocol: 'https:', host: url.host, hostname: hostOf(url), port: url.port, httpSocket };
   try {
     const socket = (await connect(connector, target)) as TLSSocket;
+    plainSockets.set(socket, plainSocketOf(httpSocket));
     // Node leaves the socket open after an alert, and undici would then report only that the server has closed it.
     return socket.once('error', (error) => socket.destroy(error));
   } catch (error) {

@@ -5,7 +5,6 @@
  */
 import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { Agent, type Dispatcher } from 'undici';
 import type { Clock } from '../../../system/clock.ts';
 import { deadlines } from '../../../system/deadlines.ts';
 import { type Names, noAnswerText, systemResolver } from '../../../system/names/resolver.ts';
@@ -19,6 +18,7 @@ import {
   unprocessedCode,
 } from '../../model/jobs/connection-failure.ts';
 import type { CallResult } from '../../model/jobs/outcome.ts';
+import { ConnectionPool, type PooledCall } from './connection-pool.ts';
 import { Connector, type ConnectorOptions, proxyRefusal } from './connector.ts';
 import { hostOf, type Proxies, type ProxyServer, proxyFor } from './proxies.ts';
 import { SpareConnections } from './spare-connections.ts';
@@ -110,10 +110,10 @@ export class Route {
   readonly #connectors = new Map<number, Connector>();
   /** Of the latest call. */
   #connectTimeoutMs = 0;
-  #agent: Agent;
+  #agent: ConnectionPool;
   #renewedMs: number;
   /** Sends requests to the proxy itself; undefined: the proxy has not refused a tunnel. */
-  #forwarding: Agent | undefined;
+  #forwarding: ConnectionPool | undefined;
 
   constructor(request: OutboundRequest, secureContext: SecureContext | undefined, options: RouteOptions) {
     const { clock, names = systemResolver, proxies } = options;
@@ -139,7 +139,7 @@ export class Route {
    */
   send(
     request: OutboundRequest,
-    begin: (request: OutboundRequest, end: (result: CallResult) => void) => Dispatcher.DispatchHandler,
+    begin: (request: OutboundRequest, end: (result: CallResult) => void) => PooledCall,
     end: (result: CallResult) => void,
   ): void {
     this.calls += 1;
@@ -170,7 +170,7 @@ export class Route {
       const path = `${options.origin}${options.path}`;
       const headers = { ...options.headers, 'proxy-authorization': proxy.authorization };
       const call = begin(request, (result) => end(this.#withProxyRefusal(proxy, result)));
-      this.#forwarding.dispatch({ ...options, path, headers }, call);
+      this.#forwarding.send({ ...options, path, headers }, call);
       return;
     }
     const call = begin(request, (result) => {
@@ -180,7 +180,7 @@ export class Route {
       this.#forwarding ??= this.#openAgent(() => this.#connector().openProxy(proxy));
       this.#dispatch(request, begin, end);
     });
-    this.#agent.dispatch(options, call);
+    this.#agent.send(options, call);
   }
 
   async destroy(): Promise<void> {
@@ -203,14 +203,9 @@ export class Route {
     return connector;
   }
 
-  #openAgent(open: () => Promise<Socket>): Agent {
+  #openAgent(open: () => Promise<Socket>): ConnectionPool {
     const { connectionsPerOrigin } = this.#options;
-    return new Agent({
-      connect: (_target, callback) =>
-        void open().then(
-          (socket) => callback(null, socket),
-          (error: Error) => callback(error, null),
-        ),
+    return new ConnectionPool(open, {
       ...(connectionsPerOrigin === undefined ? {} : { connections: connectionsPerOrigin }),
       pipelining: 1,
       maxHeaderSize: maxHeaderKiB * 1024,

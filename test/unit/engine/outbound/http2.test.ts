@@ -1,6 +1,7 @@
 /** A server that offers only HTTP/2: the permit, and what each way to end a stream or a connection means for a call. */
 import { constants, createSecureServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { text } from 'node:stream/consumers';
+import { gzipSync } from 'node:zlib';
 import t, { type Test } from 'tap';
 import { createAuthority } from '../../../support/certificates.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -21,13 +22,30 @@ const behaviours: Record<string, (stream: ServerHttp2Stream, headers: IncomingHt
   refuse: (stream) => stream.close(constants.NGHTTP2_REFUSED_STREAM),
   reset: (stream) => stream.close(constants.NGHTTP2_INTERNAL_ERROR),
   cancel: (stream) => stream.close(constants.NGHTTP2_CANCEL),
-  goaway: (stream) => stream.session!.goaway(),
+  goaway: (stream) => stream.session!.goaway(constants.NGHTTP2_INTERNAL_ERROR),
   destroy: (stream) => stream.session!.destroy(),
   broken: (stream) => stream.session!.destroy(new Error('broken')),
   last(stream) {
     ok(stream);
     stream.session!.close();
   },
+  graceful(stream) {
+    stream.session!.goaway();
+    stream.respond({ ':status': 201 });
+    stream.end('created');
+  },
+  async draining(stream) {
+    stream.session!.goaway(constants.NGHTTP2_NO_ERROR, 2 ** 31 - 1);
+    await text(stream);
+    stream.respond({ ':status': 201, 'content-encoding': 'gzip' }, { waitForTrailers: true });
+    stream.on('wantTrailers', () => stream.sendTrailers({ 'x-done': '1' })).end(gzipSync('created'));
+  },
+  closing(stream) {
+    stream.respond({ ':status': 201 });
+    stream.session!.close();
+    stream.end('created');
+  },
+  unread: (stream) => stream.session!.goaway(constants.NGHTTP2_NO_ERROR, stream.id! - 2),
   wide: (stream) => stream.respond({ ':status': 200, 'x-a': 'a'.repeat(60_000) }, { endStream: true }),
   silent: () => undefined,
   cut(stream) {
@@ -108,6 +126,26 @@ t.test('a stream that ends without a response is not written again, and the next
     answered(await call('/ok'));
     t.same(paths, [path, '/ok']);
   }
+});
+
+for (const path of ['/graceful', '/draining', '/closing']) {
+  t.test(`${path}: a response that comes with a graceful GOAWAY counts, and the waiting calls go on`, async (t) => {
+    for (const connections of [1, 2]) {
+      const { call, paths } = await setup(t, connections);
+      for (const result of await Promise.all(Array.from({ length: 6 }, () => call(path)))) {
+        t.match(result, strictly({ kind: 'answered', answer: { status: 201, excerpt: 'created', complete: true } }));
+        t.notOk('bodyError' in result);
+      }
+      t.equal(paths.length, 6);
+    }
+  });
+}
+
+t.test('a request that a graceful GOAWAY excludes counts as not sent', async (t) => {
+  const { call } = await setup(t);
+  answered(await call('/ok'));
+  t.match(await call('/unread'), strictly({ kind: 'not_sent', code: 'NGHTTP2_REFUSED_STREAM' }));
+  answered(await call('/ok'));
 });
 
 t.test('a body that breaks off is not complete', async (t) => {

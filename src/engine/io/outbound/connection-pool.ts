@@ -1,0 +1,51 @@
+/** A pool of undici that tells each call which connection carries its request. undici itself does not show the socket. */
+import type { Socket } from 'node:net';
+import { Agent, type buildConnector, Client, type Dispatcher, Pool } from 'undici';
+import { Connection } from './connection.ts';
+
+export interface PooledCall extends Dispatcher.DispatchHandler {
+  /** Set by the pool. Its connection is open by the time of `onRequestStart`. */
+  carrier: { readonly connection: Connection | undefined } | undefined;
+}
+
+type CallOptions = Dispatcher.DispatchOptions & { readonly call: PooledCall };
+
+export class ConnectionPool extends Agent {
+  constructor(open: () => Promise<Socket>, options: Pool.Options) {
+    const client = (origin: string | URL, ofClient: object) => new Carrier(origin, ofClient, open);
+    // A pool also for one connection: in HTTP/2, undici fails a request that sees its client lose two connections.
+    super({ factory: (origin) => new Pool(origin, { ...options, factory: client }) });
+  }
+
+  send(options: Dispatcher.DispatchOptions, call: PooledCall): void {
+    // undici wraps the handler, but passes the options on.
+    this.dispatch({ ...options, call } as CallOptions, call);
+  }
+}
+
+/** Has one connection at a time, and opens the next when a request needs it. */
+class Carrier extends Client {
+  connection: Connection | undefined;
+
+  constructor(origin: string | URL, options: Client.Options, open: () => Promise<Socket>) {
+    super(origin, { ...options, connect: (_target, callback) => void this.#connect(open, callback) });
+  }
+
+  override dispatch(options: CallOptions, handler: Dispatcher.DispatchHandler): boolean {
+    options.call.carrier = this;
+    return super.dispatch(options, handler);
+  }
+
+  async #connect(open: () => Promise<Socket>, callback: buildConnector.Callback): Promise<void> {
+    // In HTTP/2, undici would take the late close of the old socket for the loss of the new one, and fail its request.
+    await this.connection?.closed;
+    await open().then(
+      (socket) => {
+        this.connection = new Connection(socket);
+        callback(null, socket);
+        this.connection.finishRequestsAfterGoaway();
+      },
+      (error: Error) => callback(error, null),
+    );
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * One open connection, and how it ends. It carries one request at a time, also in HTTP/2.
+ * Invariant: A request that Sluice has given up does not leave this machine later. After a normal close, the kernel would keep
+ * sending it for a minute or more, so it could overtake its own repeat and the next update. A reset discards those bytes.
+ */
+import type { ClientHttp2Session } from 'node:http2';
+import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
+import { errors } from 'undici';
+import { endOfTurn } from '../../../system/clock.ts';
+import { plainSocketOf } from './connector.ts';
+
+export class Connection {
+  /** Resolves when undici has handled the end of the socket. */
+  readonly closed: Promise<void>;
+  readonly #socket: Socket;
+  #awaitsResponse = false;
+  #bodyBytes = 0;
+  #writtenBefore = 0;
+  /** An HTTP/2 server has announced that it takes no further request. */
+  #isLastRequest = false;
+
+  constructor(socket: Socket) {
+    this.#socket = socket;
+    this.closed = new Promise((resolve) => socket.once('close', resolve)).then(endOfTurn);
+    resetInsteadOfClosing(socket, () => this.#awaitsResponse || this.isUploading);
+  }
+
+  /** Whether a part of the latest body is still in this process. The kernel's send buffer is not visible here. */
+  get isUploading(): boolean {
+    if (this.#bodyBytes === 0) return false;
+    // HTTP/1.1 queues the whole body in the socket. HTTP/2 writes it piece by piece.
+    return this.#socket.writableLength > 0 || this.#socket.bytesWritten - this.#writtenBefore < this.#bodyBytes;
+  }
+
+  /** A request is written next. */
+  begin(bodyBytes: number): void {
+    this.#awaitsResponse = true;
+    this.#bodyBytes = bodyBytes;
+    if (bodyBytes > 0) this.#writtenBefore = this.#socket.bytesWritten;
+  }
+
+  /** The whole response has come. A server that accepts a request early may still need the rest of its body. */
+  finish(status: number): void {
+    const isRefusedEarly = status >= 300 && this.isUploading;
+    this.#awaitsResponse = false;
+    if (isRefusedEarly || this.#isLastRequest) this.close();
+  }
+
+  /** Resets the connection if its request is unfinished. After this kind of error, undici keeps the requests that wait. */
+  close(): void {
+    this.#socket.destroy(new errors.InformationalError('closed by this process'));
+  }
+
+  /**
+   * After a GOAWAY without an error, the server still responds to the requests that it has accepted (RFC 9113, 6.8), and Node
+   * reports the others as refused. undici 7 would fail the request at once, so its listener gets only the other cases.
+   * Call this once undici has the socket.
+   */
+  finishRequestsAfterGoaway(): void {
+    const session = http2SessionOf(this.#socket);
+    if (session === undefined) return;
+    const ofUndici = session.listeners('goaway');
+    session.removeAllListeners('goaway').on('goaway', (code: number, ...rest: unknown[]) => {
+      if (code === 0 && this.#awaitsResponse) this.#isLastRequest = true;
+      else if (!this.#socket.destroyed) for (const listener of ofUndici) listener.call(session, code, ...rest);
+    });
+  }
+}
+
+/** undici and Node also close sockets, for example after an invalid response. Each such close ends at the plain socket. */
+function resetInsteadOfClosing(socket: Socket, mustReset: () => boolean): void {
+  const plain = plainSocketOf(socket);
+  const destroy = plain.destroy.bind(plain);
+  plain.destroy = (error) => {
+    if (plain.destroyed || socket.writableEnded || !mustReset()) return destroy(error);
+    // resetAndDestroy() calls destroy(), but without the error.
+    plain.destroy = () => destroy(error);
+    return plain.resetAndDestroy();
+  };
+  // Node ends the socket of a failed HTTP/2 session, and cannot reset a socket while it ends.
+  const end = socket.end.bind(socket) as (...args: unknown[]) => Socket;
+  socket.end = (...args: unknown[]) => (mustReset() ? socket.destroy(new errors.SocketError('closed')) : end(...args));
+}
+
+/** Neither Node nor undici offers the session of a socket, but both keep it there under a symbol. */
+function http2SessionOf(socket: Socket): ClientHttp2Session | undefined {
+  if ((socket as TLSSocket).alpnProtocol !== 'h2') return undefined;
+  return Object.getOwnPropertySymbols(socket)
+    .map((symbol) => Reflect.get(socket, symbol))
+    .find((value) => value?.constructor?.name === 'ClientHttp2Session');
+}

@@ -187,6 +187,11 @@ export function wantsLongDeadlines(env: Environment = process.env): boolean {
   return env.TEST_LONG_DEADLINES === '1';
 }
 
+/** The size of libuv's pool. Like libuv, it takes a value that is no number for 1. */
+export function threadPoolSize({ UV_THREADPOOL_SIZE: size = '4' }: Environment = process.env): number {
+  return Math.min(Math.max(Number.parseInt(size, 10) || 1, 1), 1024);
+}
+
 /** The whole environment, for child processes. */
 export function inheritedEnvironment(): Environment {
   return process.env;

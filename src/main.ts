@@ -4,11 +4,12 @@
  * are printed without a stack. Only the commands that need the service load it, so the others start in half the time.
  */
 import { CommanderError } from 'commander';
-import { ConfigError, wantsLongDeadlines } from './config.ts';
+import { ConfigError, threadPoolSize, wantsLongDeadlines } from './config.ts';
 import { EmbeddedError } from './db/embedded/embedded-error.ts';
 import { createProgram } from './program.ts';
 import { lengthenDeadlines } from './system/deadlines.ts';
 import { exitAfterOutput } from './system/exit.ts';
+import { systemResolver } from './system/names/resolver.ts';
 import { StartError } from './system/start-error.ts';
 import { dropFailedWrites, print, releaseClosedTerminalAtExit } from './system/terminal.ts';
 
@@ -16,6 +17,7 @@ import { dropFailedWrites, print, releaseClosedTerminalAtExit } from './system/t
 dropFailedWrites('stderr');
 releaseClosedTerminalAtExit();
 if (wantsLongDeadlines()) lengthenDeadlines();
+systemResolver.fitThreadPool(threadPoolSize());
 try {
   await createProgram().parseAsync();
 } catch (error) {

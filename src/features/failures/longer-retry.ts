@@ -1,5 +1,5 @@
 /** Proposes `retry.for_s` for jobs that have failed because their API was unavailable. It only adds time, so it is always safe. */
-import { lastingFailure, unreadableResponse } from '../../engine/model/jobs/connection-failure.ts';
+import { isResolverFailure, lastingFailure, unreadableResponse } from '../../engine/model/jobs/connection-failure.ts';
 import type { FailureGroup } from './queries.ts';
 
 /** Longer than nearly any outage, and no longer than most APIs remember an idempotency key. */
@@ -18,6 +18,7 @@ export function longerRetryFor(group: FailureGroup): { readonly for_s: number } 
 function wasUnavailable({ reason, status, code, message }: FailureGroup): boolean {
   if (reason === 'throttled_too_long') return status === 503;
   if (reason !== 'attempts_exhausted') return false;
+  if (status === null && isResolverFailure(message ?? '')) return true;
   if (status === null) return !lastingFailure(message ?? '') && !unreadableResponse({ status, error: message });
   return code === 'unavailable' || (status >= 500 && !lastingErrors.has(status));
 }

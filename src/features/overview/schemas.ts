@@ -17,7 +17,8 @@ export const problemKinds = {
   not_starting: 'jobs could start, but do not',
   stopped:
     'an upstream refuses all calls, or lookups or polls, for example with a 401, or its token endpoint refuses the credentials',
-  cannot_connect: 'connections fail for a reason that waiting cannot cure, such as an untrusted certificate',
+  cannot_connect:
+    'connections fail for a reason that waiting cannot cure, such as an untrusted certificate, or the DNS resolver fails',
   no_token: 'requests for an OAuth token fail, and Sluice repeats them',
   live_refused: 'Sluice or the API has refused at least half of the recent live calls to an upstream',
   order_blocked: 'jobs wait behind a held job, because of their ordering key or their FIFO queue',

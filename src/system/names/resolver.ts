@@ -61,7 +61,7 @@ export class Resolver implements Names {
     this.#queue = new LookupQueue(clock);
   }
 
-  /** @param threads the size of libuv's pool, if it is not the default */
+  /** @param threads the size of libuv's pool */
   fitThreadPool(threads: number): void {
     this.#queue.fitThreadPool(threads);
   }

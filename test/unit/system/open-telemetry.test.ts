@@ -1,4 +1,5 @@
 /** Spans reach the collector that the variables name, and the log reports lost spans. */
+import dns from 'node:dns';
 import { createServer } from 'node:http';
 import t from 'tap';
 import { systemClock } from '../../../src/system/clock.ts';
@@ -6,23 +7,28 @@ import { startExporting } from '../../../src/system/open-telemetry.ts';
 import { eventually } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
 import { expectError, testLogger } from '../../support/log.ts';
+import { stalledLookups } from '../../support/stalled-lookups.ts';
 
 t.test('failed exports are logged once a minute, with the number of lost spans', async (t) => {
   expectError(t, /spans could not be sent/);
   const paths: unknown[] = [];
+  const lookups = stalledLookups({ 'collector.test': '127.0.0.1' });
   const collector = createServer((request, response) => {
     paths.push(request.url);
     request.resume();
+    // From now on, the name of the collector gets no answer.
+    delete lookups.records['collector.test'];
     response.writeHead(paths.length === 1 ? 200 : 401, { connection: 'close' }).end();
   });
   const variables = {
-    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `http://127.0.0.1:${await listen(t, collector)}/spans`,
+    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `http://collector.test:${await listen(t, collector)}/spans`,
     // Each span is sent at once, after the export before it has ended.
     OTEL_BSP_MAX_EXPORT_BATCH_SIZE: '1',
     OTEL_BSP_SCHEDULE_DELAY: '1',
     OTEL_BSP_EXPORT_TIMEOUT: '600000',
     OTEL_EXPORTER_OTLP_TIMEOUT: '600000',
   };
+  t.capture(dns, 'lookup', lookups.lookup);
   Object.assign(process.env, variables);
   t.teardown(() => {
     for (const name of Object.keys(variables)) delete process.env[name];

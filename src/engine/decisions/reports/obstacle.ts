@@ -2,7 +2,7 @@
  * What keeps calls from starting (sql/reports/obstacles.sql). Every view of waiting work is an exhaustive switch over `Obstacle`.
  * Instants are texts, as PostgreSQL writes them into JSON.
  */
-import { lastingFailure } from '../../model/jobs/connection-failure.ts';
+import { isResolverFailure, lastingFailure } from '../../model/jobs/connection-failure.ts';
 import type { PaceRate } from '../../model/windows/pace-in-force.ts';
 
 /** Equal obstacles of several partitions are gathered into one, with the details of the one that ends last or is newest. */
@@ -177,6 +177,7 @@ export function traitsOf(obstacle: Obstacle): Traits {
     case 'no_token':
       return { blocks: true, ends: obstacle.failures === 0 ? 'itself' : 'unknown' };
     case 'unsent':
+      if (isResolverFailure(obstacle.error)) return { blocks: false, ends: 'unknown' };
       return { blocks: false, ends: lastingFailure(obstacle.error) === undefined ? 'itself' : 'person' };
     case 'outage':
       return { blocks: obstacle.room < 1, ends: 'unknown' };

@@ -1,5 +1,5 @@
 /**
- * Failures to connect that waiting cannot cure, each with its cause and its remedy. They are recognised by the code in the
+ * Failures to connect that a person must look at, each with its cause and its remedy. They are recognised by the code in the
  * error text of an attempt, so stored attempts can be read too. The codes come from Node, OpenSSL and `src/engine/io/outbound`.
  * For missing secrets and keys, earlier releases have stored only a sentence.
  */
@@ -20,6 +20,14 @@ export interface LastingFailure {
 
 /** The alerts with which a server refuses a client certificate, or its absence (RFC 8446, 6.2). */
 const refusedCertificate = /ERR_SSL_\S*ALERT_(\w*CERTIFICATE\w*|UNKNOWN_CA|ACCESS_DENIED|DECRYPT_ERROR)/;
+
+/** `getaddrinfo` gives SERVFAIL and silence the same code. The sentence is from `src/system/names/resolver.ts`. */
+const resolverFailure = /\bEAI_(AGAIN|FAIL)\b|the resolver has not answered/;
+
+/** Unlike the other failures here, this one can end without a change. */
+export function isResolverFailure(error: string): boolean {
+  return resolverFailure.test(error);
+}
 
 /** The first that matches counts. */
 const failures: ReadonlyArray<readonly [code: RegExp, cause: string, advice: string]> = [
@@ -61,7 +69,12 @@ const failures: ReadonlyArray<readonly [code: RegExp, cause: string, advice: str
     'Check the scheme and port of base_url, and whether the server needs a client certificate.',
   ],
   [
-    /\b(ENOTFOUND|EAI_AGAIN|EAI_FAIL)\b/,
+    resolverFailure,
+    'the DNS resolver fails or does not answer',
+    'Check the name servers of the machines that run Sluice. If other names resolve there, the name servers of this domain are failing.',
+  ],
+  [
+    /\bENOTFOUND\b/,
     'the host name is unknown',
     'Check the name in base_url, and the DNS of the machines that run Sluice.',
   ],

@@ -1,4 +1,5 @@
 import t, { type Test } from 'tap';
+import { lastingFailure } from '../../../../src/engine/model/jobs/connection-failure.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { answer, rawUpstream } from '../../../support/raw-upstream.ts';
@@ -35,3 +36,13 @@ for (const [limit, code, text] of [
     t.same(await call, { kind: 'not_sent', code, error: `${text}: the resolver has not answered` });
   });
 }
+
+t.test('a resolver that fails or is silent is no unknown host', async (t) => {
+  for (const error of [
+    'getaddrinfo EAI_AGAIN api.test',
+    'getaddrinfo EAI_FAIL api.test',
+    'no connection within 5000 ms: the resolver has not answered',
+  ])
+    t.match(lastingFailure(error)?.cause, /resolver/, error);
+  t.equal(lastingFailure('getaddrinfo ENOTFOUND api.test')?.cause, 'the host name is unknown');
+});

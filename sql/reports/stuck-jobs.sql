@@ -4,22 +4,29 @@
 
 -- `outdated` counts the jobs that are no problem, because a later job has set a newer value.
 -- `all_accepted`: the API has accepted the call of each job, so no response was lost.
+-- `has_slow_upload`: an upload has timed one of the newest jobs out (src/engine/model/jobs/slow-upload.ts).
 create function fn.held_work()
-returns table (tenant text, upstream text, is_overtaken boolean, jobs bigint, outdated bigint, all_accepted boolean)
+returns table (tenant text, upstream text, is_overtaken boolean, jobs bigint, outdated bigint, all_accepted boolean,
+               has_slow_upload boolean)
 language sql stable set sluice.plan = 'indexes' as $$
   with held as materialized (
     select x.job_id, x.lane_id, x.reason, x.calls from sluice.parked_jobs x
      where x.state = 'held' and x.dismissed_at is null
      order by x.job_id desc limit 10000),
-  overtaken as materialized (select * from fn.overtaken(array(select p.job_id from held p)))
+  overtaken as materialized (select * from fn.overtaken(array(select p.job_id from held p))),
+  slow_uploads as materialized (
+    select p.job_id from (select * from held x order by x.job_id desc limit 100) p
+     where (select a.error from sluice.attempts a
+             where a.job_id = p.job_id and a.number = p.calls) like '%: the upload of the body did not finish%')
   select l.tenant::text, g.upstream::text, h.is_overtaken, sum(h.jobs)::bigint, sum(h.outdated)::bigint,
-         bool_and(h.all_accepted)
+         bool_and(h.all_accepted), bool_or(h.has_slow_upload)
     from (select p.lane_id, p.job_id in (select o.job_id from overtaken o) as is_overtaken, count(*) as jobs,
                  count(*) filter (where p.job_id in (select o.job_id from overtaken o where o.is_outdated)) as outdated,
                  -- The job's operation has an unknown result, or its last call began one (`accepted_status`).
                  bool_and(p.reason is not distinct from 'operation_unknown' or (select fn.has_follow_rules()) and (
                    select a.accepted_status from sluice.attempts a
-                    where a.job_id = p.job_id and a.number = p.calls) is not null) as all_accepted
+                    where a.job_id = p.job_id and a.number = p.calls) is not null) as all_accepted,
+                 bool_or(p.job_id in (select s.job_id from slow_uploads s)) as has_slow_upload
             from held p group by 1, 2) h
    cross join lateral (select x.tenant, x.group_id from sluice.lanes x where x.id = h.lane_id offset 0) l
    cross join lateral (select x.upstream from sluice.lane_groups x where x.id = l.group_id offset 0) g

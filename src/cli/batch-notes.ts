@@ -8,7 +8,14 @@ import { cancelledInDoubtNote, inDoubtNote } from '../client/held-jobs.ts';
 import { type BatchProgress, type Job, type SluiceClient, SluiceError, type SuspectGroup } from '../client/index.ts';
 import { signsOfEffect } from '../system/effect-question.ts';
 import { isRedirected, labelNote, shortMessage } from './failure-lines.ts';
-import { type AdviceContext, longerRetryAdvice, lookupAdvice, suspectAdvice, throttleAdvice } from './rule-advice.ts';
+import {
+  type AdviceContext,
+  longerRetryAdvice,
+  lookupAdvice,
+  suspectAdvice,
+  throttleAdvice,
+  uploadAdvice,
+} from './rule-advice.ts';
 
 export interface NoteOptions {
   readonly signal: AbortSignal;
@@ -35,6 +42,7 @@ export async function notesOf(client: SluiceClient, batch: BatchProgress, option
     ...new Set(failures.flatMap((group) => longerRetryAdvice(group, context))),
     ...(failures.some(isRedirected) ? [redirectNote] : []),
     ...(failures.some((group) => group.cancelled_in_doubt) ? [`${cancelledInDoubtNote} ${signsOfEffect()}`] : []),
+    ...new Set(failures.flatMap((group) => uploadAdvice(group, context))),
     ...new Set(failures.flatMap((group) => lookupAdvice(group, context))),
     ...(options.isRun &&
     failures.some(({ step, state }) => step === 'search' && state !== 'held' && state !== 'cancelled')

@@ -4,6 +4,7 @@ import { harmless, type Rule } from '../client/advice/harmless-rule.ts';
 import { ruleEffect } from '../client/advice/rule-effect.ts';
 import type { FailureGroup, Job, SuspectGroup } from '../client/index.ts';
 import { isUnsafeMethod } from '../engine/decisions/outcome/effect.ts';
+import { isSlowUpload, slowUploadAdvice } from '../engine/model/jobs/slow-upload.ts';
 import { adviceLines } from './advice-commands.ts';
 import { batchArguments } from './batch-arguments.ts';
 
@@ -75,6 +76,11 @@ export function longerRetryAdvice({ retry, upstream }: FailureGroup, { isLocal }
   return [
     `Jobs failed because ${upstream} was unavailable. So that later jobs outlast an outage, add to its definition: "retry": ${JSON.stringify(retry)}`,
   ];
+}
+
+/** A run without a service has options instead of definitions (src/tables/commands/local/error-advice.ts). */
+export function uploadAdvice({ message }: FailureGroup, { isLocal }: AdviceContext): string[] {
+  return isSlowUpload(message) && !isLocal ? [slowUploadAdvice] : [];
 }
 
 /** For jobs that are held for an unknown outcome. A run without a service has no lookups. */

@@ -3,6 +3,7 @@
 import { type Difference, describeDifference, remedyOf } from '../../engine/decisions/definitions/difference.ts';
 import { because, causeOf, numberOfJobs, timeOfDay } from '../../engine/decisions/reports/cause.ts';
 import { upstreamCondition } from '../../engine/decisions/reports/condition.ts';
+import { slowUploadAdvice } from '../../engine/model/jobs/slow-upload.ts';
 import { countJobs } from './glance.ts';
 import { outageProblems } from './outages.ts';
 import { editUpstream, openLimit, problem, problemOf, seeWorkers } from './problem-of.ts';
@@ -214,15 +215,17 @@ function callbackFailing({ first_at: since, status, message, ...group }: EndedJo
 function held(snapshot: Snapshot): Problem[] {
   // Above 1 if there are more held jobs than the snapshot reads.
   const scale = snapshot.jobs.held / snapshot.held.reduce((sum, { jobs }) => sum + jobs, 0);
-  return snapshot.held.flatMap(({ tenant, upstream, is_overtaken, jobs: counted, outdated, all_accepted }) => {
+  return snapshot.held.flatMap(({ tenant, upstream, is_overtaken, jobs: counted, outdated, ...calls }) => {
     if (counted === outdated) return [];
     const jobs = Math.round((counted - outdated) * scale);
     const title = is_overtaken
       ? `${numberOfJobs(jobs)} for ${upstream} ${jobs === 1 ? 'is' : 'are'} held and overtaken.`
       : `${numberOfJobs(jobs)} for ${upstream} ${jobs === 1 ? 'needs' : 'need'} your decision.`;
+    const upload = calls.has_slow_upload ? `${slowUploadAdvice} ` : '';
+    const lookups = calls.all_accepted ? '' : 'For creates, an entry of "lookups" lets Sluice search for the records. ';
     const advice = is_overtaken
       ? `${whyNoRetry} They block their keys until you dismiss them.`
-      : `${all_accepted ? '' : 'For creates, an entry of "lookups" lets Sluice search for the records. '}${seeGroups}`;
+      : `${upload}${lookups}${seeGroups}`;
     return problem({ kind: 'held', needs_action: true, title, advice, jobs, tenant, upstream, cure: showHeld });
   });
 }

@@ -12,6 +12,7 @@ import { AnswerBody, type BodyReader, droppedBytes } from '../../decisions/outco
 import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
 import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
 import { type CallResult, cancelledCode, type ResponseHead } from '../../model/jobs/outcome.ts';
+import { slowUploadText } from '../../model/jobs/slow-upload.ts';
 import type { CallWatch, WatchedCall } from './call-watch.ts';
 import type { Connection } from './connection.ts';
 import type { PooledCall } from './connection-pool.ts';
@@ -85,6 +86,8 @@ export class Call implements PooledCall, WatchedCall {
   #connection: Connection | undefined;
   /** null: not written. */
   #sentAfterMs: number | null = null;
+  /** Whether the body was still being written after half of the timeout. undefined: it is too early to say. */
+  #isUploadSlow: boolean | undefined;
   #controller: Dispatcher.DispatchController | null = null;
   #head: { readonly status: number; readonly headers: Record<string, string | string[] | undefined> } | null = null;
   #body: BodyReader | null = null;
@@ -293,17 +296,27 @@ export class Call implements PooledCall, WatchedCall {
 
   check(nowMs: number): void {
     if (this.#ended) return;
+    this.#watchUpload(nowMs);
     if (this.#options.signal.aborted || this.#context.closing.aborted) {
       this.#giveUp('aborted', givenUpText, cancelledCode);
     } else if (nowMs >= this.#beganAtMs + this.#timeoutMs + (this.#options.passOn?.pausedMs() ?? 0)) {
       this.#options.passOn?.onTimeout('deadline');
-      this.#giveUp('timeout', `not finished within ${this.#timeoutMs} ms`, 'timeout');
+      const isUploadSlow = this.#head === null && (this.#isUploadSlow ?? this.#connection?.isUploading);
+      const cause = isUploadSlow ? `: ${slowUploadText}` : '';
+      this.#giveUp('timeout', `not finished within ${this.#timeoutMs} ms${cause}`, 'timeout');
     } else if (this.#idleTimeoutMs !== null && nowMs - this.#lastByteMs >= this.#idleTimeoutMs) {
       this.#options.passOn?.onTimeout('silence');
       this.#giveUp('timeout', `had no new byte for ${this.#idleTimeoutMs} ms`, 'timeout');
     } else if (this.#sentAfterMs === null && nowMs >= this.#connectDeadlineMs) {
       this.endUnsent('connect_timeout', `no connection within ${this.#connectTimeoutMs} ms`);
     }
+  }
+
+  /** The deadline is too late to look, because by then the kernel's send buffer often hides the rest of the body. */
+  #watchUpload(nowMs: number): void {
+    if (this.#sentAfterMs === null || nowMs < this.#options.startedAtMs + this.#sentAfterMs + this.#timeoutMs / 2)
+      return;
+    this.#isUploadSlow ??= this.#connection?.isUploading;
   }
 
   /** A call that is still waiting for its socket is refused when its turn comes: see `onRequestStart`. */

@@ -10,6 +10,12 @@ import { errors } from 'undici';
 import { endOfTurn } from '../../../system/clock.ts';
 import { plainSocketOf } from './connector.ts';
 
+const openConnections = new Set<Connection>();
+// A second signal or a fatal error ends the process without a shutdown, and the kernel would close its sockets normally.
+process.on('exit', () => {
+  for (const connection of openConnections) connection.close();
+});
+
 export class Connection {
   /** Resolves when undici has handled the end of the socket. */
   readonly closed: Promise<void>;
@@ -23,6 +29,8 @@ export class Connection {
   constructor(socket: Socket) {
     this.#socket = socket;
     this.closed = new Promise((resolve) => socket.once('close', resolve)).then(endOfTurn);
+    openConnections.add(this);
+    socket.once('close', () => openConnections.delete(this));
     resetInsteadOfClosing(socket, () => this.#awaitsResponse || this.isUploading);
   }
 

@@ -1,5 +1,6 @@
 /** What cures the error of a call in a run without a service, whose user has options instead of definitions. */
 import { lastingFailure, untrustedCertificate } from '../../../engine/model/jobs/connection-failure.ts';
+import { isSlowUpload } from '../../../engine/model/jobs/slow-upload.ts';
 
 export const certificateAdvice =
   'If a private authority has signed the certificate, set NODE_EXTRA_CA_CERTS to the PEM file of that authority.';
@@ -7,7 +8,11 @@ export const certificateAdvice =
 /** @param errors the messages of calls that did not succeed */
 export function errorAdvice(errors: readonly string[]): string[] {
   const advice: string[] = [];
-  if (errors.some((error) => /not finished within \d+ ms/.test(error))) {
+  if (errors.some(isSlowUpload)) {
+    advice.push(
+      'Uploads did not finish in time. Concurrent calls share the network, so lower --concurrency, or raise --timeout.',
+    );
+  } else if (errors.some((error) => /not finished within \d+ ms/.test(error))) {
     advice.push(
       'If the API needs longer to answer, raise --timeout, like --timeout 90s. If it takes one call at a time, add --concurrency 1.',
     );

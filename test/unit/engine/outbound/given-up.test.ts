@@ -1,4 +1,6 @@
 /** A request that Sluice gives up ends with a reset, which discards what the kernel has not sent. Other connections close normally. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { createServer as createHttpServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createSecureServer } from 'node:http2';
 import { createServer as createHttpsServer } from 'node:https';
@@ -6,12 +8,14 @@ import { connect, createServer } from 'node:net';
 import tls from 'node:tls';
 import t, { type Test } from 'tap';
 import { readProxies } from '../../../../src/engine/io/outbound/proxies.ts';
+import { endOfTurn } from '../../../../src/system/clock.ts';
 import { createAuthority } from '../../../support/certificates.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { startHttpProxy } from '../../../support/http-proxy.ts';
 import { listen } from '../../../support/listen.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { answered, type Call, setupSender } from '../../../support/setup-sender.ts';
+import type { SteppedClock } from '../../../support/stepped-clock.ts';
 
 const authority = createAuthority();
 const identity = authority.issue('127.0.0.1');
@@ -57,8 +61,10 @@ async function startHttpsProxy(t: Test, port: number): Promise<number> {
 
 async function setup(t: Test, kind: 'http' | 'https' | 'h2', way: 'direct' | 'http proxy' | 'https proxy') {
   const paths: string[] = [];
+  const requests: IncomingMessage[] = [];
   const respond = (request: IncomingMessage, response: ServerResponse) => {
     paths.push(request.url!);
+    requests.push(request.on('error', () => undefined));
     if (request.url === '/ok') request.resume().on('end', () => response.end());
     if (request.url === '/invalid') request.socket.write('no HTTP\r\n\r\n');
     if (request.url === '/early')
@@ -85,7 +91,13 @@ async function setup(t: Test, kind: 'http' | 'https' | 'h2', way: 'direct' | 'ht
   const call = (path: string, more: Partial<Call> = {}) =>
     send({ url: new URL(path, origin), tls: { ca: authority.ca }, body: '{}', ...more });
   const arrival = (path: string) => eventually(path, () => paths.includes(path));
-  return { call, arrival, paths, relay, sender, clock };
+  return { call, arrival, paths, requests, origin, relay, sender, clock };
+}
+
+/** Moves the time, and lets the watch over calls see it. Its sleeps are as long as these. */
+async function passWatched(clock: SteppedClock, ms: number): Promise<void> {
+  await clock.pass(ms);
+  for (let tick = 0; tick < 5; tick += 1) await clock.sleep(20).then(endOfTurn);
 }
 
 for (const kind of ['http', 'https', 'h2'] as const) {
@@ -124,6 +136,25 @@ for (const kind of ['http', 'https', 'h2'] as const) {
     answered(await call('/ok'));
   });
 
+  t.test(
+    `${kind}: a timeout names the upload only if the body was still being written after half of the time`,
+    async (t) => {
+      const { call, arrival, clock, requests } = await setup(t, kind, 'direct');
+      const errors = [];
+      for (const readsAtMs of [0, 600, null]) {
+        const result = call(`/${readsAtMs}`, { body: hugeBody(kind), timeoutMs: 1_000 });
+        await arrival(`/${readsAtMs}`);
+        await passWatched(clock, readsAtMs ?? 0);
+        if (readsAtMs !== null) await once(requests.at(-1)!.resume(), 'end');
+        await passWatched(clock, 1_000);
+        errors.push(((await result) as { error: string }).error);
+      }
+      t.equal(errors[0], 'not finished within 1000 ms');
+      for (const error of errors.slice(1))
+        t.match(error, /^not finished within 1000 ms: the upload .*timeout_ms.*max_in_flight/);
+    },
+  );
+
   t.test(`${kind}: a server that accepts a call during the upload still gets the whole body`, async (t) => {
     const { call, arrival } = await setup(t, kind, 'direct');
     t.equal(answered(await call('/accepted', { body: hugeBody(kind) })).answer.status, 202);
@@ -150,3 +181,16 @@ for (const kind of ['http', 'https'] as const) {
     t.equal(await relay.lastEnd(), 'reset');
   });
 }
+
+t.test('a process that exits without a shutdown resets the connection of its running call', async (t) => {
+  const { arrival, origin, relay } = await setup(t, 'http', 'direct');
+  const program = `
+    import { setupSender } from '${new URL('../../../support/setup-sender.ts', import.meta.url)}';
+    setupSender({ teardown() {} }).send({ url: new URL('${origin}/exit') });
+    process.stdin.resume().on('end', () => process.exit());`;
+  const child = spawn(process.execPath, ['--import=tsx', '--input-type=module', '--eval', program]);
+  t.teardown(() => void child.kill());
+  await arrival('/exit');
+  child.stdin.end();
+  t.equal(await relay.lastEnd(), 'reset');
+});

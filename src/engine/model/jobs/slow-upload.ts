@@ -1,0 +1,13 @@
+/** A timeout that the upload of the request has caused. It is recognised by the error text, which every release can show. */
+
+/** Continues "not finished within N ms: ". With that, it fits into the 160 characters that advice quotes. */
+export const slowUploadText =
+  'the upload of the body did not finish, or took most of that time; raise timeout_ms, or limit concurrent calls (max_in_flight)';
+
+export const slowUploadAdvice =
+  'The upload of a body did not finish in time. Concurrent calls share the network, so raise timeout_ms of the upstream, or lower max_in_flight of its rate limit, before any retry.';
+
+/** sql/reports/stuck-jobs.sql looks for the same words. */
+export function isSlowUpload(error: string | null): boolean {
+  return error?.includes(': the upload of the body did not finish') ?? false;
+}

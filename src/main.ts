@@ -11,10 +11,9 @@ import { lengthenDeadlines } from './system/deadlines.ts';
 import { exitAfterOutput } from './system/exit.ts';
 import { systemResolver } from './system/names/resolver.ts';
 import { StartError } from './system/start-error.ts';
-import { dropFailedWrites, print, releaseClosedTerminalAtExit } from './system/terminal.ts';
+import { dropFailedWarnings, print, releaseClosedTerminalAtExit } from './system/terminal.ts';
 
-// Progress and notes must not end the work that they describe.
-dropFailedWrites('stderr');
+dropFailedWarnings();
 releaseClosedTerminalAtExit();
 if (wantsLongDeadlines()) lengthenDeadlines();
 systemResolver.fitThreadPool(threadPoolSize());

@@ -63,7 +63,7 @@ export function createProgram(): Command {
     .commandsGroup('Help:')
     .helpCommand(true)
     .addHelpText('after', examples + clientHelp);
-  printErrorsAsText(program);
+  printAsText(program);
   throwInsteadOfExit(program);
   return program;
 }
@@ -78,9 +78,15 @@ function throwInsteadOfExit(command: Command): void {
 }
 
 /** Commander quotes wrong arguments, which may be file names. Its only own line break comes before a suggestion. */
-function printErrorsAsText(command: Command): void {
+function printAsText(command: Command): void {
   command.configureOutput({
+    writeOut: (text) => print(linesOf(text)),
+    writeErr: (text) => print(linesOf(text), 'stderr'),
     outputError: (text) => print(text.trimEnd().split(/\n(?=\(Did you mean [-\w ,]+\?\)$)/), 'stderr'),
   });
-  command.commands.forEach(printErrorsAsText);
+  command.commands.forEach(printAsText);
+}
+
+function linesOf(text: string): string[] {
+  return text.replace(/\n$/, '').split('\n');
 }

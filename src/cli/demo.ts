@@ -9,7 +9,7 @@ import type { Environment } from '../config/variables.ts';
 import { inheritedEnvironment, loadConfig } from '../config.ts';
 import { currentUrl } from '../db/database-url.ts';
 import { interruptedCode, listenForInterrupt } from '../system/interrupt.ts';
-import { dropFailedWrites, print } from '../system/terminal.ts';
+import { print } from '../system/terminal.ts';
 import { play, playPacks } from './demo/play.ts';
 import type { Scenario } from './demo/scenario.ts';
 import { Stage } from './demo/stage.ts';
@@ -59,7 +59,6 @@ export function demoCommand(): Command {
 /** Resolves with the exit code after the cleanup. Never rejects. */
 async function runDemo(options: DemoOptions): Promise<number> {
   const interrupt = listenForInterrupt();
-  dropFailedWrites('stdout');
   const stage = await Stage.open();
   let code: number = exitCodes.failed;
   try {

@@ -4,12 +4,12 @@
  */
 
 import { systemClock } from '../system/clock.ts';
-import { type Bar, isTerminal, openBar, print, redrawLine } from '../system/terminal.ts';
+import { type Bar, isTerminal, openBar, printProgress, redrawLine } from '../system/terminal.ts';
 
 export interface ProgressView {
   /** `total` is null if it is unknown. */
   show(done: number, total: number | null, rest: string): void;
-  /** Prints a permanent line. */
+  /** Prints a line that the next progress does not replace. */
   say(text: string): void;
   end(): void;
 }
@@ -36,10 +36,7 @@ function liveView(): ProgressView {
       nextMs = nowMs + liveEveryMs;
       redrawLine(`  ${done}  ${rest}`, 'stderr');
     },
-    say(text) {
-      redrawLine('', 'stderr');
-      print(text, 'stderr');
-    },
+    say: printProgress,
     end() {
       if (bar === undefined) redrawLine('', 'stderr');
       bar?.end();
@@ -55,9 +52,9 @@ function plainView(): ProgressView {
       const nowMs = systemClock.monotonicMs();
       if (nowMs < nextMs) return;
       nextMs = nowMs + plainEveryMs;
-      print(`  ${done}${total === null ? '' : `/${total}`}  ${rest}`.trimEnd(), 'stderr');
+      printProgress(`  ${done}${total === null ? '' : `/${total}`}  ${rest}`.trimEnd());
     },
-    say: (text) => print(text, 'stderr'),
+    say: printProgress,
     end: () => undefined,
   };
 }

@@ -8,7 +8,7 @@ import { type Config, inheritedEnvironment, loadConfig } from '../config.ts';
 import { systemClock } from '../system/clock.ts';
 import { hangUpAdvice, stopOnSignals } from '../system/interrupt.ts';
 import { createLogger, type Logger } from '../system/logger.ts';
-import { isTerminal, print } from '../system/terminal.ts';
+import { isTerminal, printLog } from '../system/terminal.ts';
 import { version } from '../system/version.ts';
 import { integerOption } from './integer-option.ts';
 
@@ -93,7 +93,7 @@ async function serve(config: Config, logger: Logger): Promise<void> {
     return;
   }
   logger.info({ address: service.address, worker_id: service.workerId }, 'ready');
-  if (isTerminal('stderr')) print(readyLine(service.address, config.roles.has('api')), 'stderr');
+  if (isTerminal('stderr')) printLog(`${readyLine(service.address, config.roles.has('api'))}\n`, 'stderr');
   await aborted(stop.signal);
   await service.stop();
   logger.info('stopped');

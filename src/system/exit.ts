@@ -1,4 +1,4 @@
-/** Ends the process when its output is written. `process.exit` alone drops what a slow reader of a pipe has not taken yet. */
+/** Ends the process when its output is written. `process.exit` alone waits only briefly for a slow reader. */
 import { systemClock } from './clock.ts';
 import { interruptedCode, listenForInterrupt, wasInterrupted } from './interrupt.ts';
 import { type Output, onWriteError, print, written } from './terminal.ts';

@@ -28,6 +28,7 @@ export function stopOnSignals(
   const onSignal = (signal: StopSignal) => {
     if (!stop.signal.aborted) {
       onFirst(signal);
+      hasSignal = true;
       stop.abort();
     } else if (signal !== 'SIGHUP') onRepeat(signal);
   };
@@ -43,7 +44,6 @@ export function listenForInterrupt(): { signal: AbortSignal; release: () => void
   const release = stopOnSignals(stop, {
     onFirst(signal) {
       if (signal === 'SIGHUP' && !hasSignal) print(`sluice: ${hangUpAdvice}`, 'stderr');
-      hasSignal = true;
     },
     onRepeat: () => process.exit(interruptedCode),
   });

@@ -5,44 +5,35 @@
  * and clients carry whole requests, parameters and row values, and those hold what our users send.
  */
 
-import { type DestinationStream, destination, type Logger, pino, stdTimeFunctions } from 'pino';
-import { dataFor, isTerminal, type Output } from './terminal.ts';
+import { type DestinationStream, type Logger, pino, stdTimeFunctions } from 'pino';
+import { type Output, printLog } from './terminal.ts';
 
 export type { Logger };
 
 /** How many causes are followed: enough for wrapped driver errors, and an end where causes form a ring. */
 const maxCauses = 5;
 
-/**
- * A logger that writes synchronously, so that the last line before an exit is not lost. `level`: a pino level.
- * `stream`: where to, if not to stdout.
- */
+/** `level`: a pino level. `stream`: where to, if not to stdout. */
 export function createLogger(level: string, stream: DestinationStream = logTo('stdout')): Logger {
   return pino({ level, timestamp: stdTimeFunctions.isoTime, serializers: { err: describeError } }, stream);
 }
 
-/** Drops each line that cannot be written, and tries again with the next line, because a full disk may have room by then. */
+/** Writes each line at once, unless the reader has stalled. Drops a line that cannot be written, as on a full disk. */
 export function logTo(output: Output): DestinationStream {
-  const isForTerminal = isTerminal(output);
-  let stream: DestinationStream | undefined;
-  let endsInLine = false;
-  const open = () =>
-    destination({ fd: output === 'stdout' ? 1 : 2, sync: true })
-      .on('write', () => {
-        endsInLine = true;
-      })
-      // A stream that has failed would keep all unwritten lines in memory.
-      .on('error', () => {
-        stream = undefined;
-      });
-  return {
-    write(line) {
-      stream ??= open();
-      // If the disk took only a part of the last line, this line must not continue that part.
-      stream.write(`${endsInLine ? '\n' : ''}${dataFor(isForTerminal, line)}`);
-      if (stream !== undefined) endsInLine = false;
-    },
+  return { write: (line) => printLog(line, output, droppedLine) };
+}
+
+/** Appears at every level, because the dropped lines can be errors. */
+function droppedLine(count: number): string {
+  let text = '';
+  const write = (line: string) => {
+    text = line;
   };
+  createLogger('warn', { write }).warn(
+    { dropped_lines: count },
+    'log lines were dropped, because the log was not read',
+  );
+  return text;
 }
 
 interface ErrorDescription {

@@ -1,19 +1,41 @@
 /**
  * The only way to stdout and stderr. Text from an API or a file can contain characters that a terminal executes, or that start a
  * forged line. Every function here passes its text through `visible`, so a command cannot forget that. Only data that goes to a
- * pipe or a file is written unchanged.
+ * pipe or a file is written unchanged. No function here blocks if a reader stalls.
  */
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { closeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { Presets, SingleBar } from 'cli-progress';
+import { counted } from './counted.ts';
+import type { Piece } from './output-queue.ts';
+import { type Output, queueOf } from './standard-streams.ts';
 
-export type Output = 'stdout' | 'stderr';
+export type { Output };
 
 /** C0, DEL, C1, the line and paragraph separators, and the characters that reorder text. */
 const controls = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
 /** Moves to the start of the line and clears it. */
 const clearLine = '\r\u001b[K';
+
+/** What a command has printed to one output. Emits `written` when nothing is left, and `failed` for each error. */
+class Printed extends EventEmitter {
+  unwritten = 0;
+  failure: NodeJS.ErrnoException | undefined;
+
+  readonly done = (error?: NodeJS.ErrnoException): void => {
+    this.failure ??= error;
+    if (error) process.nextTick(() => this.emit('failed', error));
+    if (--this.unwritten === 0) this.emit('written');
+  };
+}
+
+const printed = { stdout: new Printed(), stderr: new Printed() };
+
+function send(to: Output, piece: Omit<Piece, 'done'>): void {
+  printed[to].unwritten++;
+  queueOf(to).add({ ...piece, done: printed[to].done });
+}
 
 /** Writes control characters as JSON does, for example `\u001b`. Compact JSON therefore keeps its meaning. */
 export function visible(text: string): string {
@@ -22,17 +44,36 @@ export function visible(text: string): string {
 
 /** Prints text for people. Each string is one line, whatever it contains. */
 export function print(lines: string | readonly string[], to: Output = 'stdout'): void {
-  process[to].write(
-    [lines]
+  send(to, {
+    data: [lines]
       .flat()
       .map((line) => `${visible(line)}\n`)
       .join(''),
-  );
+  });
+}
+
+/** Prints a line about running work to stderr. If the reader stalls for long, the line is dropped. */
+export function printProgress(line: string): void {
+  send('stderr', { data: `${lineStart()}${visible(line)}\n`, droppedLine: droppedProgress });
+}
+
+function droppedProgress(count: number): string {
+  return `${lineStart()}sluice: dropped ${counted(count, 'line')} of progress, because the output was not read\n`;
+}
+
+/** On a terminal, a line replaces the progress bar. */
+function lineStart(): string {
+  return isTerminal('stderr') ? clearLine : '';
+}
+
+/** Writes a line of a log. Neither its failure nor its reader affects how the command ends. */
+export function printLog(line: string, to: Output, droppedLine?: Piece['droppedLine']): void {
+  queueOf(to).add({ data: dataFor(isTerminal(to), line), ...(droppedLine && { droppedLine }) });
 }
 
 /** Prints whole lines of data, such as JSON, to stdout. */
 export function printData(text: string): void {
-  process.stdout.write(dataFor(process.stdout.isTTY, `${text}\n`));
+  send('stdout', { data: dataFor(isTerminal('stdout'), `${text}\n`) });
 }
 
 /** Lines of data as they are written: exact, except on a terminal. */
@@ -47,7 +88,8 @@ export async function printStream(
   signal: AbortSignal,
 ): Promise<void> {
   for await (const piece of process.stdout.isTTY ? visiblePieces(pieces, form) : pieces) {
-    if (!process.stdout.write(piece)) await once(process.stdout, 'drain', { signal });
+    send('stdout', { data: piece });
+    if (printed.stdout.unwritten > 0) await once(printed.stdout, 'written', { signal });
   }
 }
 
@@ -69,12 +111,12 @@ export function isTerminal(output: Output | number): boolean {
 }
 
 export function onWriteError(to: Output, listener: (error: NodeJS.ErrnoException) => void): void {
-  process[to].on('error', listener);
+  printed[to].on('failed', listener);
 }
 
-/** Without this, Node ends the process when a write fails, for example on a closed terminal or a full disk. */
-export function dropFailedWrites(to: Output): void {
-  onWriteError(to, () => {});
+/** Node prints its own warnings. Without this, it ends the process if that fails, for example on a closed terminal. */
+export function dropFailedWarnings(): void {
+  process.stderr.on('error', () => {});
 }
 
 /**
@@ -90,18 +132,16 @@ export function releaseClosedTerminalAtExit(): void {
 
 /** Waits until the system has taken everything that was printed. Resolves with the error that prevents this, if any. */
 export async function written(to: Output): Promise<Error | undefined> {
-  dropFailedWrites(to);
-  const stream = process[to];
-  const failed: NodeJS.ErrnoException | null = stream.errored;
+  const output = printed[to];
   // A reader that leaves just before the last lines, as in `sluice --help | head -1`, does not change the exit code.
-  if (failed) return failed.code === 'EPIPE' ? undefined : failed;
-  if (stream.writableLength === 0) return undefined;
-  return new Promise((resolve) => stream.write('', (error) => resolve(error ?? undefined)));
+  if (output.unwritten === 0) return output.failure?.code === 'EPIPE' ? undefined : output.failure;
+  await once(output, 'written');
+  return output.failure;
 }
 
-/** Replaces the last, unfinished line of a terminal. */
+/** Replaces the last, unfinished line of a terminal. A stalled terminal misses this, unless it clears the line. */
 export function redrawLine(text: string, to: Output): void {
-  process[to].write(`${clearLine}${visible(text)}`);
+  if (text === '' || !queueOf(to).isBehind) send(to, { data: `${clearLine}${visible(text)}` });
 }
 
 export interface Bar {
@@ -109,19 +149,33 @@ export interface Bar {
   end(): void;
 }
 
-/** Draws a progress bar on a terminal. */
+/** Draws a progress bar on a terminal. A stalled terminal gets only the last state. */
 export function openBar(total: number, to: Output): Bar {
   const format = '  {bar} {value}/{total}  {rest}';
+  const stream = {
+    isTTY: true,
+    get columns() {
+      return process[to].columns;
+    },
+    write: (data: string) => send(to, { data }),
+  } as unknown as NodeJS.WritableStream;
   const bar = new SingleBar(
-    { format, barsize: 30, hideCursor: true, stream: process[to], gracefulExit: false },
+    { format, barsize: 30, hideCursor: true, stream, gracefulExit: false },
     Presets.shades_classic,
   );
   bar.start(total, 0, { rest: '' });
+  let update = () => {};
   return {
     show(done, newTotal, rest) {
-      bar.setTotal(newTotal);
-      bar.update(done, { rest: visible(rest) });
+      update = () => {
+        bar.setTotal(newTotal);
+        bar.update(done, { rest: visible(rest) });
+      };
+      if (!queueOf(to).isBehind) update();
     },
-    end: () => bar.stop(),
+    end() {
+      update();
+      bar.stop();
+    },
   };
 }

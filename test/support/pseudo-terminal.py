@@ -1,6 +1,6 @@
 """Runs a command in a pseudo-terminal, prints its pid, and copies its output. Needs Linux.
 
-When stdin ends, this closes the terminal, and prints "closed". It then waits for all descendants, also for
+It types what arrives on stdin. When stdin ends, this closes the terminal, and prints "closed". It then waits for all descendants, also for
 orphans, and prints their exit codes to stderr as a JSON list. A negative code is a signal.
 """
 import ctypes
@@ -18,8 +18,14 @@ if pid == 0:
 
 print(pid, flush=True)
 try:
-    while sys.stdin not in select.select([sys.stdin, terminal], [], [])[0]:
-        os.write(1, os.read(terminal, 65536))
+    while True:
+        if terminal in select.select([0, terminal], [], [])[0]:
+            os.write(1, os.read(terminal, 65536))
+        if select.select([0], [], [], 0)[0]:
+            keys = os.read(0, 1024)
+            if not keys:
+                break
+            os.write(terminal, keys)
 except OSError:
     # The command has redirected all its streams, as nohup does.
     sys.stdin.read()

@@ -336,8 +336,8 @@ only('the environment is read in one place', /\bprocess\.env\b/, {
 
 only(
   'all output goes through the module that makes control characters visible',
-  /\bprocess(\.std(out|err)\b|\[)|\bconsole\.|'(node:(process|console|tty)|cli-progress)'|\/dev\/(tty|std(out|err))|\bwriteSync\(/,
-  { 'src/system/terminal.ts': 'is that module' },
+  /\bprocess(\.std(out|err)\b|\[)|\bconsole\.|'(node:(process|console|tty)|cli-progress)'|\/dev\/(tty|std(out|err))|\bwriteSync\(|standard-streams\.ts'/,
+  { 'src/system/terminal.ts': 'is that module', 'src/system/standard-streams.ts': 'opens the outputs for it' },
 );
 
 only(

@@ -4,8 +4,6 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
-import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { builtFile } from '../../support/built.ts';
 import { numberedItems, TestClient } from '../../support/client.ts';
@@ -13,13 +11,13 @@ import { createTestDatabase } from '../../support/database.ts';
 import { eventually, hangMs } from '../../support/eventually.ts';
 import { strictly } from '../../support/patterns.ts';
 import { inherited, shortLifeFlags, startProgram } from '../../support/program.ts';
+import { openTerminal } from '../../support/pseudo-terminal.ts';
 import { startService } from '../../support/service.ts';
 import { sample } from '../../support/size.ts';
 import { tableRun } from '../../support/table-run.ts';
 
 const inFlight = 20;
 const sluice = [process.execPath, ...shortLifeFlags, builtFile('main.js')];
-const pseudoTerminal = fileURLToPath(new URL('../../support/pseudo-terminal.py', import.meta.url));
 
 /** A folder, and an API without idempotency keys that responds only when the test says so. */
 async function setup(t: Test) {
@@ -48,37 +46,6 @@ async function setup(t: Test) {
       await client.putUpstream('api', run.origin, { idempotency_header: null, on_unknown: 'hold', timeout_ms: hangMs });
       return { client, batchId: (await client.submit('api', numberedItems('order', inFlight))).batch_id };
     },
-  };
-}
-
-function signalGroup(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(-pid, signal);
-  } catch {
-    // The group has ended.
-  }
-}
-
-async function openTerminal(t: Test, command: readonly string[], cwd: string, env: object = {}) {
-  const child = spawn('python3', [pseudoTerminal, ...command], { cwd, env: { ...inherited(), ...env } });
-  let screen = '';
-  child.stdout.on('data', (piece: Buffer) => {
-    screen += piece;
-  });
-  const codes = text(child.stderr);
-  const pid = Number(await eventually('the pid', () => /^(\d+)\n/.exec(screen)?.[1]));
-  t.teardown(() => child.kill() && signalGroup(pid, 'SIGKILL'));
-  return {
-    screen: () => screen,
-    /** Resolves when no process is left that was started in the terminal. PostgreSQL can be one of them. */
-    nonZeroCodes: async () => (JSON.parse(await codes) as number[]).filter((code) => code !== 0),
-    async close() {
-      child.stdin.end();
-      await eventually('the terminal to close', () => screen.endsWith('\nclosed\n'));
-      // A shell passes the signal on to its jobs.
-      signalGroup(pid, 'SIGHUP');
-    },
-    hangUpAgain: () => signalGroup(pid, 'SIGHUP'),
   };
 }
 

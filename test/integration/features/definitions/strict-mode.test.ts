@@ -10,6 +10,7 @@ import { createTestApp } from '../../../support/app.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { printedBy } from '../../../support/printed.ts';
 import { thisFile } from '../../../support/this-file.ts';
 
 const { database } = await createTestDatabase(thisFile);
@@ -28,13 +29,14 @@ async function send(mode: keyof typeof apps, method: 'GET' | 'PUT' | 'PATCH', pa
 
 async function check(t: Test, file: object, ...options: string[]) {
   const path = join(t.testdir({ 'sluice.json': JSON.stringify(file, null, 1) }), 'sluice.json');
-  let printed = '';
-  const captures = [process.stdout, process.stderr].map((to) => t.capture(to, 'write', (text) => (printed += text)));
-  const error = await checkCommand()
-    .parseAsync([path, '--skip-secrets', ...options], { from: 'user' })
-    .then(() => undefined)
-    .catch((thrown: Error) => thrown)
-    .finally(() => captures.map(({ restore }) => restore()));
+  let error: Error | undefined;
+  const printed = await printedBy(t, () =>
+    checkCommand()
+      .parseAsync([path, '--skip-secrets', ...options], { from: 'user' })
+      .catch((thrown: Error) => {
+        error = thrown;
+      }),
+  );
   return { error, warnings: [...printed.matchAll(/ warning: (.*) \(line \d+\)$/gm)].map(([, message]) => message) };
 }
 

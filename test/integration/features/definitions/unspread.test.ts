@@ -7,6 +7,7 @@ import { listPaces, patchDefinition, putDefinition } from '../../../../src/featu
 import { useClaims } from '../../../support/claims.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
 import { testLogger } from '../../../support/log.ts';
+import { printedBy } from '../../../support/printed.ts';
 
 const even = { base_url: 'https://api.example.test', idempotency_header: null, pace: 'even' };
 const upstreams = ['api'];
@@ -106,11 +107,7 @@ t.test('a config file and sluice check judge all definitions together', async (t
   t.match(msg, new RegExp(warning));
 
   const path = join(t.testdir({ 'sluice.json': JSON.stringify(file, null, 1) }), 'sluice.json');
-  let printed = '';
-  const captures = [process.stdout, process.stderr].map((to) => t.capture(to, 'write', (text) => (printed += text)));
-  await checkCommand()
-    .parseAsync([path, '--strict'], { from: 'user' })
-    .finally(() => captures.map(({ restore }) => restore()));
+  const printed = await printedBy(t, () => checkCommand().parseAsync([path, '--strict'], { from: 'user' }));
   t.same(
     [...printed.matchAll(/(\/\S+) warning: (.*) \(line \d+\)$/gm)].map((found) => found.slice(1)),
     [

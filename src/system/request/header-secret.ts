@@ -12,7 +12,11 @@ export function fitsHeader(value: string): boolean {
 
 /** Removes the invisible ends of a secret that cannot be sent with them. It never makes a secret empty. */
 export function trimForHeader(secret: string): string {
-  if (fitsHeader(secret)) return secret;
+  return fitsHeader(secret) ? secret : withoutInvisibleEnds(secret);
+}
+
+/** A secret that has nothing else stays as it is. */
+export function withoutInvisibleEnds(secret: string): string {
   const characters = [...secret];
   const isVisible = (character: string) => !invisible.test(character);
   const start = characters.findIndex(isVisible);

@@ -21,8 +21,11 @@ export function fillPathSecrets(
   const readEncoded = (name: string) => {
     const value = readSecret(name);
     if (value === undefined) return undefined;
+    const encoded = encodeURI(value).replace(/[?#]/g, encodeURIComponent);
     secrets.push(value, encodeParameter(value));
-    return encodeURI(value).replace(/[?#]/g, encodeURIComponent);
+    // A URL resolves dot segments, and `base_url` loses a slash at its end.
+    if (value.includes('/')) secrets.push(new URL(`http://host/${encoded}`).pathname.replace(/^\/+|\/+$/g, ''));
+    return encoded;
   };
   const { origin, path, query } = partsOf(baseUrl);
   const filled = expandSecrets(path, readEncoded, secrets, [...allowed]);

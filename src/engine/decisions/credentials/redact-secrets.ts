@@ -2,6 +2,7 @@
  * Removes secrets and credentials from responses and errors, before anything is kept or logged. Values under 8
  * characters stay: redacting short common text would garble every answer.
  */
+import { withoutInvisibleEnds } from '../../../system/request/header-secret.ts';
 
 /** Shortest secret, in characters, that is redacted. */
 export const shortestSecret = 8;
@@ -18,8 +19,29 @@ export const longestEscape = 12;
  */
 export function longEnough(secrets: readonly string[]): readonly string[] {
   if (secrets.length === 0) return secrets;
-  const texts = secrets.filter((secret) => secret.length >= shortestSecret).flatMap(spellings);
+  const texts = secrets
+    .flatMap(readings)
+    .filter((secret) => secret.length >= shortestSecret)
+    .flatMap(spellings);
   return [...new Set(texts)].sort((a, b) => b.length - a.length);
+}
+
+/**
+ * How an API may read a secret. HTTP drops white space at the ends of a header, and servers trim more. A signature joins spaces,
+ * a server takes the token from behind its scheme, and it may mistake Latin-1 for UTF-8 or the reverse.
+ */
+function readings(secret: string): string[] {
+  if (/^[\x21-\x7e]*$/.test(secret)) return [secret];
+  const trimmed = withoutInvisibleEnds(secret);
+  if (trimmed.length < shortestSecret) return [secret];
+  const forms = [
+    trimmed,
+    trimmed.replace(/[ \t]+/g, ' '),
+    trimmed.replace(/^(?:bearer|basic|token)\s+/i, ''),
+    Buffer.from(trimmed, 'latin1').toString(),
+    Buffer.from(trimmed).toString('latin1'),
+  ];
+  return [...new Set(forms)];
 }
 
 function spellings(secret: string): string[] {
@@ -96,7 +118,7 @@ function redactEscaped(bytes: Buffer, secrets: readonly string[], until: number)
 }
 
 function mayHaveEscapes(text: string, secrets: readonly string[]): boolean {
-  return /\\(?:\/|u00)/.test(text) || (!secrets.every(isPlain) && /%[2-7]|&[#a-z]/.test(text));
+  return /\\(?:\/|u00|u[fF]{3})/.test(text) || (!secrets.every(isPlain) && /%[2-7]|&[#a-z]/.test(text));
 }
 
 /** Characters of a secret in one pattern. A whole token would take a long time to compile, or overflow the stack. */

@@ -50,6 +50,7 @@ t.test('a stop ends by itself, unless the provider has banned the account', asyn
       'anthropic: an organization on hold',
       'gemini: a suspended project',
       'github: a suspended account',
+      'notion: a blocked connection',
       'openai: a deactivated account',
       'openai: terminated access',
       'ses: a suspended account',

@@ -1,7 +1,7 @@
 # promtool test rules deploy/alerts.test.yml
 # Each alert fires in its incident, and not in ordinary operation (the first test).
 rule_files: [alerts.yml]
-evaluation_interval: 1m
+evaluation_interval: 30s
 
 tests:
   - name: ordinary operation, with throttled work, a restart of the workers and a short pause
@@ -121,3 +121,35 @@ tests:
               labels: 'ALERTS{alertname="SluiceForgottenPause", alertstate="firing", severity="ticket", kind="queue", name="sms"}',
               value: 1,
             }
+
+  - name: on Kubernetes, the pods of the API crash or vanish, and the others go on
+    interval: 1m
+    input_series:
+      - { series: 'up{job="sluice", instance="a", app_kubernetes_io_component="api"}', values: 1x5 0x20 }
+      - { series: 'up{job="sluice", instance="b", app_kubernetes_io_component="api"}', values: 1x10 stale }
+      - { series: 'up{job="sluice", instance="c", app_kubernetes_io_component="worker"}', values: 1x25 }
+      - { series: 'up{job="sluice", instance="d", app_kubernetes_io_component="live"}', values: 1x25 }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 10m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: [{ labels: '{alertname="SluiceNoData"}', value: 1 }]
+
+  - name: with a scrape every two minutes, lasting problems fire without a gap, and a problem in one scrape does not
+    interval: 2m
+    input_series:
+      - { series: 'up{job="sluice", instance="a"}', values: 1x20 }
+      - { series: 'sluice_problems{kind="stopped"}', values: 1x20 }
+      - { series: 'sluice_problems{kind="held"}', values: 1x20 }
+      - { series: 'sluice_problems{kind="no_workers"}', values: 0x11 1 0x7 }
+      - { series: 'sluice_problems{kind="cooling"}', values: 1x20 }
+      - { series: 'sluice_account_problems{kind="cooling"}', values: 1x20 }
+      - { series: 'sluice_failing_jobs{upstream="api"}', values: 1x20 }
+    promql_expr_test:
+      - expr: sum by (alertname, kind) (count_over_time(ALERTS{alertstate="firing"}[10m]))
+        eval_time: 30m15s
+        exp_samples:
+          - { labels: '{alertname="SluiceStandstill", kind="stopped"}', value: 20 }
+          - { labels: '{alertname="SluiceDecisionNeeded", kind="held"}', value: 20 }
+          - { labels: '{alertname="SluiceAccountsInTrouble", kind="cooling"}', value: 20 }
+          - { labels: '{alertname="SluiceJobsFailing"}', value: 20 }

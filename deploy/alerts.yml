@@ -4,11 +4,13 @@ groups:
     rules:
       # These three cover every problem that needs a person. The range bridges the moments in which a probe or a retry hides one.
       # The sums differ if a scrape had a problem that is not one of some accounts. All problems of a 1.1.0 replica count.
+      # If scrapes are over a minute apart, the range can be empty. The part after `or` then reads the last scrape.
       - alert: SluiceStandstill
         expr: >-
           max by (kind) (
             max_over_time(sluice_problems{kind!~"held|failed|suspect_successes"}[1m])
             unless sum_over_time(sluice_problems[1m]) == sum_over_time(sluice_account_problems[1m])
+            or sluice_problems{kind!~"held|failed|suspect_successes"} unless sluice_problems == sluice_account_problems
           ) > 0
         for: 3m
         labels: { severity: page }
@@ -17,7 +19,7 @@ groups:
           runbook: docs/reference/troubleshooting.md#{{ $labels.kind }}
 
       - alert: SluiceAccountsInTrouble
-        expr: max by (kind) (max_over_time(sluice_account_problems[1m])) > 0
+        expr: max by (kind) (max_over_time(sluice_account_problems[1m]) or sluice_account_problems) > 0
         for: 3m
         labels: { severity: ticket }
         annotations:
@@ -25,7 +27,11 @@ groups:
           runbook: docs/reference/troubleshooting.md#{{ $labels.kind }}
 
       - alert: SluiceDecisionNeeded
-        expr: max by (kind) (max_over_time(sluice_problems{kind=~"held|failed|suspect_successes"}[1m])) > 0
+        expr: >-
+          max by (kind) (
+            max_over_time(sluice_problems{kind=~"held|failed|suspect_successes"}[1m])
+            or sluice_problems{kind=~"held|failed|suspect_successes"}
+          ) > 0
         for: 15m
         labels: { severity: ticket }
         annotations:
@@ -33,7 +39,7 @@ groups:
           runbook: docs/reference/troubleshooting.md#{{ $labels.kind }}
 
       - alert: SluiceJobsFailing
-        expr: max by (upstream) (max_over_time(sluice_failing_jobs[1m])) > 0
+        expr: max by (upstream) (max_over_time(sluice_failing_jobs[1m]) or sluice_failing_jobs) > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
@@ -51,8 +57,9 @@ groups:
           summary: Jobs are running, but no call has ended for 15 minutes.
           runbook: docs/reference/troubleshooting.md#sluicenocallends
 
+      # On Kubernetes, only the pods of the API count, because the service `sluice` reaches no others. Elsewhere, the label is absent.
       - alert: SluiceNoData
-        expr: absent(up{job="sluice"} == 1)
+        expr: absent(up{job="sluice", app_kubernetes_io_component!~"worker|live"} == 1)
         for: 2m
         labels: { severity: page }
         annotations:

@@ -8,6 +8,8 @@ metadata:
 spec:
   # The alerts and the dashboard expect job="sluice".
   jobLabel: app.kubernetes.io/name
+  # By this label, SluiceNoData tells the API from the workers.
+  podTargetLabels: [app.kubernetes.io/component]
   selector: { matchLabels: { app.kubernetes.io/name: sluice } }
   podMetricsEndpoints:
     - port: http

@@ -197,6 +197,10 @@ t.test('the Kubernetes resources fit each other, the image and the service', asy
     );
     t.match(labelled.labels, strictly(monitor.spec.selector.matchLabels));
     t.equal(labelled.labels[monitor.spec.jobLabel], yaml('deploy/prometheus.yml').scrape_configs[0].job_name);
+    // Prometheus writes the name of a pod's label with underscores.
+    const [copied] = monitor.spec.podTargetLabels as string[];
+    const left = new RegExp(`${copied!.replace(/\W/g, '_')}!~"(.*?)"`).exec(read('deploy/alerts.yml'))![1]!.split('|');
+    t.equal(left.includes(labelled.labels[copied!]), metadata.name !== 'sluice-api', 'SluiceNoData watches the API');
     t.equal(container.image, kustomization.images[0].name);
     t.match(image, containing(`USER ${pod.securityContext.runAsUser}:${pod.securityContext.runAsGroup}\n`));
     t.match(image, containing(` PORT=${container.ports[0].containerPort}\n`));

@@ -211,6 +211,18 @@ create function fn.duplicated_jobs(p_batch uuid) returns table (job_id uuid) lan
    where i.batch_id = p_batch and i.verdict = 'duplicate' and (select b.is_long from batch b)
 $$;
 
+-- The job's last response as a `PlainRefusal` (src/engine/decisions/reports/stated-limit.ts). null: it is no 4xx, or a
+-- new rule of the upstream would not decide it, because a rule, a poll or a lookup has, or it is an element of a pack.
+create function fn.plain_refusal(p_job uuid) returns jsonb language plpgsql stable as $$
+begin
+  return (
+    select jsonb_build_object('status', a.status, 'excerpt', a.excerpt, 'has_retry_after', a.retry_after_ms is not null)
+      from sluice.attempts a
+     where a.job_id = p_job and a.number = (select max(x.number) from sluice.attempts x where x.job_id = p_job)
+       and a.status / 100 = 4 and a.outcome in ('rejected', 'error') and a.rule is null and a.pack_list is null
+       and a.accepted_status is null and fn.question_message(a) is null);
+end $$;
+
 -- Ids ascend with time, so the neighbours of a job were accepted at about the same time.
 create function fn.has_success_near(p_job uuid, p_upstream text) returns boolean language plpgsql stable
 set sluice.plan = 'indexes no_sorts' as $$

@@ -35,7 +35,7 @@ begin
              || coalesce(f.details, '{}')
              || case when f."is" in ('pace', 'concurrency', 'probing') then jsonb_build_object('busy', fn.has_calls(f.kind, f.name))
                      -- The jobs of the listed accounts, and their tenant if the list is complete and has only one.
-                     when f."is" = 'stop' then jsonb_build_object('jobs', (
+                     when f."is" = 'stop' then jsonb_build_object('response', fn.plain_refusal(f.job_id), 'jobs', (
                        select coalesce(sum(w.n), 0) from jsonb_array_elements_text(g.lanes) x (id)
                         cross join lateral fn.lane_work(x.id::bigint, null, null, 1000) w), 'tenant', (
                        select min(l.tenant) from fn.lanes_by_id(array(select jsonb_array_elements_text(g.lanes)::bigint)) l

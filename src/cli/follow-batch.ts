@@ -7,6 +7,7 @@ import type { BatchProgress, Outage, SluiceClient } from '../client/index.ts';
 import { SluiceConnectionError, SluiceError } from '../client/index.ts';
 import { Patience } from '../client/patience.ts';
 import { credentialsRequest } from '../engine/decisions/credentials/credentials-request.ts';
+import { statedLimitAdvice } from '../engine/decisions/reports/stated-limit.ts';
 import { batchArguments } from './batch-arguments.ts';
 import type { NamedBatch } from './batch-command.ts';
 import { progressIn, type ShowBatch, stateWords } from './batch-progress.ts';
@@ -125,10 +126,11 @@ async function resultOf(client: SluiceClient, batch: BatchProgress, signal: Abor
   const line = `batch ${batch_id} ${status}: ${states || 'no jobs'}`;
   if (exitCodeOf(batch) !== exitCodes.held) return [line];
   if (held_by !== null) {
-    const { upstream, partition_key, status: answered, message, job_id } = held_by;
+    const { upstream, partition_key, status: answered, message, job_id, rule } = held_by;
     const why = `${upstream} answered ${answered}${message === null ? '' : ` (${shortMessage(message)})`} to job ${job_id}`;
     return [
       line,
+      ...(rule ? [statedLimitAdvice(upstream, rule)] : []),
       `The remaining jobs are stopped: ${why}. Correct the cause, then run: sluice resume ${batchArguments(batch_id, client)} (or POST /v1/batches/${batch_id}/resume)`,
       ...(partition_key === null
         ? []

@@ -1,10 +1,11 @@
 /** A proposed rule as text to copy: an option for a run without a service, or else JSON for the definition of the upstream. Pure. */
 
 import { harmless, type Rule } from '../client/advice/harmless-rule.ts';
-import { ruleEffect } from '../client/advice/rule-effect.ts';
+import { ruleEffect, throttleSign } from '../client/advice/rule-effect.ts';
 import type { FailureGroup, Job, SuspectGroup } from '../client/index.ts';
 import { isUnsafeMethod } from '../engine/decisions/outcome/effect.ts';
 import { isSlowUpload, slowUploadAdvice } from '../engine/model/jobs/slow-upload.ts';
+import { counted } from '../system/counted.ts';
 import { adviceLines } from './advice-commands.ts';
 import { batchArguments } from './batch-arguments.ts';
 
@@ -63,9 +64,9 @@ export function throttleAdvice(
   // A service of release 1.0.0 also proposes rules for calls that may have taken effect.
   if (rule == null || state === 'held' || (status ?? 0) >= 500) return [];
   return [
-    `${jobs} calls got the status ${status} while others succeeded. That may be how the API refuses calls that come too soon.`,
+    `${counted(jobs, 'call')} got the status ${status} ${throttleSign(rule)}. That may be how the API refuses calls that come too soon.`,
     isLocal
-      ? `  If so, run the command again with ${ruleOption(rule)} to slow down.`
+      ? `  If so, run the command again with ${ruleOption(rule)} to slow down, and --retry to send the failed rows.`
       : `  If so, add to the rules of ${upstream}: ${JSON.stringify(rule)}`,
   ];
 }
@@ -93,6 +94,6 @@ export function lookupAdvice(
 }
 
 /** JSON has an escape for the only character that ends a single quotation in a shell. */
-function ruleOption(rule: Rule): string {
+export function ruleOption(rule: Rule): string {
   return `--rule '${JSON.stringify(rule).replaceAll("'", '\\u0027')}'`;
 }

@@ -2484,7 +2484,7 @@ export interface FailureGroup {
   operation_ended?: boolean;
   /** Some of the jobs were cancelled after a call that may have taken effect, and a retry can apply them twice. Absent: false */
   cancelled_in_doubt?: boolean;
-  /** Many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. null: nothing suggests that */
+  /** The response states a rate limit or has a Retry-After. Or many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. null: nothing suggests that */
   rule: {
     /** The method of the request, or a list of methods. A lookup, a poll and `probe_path` use GET */
     method?:
@@ -2638,6 +2638,117 @@ export interface HeldBy {
    * @format date-time
    */
   at: string;
+  /** The answer states a rate limit or has a Retry-After. If it is a throttle, add this rule to the upstream, and resume. Absent: nothing suggests that */
+  rule?: {
+    /** The method of the request, or a list of methods. A lookup, a poll and `probe_path` use GET */
+    method?:
+      | "GET"
+      | "POST"
+      | "PUT"
+      | "PATCH"
+      | "DELETE"
+      | "HEAD"
+      | "OPTIONS"
+      | ("GET" | "POST" | "PUT" | "PATCH" | "DELETE" | "HEAD" | "OPTIONS")[];
+    /** A status, a class such as `"5xx"`, or a list of them */
+    status?: (number | string) | (number | string)[];
+    /** Values by header name. `*` at the end of a value matches any remainder */
+    header?: Partial<Record<string, string>>;
+    /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+    body?: Partial<
+      Record<
+        string,
+        | string
+        | number
+        | boolean
+        | null
+        | {
+            /** Whether the value is missing, null, `""`, `[]` or `{}` */
+            empty: boolean;
+          }
+      >
+    >;
+    /**
+     * A text that the first MiB of the body has, in the same letter case. The body need not be JSON
+     * @minLength 1
+     * @maxLength 1000
+     */
+    contains?: string;
+    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
+    then:
+      | "success"
+      | "fail"
+      | "retry"
+      | "unavailable"
+      | "throttle"
+      | "stop"
+      | "hold"
+      | "follow";
+    /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
+    follow?: {
+      /**
+       * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
+       * @maxLength 2000
+       */
+      get: string;
+      /**
+       * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
+       * @min 0.01
+       * @max 86400
+       * @default 1
+       */
+      every_s: number;
+      /**
+       * If a poll after so many seconds does not decide, the job is held
+       * @exclusiveMin 0
+       * @max 2592000
+       * @default 3600
+       */
+      for_s: number;
+      /**
+       * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
+       * @maxItems 50
+       */
+      rules: {
+        /** A status, a class such as `"5xx"`, or a list of them */
+        status?: (number | string) | (number | string)[];
+        /** Values by header name. `*` at the end of a value matches any remainder */
+        header?: Partial<Record<string, string>>;
+        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+        body?: Partial<
+          Record<
+            string,
+            | string
+            | number
+            | boolean
+            | null
+            | {
+                /** Whether the value is missing, null, `""`, `[]` or `{}` */
+                empty: boolean;
+              }
+          >
+        >;
+        /**
+         * A text that the first MiB of the body has, in the same letter case. The body need not be JSON
+         * @minLength 1
+         * @maxLength 1000
+         */
+        contains?: string;
+        /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
+        then: "success" | "fail" | "hold" | "retry";
+      }[];
+    };
+    /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
+    retry_after?: number | string;
+    /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
+    retry_after_ms?: number | string;
+    /**
+     * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
+     * @min 1
+     * @max 900
+     */
+    probe_s?: number;
+  };
 }
 
 /** Calls and the backlog, period by period */

@@ -17,3 +17,9 @@ const effects: Readonly<Record<Rule['then'], string>> = {
 export function ruleEffect({ then }: Rule): string {
   return effects[then];
 }
+
+/** Why the service proposes this `throttle`. Only a guess from the successes of other calls has no condition besides the status. */
+export function throttleSign({ header, body, contains }: Rule): string {
+  if (header !== undefined) return 'with a Retry-After';
+  return body === undefined && contains === undefined ? 'while others succeeded' : 'with a message about a limit';
+}

@@ -22,7 +22,7 @@ import { Callbacks } from './callbacks.tsx';
 import { FailureGroups } from './failure-groups.tsx';
 import { nameOf } from './label.tsx';
 import { Cure, useAllProblems } from './problems.tsx';
-import { JudgeAgain } from './proposed-rule.tsx';
+import { JudgeAgain, ProposedThrottle } from './proposed-rule.tsx';
 import { isSingleCall } from './single-call.ts';
 
 const Job = onDemand(async () => (await import('./job.tsx')).Job);
@@ -219,7 +219,7 @@ interface StoppedProps {
 }
 
 /** An administrator gets the same cure as on the overview. An account needs new credentials, unless the cause says Resume. */
-function Stopped({ path, batch, stop: { upstream, partition_key, job_id, at } }: StoppedProps) {
+function Stopped({ path, batch, stop: { upstream, partition_key, job_id, at, rule } }: StoppedProps) {
   const { data, error } = useAllProblems();
   const problem = data?.problems.find(
     (each) =>
@@ -252,6 +252,7 @@ function Stopped({ path, batch, stop: { upstream, partition_key, job_id, at } }:
         <Sentence text={cause.slice(title.length) || advice} /> <a href={link('jobs', job_id)}>This job</a> met the stop
         at <At time={at} />.
       </p>
+      {rule && <ProposedThrottle upstream={upstream} rule={rule} next="Resume to continue the jobs." />}
     </Problem>
   );
 }

@@ -18,7 +18,7 @@ import { FailingJobs } from './failing-group.tsx';
 import { GroupAction } from './group-action.tsx';
 import { Example } from './label.tsx';
 import { ProposedRetry } from './proposed-retry.tsx';
-import { AddRule, RuleText } from './proposed-rule.tsx';
+import { ProposedThrottle } from './proposed-rule.tsx';
 import { RefusedItems } from './refused-group.tsx';
 import { SuspectGroup } from './suspect-group.tsx';
 
@@ -123,18 +123,7 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
       )}
       {retry != null && <ProposedRetry upstream={upstream} retry={retry} next={thenRetry} />}
       {rule != null && (
-        <div class="proposal">
-          <p>
-            Other calls succeeded in between, so {status} may be how the API refuses calls that come too soon. With this
-            rule, Sluice slows down and repeats them.
-          </p>
-          <RuleText rule={rule} />
-          <div class="buttons">
-            <AddRule upstream={upstream} rule={rule} next={`It applies to new calls.${thenRetry}`}>
-              Add the rule
-            </AddRule>
-          </div>
-        </div>
+        <ProposedThrottle upstream={upstream} rule={rule} next={`It applies to new calls.${thenRetry}`} />
       )}
     </Problem>
   );

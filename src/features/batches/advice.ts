@@ -1,6 +1,7 @@
 /** The advice of a poll: the next step for its jobs (src/features/advice), and what concerns the batch as a whole. Pure. */
 import { numberOfJobs, stopCause } from '../../engine/decisions/reports/cause.ts';
 import { findStop } from '../../engine/decisions/reports/obstacle.ts';
+import { statedLimitAdvice, statedLimitRule } from '../../engine/decisions/reports/stated-limit.ts';
 import { pollAgain } from '../advice/advise.ts';
 import { combineOutlooks, type Finding, type Outlook } from '../advice/outlook.ts';
 import { post } from '../advice/requests.ts';
@@ -64,10 +65,12 @@ function adviseOnWait(batch: BatchProgress): Finding | undefined {
     // A resume opens only the lanes of the batch's own jobs.
     const stopped = obstacles.some(({ is }) => is === 'stop') ? batchId : (blockingBatch ?? batchId);
     const stop = findStop(obstacles);
+    const rule = statedLimitRule(stop?.response);
     return finding(
       'open_step',
       stop && stopCause(stop),
       stop?.refused && `${stop.message}.`,
+      stop && rule && statedLimitAdvice(stop.name, rule),
       'A stopped lane may still heal by itself. Otherwise, correct the cause and',
       post(`/v1/batches/${stopped}/resume`, 'cause_fixed'),
     );

@@ -1,6 +1,7 @@
 /** A batch and its items, as the API returns them. */
 
 import { z } from 'zod';
+import { ruleSchema } from '../../engine/model/definitions/rule.ts';
 import { callbackEvents } from '../../engine/model/jobs/callback.ts';
 import { ignorableFields } from '../../engine/model/jobs/placement.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
@@ -70,6 +71,11 @@ const heldBySchema = z
     status: z.number().int().nullable().describe('HTTP status of that answer'),
     message: z.string().nullable().describe("The upstream's own message; null: it gave none"),
     at: instant.describe('When the lane was stopped'),
+    rule: ruleSchema
+      .optional()
+      .describe(
+        'The answer states a rate limit or has a Retry-After. If it is a throttle, add this rule to the upstream, and resume. Absent: nothing suggests that',
+      ),
   })
   .meta({
     id: 'HeldBy',

@@ -3,6 +3,7 @@
  * A throttle repeats its call without counting it as one that may have had an effect. So no 5xx gets this rule: it can follow the
  * effect, and it is how an outage looks.
  */
+import { statedLimitRule } from '../../engine/decisions/reports/stated-limit.ts';
 import type { Rule } from '../../engine/model/definitions/rule.ts';
 import type { FailureGroup } from './queries.ts';
 
@@ -30,8 +31,14 @@ const emptyWords =
 
 /** The rule that makes these failures throttles. null: they do not look like refusals. */
 export function throttleRuleFor(group: FailureGroup): Rule | null {
-  const { state, status, jobs, amidSuccesses, isOneRecord, message } = group;
-  if (state !== 'failed' || status === null || status < 400 || status > 499 || status === 429) return null;
+  if (group.state !== 'failed') return null;
+  const [stated, guessed] = [statedLimitRule(group.response), ruleAmidSuccesses(group)];
+  // The rule for a spent day also has the right wait.
+  return guessed?.retry_after === undefined ? (stated ?? guessed) : guessed;
+}
+
+function ruleAmidSuccesses({ status, jobs, amidSuccesses, isOneRecord, message }: FailureGroup): Rule | null {
+  if (status === null || status < 400 || status > 499 || status === 429) return null;
   if (aboutRequest.has(status) || aboutInterruption.has(status)) return null;
   const hitsSeveralRecords = amidSuccesses && jobs >= leastJobs && !isOneRecord;
   if (!hitsSeveralRecords) return null;

@@ -4,6 +4,7 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
+import type { PlainRefusal } from '../../engine/decisions/reports/stated-limit.ts';
 import type { Group } from '../advice/advise.ts';
 import { maxGroups } from './max-groups.ts';
 import type { RetryableState } from './retry-jobs.ts';
@@ -24,6 +25,8 @@ export interface FailureGroup extends Group {
   readonly label: string | null;
   /** No rule has decided the last call, and other calls to the upstream have succeeded about the same time. */
   readonly amidSuccesses: boolean;
+  /** The last response to `jobId`. */
+  readonly response?: PlainRefusal | null;
   /** Its first and its newest job have the same ordering key. */
   readonly isOneRecord: boolean;
   /** Of the last call of `jobId`. */
@@ -57,7 +60,8 @@ export interface SuspectGroup extends Suspect {
 /** The largest groups first. @param batchId null: all dead letters of the tenant */
 export function readFailureGroups(database: Database, tenant: string, batchId: string | null): Promise<FailureGroup[]> {
   return database.query<FailureGroup>(
-    `select g.*, ${fn}.label_in($2::uuid, g."jobId") as label from ${fn}.failure_groups($1, $2, $3) g`,
+    `select g.*, ${fn}.label_in($2::uuid, g."jobId") as label, ${fn}.plain_refusal(g."jobId") as response
+       from ${fn}.failure_groups($1, $2, $3) g`,
     [tenant, batchId, maxGroups],
   );
 }

@@ -102,7 +102,7 @@ const failureGroupSchema = z
     rule: ruleSchema
       .nullable()
       .describe(
-        'Many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. null: nothing suggests that',
+        'The response states a rate limit or has a Retry-After. Or many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. null: nothing suggests that',
       ),
     retry: z
       .object({ for_s: z.number().int().describe('How long Sluice would try, in seconds') })

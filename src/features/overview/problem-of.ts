@@ -4,6 +4,7 @@ import { credentialsRequest } from '../../engine/decisions/credentials/credentia
 import { accountsOf, because, causeOf, giveUpOf, nextTryOf, timeOfDay } from '../../engine/decisions/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
 import { endpointRemedy } from '../../engine/decisions/reports/remedies.ts';
+import { statedLimitAdvice, statedLimitRule } from '../../engine/decisions/reports/stated-limit.ts';
 import { lastingFailure, unreadableResponse } from '../../engine/model/jobs/connection-failure.ts';
 import { post } from '../advice/requests.ts';
 import { instant } from './glance.ts';
@@ -188,6 +189,11 @@ export function cureOfStop(stop: ObstacleOf<'stop'>, now: Date): Pick<Fields, 'a
   const advise = (step: string) =>
     nextTry === null ? step : `${nextTry} If the refusals go on, ${step[0]!.toLowerCase()}${step.slice(1)}`;
   const fix = resume(stop);
+  const rule = statedLimitRule(stop.response);
+  if (rule !== null) {
+    const advice = `${statedLimitAdvice(name, rule)} Otherwise correct the credentials. Then resume.`;
+    return { advice, fix, cure: editUpstream };
+  }
   // Only a 401 is known to be about the credentials. Other responses may be, except for 402 and 429, so they keep the form.
   if (stop.status !== 401) {
     const advice = advise(

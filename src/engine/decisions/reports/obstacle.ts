@@ -4,6 +4,7 @@
  */
 import { isResolverFailure, lastingFailure } from '../../model/jobs/connection-failure.ts';
 import type { PaceRate } from '../../model/windows/pace-in-force.ts';
+import type { PlainRefusal } from './stated-limit.ts';
 
 /** Equal obstacles of several partitions are gathered into one, with the details of the one that ends last or is newest. */
 interface Common {
@@ -101,6 +102,8 @@ interface Details {
     readonly jobs: number;
     /** The lane has a job that was not refused. */
     readonly has_untried: boolean;
+    /** A snapshot of an earlier release lacks it. */
+    readonly response?: PlainRefusal | null;
   };
   /** After a refusal or a resume, one call at a time checks whether all calls fail. */
   checking: Refusal & { readonly is_resumed: boolean };

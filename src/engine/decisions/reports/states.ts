@@ -1,6 +1,7 @@
 /** The `state` of an upstream and of a window, and `held_by` of a batch. They have fewer values than a condition. Pure. */
 import { type CoveringLimit, isOfAccounts, obstaclesOf, obstaclesOverLimit } from './condition.ts';
 import type { Obstacle } from './obstacle.ts';
+import { statedLimitRule } from './stated-limit.ts';
 
 /** The gravest first. */
 const upstreamStates = ['paused', 'stopped', 'cooling', 'probing', 'slowed', 'open'] as const;
@@ -64,7 +65,15 @@ export function heldByOf(obstacles: readonly Obstacle[]) {
   if (stop === undefined) return null;
   const { name: upstream, status, message } = stop;
   const lane = { reason: 'stopped' as const, upstream, partition_key: stop.partition_keys[0] || null };
-  return { ...lane, job_id: stop.job_id!, status, message, at: new Date(stop.since!).toISOString() };
+  const rule = statedLimitRule(stop.response);
+  return {
+    ...lane,
+    job_id: stop.job_id!,
+    status,
+    message,
+    at: new Date(stop.since!).toISOString(),
+    ...(rule && { rule }),
+  };
 }
 
 function gravestOf<State extends string>(

@@ -4,6 +4,7 @@ import { notesOf } from '../../../cli/batch-notes.ts';
 import { stateWords } from '../../../cli/batch-progress.ts';
 import { failureLines, shortMessage } from '../../../cli/failure-lines.ts';
 import { abandonedNote, endOf, exitCodeOf } from '../../../cli/follow-batch.ts';
+import { ruleOption } from '../../../cli/rule-advice.ts';
 import { exitCodes } from '../../../cli/run-client-command.ts';
 import type { BatchProgress, FailureGroup, SuspectGroup } from '../../../client/index.ts';
 import { counted } from '../../../system/counted.ts';
@@ -97,6 +98,7 @@ function causesWithoutService({ local }: Run, batch: BatchProgress, groups: read
     );
   } else if (held_by !== null) {
     lines.push(`Stopped, because ${cause(held_by)}`, 'Correct the cause and run the command again. It then continues.');
+    if (held_by.rule) lines.push(`If that is a rate limit, only add ${ruleOption(held_by.rule)} to slow down.`);
   }
   return lines;
 }

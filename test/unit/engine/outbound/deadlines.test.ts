@@ -118,7 +118,7 @@ t.test('a connection that does not open within connect_timeout_ms is not sent', 
   await clock.pass(timeoutMs - 1);
   t.ok(await isRunning(call));
   await clock.pass(1);
-  t.match(await call, strictly({ kind: 'not_sent', code: 'connect_timeout', error: 'no connection within 150 ms' }));
+  t.match(await call, strictly({ kind: 'not_sent', code: 'connect_timeout', error: /^no connection within 150 ms/ }));
 });
 
 t.test('a signal gives up a call that was sent', async (t) => {

@@ -79,7 +79,7 @@ function liftTransactionTimeout(scope: Scope): string {
                THEN set_config('transaction_timeout', '0', ${scope === 'transaction'}) END`;
 }
 
-/** Other systems log a line for each `tcp_user_timeout`, and some refuse `client_connection_check_interval`. */
+/** A server on another system logs a line each time that `tcp_user_timeout` is set. */
 const isOnLinux = `version() LIKE '%-linux%'`;
 /** For a session that works for no worker. This is the default of SLUICE_LEASE_SECONDS. */
 const usualLeaseSeconds = 30;
@@ -100,9 +100,12 @@ function endIfClientVanishes(scope: Scope, leaseSeconds = usualLeaseSeconds): st
           CASE WHEN ${isOnLinux} THEN ${set('tcp_user_timeout', seconds * 1000)} END`;
 }
 
-/** For the rest of a transaction. A statement without a time limit must look at its connection, or it outlives its client. */
+/**
+ * For the rest of a transaction. A statement without a time limit must check its connection, or it keeps its locks after its client
+ * has gone. Some servers refuse that setting, for example on Windows.
+ */
 export const allowLongStatements = `SET LOCAL statement_timeout = 0;
-  SELECT set_config('client_connection_check_interval', '1s', true) WHERE ${isOnLinux}`;
+  DO $$ BEGIN SET LOCAL client_connection_check_interval = '1s'; EXCEPTION WHEN OTHERS THEN NULL; END $$`;
 
 function timeSettings({ statementMs, idleInTransactionMs }: TimeLimits) {
   return {

@@ -33,7 +33,8 @@ begin
              jsonb_build_object('is', f."is", 'kind', f.kind, 'name', f.name, 'partitions', g.partitions, 'partition_keys', g.partition_keys,
                                 'since', f.since, 'until', f.until, 'job_id', f.job_id)
              || coalesce(f.details, '{}')
-             || case when f."is" in ('pace', 'concurrency', 'probing') then jsonb_build_object('busy', fn.has_calls(f.kind, f.name))
+             || case when f."is" in ('pace', 'concurrency', 'probing') or f.details ? 'is_failover'
+                     then jsonb_build_object('busy', fn.has_calls(f.kind, f.name))
                      -- The jobs of the listed accounts, and their tenant if the list is complete and has only one.
                      when f."is" = 'stop' then jsonb_build_object('response', fn.plain_refusal(f.job_id), 'jobs', (
                        select coalesce(sum(w.n), 0) from jsonb_array_elements_text(g.lanes) x (id)

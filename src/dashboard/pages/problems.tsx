@@ -154,6 +154,12 @@ function curePage({ cure, upstream, partition_key, limit }: OverviewProblem): st
   }
 }
 
+/** The end of a cooldown has a risk. The advice for a limit names the risk of its reset. */
+function askFirst({ problem: { kind, limit, cure }, condition }: FoundProps) {
+  if (kind !== 'cooling') return undefined;
+  return limit === null ? askIfCooling(condition) : async () => <p>{cure?.advice}</p>;
+}
+
 function Request({ problem, condition, main }: FoundProps & { readonly main: boolean }) {
   const { kind, fix } = problem;
   if (fix === null) return null;
@@ -173,7 +179,7 @@ function Request({ problem, condition, main }: FoundProps & { readonly main: boo
   return (
     <Action
       main={main}
-      ask={kind === 'cooling' ? askIfCooling(condition) : undefined}
+      ask={askFirst({ problem, condition })}
       run={async () => {
         await call(method, path, { body, headers });
         return `Done: ${fix.label.toLowerCase()}. The page updates within a few seconds.`;

@@ -24,6 +24,8 @@ export const editUpstream = { action: 'upstream_settings', label: 'Edit the API'
 const lastingTokenFailures = 5;
 /** A deployment of the API ends sooner. */
 const longOutageMs = 5 * 60_000;
+/** A person could hardly end a shorter wait after a failover any sooner. */
+const longClosureMs = 5 * 60_000;
 /** Without a probe for this time, no job is due, and no call will show that the outage has ended. */
 export const idleOutageMs = 10 * 60_000;
 
@@ -131,6 +133,7 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
       return { kind: 'cooling', needs_action: isLong, advice, fix: resume(obstacle) };
     }
     case 'cooldown': {
+      if (isLongWaitAfterFailover(obstacle, now)) return offerReset(obstacle);
       const advice = adviceOnThrottles(obstacle, 'Calls continue automatically.');
       const fix = obstacle.kind === 'upstream' ? resume(obstacle) : null;
       return { kind: 'cooling', needs_action: false, advice, until: obstacle.until, fix };
@@ -156,6 +159,25 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
     case 'order':
       return null;
   }
+}
+
+function isLongWaitAfterFailover({ is_failover, busy, closed_until }: ObstacleOf<'cooldown'>, now: Date): boolean {
+  return is_failover === true && busy === true && Date.parse(closed_until) - now.getTime() > longClosureMs;
+}
+
+/** The reset is no advised request, because only a person can weigh its risk. */
+function offerReset({ name, until }: ObstacleOf<'cooldown'>): Fields {
+  const fix = {
+    label: 'Reset the count',
+    method: 'POST',
+    path: `/admin/rate-windows/${name}/reset`,
+    body: {},
+  } as const;
+  const advise = (how: string) =>
+    `Jobs wait because the database may have forgotten calls in a failover. To send them now, reset the limit's count${how}. ` +
+    'Sluice then forgets all calls of this period, and can exceed the quota. So first check at the API how much is left.';
+  const cure = { action: 'request', label: fix.label, advice: advise('') } as const;
+  return { kind: 'cooling', needs_action: true, advice: advise(` with POST ${fix.path}`), until, fix, cure };
 }
 
 function adviceOnThrottles(

@@ -26,7 +26,8 @@ export const problemKinds = {
   held: 'jobs need a decision',
   failed: 'jobs have failed in the last hour',
   suspect_successes: 'jobs have succeeded in the last day with a response that looks like an error',
-  cooling: 'an upstream asked for a pause, or is down. An outage of five minutes needs action if jobs wait',
+  cooling:
+    'an upstream asked for a pause, or is down, or a failover has closed a limit. If jobs wait, an outage needs action after five minutes, and so does a limit that a failover keeps closed for over five more',
   failing: 'the calls of jobs have been failing for five minutes outside an outage, and Sluice still tries them',
   failover: 'a standby was promoted in the last day, and may lack the last commits',
   paused: 'a person has paused something, or the database was restored from a backup',

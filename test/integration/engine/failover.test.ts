@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { noticeRestore } from '../../../src/engine/io/definitions/restored.ts';
+import type { Problem } from '../../../src/features/overview/schemas.ts';
 import { createTestApp } from '../../support/app.ts';
 import { type Claims, useClaims } from '../../support/claims.ts';
 import { strictly } from '../../support/patterns.ts';
@@ -91,4 +92,33 @@ t.test('each algorithm waits for as long as a full window counts', async (t) => 
   );
   const waits = Object.fromEntries(rows.map(({ name, seconds }) => [name, Math.round(seconds)]));
   t.same(waits, { bucket: 120, calendar: 43_200, fixed: 60, sliding: 61 });
+});
+
+t.test('the overview asks for a person if jobs wait for a limit that stays closed for over five minutes', async (t) => {
+  const store = await usePromoted(t);
+  for (const name of ['busy', 'idle']) {
+    await store.putUpstream(name);
+    await store.putLimit(name, { limit: 10_000, per: 86_400, upstreams: [name] });
+  }
+  await store.addJobs({ count: 1, upstream: 'busy' });
+  await store.promote(false);
+  await claimed(store);
+  const { app } = await createTestApp(t, store.database);
+  const toDo = async () => {
+    await store.database.query('delete from sluice.snapshots');
+    const { problems } = (await app.inject('/admin/overview')).json<{ problems: Problem[] }>();
+    return problems.filter(({ needs_action }) => needs_action);
+  };
+
+  const problems = await toDo();
+  t.same(
+    problems.map(({ limit }) => limit),
+    ['busy'],
+  );
+  const { advice, fix, advised_requests } = problems[0]!;
+  t.match(advice, /exceed the quota/);
+  t.same(advised_requests, [], 'only a person can weigh the risk');
+  await app.inject({ method: fix!.method, url: fix!.path, payload: fix!.body });
+  t.same(await claimed(store), ['busy']);
+  t.same(await toDo(), []);
 });

@@ -116,7 +116,8 @@ interface Details {
    * `has_failing_jobs`, only in the overview: Sluice still tries jobs there, though their next calls may be hours ahead.
    */
   outage: Evidence & Reach & { readonly error: string | null; readonly room: number; readonly has_failing_jobs?: true };
-  cooldown: Evidence & { readonly is_failover?: true };
+  /** `busy`, only after a failover: jobs are due or running. */
+  cooldown: Evidence & { readonly is_failover?: true; readonly busy?: boolean };
   /** After a cooldown, or near the end of a reported quota, only `room` more calls may start. `busy`: jobs are due or running. */
   probing: Evidence & {
     readonly room: number;

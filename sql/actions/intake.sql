@@ -78,6 +78,7 @@ end $$;
 -- Creates the missing ones of these groups, if their queue and upstream are defined.
 create function fn.make_lane_groups(p_queues text[], p_upstreams text[]) returns void language sql
 set sluice.plan = 'lookups generic' as $$
+  select fn.require_sequences();
   select fn.share_definitions();
   -- Sorted, to prevent a deadlock between two callers that create the same groups.
   insert into sluice.lane_groups (queue, upstream, fifo, shared_limits, partition_limits, process_limits, counted, closed_by, closed_name, opens_at)

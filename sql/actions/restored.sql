@@ -13,6 +13,7 @@ create function fn.notice_restore(p_by_hand boolean) returns boolean language pl
 declare
   v_timeline int := fn.timeline();
 begin
+  perform fn.raise_sequences();
   insert into sluice.origin (written_by, written_to, timeline)
   select pg_current_xact_id()::xid, 'sluice.origin'::regclass, v_timeline where not exists (select 1 from sluice.origin)
       on conflict (only_row) do nothing;
@@ -32,6 +33,7 @@ end $$;
 
 create function fn.resume_restored() returns void language plpgsql as $$
 begin
+  perform fn.require_sequences();
   update sluice.origin o set written_by = pg_current_xact_id()::xid, written_to = o.tableoid, timeline = fn.timeline()
    where fn.is_restored();
 end $$;
@@ -42,10 +44,6 @@ begin
                   where fn.is_copy(o.written_by, o.xmin, o.written_to, o.tableoid)
                     and (o.written_by is null or o.written_to <> o.tableoid or not fn.is_repacked(o.tableoid, o.xmin, o.cmin)));
 end $$;
-
-create function fn.is_copy(p_written_by xid, p_writer xid, p_written_to oid, p_table oid) returns boolean language sql immutable as $$
-  select p_written_by is distinct from p_writer or p_written_to is distinct from p_table
-$$;
 
 -- cspell:ignore reltype
 -- Whether a tool such as pg_repack wrote the row. It copies the rows, then swaps the files of the table and its index.

@@ -120,6 +120,11 @@ create function fn.try_lock_group(p_group int) returns boolean language sql as $
   select pg_try_advisory_xact_lock(7305007, p_group)
 $$;
 
+-- Taken to raise the sequences of a copy.
+create function fn.lock_sequences() returns void language sql as $$
+  select pg_advisory_xact_lock(7305031)
+$$;
+
 -- Taken to number or delete entries in the feed of results.
 create function fn.lock_results() returns void language sql as $$
   select pg_advisory_xact_lock(7305025)

@@ -29,6 +29,7 @@ begin
       if not fn.watches_batches() then return; end if;
     end if;
   end if;
+  perform fn.mend_sequences();
   insert into sluice.batch_changes (kind, ids) values (p_kind, p_ids);
 end $$;
 

@@ -12,6 +12,7 @@ declare
   k_per_note constant int := 100;
   v_first bigint;
 begin
+  perform fn.mend_sequences();
   for i in 1 .. cardinality(p_jobs) by k_per_note loop
     insert into sluice.new_results (at, job_ids) values (p_at, p_jobs[i : i + k_per_note - 1])
     returning coalesce(v_first, id) into v_first;

@@ -105,6 +105,7 @@ language plpgsql as $$
 declare
   ids bigint[];
 begin
+  perform fn.require_sequences();
   with lane as materialized (
     select k.*, coalesce(k.old_id, nextval('sluice.lanes_id_seq')) as id
       from unnest(p_groups, p_partitions, p_ids) with ordinality k (group_id, partition_key, old_id, nth)),

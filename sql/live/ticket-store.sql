@@ -12,6 +12,7 @@ declare
   lost uuid[] := '{}';
   ticket record;
 begin
+  if p_added <> '[]' then perform fn.require_sequences(); end if;
   -- A ticket that a crash loses is posted again.
   perform set_config('synchronous_commit', 'off', true);
   perform fn.make_lane_groups(array_agg(x.queue), array_agg(x.upstream))

@@ -82,6 +82,11 @@ export function isDiskFull(error: unknown): boolean {
   return hasCode(error, /^53100$/);
 }
 
+/** The error of `fn.require_sequences`. It passes when the owner runs the statement that its message names. */
+export function areSequencesBehind(error: unknown): error is Error {
+  return codeOf(error) === '53SEQ';
+}
+
 function ownMeaningOf(error: Error): Meaning | undefined {
   const code = codeOf(error);
   if (code === '') return driverWords.test(error.message) ? 'passing' : undefined;

@@ -1,5 +1,5 @@
 /** The error that callers get while PostgreSQL cannot be used. error-meaning.ts says when that is. */
-import { isDiskFull, meaningOf } from './error-meaning.ts';
+import { areSequencesBehind, isDiskFull, meaningOf } from './error-meaning.ts';
 
 /** PostgreSQL cannot be reached, is read-only, is shutting down or did not answer in time; `cause` is the original. */
 export class DatabaseUnavailableError extends Error {
@@ -12,6 +12,14 @@ export class DatabaseUnavailableError extends Error {
 
   get isDiskFull(): boolean {
     return isDiskFull(this.cause);
+  }
+
+  /** For a response. Unlike `message`, it never has the address of the database. */
+  get detail(): string {
+    if (areSequencesBehind(this.cause)) return this.cause.message;
+    return this.isDiskFull
+      ? 'the disk of PostgreSQL is full; free up space on the database server, then try again'
+      : 'PostgreSQL cannot be reached just now; try again';
   }
 }
 

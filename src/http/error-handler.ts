@@ -91,10 +91,7 @@ function withAdvice({ code, message, errors }: ProblemError, request: FastifyReq
 export function asProblem(error: unknown, bodyLimit: number): ProblemError {
   if (error instanceof ProblemError) return error;
   if (error instanceof DatabaseUnavailableError) {
-    const detail = error.isDiskFull
-      ? 'the disk of PostgreSQL is full; free up space on the database server, then try again'
-      : 'PostgreSQL cannot be reached just now; try again';
-    return new ProblemError('database_unavailable', detail, { retryAfterSeconds: databaseRetryAfterSeconds });
+    return new ProblemError('database_unavailable', error.detail, { retryAfterSeconds: databaseRetryAfterSeconds });
   }
   if (error instanceof Error) {
     const { code, statusCode } = error as FastifyError;

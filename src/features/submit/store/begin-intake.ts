@@ -55,7 +55,7 @@ export const isInIntake = `current_setting('sluice.in_intake')::boolean`;
 const text = `
   ${selectPlan('lookups', 'generic', 'no_bitmaps')}, set_config('sluice.in_intake', 'on', true),
   case when $5::text is not null then set_config('lock_timeout', $5, true) end,
-  to_json(${fn}.stored_request_keys($1, $2)) as stored, ${fn}.find_lane_groups($3, $4, true) as groups`;
+  ${fn}.require_sequences(), to_json(${fn}.stored_request_keys($1, $2)) as stored, ${fn}.find_lane_groups($3, $4, true) as groups`;
 
 /** The groups as they were last read, by name. */
 const lastGroups = new WeakMap<pg.Pool, Map<string, LaneGroup>>();

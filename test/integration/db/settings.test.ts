@@ -13,28 +13,29 @@ const question = `select current_setting('tcp_user_timeout')::int as "timeoutMs"
   current_setting('tcp_keepalives_idle')::int as idle, current_setting('tcp_keepalives_interval')::int as "interval"`;
 
 const ask = async (database: Queryable) => (await database.query(question))[0];
-const onLinux = { skip: process.platform !== 'linux' };
+/** Other systems have no user timeout. */
+const onLinux = (ms: number) => (process.platform === 'linux' ? ms : 0);
 
 for (const pooled of [false, true]) {
-  t.test(`the server waits for a vanished client for its lease, pooled: ${pooled}`, onLinux, async (t) => {
+  t.test(`the server waits for a vanished client for its lease, pooled: ${pooled}`, async (t) => {
     const { connectionString } = await createTestDatabase(t);
     const leaseSeconds = 900;
     const database = openDatabase({ connectionString, max: 1, logger: testLogger(), pooled, leaseSeconds });
     t.teardown(() => database.close());
-    const expected = { timeoutMs: 900_000, idle: 300, interval: 60 };
+    const expected = { timeoutMs: onLinux(900_000), idle: 300, interval: 60 };
     t.same(await ask(database), expected, 'from the first statement on');
     t.same(await inTransaction(database, ask), expected);
   });
 }
 
-t.test('a short lease does not end sessions under the long deadlines of tests', onLinux, async (t) => {
+t.test('a short lease does not end sessions under the long deadlines of tests', async (t) => {
   const { connectionString } = await createTestDatabase(t);
   const database = openDatabase({ connectionString, max: 1, logger: testLogger(), leaseSeconds: 1 });
   t.teardown(() => database.close());
-  t.same(await ask(database), { timeoutMs: 480_000, idle: 160, interval: 32 });
+  t.same(await ask(database), { timeoutMs: onLinux(480_000), idle: 160, interval: 32 });
 });
 
-t.test('a statement without a time limit ends when its connection is lost', onLinux, async (t) => {
+t.test('a statement without a time limit ends when its connection is lost', async (t) => {
   const { connectionString, database } = await createTestDatabase(t);
   const isSleeping = async () => {
     const sleepers = `select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'`;

@@ -22,6 +22,7 @@ const longestFirst = [
   'test/system/simulation/quiet',
   'test/system/simulation',
   'test/e2e/package',
+  'test/system/network',
   'test/e2e/db',
   'test/e2e/engine/worker',
   'test/system/simulation/pace',

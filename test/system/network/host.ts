@@ -87,6 +87,15 @@ export class Host {
     return outside;
   }
 
+  /** The bytes on this host's connections to `peer` that the peer has not confirmed, or that no program has read. */
+  async queuedBytes(peer: Host): Promise<number> {
+    // A closed connection counts too. The kernel goes on sending its bytes.
+    const sockets = (await this.run(`ss --no-header --tcp --numeric dst ${peer.address}`)).matchAll(
+      /^\S+ +(\d+) +(\d+)/gm,
+    );
+    return [...sockets].reduce((sum, [, unread, unconfirmed]) => sum + Number(unread) + Number(unconfirmed), 0);
+  }
+
   #enter(): string[] {
     return [`--target=${this.pid}`, '--net', '--mount'];
   }

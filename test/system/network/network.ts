@@ -79,17 +79,31 @@ export class Network {
     return host;
   }
 
-  /** Drops the packets between two hosts, in both directions. Without `other`, the host reaches no other host. */
-  cut(host: Host, other?: Host): Promise<Gap> {
+  /**
+   * Drops the packets between two hosts, in both directions. Without `other`, the host reaches no other host.
+   * @param trigger an nftables match. The gap begins with the first TCP packet between them that fits it, and affects only TCP
+   */
+  cut(host: Host, other?: Host, trigger?: string): Promise<Gap> {
     const [one, two] = [host.address, other?.address ?? '0.0.0.0/0'];
-    return this.drop(`ip saddr ${one} ip daddr ${two}`, `ip saddr ${two} ip daddr ${one}`);
+    const ways = [`ip saddr ${one} ip daddr ${two}`, `ip saddr ${two} ip daddr ${one}`];
+    if (trigger === undefined) return this.drop(...ways);
+    return this.#addGap([
+      ...ways.map((way) => `${way} ip protocol tcp ${trigger} add @begun { ip protocol }`),
+      ...ways.map((way) => `${way} ip protocol @begun counter drop`),
+    ]);
   }
 
   /** Drops the packets between hosts that fit one of these nftables matches. */
-  async drop(...matches: string[]): Promise<Gap> {
+  drop(...matches: string[]): Promise<Gap> {
+    return this.#addGap(matches.map((match) => `${match} counter drop`));
+  }
+
+  async #addGap(rules: readonly string[]): Promise<Gap> {
     const table = `table ip gap${++this.#gaps}`;
-    const rules = matches.map((match) => `${match} counter drop;`).join(' ');
-    await this.router.run(`nft '${table} { chain gap { type filter hook forward priority 0; ${rules} }; }'`);
+    await this.router.run(`nft '${table} {
+      set begun { type inet_proto; flags dynamic; }
+      chain gap { type filter hook forward priority 0; ${rules.join('; ')}; }
+    }'`);
     return {
       dropped: async () => {
         const counters = (await this.router.run(`nft list ${table}`)).matchAll(/counter packets (\d+)/g);

@@ -63,11 +63,7 @@ const risks: Readonly<Record<RepeatRisk, string>> = {
 
 /** The facts behind a hold, beyond those in its advice. */
 export function whyHeld(reason: string | null, doubt: Doubt | null = null): string[] {
-  if (doubt?.search === 'poll')
-    return [
-      'If operation_path of the job is wrong, correct follow.get first',
-      ...(doubt.seen === null ? [] : [`Its last poll: ${doubt.seen}`]),
-    ];
+  if (doubt?.search === 'poll') return ['If operation_path of the job is wrong, correct follow.get first'];
   if (reason === 'operation_unknown')
     return [
       'The API has accepted the call, but has named no operation that Sluice may poll. A retry sends the call again',

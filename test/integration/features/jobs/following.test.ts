@@ -68,9 +68,11 @@ t.test('a held or cancelled job says whether its retry polls or calls again', as
     for (const each of [group, result]) t.match(each.message, containing(message));
     t.same([retry_polls, group.retry_polls ?? false], [name !== 'b', name === 'a']);
     t.notOk(group.cancelled_in_doubt || (await explain(name)).cancelled_in_doubt);
-    t.match((await explain(name)).waiting_on[0].detail, containing(name === 'c' ? 'the work may go on' : message));
+    // The advice quotes the error of the last poll.
+    const detail = (await explain(name)).waiting_on[0].detail.replaceAll('"', '');
+    t.match(detail, containing(name === 'c' ? 'the work may go on' : message));
     const lines = explanationLines(await job(name), await explain(name)).join('\n');
-    t.match(lines.replaceAll('\n ', ''), containing(message));
+    t.match(lines.replaceAll(/\n |"/g, ''), containing(message));
     t.match(lines, containing(name === 'b' ? ': unknown, 202' : ': accepted, 202'));
   }
   t.match(

@@ -3,7 +3,7 @@
  * A throttle repeats its call without counting it as one that may have had an effect. So no 5xx gets this rule: it can follow the
  * effect, and it is how an outage looks.
  */
-import { statedLimitRule } from '../../engine/decisions/reports/stated-limit.ts';
+import { mayHaveWorked, statedLimitRule } from '../../engine/decisions/reports/stated-limit.ts';
 import type { Rule } from '../../engine/model/definitions/rule.ts';
 import type { FailureGroup } from './queries.ts';
 
@@ -12,9 +12,6 @@ const leastJobs = 5;
 
 /** These blame the request or its credentials. A rule for one of them would repeat every bad job. */
 const aboutRequest = new Set([400, 401, 402, 404, 405, 409, 410, 411, 412, 413, 414, 415, 422]);
-
-/** A timeout, a failed dependency, or a connection that a proxy has closed. The API may have worked on the call. */
-const aboutInterruption = new Set([408, 424, 444, 460, 499]);
 
 const aboutPace =
   /\b(?:rate ?limit|rate (?:\w+ )?exceeded|throttl|too (?:many (?:\w+ )?(?:requests|calls|connections)|fast|soon|quickly|frequent)|slow ?down|(?:again|retry) (?:later|in|after)\b|per (?:second|minute|hour)|(?:request|call|query|api) (?:limit|quota)|over (?:quota|rate)|concurren|overload|busy|qps)/i; // cspell:ignore throttl concurren
@@ -39,7 +36,7 @@ export function throttleRuleFor(group: FailureGroup): Rule | null {
 
 function ruleAmidSuccesses({ status, jobs, amidSuccesses, isOneRecord, message }: FailureGroup): Rule | null {
   if (status === null || status < 400 || status > 499 || status === 429) return null;
-  if (aboutRequest.has(status) || aboutInterruption.has(status)) return null;
+  if (aboutRequest.has(status) || mayHaveWorked.has(status)) return null;
   const hitsSeveralRecords = amidSuccesses && jobs >= leastJobs && !isOneRecord;
   if (!hitsSeveralRecords) return null;
   // The other errors with this status must not cause so long a wait.

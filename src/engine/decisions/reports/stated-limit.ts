@@ -9,10 +9,15 @@ export interface PlainRefusal {
   readonly has_retry_after: boolean;
 }
 
+/**
+ * A timeout, an earlier call that still runs, a failed dependency, or a connection that a proxy has closed. The API may have worked
+ * on the call, so a throttle could double it.
+ */
+export const mayHaveWorked: ReadonlySet<number> = new Set([408, 409, 424, 444, 460, 499]);
+
 /** It matches only responses with the same sign, because others with this status blame the request. null: there is no sign. */
 export function statedLimitRule(refusal: PlainRefusal | null | undefined): Rule | null {
-  // A 409 can mean that an earlier call of the job still runs.
-  if (refusal == null || refusal.status === 409) return null;
+  if (refusal == null || mayHaveWorked.has(refusal.status)) return null;
   const sign = wordsIn(refusal.excerpt ?? '') ?? (refusal.has_retry_after ? { header: { 'retry-after': '*' } } : null);
   return sign && { status: refusal.status, ...sign, then: 'throttle' };
 }

@@ -1,5 +1,7 @@
 /** All that the choice of a next step may know about a job. `read-facts.ts` reads it. */
+
 import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
+import type { PlainRefusal } from '../../engine/decisions/reports/stated-limit.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { ReplacedCall } from './question.ts';
 
@@ -53,6 +55,8 @@ export interface JobFacts {
   readonly hasFailedRetry?: boolean;
   /** Of the last lookup or poll since its last call. */
   readonly questionError?: string | null;
+  /** The 4xx that has failed the job, if no rule has decided it. */
+  readonly refusal?: PlainRefusal | null;
   /** The ISO time before which a search proves no absence. undefined: no call has had an effect. */
   readonly searchAfter?: string | undefined;
   /** The 5xx after which each of its repeats may have stored a record (`fn.risky_status`). */

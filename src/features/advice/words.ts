@@ -3,6 +3,7 @@
 import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
 import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
+import { statedLimitAdvice, statedLimitRule } from '../../engine/decisions/reports/stated-limit.ts';
 import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { isSlowUpload, slowUploadAdvice } from '../../engine/model/jobs/slow-upload.ts';
 import { describeHoldRule } from './doubles.ts';
@@ -264,9 +265,11 @@ function warnOfDoubles(job: JobFacts): Words | null {
   );
 }
 
-function preparationFor({ isDefined, isUnreached, reason, message }: JobFacts): string | undefined {
+function preparationFor({ isDefined, isUnreached, reason, message, refusal, upstream }: JobFacts): string | undefined {
   if (!isDefined) return 'Define the deleted upstream or queue again before any retry.';
   if (isSlowUpload(message)) return slowUploadAdvice;
+  const rule = statedLimitRule(refusal);
+  if (rule !== null) return statedLimitAdvice(upstream, rule);
   const toReach = adviceOnUnsent(message ?? '') ?? 'No call has arrived, so base_url may be wrong.';
   return preparations[reason ?? ''] ?? (isUnreached ? toReach : undefined);
 }

@@ -31,7 +31,7 @@ function wordsIn(excerpt: string): Pick<Rule, 'body' | 'contains'> | null {
   return excerpt.includes(words) ? { contains: words } : null;
 }
 
-/** Comes before the advice to resume. */
+/** Comes before the advice to resume or retry. */
 export function statedLimitAdvice(upstream: string, rule: object): string {
   return `The response looks like a rate limit. If it is one, add ${JSON.stringify(rule)} to the rules of ${upstream}.`;
 }

@@ -55,6 +55,7 @@ for (const [name, refusal, conditions] of [
     await api.completed(id);
     const [group] = await api.groups(id);
     t.strictSame(group.rule, { status: refusal[0], ...conditions, then: 'throttle' });
+    t.match((await api.get(`/v1/batches/${id}`)).advice, containing(JSON.stringify(group.rule)), 'the poll names it');
 
     await api.allow(group.rule);
     for (const { method, path, body } of group.advised_requests) await api.send(method, path, body);

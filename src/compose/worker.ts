@@ -83,7 +83,8 @@ function openSenders({ config, logger, clock, parts }: StartContext, faultPoints
     const used = { https_proxy: https?.origin, http_proxy: http?.origin, no_proxy: exceptions.join(',') };
     logger.info(used, 'calls go through a proxy');
   }
-  const sender = createSender({ clock, connectionsPerOrigin: config.concurrency, proxies, faultPoints });
+  const slots = config.concurrency;
+  const sender = createSender({ clock, slots, connectionsPerOrigin: slots, proxies, faultPoints });
   parts.add('senders', () => sender.close());
   const tokenSender = createSender({ clock, proxies });
   parts.add('senders', () => tokenSender.close());

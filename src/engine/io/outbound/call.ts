@@ -17,6 +17,7 @@ import type { CallWatch, WatchedCall } from './call-watch.ts';
 import type { Connection } from './connection.ts';
 import type { PooledCall } from './connection-pool.ts';
 import { codingsOf, withoutCodings } from './content-coding.ts';
+import type { NameWaits } from './name-waits.ts';
 import { codedPartText, passedHead } from './passed-head.ts';
 import type { SpareConnections } from './spare-connections.ts';
 
@@ -61,6 +62,11 @@ export interface CallContext {
   readonly watch: CallWatch;
   readonly closing: AbortSignal;
   readonly faultPoints: FaultPoints;
+  readonly nameWaits: NameWaits;
+}
+
+interface CallRoute {
+  readonly waitsForName: boolean;
 }
 
 /** One call, as undici reports its progress and as the watch ends it. The first end counts; what comes later is ignored. */
@@ -69,6 +75,7 @@ export class Call implements PooledCall, WatchedCall {
   readonly #options: SendOptions;
   readonly #context: CallContext;
   readonly #resolve: (result: CallResult) => void;
+  readonly #route: CallRoute | undefined;
   readonly #secrets: readonly string[];
   #timeoutMs: number;
   readonly #beganAtMs: number;
@@ -106,7 +113,9 @@ export class Call implements PooledCall, WatchedCall {
     options: SendOptions,
     context: CallContext,
     resolve: (result: CallResult) => void,
+    route?: CallRoute,
   ) {
+    this.#route = route;
     this.#options = options;
     this.#context = context;
     this.#resolve = resolve;
@@ -309,7 +318,18 @@ export class Call implements PooledCall, WatchedCall {
       this.#giveUp('timeout', `had no new byte for ${this.#idleTimeoutMs} ms`, 'timeout');
     } else if (this.#sentAfterMs === null && nowMs >= this.#connectDeadlineMs) {
       this.endUnsent('connect_timeout', `no connection within ${this.#connectTimeoutMs} ms`);
+    } else if (this.#mustGiveWay(nowMs)) {
+      this.#end({ kind: 'permit_expired' });
     }
+  }
+
+  /** Whether it waits for a name in a slot that other hosts need. Its job then goes back, and spends no attempt. */
+  #mustGiveWay(nowMs: number): boolean {
+    const { nameWaits } = this.#context;
+    if (this.#sentAfterMs === null && this.#route?.waitsForName)
+      return !nameWaits.mayGoOn(this, nowMs - this.#beganAtMs);
+    nameWaits.end(this);
+    return false;
   }
 
   /** The deadline is too late to look, because by then the kernel's send buffer often hides the rest of the body. */
@@ -365,6 +385,7 @@ export class Call implements PooledCall, WatchedCall {
     this.#ended = true;
     this.#dropConnection();
     this.#context.watch.delete(this);
+    this.#context.nameWaits.end(this);
     this.#coded?.destroy();
     this.#decodeOn?.();
     this.#resolve(result);

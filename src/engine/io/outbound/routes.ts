@@ -157,9 +157,12 @@ export class Route {
   /** Adds the cause to the error of a call whose time has ended during the lookup of its host or proxy. */
   #withSilentResolver(result: CallResult): CallResult {
     if (result.kind !== 'not_sent' || !['connect_timeout', 'timeout'].includes(result.code)) return result;
-    const host = hostOf(this.#proxy === undefined ? this.#origin : new URL(this.#proxy.origin));
-    if (!this.#terms.names.isAwaited(host)) return result;
-    return { ...result, error: `${result.error}: ${noAnswerText}` };
+    return this.waitsForName ? { ...result, error: `${result.error}: ${noAnswerText}` } : result;
+  }
+
+  /** Whether a new connection waits for the address of the host or the proxy. */
+  get waitsForName(): boolean {
+    return this.#terms.names.isAwaited(hostOf(this.#proxy === undefined ? this.#origin : new URL(this.#proxy.origin)));
   }
 
   #dispatch(...[request, begin, end]: Parameters<Route['send']>): void {

@@ -13,6 +13,7 @@ import { invalidTlsCode } from '../../model/jobs/connection-failure.ts';
 import { type CallResult, cancelledCode } from '../../model/jobs/outcome.ts';
 import { Call, type CallContext, givenUpText, type SendOptions } from './call.ts';
 import { CallWatch } from './call-watch.ts';
+import { NameWaits } from './name-waits.ts';
 import { type RouteOptions, Routes } from './routes.ts';
 
 export type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
@@ -26,14 +27,20 @@ export interface Sender {
 
 export interface SenderOptions extends RouteOptions {
   readonly faultPoints?: FaultPoints;
+  /** How many calls its user can have at once. Default: any number. */
+  readonly slots?: number;
 }
 
-export function createSender({ faultPoints = noFaultPoints, ...routeOptions }: SenderOptions): Sender {
+export function createSender({
+  faultPoints = noFaultPoints,
+  slots = Infinity,
+  ...routeOptions
+}: SenderOptions): Sender {
   const { clock } = routeOptions;
   const watch = new CallWatch(clock);
   const routes = new Routes(routeOptions);
   const closing = new AbortController();
-  const context: CallContext = { clock, watch, closing: closing.signal, faultPoints };
+  const context: CallContext = { clock, watch, closing: closing.signal, faultPoints, nameWaits: new NameWaits(slots) };
 
   return {
     send(request, options) {
@@ -47,7 +54,7 @@ export function createSender({ faultPoints = noFaultPoints, ...routeOptions }: S
         if (typeof route === 'string') return refuse(invalidTlsCode, route);
         options.onRoute?.(route.spares);
         const begin = (routed: OutboundRequest, end: (result: CallResult) => void) => {
-          const call = new Call(routed, options, context, end);
+          const call = new Call(routed, options, context, end, route);
           watch.add(call);
           return call;
         };

@@ -7,10 +7,10 @@ import { answered, setupSender } from '../../../support/setup-sender.ts';
 import { stalledLookups } from '../../../support/stalled-lookups.ts';
 
 /** Each call needs a connection of its own. */
-async function setup(t: Test) {
+async function setup(t: Test, options = {}) {
   const upstream = await rawUpstream(t, ({ socket }) => socket.end(answer(200, '', ['connection: close'])));
   const dns = stalledLookups({ 'api.test': '127.0.0.1' });
-  return { upstream, dns, ...setupSender(t, { lookup: dns.lookup }) };
+  return { upstream, dns, ...setupSender(t, { lookup: dns.lookup, ...options }) };
 }
 
 t.test('a host that was reached before goes on while five new names get no answer', async (t) => {
@@ -22,6 +22,20 @@ t.test('a host that was reached before goes on while five new names get no answe
   answered(await send({ url: upstream.url('/', 'api.test') }));
   const refused = await send({ url: upstream.url('/', 'api.test'), allowPrivateAddresses: false });
   t.match(refused, strictly({ kind: 'not_sent', code: 'address_refused' }), 'the earlier address is checked');
+});
+
+t.test('calls that wait for names leave an eighth of the slots, and spend nothing for that', async (t) => {
+  const { upstream, dns, send, clock } = await setup(t, { slots: 16 });
+  const ended: string[] = [];
+  const calls = Array.from({ length: 16 }, (_, n) =>
+    send({ url: upstream.url('/', `slow${n % 2}.test`) }).then(({ kind }) => ended.push(kind)),
+  );
+  await eventually('both lookups', () => dns.running().length === 2);
+  await clock.pass(1_000);
+  await eventually('two calls to give way', () => ended.length >= 2);
+  await dns.endRunning('127.0.0.1');
+  await Promise.all(calls);
+  t.strictSame(ended, ['permit_expired', 'permit_expired', ...Array(14).fill('answered')]);
 });
 
 for (const [limit, code, text] of [

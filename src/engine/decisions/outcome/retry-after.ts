@@ -28,10 +28,11 @@ const longestMs = 1e12;
 /** 31 days, the longest period of a quota. Seconds since 1970 that are so near to the response's time are a date. */
 const nearMs = 31 * 86_400_000;
 
-/** The values of Retry-After. A valid `retry-after-ms`, as OpenAI and Azure send it, replaces them. */
+/** The values of Retry-After. A valid `retry-after-ms`, as OpenAI and Azure send it, replaces them, unless it is 0. */
 export function waitsInHeaders(headers: Readonly<Record<string, string | string[] | undefined>>): string[] {
   const inMs = [headers['retry-after-ms'] ?? []].flat().filter((text) => plainNumber.test(trimWhitespace(text)));
-  if (inMs.length === 0) return [headers['retry-after'] ?? []].flat();
+  const inSeconds = [headers['retry-after'] ?? []].flat();
+  if (inSeconds.length > 0 && inMs.every((text) => Number(text) === 0)) return inSeconds;
   return inMs.map((text) => msAsRetryAfter(Number(text)));
 }
 

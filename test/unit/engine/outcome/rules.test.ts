@@ -203,6 +203,8 @@ t.test('a valid retry-after-ms takes precedence over Retry-After', async (t) => 
   t.equal(waitOf(429, { 'retry-after-ms': '5000' }), 5_000);
   t.equal(waitOf(503, { 'retry-after-ms': '1500.2', 'retry-after': '60' }), 1_501);
   t.equal(waitOf(429, { 'retry-after-ms': ['20', '30'] }), 30);
+  t.equal(waitOf(429, { 'retry-after-ms': '0', 'retry-after': '30' }), 30_000, 'unless it is 0');
+  t.equal(waitOf(503, { 'retry-after-ms': '0.0', 'retry-after': '30' }), 30_000);
   t.equal(waitOf(429, { 'retry-after-ms': 'soon', 'retry-after': '2' }), 2_000);
   t.equal(waitOf(429, { 'retry-after-ms': '9'.repeat(400) }), upstream({}).retry.retry_after_cap_s * 1000);
   t.equal(waitOf(429, { 'retry-after': '5s' }), null, 'the header itself has no unit');

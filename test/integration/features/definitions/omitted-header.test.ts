@@ -9,6 +9,7 @@ import { createTestDatabase } from '../../../support/database.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
 import { fences, readDocument } from '../../../support/documents.ts';
 import { testLogger } from '../../../support/log.ts';
+import { printedBy } from '../../../support/printed.ts';
 
 const base_url = 'https://api.example.test';
 const upstreams = {
@@ -43,17 +44,10 @@ t.test('the log warns once at each start with the file, and at each PUT', async 
 
 t.test('sluice check warns with the line, and accepts the file', async (t) => {
   const folder = t.testdir({ 'sluice.json': JSON.stringify({ upstreams }, null, 1) });
-  const written = { stdout: '', stderr: '' };
-  const captures = (['stdout', 'stderr'] as const).map((name) =>
-    t.capture(process[name], 'write', (text: string) => (written[name] += text)),
-  );
-  await checkCommand()
-    .parseAsync([join(folder, 'sluice.json')], { from: 'user' })
-    .finally(() => captures.map(({ restore }) => restore()));
-  t.match(written.stderr, /: none holds a POST .*"lookups"\n/);
-  const warnings = written.stderr.replace(/^.* (tries a failing job|none holds a POST) .*\n/gm, '');
-  t.match(warnings, /^[^\n]*\/upstreams\/omitted\/idempotency_header warning: [^\n]*twice[^\n]*\(line 3\)\n$/);
-  t.match(written.stdout, /no faults\n$/);
+  const printed = await printedBy(t, () => checkCommand().parseAsync([join(folder, 'sluice.json')], { from: 'user' }));
+  t.match(printed, /: none holds a POST .*"lookups"\n/);
+  const rest = printed.replace(/^.* (tries a failing job|none holds a POST) .*\n/gm, '');
+  t.match(rest, /^.*\/upstreams\/omitted\/idempotency_header warning: .*twice.*\(line 3\)\n.*no faults\n$/);
 });
 
 t.test('every example of an upstream in the manual states the header', async (t) => {

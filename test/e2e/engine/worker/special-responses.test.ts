@@ -80,11 +80,11 @@ t.test('one worker, and an upstream for each API', async (t) => {
     t.match(
       attempts,
       strictly([
-        { outcome: 'throttled', charged: 'throttle', status: 200, rule: 2, retry_after_ms: 1_000 },
+        { outcome: 'throttled', charged: 'throttle', status: 200, rule: 3, retry_after_ms: 1_000 },
         { outcome: 'success', rule: null },
       ]),
     );
-    t.match((await job(1)).attempts, strictly([{ outcome: 'rejected', rule: 9 }]));
+    t.match((await job(1)).attempts, strictly([{ outcome: 'rejected', rule: 10 }]));
     t.match(
       await items(),
       strictly([{ message: null }, { job_state: 'failed', response_status: 200, message: /doesn't exist/ }]),

@@ -5,6 +5,7 @@
 import t from 'tap';
 import { createSender } from '../../../../src/engine/io/outbound/send-request.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
+import { Resolver } from '../../../../src/system/names/resolver.ts';
 import type { Job, VerdictItem } from '../../../support/client.ts';
 import { waitFor } from '../../../support/client.ts';
 import { codesOf, type Problem, useIntake } from '../../../support/intake.ts';
@@ -143,13 +144,13 @@ t.test(
     const answers = [['127.0.0.1'], ['::ffff:127.0.0.1']];
     const sender = createSender({
       clock: systemClock,
-      lookup: (_host, _options, callback) => {
+      names: new Resolver(systemClock, (_host, _options, callback) => {
         const addresses = answers.length > 1 ? answers.shift()! : answers[0]!;
         callback(
           null,
           addresses.map((address) => ({ address, family: address.includes(':') ? 6 : 4 })),
         );
-      },
+      }),
     });
     t.teardown(() => sender.close());
     const [item] = await submit([{ idempotency_key: 'k' }]);

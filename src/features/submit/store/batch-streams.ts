@@ -105,7 +105,11 @@ export async function renewStream(
 
 /** Gives up the batch, so that a client can resume it at once. */
 export async function releaseStream(database: Database, batchId: string, holder: string): Promise<void> {
-  await orm(database, 'release-stream').update(streams).set({ heldUntil: clockTime }).where(heldBy(batchId, holder));
+  // A renewal may still be on its way. It finds another holder, and changes nothing.
+  await orm(database, 'release-stream')
+    .update(streams)
+    .set({ holder: newId(), heldUntil: clockTime })
+    .where(heldBy(batchId, holder));
 }
 
 /** Returned by each statement that ends a stream, so that the batch gets its callback. */

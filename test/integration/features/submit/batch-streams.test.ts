@@ -83,6 +83,15 @@ t.test('a hold dies with its holder: another takes over, and the first one can a
   t.match(await begin(intake, randomUUID()), strictly({ kind: 'ended', stored: 3 }));
 });
 
+t.test('a renewal that arrives after the release does not take the batch again', async (t) => {
+  const intake = await useStore(t);
+  const holder = randomUUID();
+  const { batchId } = await begin(intake, holder);
+  await releaseStream(intake.database, batchId, holder);
+  t.notOk(await renewStream(intake.database, { batchId, holder, holdSeconds: hour }));
+  t.match(await begin(intake, randomUUID()), strictly({ kind: 'held' }));
+});
+
 t.test('a chunk goes right after what is stored, once', async (t) => {
   const intake = await useStore(t);
   const holder = randomUUID();

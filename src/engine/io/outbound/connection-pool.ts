@@ -8,6 +8,7 @@ export interface PooledCall extends Dispatcher.DispatchHandler {
   carrier: { readonly connection: Connection | undefined } | undefined;
 }
 
+type PooledRequest = Pick<Dispatcher.DispatchOptions, 'origin' | 'path' | 'method' | 'headers' | 'body'>;
 type CallOptions = Dispatcher.DispatchOptions & { readonly call: PooledCall };
 
 export class ConnectionPool extends Agent {
@@ -17,9 +18,9 @@ export class ConnectionPool extends Agent {
     super({ factory: (origin) => new Pool(origin, { ...options, factory: client }) });
   }
 
-  send(options: Dispatcher.DispatchOptions, call: PooledCall): void {
-    // undici wraps the handler, but passes the options on.
-    this.dispatch({ ...options, call } as CallOptions, call);
+  send({ origin, path, method, headers, body }: PooledRequest, call: PooledCall): void {
+    // undici wraps the handler, but passes the options on. They are written out, because a spread slows each call.
+    this.dispatch({ origin, path, method, headers, body, call } as CallOptions, call);
   }
 }
 

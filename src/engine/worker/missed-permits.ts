@@ -3,11 +3,12 @@
  * miss for ever, because a miss spends nothing. Only a group's own calls end its trace, so a busy neighbour cannot.
  *
  * 1. The next permits last as long as the call would have needed. The claim grants half a period at most.
+ *    Longer permits let a token bucket send larger bursts, so a bucket gets them only after a lane's second miss in a row.
  * 2. If it grants less than that, and large bodies use up the permit, the next claims take fewer bytes.
  *
  * A handshake that outlasts even half a period leaves its connection to the next try (`outbound/spare-connections.ts`).
  */
-import type { LongerPermits } from '../io/claim/claim-jobs.ts';
+import type { LongerPermits, PermitsById } from '../io/claim/claim-jobs.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
 
 /** The next call may be slower than the measured one. */
@@ -18,6 +19,8 @@ const maxFirstNeedMs = 1_000;
 const spanMs = 1_000;
 /** Each claim carries the traces. If more lanes miss than this, they keep the traces of their groups alive. */
 const maxTraces = 256;
+/** If more lanes take turns to miss, their second misses cannot be recognised. So the miss that exceeds this counts as one. */
+const maxFirstMisses = 10_000;
 /** Half of the shortest period. Only the end of a fixed window cuts a permit shorter, and the next window mends that. */
 const lowestCapMs = 500;
 /** Fewer bytes would not make a claim faster. */
@@ -44,10 +47,11 @@ interface ClaimSize {
 }
 
 export class MissedPermits {
-  /** New lanes of a group probably have the same delay. */
-  readonly #groups = new Map<number, GroupTrace>();
-  /** Until a lane's next call leaves, because its next turn may come after many calls of other lanes. */
-  readonly #lanes = new Map<number, number>();
+  readonly #all = new Traces();
+  /** Of the misses that followed an earlier miss of their lane. */
+  readonly #repeated = new Traces();
+  /** By lane: the time of its first miss since its last call. */
+  readonly #firstMissAtMs = new Map<number, number>();
   /** It applies to all lanes, because the calls of a claim arrive together. */
   #size: ClaimSize | undefined;
   /** The part of a claim's time that fewer bytes cannot save, such as the way to the database. */
@@ -55,9 +59,8 @@ export class MissedPermits {
 
   /** undefined: the usual permits suffice. */
   get permits(): LongerPermits | undefined {
-    if (this.#groups.size + this.#lanes.size === 0) return undefined;
-    const groups = [...this.#groups].map(([id, trace]) => [id, permitOf(trace)]);
-    return { groups: Object.fromEntries(groups), lanes: Object.fromEntries(this.#lanes) };
+    if (!this.#repeated.isEmpty) return { ...this.#all.permits, buckets: this.#repeated.permits };
+    return this.#all.isEmpty ? undefined : this.#all.permits;
   }
 
   /** For the bodies of one claim. undefined: as usual. */
@@ -66,26 +69,26 @@ export class MissedPermits {
   }
 
   /** @param neededMs the permit with which the call would have left */
-  missed({ groupId, laneId, permitMs }: Job, neededMs: number, nowMs: number): void {
-    if (permitMs === null) return;
-    const wantedMs = Math.ceil(headroom * Math.min(neededMs, Math.max(maxFirstNeedMs, 2 * permitMs)));
-    const currentMs = Math.max(wantedMs, permitOf(this.#groups.get(groupId)));
-    remember(this.#groups, groupId, { sinceMs: nowMs, currentMs, previousMs: 0 });
-    remember(this.#lanes, laneId, currentMs);
+  missed(job: Job, neededMs: number, nowMs: number): void {
+    this.#all.missed(job, neededMs, nowMs);
+    if (job.permitMs === null) return;
+    const firstAtMs = this.#firstMissAtMs.get(job.laneId);
+    if (firstAtMs !== undefined) {
+      // One stall makes many calls miss, so only a delay that began after the first miss is a second one.
+      if (nowMs - neededMs >= firstAtMs) this.#repeated.missed(job, neededMs, nowMs);
+    } else if (this.#firstMissAtMs.size < maxFirstMisses) {
+      this.#firstMissAtMs.set(job.laneId, nowMs);
+    } else {
+      this.#firstMissAtMs.clear();
+      this.#repeated.missed(job, neededMs, nowMs);
+    }
   }
 
   /** A call has left in time. @param usualMs the permit that the worker asks for without a trace */
-  sent({ groupId, laneId }: Job, neededMs: number, nowMs: number, usualMs: number): void {
-    this.#lanes.delete(laneId);
-    const last = this.#groups.get(groupId);
-    if (last === undefined) return;
-    const wantedMs = Math.ceil(headroom * neededMs);
-    const trace =
-      nowMs - last.sinceMs < spanMs
-        ? { ...last, currentMs: Math.max(last.currentMs, wantedMs) }
-        : { sinceMs: nowMs, currentMs: wantedMs, previousMs: last.currentMs };
-    if (permitOf(trace) > usualMs) this.#groups.set(groupId, trace);
-    else this.#groups.delete(groupId);
+  sent(job: Job, neededMs: number, nowMs: number, usualMs: number): void {
+    this.#firstMissAtMs.delete(job.laneId);
+    this.#all.sent(job, neededMs, nowMs, usualMs);
+    this.#repeated.sent(job, neededMs, nowMs, usualMs);
   }
 
   /** A claim has brought these calls, whose bodies have so many bytes. */
@@ -110,13 +113,54 @@ export class MissedPermits {
 
   /** Whether the job's permit cannot grow, and the bodies took over half of their time. */
   #isCramped(job: Job, bodiesMs: number): boolean {
-    const wantedMs = Math.max(permitOf(this.#groups.get(job.groupId)), this.#lanes.get(job.laneId) ?? 0);
-    if (job.permitMs === null || job.permitMs >= wantedMs) return false;
+    if (job.permitMs === null || job.permitMs >= this.#all.wantedMs(job)) return false;
     return bodiesMs > this.#msForBodies(job) / 2;
   }
 
   #msForBodies({ permitMs }: Job): number {
     return Math.max(lowestCapMs, permitMs ?? 0) - this.#smallClaimMs;
+  }
+}
+
+/** The longer permits that some misses ask for. */
+class Traces {
+  /** New lanes of a group probably have the same delay. */
+  readonly #groups = new Map<number, GroupTrace>();
+  /** Until a lane's next call leaves, because its next turn may come after many calls of other lanes. */
+  readonly #lanes = new Map<number, number>();
+
+  get isEmpty(): boolean {
+    return this.#groups.size + this.#lanes.size === 0;
+  }
+
+  get permits(): PermitsById {
+    const groups = [...this.#groups].map(([id, trace]) => [id, permitOf(trace)]);
+    return { groups: Object.fromEntries(groups), lanes: Object.fromEntries(this.#lanes) };
+  }
+
+  wantedMs({ groupId, laneId }: Job): number {
+    return Math.max(permitOf(this.#groups.get(groupId)), this.#lanes.get(laneId) ?? 0);
+  }
+
+  missed({ groupId, laneId, permitMs }: Job, neededMs: number, nowMs: number): void {
+    if (permitMs === null) return;
+    const wantedMs = Math.ceil(headroom * Math.min(neededMs, Math.max(maxFirstNeedMs, 2 * permitMs)));
+    const currentMs = Math.max(wantedMs, permitOf(this.#groups.get(groupId)));
+    remember(this.#groups, groupId, { sinceMs: nowMs, currentMs, previousMs: 0 });
+    remember(this.#lanes, laneId, currentMs);
+  }
+
+  sent({ groupId, laneId }: Job, neededMs: number, nowMs: number, usualMs: number): void {
+    this.#lanes.delete(laneId);
+    const last = this.#groups.get(groupId);
+    if (last === undefined) return;
+    const wantedMs = Math.ceil(headroom * neededMs);
+    const trace =
+      nowMs - last.sinceMs < spanMs
+        ? { ...last, currentMs: Math.max(last.currentMs, wantedMs) }
+        : { sinceMs: nowMs, currentMs: wantedMs, previousMs: last.currentMs };
+    if (permitOf(trace) > usualMs) this.#groups.set(groupId, trace);
+    else this.#groups.delete(groupId);
   }
 }
 

@@ -42,9 +42,14 @@ export interface ClaimRequest {
 }
 
 /** The milliseconds that replace `permitMs` after a miss, by id (`worker/missed-permits.ts`). */
-export interface LongerPermits {
+export interface PermitsById {
   readonly groups: Record<number, number>;
   readonly lanes: Record<number, number>;
+}
+
+export interface LongerPermits extends PermitsById {
+  /** For the lanes under a token bucket, which ignore the other members. undefined: their usual permits suffice. */
+  readonly buckets?: PermitsById;
 }
 
 /** A claim books the starts until `leadMs` after the next multiple of `lengthMs` (sql/windows/beat.sql). Both together are at most 250. */

@@ -1,6 +1,7 @@
 /** What the database does for the try after a missed permit. */
 import t from 'tap';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
+import { MissedPermits } from '../../../../src/engine/worker/missed-permits.ts';
 import { neverLeft } from '../../../support/claims.ts';
 import { useSteppedClaims } from '../../../support/stepped-claims.ts';
 
@@ -42,6 +43,30 @@ for (const by_partition of [false, true]) {
     t.same([third.length, await store.claim()], [1, []], 'not after a later start');
     await store.settle(third, neverLeft);
     t.same(await store.claim(), [], 'nor after a recall');
+  });
+}
+
+const bucket = { algorithm: 'token_bucket', limit: 100, per: 1 };
+for (const [name, limit, afterOneStall] of [
+  ['a bucket', bucket, 40],
+  ['a bucket of a partition', { ...bucket, by_partition: true }, 40],
+  ['a second window', { limit: 100, per: 1 }, 360],
+] as const) {
+  t.test(`under a window and ${name}, permits last ${afterOneStall} ms after one stall`, async (t) => {
+    const store = await setup(t, {}, { limit: 100, per: 1 });
+    await store.putLimit('other', { upstreams: ['api'], ...limit });
+    for (const partitionKey of ['a', 'b']) await store.addJobs({ count: 2, partitionKey });
+    const traces = new MissedPermits();
+    const permits = [];
+    for (const nowMs of [1_000, 2_000, 3_000]) {
+      const jobs = await store.claim({ permitMs: 40, longerPermits: () => traces.permits });
+      permits.push(jobs.map(({ permitMs }) => permitMs));
+      for (const job of jobs) if (job.partitionKey === 'a') traces.missed(job, 240, nowMs);
+      await store.settle(jobs, missed);
+      await store.wait(1);
+    }
+    const expected = [40, afterOneStall, 360].map((permitMs) => Array(4).fill(permitMs));
+    t.same(permits, expected, 'the second stall lengthens the permits of the whole group');
   });
 }
 

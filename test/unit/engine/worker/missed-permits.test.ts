@@ -49,6 +49,32 @@ t.test('the traces are bounded', async (t) => {
   t.equal(Object.keys(missed.permits.lanes).length, 256);
 });
 
+t.test('only a second delay of the same lane in a row counts for a bucket', async (t) => {
+  const missed = afterMiss(240);
+  missed.missed(job, 200, 30);
+  t.equal(missed.permits.buckets, undefined, 'another call in the same stall');
+  missed.missed({ ...job, laneId: 11 }, 240, 1_000);
+  t.equal(missed.permits.buckets, undefined, 'another lane');
+  for (const laneId of [10, 11]) missed.sent({ ...job, laneId }, 5, 1_100, 40);
+  missed.missed(job, 900, 3_000);
+  t.equal(missed.permits.buckets, undefined, 'a call has left in between');
+  missed.missed(job, 100, 3_200);
+  t.same(missed.permits.buckets, { groups: { 1: 150 }, lanes: { 10: 150 } });
+  missed.sent(job, 100, 3_400, 40);
+  missed.missed(job, 900, 5_000);
+  t.same(missed.permits.buckets, { groups: { 1: 150 }, lanes: {} }, 'a later stall adds nothing');
+  for (const second of [6, 7, 8]) missed.sent(job, 5, second * 1_000, 40);
+  t.equal(missed.permits, undefined);
+});
+
+t.test('a bucket gets longer permits however many lanes take turns to miss', async (t) => {
+  for (const lanes of [1_000, 30_000]) {
+    const missed = new MissedPermits();
+    for (let turn = 0; turn <= lanes; turn++) missed.missed({ ...job, laneId: turn % lanes }, 100, turn);
+    t.equal(missed.permits.buckets?.groups[1], 150);
+  }
+});
+
 t.test('claims shrink only if the permit cannot grow, and recover by themselves', async (t) => {
   const missed = afterMiss(1_000);
   missed.claimed([{ ...job, permitMs: 1_500 }], 16 * megabyte, 1_000, 0);

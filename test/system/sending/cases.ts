@@ -21,6 +21,8 @@ export interface Case extends Quota {
   /** false: the processes have already called another API. */
   readonly isNew: boolean;
   readonly replicas: number;
+  /** Each has its own host and an equal part of the jobs, and all share the limit. With `one`, only the first is distant. */
+  readonly accounts?: { readonly count: number; readonly distant: 'all' | 'one' };
   /** The limit gets this quota while the first call runs. */
   readonly changedTo?: Quota;
   readonly losesFirstResponse?: boolean;
@@ -51,6 +53,8 @@ export const usual: Case = {
 };
 
 const slowLink: Case = { ...usual, pace: 'auto', database: '100 Mbit/s' };
+/** A handshake takes two round trips, and so outlasts the longest permit. */
+export const farHosts: Case = { ...usual, roundTripMs: 450, connections: 'closed', hasNeighbour: false };
 
 export const namedCases: Readonly<Record<string, Case>> = {
   'slow-handshake': { ...usual, limit: 1, per: 3, roundTripMs: 120, calls: 2 },
@@ -58,6 +62,9 @@ export const namedCases: Readonly<Record<string, Case>> = {
   'once-a-minute': { ...usual, limit: 1, per: 60, roundTripMs: 600, calls: 1 },
   'large-bodies': { ...slowLink, limit: 50, calls: 36, jobBytes: 1_000_000 },
   'raised-limit': { ...usual, limit: 1, per: 60, calls: 5, changedTo: { limit: 5, per: 1 } },
+  'three-replicas': { ...farHosts, limit: 1, roundTripMs: 50, replicas: 3, calls: 8 },
+  'distant-accounts': { ...farHosts, limit: 2, calls: 24, accounts: { count: 12, distant: 'all' } },
+  'one-distant-account': { ...farHosts, limit: 3, calls: 48, accounts: { count: 12, distant: 'one' } },
   'sealed-pack': {
     ...slowLink,
     per: 60,
@@ -78,7 +85,7 @@ export function drawCase(seed: number): Case {
   const calls = limit * Math.ceil(8 / per) + 1;
   const jobsPerCall = pick('pack', [1, 1, 10]);
   const largeBytes = Math.floor(Math.min(900_000, 20_000_000 / calls) / jobsPerCall);
-  return {
+  const oneHost: Case = {
     limit,
     per,
     calls,
@@ -92,7 +99,22 @@ export function drawCase(seed: number): Case {
     database: pick('database', ['near', 'near', 'distant', '100 Mbit/s']),
     hasNeighbour: pick('neighbour', [true, false]),
     isNew: pick('age', [true, true, false]),
-    replicas: pick('replicas', [1, 1, 1, 2]),
+    replicas: pick('replicas', [1, 1, 2, 3]),
+  };
+  const count = pick('accounts', [0, 0, 0, 0, 0, 0, 12, 40]);
+  if (count === 0) return oneHost;
+  return {
+    ...oneHost,
+    accounts: { count, distant: pick('distant accounts', ['all', 'one']) },
+    limit: pick('shared limit', [2, 3, 5]),
+    per: 1,
+    calls: 3 * count,
+    jobsPerCall: 1,
+    jobBytes: 10,
+    roundTripMs: pick('distance', [80, 300, 450]),
+    route: 'tls',
+    // A distant database may cost more of the quota than the judge allows.
+    database: 'near',
   };
 }
 
@@ -102,5 +124,6 @@ export function inWords(each: Case): string {
     `${each.route} ${each.roundTripMs} ms, connections ${each.connections}`,
     `${each.jobsPerCall} × ${each.jobBytes} bytes, database ${each.database}`,
     `${each.replicas} ${each.isNew ? 'new' : 'used'}, ${each.hasNeighbour ? 'neighbour' : 'alone'}`,
+    ...(each.accounts ? [`${each.accounts.count} accounts, ${each.accounts.distant} distant`] : []),
   ].join(', ');
 }

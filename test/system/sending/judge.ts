@@ -1,4 +1,4 @@
-/** Judges a lane by the times at which its calls reached the API, in milliseconds since its jobs could start. Pure. */
+/** Judges a lane by the API's log of calls and connections. Times are in milliseconds since its jobs could start. Pure. */
 import type { Case } from './cases.ts';
 
 /** What the machine may add. */
@@ -8,6 +8,9 @@ export interface Tolerance {
   /** To the time between the start of a call and its entry in the log. */
   readonly travelMs: number;
 }
+
+/** What accounts must get, of their common quota and of the other accounts' mean. */
+export const minShares = { ofQuota: 0.85, ofOthers: 0.8 } as const;
 
 /** @param waitingAtMs the present time, if jobs still wait */
 export function findStandstill(
@@ -25,6 +28,8 @@ export function findStandstill(
     const dueMs = Math.max(nth < 1 ? 0 : times[nth - 1]! + gapMs, nth < limit ? 0 : times[nth - limit]! + periodMs);
     if (atMs > dueMs + waitMs) return `standstill: call ${nth + 1} had quota for ${Math.round(atMs - dueMs)} ms`;
     if (atMs > 2 * ((nth * periodMs) / limit + waitMs)) return `less than half of the quota, up to call ${nth + 1}`;
+    if (each.accounts && atMs > (nth * 1000 * per) / limit / minShares.ofQuota + waitMs)
+      return `less than ${minShares.ofQuota} of the quota, up to call ${nth + 1}`;
   }
   return undefined;
 }
@@ -39,6 +44,42 @@ export function findExcess(each: Case, arrivals: readonly number[], { travelMs }
     }
   }
   return undefined;
+}
+
+/**
+ * Some limiters count a connection without a request as a call. Each replica may need one for each host, to find the protocol.
+ * @param waiting jobs that may still use a connection
+ */
+export function findEmptyConnections(
+  { pace, replicas, accounts }: Case,
+  { calls, empty, waiting }: Readonly<Record<'calls' | 'empty' | 'waiting', number>>,
+): string | undefined {
+  const allowed = waiting + 0.1 * (calls + waiting) + replicas * (accounts?.count ?? 1);
+  return pace === 'even' && empty > allowed ? `${empty} empty connections beside ${calls} calls` : undefined;
+}
+
+/** Judges the order of the calls, and not their times. @param callers the account of each call */
+export function findNeglect(
+  { accounts, limit, per, roundTripMs }: Case,
+  callers: readonly number[],
+): string | undefined {
+  if (!accounts) return undefined;
+  // An account may be last in its round, and others may pass it during three handshakes.
+  const graceCalls = 1 + (limit * Math.ceil((6 * roundTripMs) / (1000 * per))) / accounts.count;
+  const calls = Array.from({ length: accounts.count }, () => 0);
+  for (const caller of callers) {
+    calls[caller]! += 1;
+    const fewest = Math.min(...calls);
+    const account = calls.indexOf(fewest);
+    const mean = meanOfOthers(calls, account);
+    if (fewest + graceCalls < minShares.ofOthers * mean)
+      return `neglect: account ${account} has ${fewest} calls, and the others have ${mean.toFixed(1)} each`;
+  }
+  return undefined;
+}
+
+export function meanOfOthers(calls: readonly number[], account: number): number {
+  return (calls.reduce((sum, each) => sum + each) - calls[account]!) / (calls.length - 1);
 }
 
 /** The promise of docs/reference/guarantees.md, with a burst of `limit` and a permit of half a period. */

@@ -1,5 +1,8 @@
-/** One lane of a trial: a healthy API with its log, and the definitions and jobs that make Sluice call it. */
+/**
+ * One lane of a trial, or one for each account: a healthy API with its log, and the definitions and jobs that make Sluice call it.
+ */
 import { createServer } from 'node:http';
+import type { Socket } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { authority, delayPort, makeDistant } from '../../../bench/limiters/distant.ts';
 import { systemClock as clock } from '../../../src/system/clock.ts';
@@ -15,6 +18,8 @@ const batchBytes = 4_000_000;
 export class Lane {
   /** When each call arrived, in milliseconds since `resume`. */
   readonly arrivals: number[] = [];
+  /** The number of the account that made each call. */
+  readonly callers: number[] = [];
   readonly batches: string[] = [];
   /** The jobs that the API has not yet accepted. */
   readonly waiting = new Set<string>();
@@ -23,6 +28,7 @@ export class Lane {
   connections = 0;
   jobs = 0;
   readonly #client: TestClient;
+  readonly #usedConnections = new Set<Socket>();
   #resumedMs = 0;
 
   constructor(client: TestClient, name: string, each: Case) {
@@ -35,11 +41,16 @@ export class Lane {
     return clock.monotonicMs() - this.#resumedMs;
   }
 
-  /** The jobs then wait for `resume`. */
-  async prepare(scope: Scope): Promise<this> {
-    const { pace, route, jobsPerCall } = this.case;
+  /** Those without a request so far. */
+  get emptyConnections(): number {
+    return this.connections - this.#usedConnections.size;
+  }
+
+  /** The jobs then wait for `resume`. @param url of another API, which keeps its own log */
+  async prepare(scope: Scope, url?: string): Promise<this> {
+    const { pace, route, jobsPerCall, accounts } = this.case;
     const pack = { method: 'POST', path: '/charges', items: '', max_items: jobsPerCall, unlisted: 'success' };
-    await this.#client.putUpstream(this.name, await this.#startApi(scope), {
+    await this.#client.putUpstream(this.name, url ?? (await this.#startApi(scope, 0)), {
       pace,
       timeout_ms: hangMs,
       // By the time of a retry, the neighbour's quick claims have made the permits short again.
@@ -48,6 +59,10 @@ export class Lane {
       ...(route !== 'plain' && { tls: { ca: authority.ca } }),
       ...(jobsPerCall > 1 && { packs: [{ ...pack, max_bytes: 8_000_000 }] }),
     });
+    for (let account = 0; account < (accounts?.count ?? 0); account++) {
+      const body = { base_url: await this.#startApi(scope, account) };
+      await this.#client.call('PUT', `/admin/upstreams/${this.name}/accounts/account-${account}`, { body });
+    }
     await this.#putLimit(this.case);
     await this.#client.call('POST', `/admin/upstreams/${this.name}/pause`);
     await this.submit();
@@ -55,13 +70,16 @@ export class Lane {
   }
 
   async submit(): Promise<void> {
-    const { calls, jobsPerCall, jobBytes } = this.case;
+    const { calls, jobsPerCall, jobBytes, accounts } = this.case;
     const ids = Array.from({ length: calls * jobsPerCall }, () => `${this.name}-${++this.jobs}`);
     for (const id of ids) this.waiting.add(id);
+    let turn = 0;
     while (ids.length > 0) {
-      const items = ids
-        .splice(0, Math.min(1000, Math.floor(batchBytes / jobBytes)))
-        .map((id) => ({ idempotency_key: id, body: [{ id, text: 'x'.repeat(jobBytes) }] }));
+      const items = ids.splice(0, Math.min(1000, Math.floor(batchBytes / jobBytes))).map((id) => ({
+        idempotency_key: id,
+        body: [{ id, text: 'x'.repeat(jobBytes) }],
+        ...(accounts && { partition_key: `account-${turn++ % accounts.count}` }),
+      }));
       const batch = await this.#client.submit(this.name, items);
       if (batch.counts.accepted < items.length) throw new Error(`not accepted: ${JSON.stringify(batch.items[0])}`);
       this.batches.push(batch.batch_id);
@@ -79,10 +97,13 @@ export class Lane {
     return this.#client.putRateLimit(this.name, { limit, per, algorithm, burst, upstreams: [this.name] });
   }
 
-  async #startApi(scope: Scope): Promise<string> {
-    const { route, roundTripMs, connections, changedTo, losesFirstResponse } = this.case;
+  async #startApi(scope: Scope, account: number): Promise<string> {
+    const { route, accounts, connections, changedTo, losesFirstResponse } = this.case;
+    const roundTripMs = accounts?.distant === 'one' && account > 0 ? 0 : this.case.roundTripMs;
     const server = createServer(async (request, response) => {
       const isFirst = this.arrivals.push(this.elapsedMs) === 1;
+      this.callers.push(account);
+      this.#usedConnections.add(request.socket);
       const records = (await json(request).catch(() => [])) as Array<{ id: string }>;
       if (isFirst && changedTo) await this.#putLimit(changedTo);
       if (isFirst && losesFirstResponse) return void response.destroy();

@@ -56,6 +56,6 @@ async function run(scope: OwnScope, each: Case): Promise<string> {
     faults.length === 0 ? 'ok' : `FAILS: ${faults.join('; ')}`,
     `calls ${arrivals.length} of ${each.calls + (each.losesFirstResponse ? 1 : 0)}`,
     `first ${seconds(arrivals[0])}, last ${seconds(arrivals.at(-1))}`,
-    `missed permits ${counts.missedPermits}, connections ${counts.connections}, neighbour's calls ${counts.neighbourCalls}`,
+    `missed permits ${counts.missedPermits}, connections ${counts.connections} (${counts.emptyConnections} empty), neighbour's calls ${counts.neighbourCalls}`,
   ].join(' | ');
 }

@@ -2,7 +2,7 @@
 import t from 'tap';
 import { bySize, seedsUpTo } from '../../support/size.ts';
 import { type Case, drawCase, inWords, namedCases, usual } from './cases.ts';
-import { findExcess, findStandstill } from './judge.ts';
+import { findEmptyConnections, findExcess, findNeglect, findStandstill } from './judge.ts';
 import { runTrial } from './trial.ts';
 
 /** A bound for hanging, but less than the gap of a minute that some cases would wait in vain. */
@@ -10,7 +10,7 @@ const tolerance = { waitMs: 50_000, travelMs: 50_000 };
 /** Overloaded cores cause misses too. */
 const missesPerJob = 10;
 
-const fewCases = ['large-bodies', 'slow-handshake', 'once-a-minute', 'raised-limit'];
+const fewCases = ['large-bodies', 'slow-handshake', 'once-a-minute'];
 const named = Object.entries(namedCases);
 const drawnCases = seedsUpTo(40).map((seed): [string, Case] => [`seed ${seed}`, drawCase(seed)]);
 const cases = bySize({ small: named.filter(([name]) => fewCases.includes(name)), full: [...named, ...drawnCases] });
@@ -23,6 +23,24 @@ t.test('the judge tells a wait for quota from a standstill, and finds a broken b
   t.match(findStandstill(usual, [900, 1_800, 2_700], strict), /less than half/);
   t.equal(findExcess(each, [0, 10_001], strict), undefined);
   t.match(findExcess(each, [0, 10_001, 19_000], strict), /broken bound/);
+});
+
+t.test('the judge allows one empty connection for ten calls, and one for each replica and host', async (t) => {
+  const each: Case = { ...usual, replicas: 3, accounts: { count: 2, distant: 'all' } };
+  t.equal(findEmptyConnections(each, { calls: 20, empty: 8, waiting: 0 }), undefined);
+  t.match(findEmptyConnections(each, { calls: 20, empty: 9, waiting: 0 }), /9 empty/);
+  t.equal(findEmptyConnections(each, { calls: 19, empty: 9, waiting: 1 }), undefined);
+  t.equal(findEmptyConnections({ ...each, pace: 'off' }, { calls: 20, empty: 9, waiting: 0 }), undefined);
+});
+
+t.test('the judge finds a neglected account, and accounts that leave their quota unused', async (t) => {
+  const each: Case = { ...usual, limit: 1, accounts: { count: 3, distant: 'one' } };
+  t.equal(findNeglect(each, [1, 2, 0, 1, 2, 1, 0, 2]), undefined);
+  t.match(findNeglect(each, [1, 2, 1, 2, 0, 0]), /account 0 has 0 calls/);
+  const strict = { waitMs: 1_000, travelMs: 0 };
+  const every = (gapMs: number) => Array.from({ length: 20 }, (_, nth) => nth * gapMs);
+  t.equal(findStandstill(each, every(1_150), strict), undefined);
+  t.match(findStandstill(each, every(1_300), strict), /less than 0.85/);
 });
 
 t.test('a healthy lane keeps sending', async (t) => {

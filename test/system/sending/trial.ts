@@ -8,13 +8,14 @@ import type { Scope } from '../../support/scope.ts';
 import { Stage, type StartOptions } from '../../support/stage.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
 import { type Case, databaseLinks, usual } from './cases.ts';
-import { findExcess, findStandstill, type Tolerance } from './judge.ts';
+import { findEmptyConnections, findExcess, findNeglect, findStandstill, type Tolerance } from './judge.ts';
 import { Lane } from './lane.ts';
 
 export interface Outcome {
   readonly faults: readonly string[];
   readonly arrivals: readonly number[];
   readonly connections: number;
+  readonly emptyConnections: number;
   readonly neighbourCalls: number;
   /** Counts jobs, also those of the neighbour. */
   readonly missedPermits: number;
@@ -61,15 +62,19 @@ export async function runTrial(scope: Scope, each: Case, tolerance: Tolerance, s
     faults,
     arrivals: [...lane.arrivals],
     connections: lane.connections,
+    emptyConnections: lane.emptyConnections,
     missedPermits: (await countMissedPermits(stage)) - missedBefore,
     neighbourCalls: neighbour?.arrivals.length ?? 0,
   };
 }
 
-function judge({ name, case: each, arrivals, waiting, elapsedMs }: Lane, tolerance: Tolerance): string[] {
+function judge(lane: Lane, tolerance: Tolerance): string[] {
+  const { name, case: each, arrivals, waiting, elapsedMs } = lane;
   return [
     findStandstill(each, arrivals, tolerance, waiting.size > 0 ? elapsedMs : undefined),
     findExcess(each, arrivals, tolerance),
+    findEmptyConnections(each, { calls: arrivals.length, empty: lane.emptyConnections, waiting: waiting.size }),
+    findNeglect(each, lane.callers),
   ].flatMap((fault) => (fault === undefined ? [] : `${name}: ${fault}`));
 }
 

@@ -4,12 +4,11 @@
  */
 import { resolve } from 'node:path';
 import { Command } from 'commander';
-import { systemClock as clock } from '../../src/system/clock.ts';
-import { OwnScope } from '../../test/support/scope.ts';
 import { wholeNumber } from '../plan.ts';
 import { onStage } from '../stage.ts';
 import { type Case, cases, inWords } from './cases.ts';
 import { type Calls, type Outcome, prepare } from './measure.ts';
+import { runInRounds } from './rounds.ts';
 
 /** Keeps the first calls of the cases apart, for which new processes need a whole core. */
 const staggerMs = 4_430;
@@ -30,23 +29,14 @@ const chosen = numbers
   ? [...new Set(numbers)].map((n) => cases[n - 1] ?? program.error(`there is no case ${n}`))
   : cases;
 
-// Each nginx waits for this process's exit.
-process.setMaxListeners(0);
-
 let passed = 0;
 await onStage(Math.ceil(chosen.length * (seconds / 60 + 2)), async (stage) => {
   if (dist !== undefined) stage.dist = resolve(dist);
   console.log('Each pair of figures is Sluice/Bottleneck.');
-  for (let first = 0; first < chosen.length; first += together) {
-    const round = chosen.slice(first, first + together);
-    const scope = new OwnScope();
-    const close = () => scope.close((error) => console.error('while taking down:', error));
-    stage.onClose(close);
-    // All processes of a round are ready before its first call.
-    const runs = await Promise.all(round.map((each) => prepare(stage, scope, each, seconds)));
-    await Promise.all(runs.map(async (run, i) => report(round[i]!, await clock.sleep(i * staggerMs).then(run))));
-    await close();
-  }
+  await runInRounds(stage, chosen, { together, staggerMs }, async (scope, each) => {
+    const measure = await prepare(stage, scope, each, seconds);
+    return async () => report(each, await measure());
+  });
 });
 console.log(`${passed} of ${chosen.length} cases pass`);
 process.exitCode = passed === chosen.length ? 0 : 1;

@@ -2,7 +2,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { systemClock as clock } from '../../src/system/clock.ts';
-import { TestClient } from '../../test/support/client.ts';
+import type { TestClient } from '../../test/support/client.ts';
 import type { Scope } from '../../test/support/scope.ts';
 import { startLoggingNginx } from '../../test/system/real/proxy-limiters.ts';
 import { gap } from '../limiters/bottleneck.ts';
@@ -10,6 +10,7 @@ import { authority, makeDistant } from '../limiters/distant.ts';
 import { sum } from '../limiters/trace.ts';
 import type { Stage } from '../stage.ts';
 import { type Api, type Case, neighbour } from './cases.ts';
+import { startReplicas } from './rounds.ts';
 
 export interface Calls {
   readonly accepted: number;
@@ -45,13 +46,7 @@ export async function prepare(
   const own = await startApi(scope, each);
   const rival = await startApi(scope, each);
   const other = each.hasNeighbour ? await startApi(scope, neighbour) : undefined;
-  const database = await stage.createEmptyDatabase(`distant_${each.number}`);
-  scope.teardown(() => stage.dropDatabase(database));
-  const services = await Promise.all(
-    Array.from({ length: each.replicas }, () => stage.startService(database, { warns: true })),
-  );
-  scope.teardown(() => Promise.all(services.map((service) => service.stop())));
-  const client = new TestClient(services[0]!.url);
+  const { client, urls } = await startReplicas(stage, scope, `distant_${each.number}`, each.replicas);
   await define(client, 'api', own.url, each);
   if (other) await define(client, 'neighbour', other.url, neighbour);
 
@@ -65,7 +60,7 @@ export async function prepare(
     if (script.exitCode !== null) throw new Error(`the script with Bottleneck has failed in case ${each.number}`);
     script.kill();
     return {
-      missedPermits: sum(await Promise.all(services.map(({ url }) => missedPermitsOf(url)))),
+      missedPermits: sum(await Promise.all(urls.map(missedPermitsOf))),
       sluice: await own.collect(startMs, seconds),
       bottleneck: await rival.collect(startMs, seconds),
       neighbour: await other?.collect(startMs, seconds),

@@ -1,24 +1,24 @@
 /**
- * One HTTP call, as a handler of undici: checks the permit, reads the response, and ends by its deadline.
+ * One HTTP call, as a handler of undici: checks the permit, ends by its deadline, and gives the result.
  * Invariants: The permit is checked just before the first byte is written, and without a permit nothing is sent. A request
- * is written at most once. `send-request.ts` supplies the connection.
+ * is written at most once. `send-request.ts` supplies the connection, and `response-reader.ts` reads the response.
  */
-import { PassThrough } from 'node:stream';
 import type { Dispatcher } from 'undici';
 import type { Clock } from '../../../system/clock.ts';
 import type { FaultPoints } from '../../../system/fault-points.ts';
 import { longEnough, redactText } from '../../decisions/credentials/redact-secrets.ts';
-import { AnswerBody, type BodyReader, droppedBytes } from '../../decisions/outcome/answer-body.ts';
-import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
+import type { BodyReader } from '../../decisions/outcome/answer-body.ts';
 import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
 import { type CallResult, cancelledCode, type ResponseHead } from '../../model/jobs/outcome.ts';
 import { slowUploadText } from '../../model/jobs/slow-upload.ts';
 import type { CallWatch, WatchedCall } from './call-watch.ts';
 import type { Connection } from './connection.ts';
 import type { PooledCall } from './connection-pool.ts';
-import { codingsOf, withoutCodings } from './content-coding.ts';
+import { codingsOf } from './content-coding.ts';
+import { errorText } from './error-text.ts';
 import type { NameWaits } from './name-waits.ts';
 import { codedPartText, passedHead } from './passed-head.ts';
+import { type Answered, type BodyIssue, type ReadCall, ResponseReader } from './response-reader.ts';
 import type { SpareConnections } from './spare-connections.ts';
 
 export type Timeout = 'deadline' | 'silence';
@@ -70,43 +70,26 @@ interface CallRoute {
 }
 
 /** One call, as undici reports its progress and as the watch ends it. The first end counts; what comes later is ignored. */
-export class Call implements PooledCall, WatchedCall {
+export class Call implements PooledCall, WatchedCall, ReadCall {
   carrier: PooledCall['carrier'];
+  readonly request: OutboundRequest;
+  readonly secrets: readonly string[];
+  hasEnded = false;
+  controller: Dispatcher.DispatchController | null = null;
   readonly #options: SendOptions;
   readonly #context: CallContext;
   readonly #resolve: (result: CallResult) => void;
   readonly #route: CallRoute | undefined;
-  readonly #secrets: readonly string[];
   #timeoutMs: number;
   readonly #beganAtMs: number;
-  readonly #idleTimeoutMs: number | null;
-  /** When the last byte of the response came; only if there is a limit for the next one. */
-  #lastByteMs = Number.POSITIVE_INFINITY;
-  readonly #keepBytes: number;
-  readonly #parsesBody: boolean;
-  readonly #isHead: boolean;
-  readonly #connectTimeoutMs: number;
-  readonly #connectDeadlineMs: number;
-  readonly #requestBody: OutboundRequest['body'];
-  #ended = false;
   /** From the write until the end of the response. Afterwards, it may serve another call. */
   #connection: Connection | undefined;
   /** null: not written. */
   #sentAfterMs: number | null = null;
   /** Whether the body was still being written after half of the timeout. undefined: it is too early to say. */
   #isUploadSlow: boolean | undefined;
-  #controller: Dispatcher.DispatchController | null = null;
-  #head: { readonly status: number; readonly headers: Record<string, string | string[] | undefined> } | null = null;
-  #body: BodyReader | null = null;
-  /** Bytes of the body as they came, before decoding. */
-  #receivedBytes = 0;
-  /** The bytes of a compressed body on their way to the decoder. */
-  #coded: PassThrough | null = null;
-  /** Why the connection ended within a compressed body. */
-  #codedError: string | null = null;
-  /** The memory for responses is used up, so nothing more is read or decoded. */
-  #waitsForRoom = false;
-  #decodeOn: (() => void) | null = null;
+  /** null: no response has begun. */
+  #reader: ResponseReader | null = null;
 
   constructor(
     request: OutboundRequest,
@@ -119,17 +102,10 @@ export class Call implements PooledCall, WatchedCall {
     this.#options = options;
     this.#context = context;
     this.#resolve = resolve;
-    this.#secrets = longEnough(request.secrets);
+    this.request = request;
+    this.secrets = longEnough(request.secrets);
     this.#timeoutMs = request.timeoutMs;
-    this.#idleTimeoutMs = request.idleTimeoutMs;
-    this.#keepBytes = request.keepBytes;
-    this.#parsesBody = request.parsesBody ?? false;
-    this.#requestBody = request.body;
-    this.#isHead = request.method === 'HEAD';
-    this.#connectTimeoutMs = request.connectTimeoutMs;
-    const nowMs = context.clock.monotonicMs();
-    this.#beganAtMs = nowMs;
-    this.#connectDeadlineMs = nowMs + request.connectTimeoutMs;
+    this.#beganAtMs = context.clock.monotonicMs();
   }
 
   /**
@@ -141,183 +117,86 @@ export class Call implements PooledCall, WatchedCall {
       // undici resends requests that were queued behind a failed one. Prevent that second write.
       this.#endSent('reset', 'the connection was lost after the request was written');
     }
-    if (this.#ended) throw givenUp;
+    if (this.hasEnded) throw givenUp;
     const { clock, faultPoints } = this.#context;
     this.check(clock.monotonicMs());
-    if (!this.#ended && !this.#options.mayStillSend()) this.#end({ kind: 'permit_expired' });
-    if (this.#ended) throw givenUp;
-    this.#controller = controller;
+    if (!this.hasEnded && !this.#options.mayStillSend()) this.#end({ kind: 'permit_expired' });
+    if (this.hasEnded) throw givenUp;
+    this.controller = controller;
     this.#connection = this.carrier?.connection;
-    this.#connection?.begin(Buffer.byteLength(this.#requestBody ?? ''));
+    this.#connection?.begin(Buffer.byteLength(this.request.body ?? ''));
     this.#sentAfterMs = clock.monotonicMs() - this.#options.startedAtMs;
     void faultPoints.pass('send.after');
   }
 
-  onResponseStart(
-    _controller: Dispatcher.DispatchController,
-    status: number,
-    headers: Record<string, string | string[] | undefined>,
-  ): void {
+  onResponseStart(_controller: Dispatcher.DispatchController, status: number, headers: ResponseHead['headers']): void {
     // Interim answers (1xx) come first, and any number of them.
-    if (status < 200 || this.#ended) return;
-    this.#head = { status, headers };
+    if (status < 200 || this.hasEnded) return;
+    const head = { status, headers };
     const { passOn } = this.#options;
-    const passed = passOn && passedHead(this.#head, this.#secrets.length > 0);
+    const passed = passOn && passedHead(head, this.secrets.length > 0);
     if (passed === null) {
       this.#endSent('aborted', codedPartText);
-      this.#abort();
+      this.abort();
       return;
     }
-    const { head, codings } = passed ?? { head: this.#head, codings: codingsOf(headers['content-encoding']) };
     this.#timeoutMs = passOn?.timeoutMs ?? this.#timeoutMs;
-    this.#body =
-      passOn?.open({ ...head, headers: this.#withoutSecrets(head.headers) }, this.#secrets) ??
-      new AnswerBody(this.#secrets, this.#keepBytes, this.#parsesBody, contentTypeOf(this.#head));
-    this.#byteCame();
-    if (codings.length > 0) void this.#decode(codings);
+    this.#reader = new ResponseReader(this, this.#options, this.#context.clock, head, passed?.head ?? head);
+    this.#reader.start(passed?.codings ?? codingsOf(headers['content-encoding']));
   }
 
   onResponseData(_controller: Dispatcher.DispatchController, chunk: Buffer): void {
-    if (this.#ended || this.#body === null) return;
-    this.#byteCame();
-    this.#receivedBytes += chunk.length;
-    if (this.#coded === null) this.#add(chunk);
-    else if (!this.#coded.write(chunk)) this.#grow(chunk.length);
-    if (!this.#mustPause || this.#ended) return;
-    this.#controller?.pause();
-    this.#lastByteMs = Number.POSITIVE_INFINITY;
-  }
-
-  /** A body that is passed on has no limit, so it must also wait for its decoder. */
-  get #mustPause(): boolean {
-    return this.#waitsForRoom || (this.#options.passOn !== undefined && this.#coded?.writableNeedDrain === true);
-  }
-
-  async #decode(codings: readonly string[]): Promise<void> {
-    this.#coded = new PassThrough();
-    const isPassedOn = this.#options.passOn !== undefined;
-    if (isPassedOn) this.#coded.on('drain', this.#resume);
-    const reserve = (bytes: number) => {
-      this.#grow(bytes);
-      return this.#room();
-    };
-    // Compression adds only a few bytes to content that it cannot shrink.
-    const limits = { maxCodedBytes: isPassedOn ? Infinity : 2 * (this.#keepBytes + droppedBytes), reserve };
-    try {
-      for await (const piece of withoutCodings(this.#coded, codings, limits)) {
-        if (this.#ended) return;
-        this.#add(piece);
-        await this.#room();
-      }
-      if (this.#codedError === null) this.#endAnswered(true);
-    } catch (error) {
-      this.#codedError ??= `the body cannot be decoded (${codings.slice(0, 3).join(', ')}): ${errorText(error as Error)}`;
-    }
-    if (this.#codedError !== null) this.#breakOff(this.#codedError);
-    this.#abort();
-  }
-
-  #add(piece: Buffer): void {
-    if (!this.#body!.add(piece)) {
-      this.#endAnswered(false);
-      this.#abort();
-    } else if (this.#body!.isLong) this.#grow(piece.length);
-  }
-
-  #grow(bytes: number): void {
-    if (this.#ended || this.#options.mayGrow?.(bytes, this.#readOn) !== false) return;
-    this.#waitsForRoom = true;
-    // Sluice pauses the read, so suspend the idle timeout.
-    this.#lastByteMs = Number.POSITIVE_INFINITY;
-  }
-
-  /** Resolves when there is memory, or the call has ended. */
-  #room(): Promise<void> {
-    if (!this.#waitsForRoom || this.#ended) return Promise.resolve();
-    return new Promise((resolve) => {
-      const earlier = this.#decodeOn;
-      this.#decodeOn = () => {
-        earlier?.();
-        resolve();
-      };
-    });
-  }
-
-  readonly #readOn = (): void => {
-    if (this.#ended) return;
-    this.#waitsForRoom = false;
-    this.#decodeOn?.();
-    this.#decodeOn = null;
-    this.#resume();
-  };
-
-  readonly #resume = (): void => {
-    if (this.#ended || this.#controller === null || this.#mustPause) return;
-    this.#byteCame();
-    this.#controller.resume();
-  };
-
-  #byteCame(): void {
-    if (this.#idleTimeoutMs !== null && !this.#waitsForRoom) this.#lastByteMs = this.#context.clock.monotonicMs();
+    this.#reader?.read(chunk);
   }
 
   /** In HTTP/2, undici also calls this if the server has cancelled the stream within the body. */
   onResponseEnd(): void {
-    if (this.#head === null) return;
-    const isShort = this.#hasBody && Number(this.#head.headers['content-length']) > this.#receivedBytes;
-    const error = isShort ? 'the body is shorter than its content-length' : null;
-    if (error === null) this.#connection?.finish(this.#head.status);
+    const reader = this.#reader;
+    if (reader === null) return;
+    const error = reader.isShort ? 'the body is shorter than its content-length' : null;
+    if (error === null) this.#connection?.finish(reader.head.status);
     else this.#connection?.close();
     this.#connection = undefined;
-    if (this.#coded !== null) this.#endCoded(error);
-    else if (error !== null) this.#breakOff(error);
-    else this.#endAnswered(true);
+    this.#endBody(reader, error);
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {
+    const reader = this.#reader;
     // In HTTP/2, the close of a connection can still be reported while the whole response is being decoded.
-    if (this.#ended || this.#coded?.writableEnded) return;
+    if (this.hasEnded || reader?.isDecodingRest) return;
     const text = errorText(error);
     if (this.#sentAfterMs === null) this.endUnsent((error as NodeJS.ErrnoException).code ?? error.name, text);
-    else if (this.#head === null) this.#endSent('reset', text);
+    else if (reader === null) this.#endSent('reset', text);
     // undici misses a body after a 304 with a length, which RFC 9110, 8.6 allows.
-    else if (!this.#hasBody) this.onResponseEnd();
-    else if (this.#coded === null) this.#breakOff(text);
-    else this.#endCoded(text);
+    else if (!reader.hasBody) this.onResponseEnd();
+    else this.#endBody(reader, text);
   }
 
-  get #hasBody(): boolean {
-    return !this.#isHead && this.#head?.status !== 204 && this.#head?.status !== 304;
-  }
-
-  /** The call ends when the decoder has read the rest. The socket may serve another call by then. */
-  #endCoded(error: string | null): void {
-    this.#dropConnection();
-    this.#controller = null;
-    this.#lastByteMs = Number.POSITIVE_INFINITY;
-    this.#codedError ??= error;
-    this.#coded?.end();
-  }
-
-  #breakOff(error: string): void {
-    this.#endAnswered(false, { bodyError: redactText(error, this.#secrets) });
+  #endBody(reader: ResponseReader, error: string | null): void {
+    // The call ends when the decoder has read the rest. The socket may serve another call by then.
+    if (reader.isCoded) {
+      this.#dropConnection();
+      this.controller = null;
+    }
+    reader.end(error);
   }
 
   check(nowMs: number): void {
-    if (this.#ended) return;
+    if (this.hasEnded) return;
     this.#watchUpload(nowMs);
+    const { idleTimeoutMs, connectTimeoutMs } = this.request;
     if (this.#options.signal.aborted || this.#context.closing.aborted) {
       this.#giveUp('aborted', givenUpText, cancelledCode);
     } else if (nowMs >= this.#beganAtMs + this.#timeoutMs + (this.#options.passOn?.pausedMs() ?? 0)) {
       this.#options.passOn?.onTimeout('deadline');
-      const isUploadSlow = this.#head === null && (this.#isUploadSlow ?? this.#connection?.isUploading);
+      const isUploadSlow = this.#reader === null && (this.#isUploadSlow ?? this.#connection?.isUploading);
       const cause = isUploadSlow ? `: ${slowUploadText}` : '';
       this.#giveUp('timeout', `not finished within ${this.#timeoutMs} ms${cause}`, 'timeout');
-    } else if (this.#idleTimeoutMs !== null && nowMs - this.#lastByteMs >= this.#idleTimeoutMs) {
+    } else if (idleTimeoutMs !== null && this.#reader !== null && nowMs - this.#reader.lastByteMs >= idleTimeoutMs) {
       this.#options.passOn?.onTimeout('silence');
-      this.#giveUp('timeout', `had no new byte for ${this.#idleTimeoutMs} ms`, 'timeout');
-    } else if (this.#sentAfterMs === null && nowMs >= this.#connectDeadlineMs) {
-      this.endUnsent('connect_timeout', `no connection within ${this.#connectTimeoutMs} ms`);
+      this.#giveUp('timeout', `had no new byte for ${idleTimeoutMs} ms`, 'timeout');
+    } else if (this.#sentAfterMs === null && nowMs >= this.#beganAtMs + connectTimeoutMs) {
+      this.endUnsent('connect_timeout', `no connection within ${connectTimeoutMs} ms`);
     } else if (this.#mustGiveWay(nowMs)) {
       this.#end({ kind: 'permit_expired' });
     }
@@ -341,53 +220,34 @@ export class Call implements PooledCall, WatchedCall {
 
   /** A call that is still waiting for its socket is refused when its turn comes: see `onRequestStart`. */
   endUnsent(code: string, error: string): void {
-    this.#end({ kind: 'not_sent', code, error: redactText(error, this.#secrets) });
+    this.#end({ kind: 'not_sent', code, error: redactText(error, this.secrets) });
   }
 
   #giveUp(reason: 'aborted' | 'timeout', error: string, unsentCode: string): void {
     const timedOut = reason === 'timeout' ? { bodyTimedOut: true } : {};
     if (this.#sentAfterMs === null) this.endUnsent(unsentCode, error);
-    else if (this.#head === null) this.#endSent(reason, error);
-    else this.#endAnswered(false, { bodyError: `body ${error}`, ...timedOut });
-    this.#abort();
+    else if (this.#reader === null) this.#endSent(reason, error);
+    else this.#reader.finish(false, { bodyError: `body ${error}`, ...timedOut });
+    this.abort();
   }
 
   #endSent(reason: 'timeout' | 'reset' | 'aborted', error: string): void {
     const sentAfterMs = this.#sentAfterMs ?? 0;
-    this.#end({ kind: 'no_answer', reason, error: redactText(error, this.#secrets), sentAfterMs });
+    this.#end({ kind: 'no_answer', reason, error: redactText(error, this.secrets), sentAfterMs });
   }
 
-  #endAnswered(ended: boolean, issue?: { bodyError?: string; bodyTimedOut?: boolean }): void {
-    if (this.#ended || this.#head === null || this.#body === null) return;
-    const { body, uncut, complete, excerpt, truncated, sha256 } = this.#body.finish(ended);
-    const { status } = this.#head;
-    const headers = this.#withoutSecrets(this.#head.headers);
-    // Written out, since an object that is spread costs as much as all the rest here.
-    const kept = { status, headers, body, complete, excerpt, truncated, sha256 };
-    const answer = complete ? kept : { ...kept, uncut, ended };
+  endAnswered(answer: Answered['answer'], issue?: BodyIssue): void {
     const answered = { kind: 'answered', answer, sentAfterMs: this.#sentAfterMs ?? 0 } as const;
     this.#end(issue === undefined ? answered : { ...answered, ...issue });
   }
 
-  #withoutSecrets(
-    headers: Record<string, string | string[] | undefined>,
-  ): Record<string, string | string[] | undefined> {
-    if (this.#secrets.length === 0) return headers;
-    const blot = (value: string | string[] | undefined) => {
-      if (typeof value === 'string') return redactText(value, this.#secrets);
-      return value?.map((one) => redactText(one, this.#secrets));
-    };
-    return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, blot(value)]));
-  }
-
   #end(result: CallResult): void {
-    if (this.#ended) return;
-    this.#ended = true;
+    if (this.hasEnded) return;
+    this.hasEnded = true;
     this.#dropConnection();
     this.#context.watch.delete(this);
     this.#context.nameWaits.end(this);
-    this.#coded?.destroy();
-    this.#decodeOn?.();
+    this.#reader?.close();
     this.#resolve(result);
   }
 
@@ -398,16 +258,7 @@ export class Call implements PooledCall, WatchedCall {
   }
 
   /** Tells undici that the call has ended. */
-  #abort(): void {
-    this.#controller?.abort(givenUp);
+  abort(): void {
+    this.controller?.abort(givenUp);
   }
-}
-
-/** The error as a sentence, with its code for searches. */
-function errorText(error: Error): string {
-  const { code } = error as NodeJS.ErrnoException;
-  // Several addresses, each with its own failure, come as one error without a message of its own.
-  const parts = error instanceof AggregateError ? error.errors.map((one: Error) => one.message) : [];
-  const message = error.message !== '' ? error.message : parts.join('; ');
-  return code === undefined || message.includes(code) ? message : `${message} (${code})`;
 }

@@ -34,10 +34,6 @@ const maxReturnS = 80;
 export const callsPerCheapRefusal = 80;
 /** Above the refused rate, the excess grows by the factor e this many times in such a return. So a doubled quota takes under half of one. */
 const escapeSpeed = 10;
-/** While calls stall, rounds have fewer accepted calls than this. */
-const calmCalls = 20;
-/** A ceiling above this part of the stated rate may well be the real quota. */
-const farBelowPart = 0.5;
 
 /** Enters `at_stated_rate`, or `slow_start` if the limits state no rate. */
 export function beginPace(pace: Pace, event: PaceEvent): Pace {
@@ -48,23 +44,9 @@ export function beginPace(pace: Pace, event: PaceEvent): Pace {
 }
 
 /** After an accepted call. The rate grows with calls, because time without jobs says nothing about the limiter. */
-export function raiseRate(state: Spaced, acceptedInRow: number, event: PaceEvent): Spaced {
-  const least = mayFollowStalls(state, acceptedInRow, event) ? -Math.log(mildestFactor) : 0;
-  const wanted = Math.max(least, growthPerCall(state));
-  const growth = Math.min(wanted, maxGrowthPerCall, maxGrowthPerS / state.rate);
+export function raiseRate(state: Spaced, event: PaceEvent): Spaced {
+  const growth = Math.min(growthPerCall(state), maxGrowthPerCall, maxGrowthPerS / state.rate);
   return nameState({ ...state, rate: Math.min(event.slowestStatedRate, state.rate * Math.exp(growth)) }, event);
-}
-
-/**
- * Calls that stall on their way arrive together, and are refused at any rate. Ten such seconds can push the ceiling from 17 calls a
- * second to 5. So if short rounds are followed by a calm one, far below the stated rate, each call takes back a smallest step.
- * If the ceiling was real, this costs a few refusals, until the rounds are no longer short.
- */
-function mayFollowStalls({ ceiling, round }: Spaced, acceptedInRow: number, { slowestStatedRate }: PaceEvent): boolean {
-  if (ceiling === null || slowestStatedRate === Infinity) return false;
-  const hasCalmedDown = ceiling.roundCalls < calmCalls && Math.min(round.accepted, acceptedInRow) > calmCalls;
-  const isRefusalCheap = round.closedS < recoveryS;
-  return hasCalmedDown && isRefusalCheap && ceiling.rate < farBelowPart * slowestStatedRate;
 }
 
 function growthPerCall({ rate, ceiling, round }: Spaced): number {

@@ -1,8 +1,9 @@
 /**
  * The transitions of the pace, which docs/internals/scheduler.md draws. `pace.ts` applies them to a target.
  *
- * Each ended call is first counted. Then `slowDown` or `speedUp` chooses the next state, with one case for each state.
- * A call that was admitted before the present round began says nothing about the present rate, so it is only counted.
+ * Each ended call is first counted. If it is a success after refusals, `followClosure` may then begin a pace, end a needless one,
+ * or find a limit on concurrency. Last, `slowDown` or `speedUp` chooses the next state, with one case for each state.
+ * A call that was admitted before the present round began says nothing about the present rate, so that last step keeps the rate.
  */
 import { countInFlight, detectConcurrency, lowerInFlight, raiseInFlight } from './pace-concurrency.ts';
 import { answerAsJitter, narrowGaps, takeBackMargin } from './pace-jitter.ts';
@@ -131,7 +132,7 @@ function speedUp(pace: Pace, counted: Exclude<PaceState, { is: 'unpaced' }>, eve
       return shortenMemory({ ...pace, state: narrowGaps(state, event) });
     case 'slow_start':
     case 'tracking':
-      return shortenMemory({ ...pace, state: raiseRate(state, pace.acceptedInRow, event) });
+      return shortenMemory({ ...pace, state: raiseRate(state, event) });
     case 'testing_for_noise':
       return shortenMemory({ ...pace, state });
   }

@@ -1,6 +1,5 @@
 /** The controller while the quota changes or refusals have other causes. It needs no database. */
 import t, { type Test } from 'tap';
-import { Dice } from '../dice.ts';
 import { atRandom, blocking, fixedWindow, leakyBucket } from '../limiters.ts';
 import { runModel } from './pace-model.ts';
 import { holds, type PacedRun, type Span } from './paced-run.ts';
@@ -46,25 +45,3 @@ t.test('a pace that random refusals have begun ends when they go on at a far low
   const span = spanOfRun(t, { ...run, limiter: (atS, now) => (atS < 0.1 ? limiter : noise)(atS, now) });
   holds(t, span(60, 70), 15, 0.2);
 });
-
-/** For ten seconds, calls have 20 ms of jitter, and stall again and again for 100 to 500 ms. */
-function stallsAtFirst(dice: Dice): (atS: number) => number {
-  const stalls: { fromS: number; toS: number }[] = [];
-  for (let fromS = 0.5 * dice.next(); fromS < 10; fromS = stalls.at(-1)!.toS + 0.8 * dice.next())
-    stalls.push({ fromS, toS: fromS + 0.1 + 0.4 * dice.next() });
-  return (atS) => {
-    const stall = stalls.find(({ fromS, toS }) => atS >= fromS && atS < toS);
-    if (stall !== undefined) return 1000 * (stall.toS - atS);
-    return atS < 10 ? 20 * dice.next() : 0;
-  };
-}
-
-t.test(
-  'fifteen seconds after a spell of stalls, the pace is back above half of a correctly stated quota',
-  async (t) => {
-    for (let seed = 1; seed <= 12; seed += 1) {
-      const run = { limiter: leakyBucket(0, 429), quota, limit: 20, seconds: 30, seed };
-      holds(t, runModel({ ...run, travelMs: stallsAtFirst(new Dice(seed)) }).span(25, 30), 10, 0);
-    }
-  },
-);

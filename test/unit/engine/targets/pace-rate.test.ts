@@ -1,12 +1,12 @@
 /** How far a call moves the rate in `slow_start` and `tracking`. */
 import t from 'tap';
-import type { Pace, PaceEvent, Spaced } from '../../../../src/engine/decisions/targets/pace-state.ts';
+import type { PaceEvent, Spaced } from '../../../../src/engine/decisions/targets/pace-state.ts';
 import { ended, paceAfter, rateOf, spaced } from '../../../support/paces.ts';
 
 const ceiling = { rate: 12, roundCalls: 100 };
 
-function rateAfter(state: Spaced, event: PaceEvent, facts: Partial<Pace> = {}): number {
-  return Number(rateOf(paceAfter({ state, ...facts }, event)).toFixed(2));
+function rateAfter(state: Spaced, event: PaceEvent): number {
+  return Number(rateOf(paceAfter({ state }, event)).toFixed(2));
 }
 
 t.test("the manual's example: five throttles, a slow start, one more throttle and the return", async (t) => {
@@ -81,14 +81,4 @@ t.test('one short round does not make the return to the ceiling hasty', async (t
 t.test('where a refusal costs only its own call, the return to the ceiling takes 80 calls', async (t) => {
   const calls = Array.from({ length: 80 }, (_, nth) => ended(200, 1 + nth / 10));
   t.equal(rateOf(paceAfter({ state: spaced({ ceiling }) }, ...calls)).toFixed(1), '12.0');
-});
-
-t.test('the rate returns fast only after short rounds and cheap refusals, far below a stated rate', async (t) => {
-  const isFast = ({ stated = 20, roundCalls = 10, closedS = 0.4, acceptedInRow = 20 }) => {
-    const state = spaced({ rate: 4, ceiling: { rate: 5, roundCalls } }, { accepted: 20, closedS });
-    return rateAfter(state, ended(200, 6, { statedRate: stated, slowestStatedRate: stated }), { acceptedInRow }) >= 4.1;
-  };
-  t.ok(isFast({}));
-  for (const change of [{ stated: 9 }, { stated: Infinity }, { roundCalls: 20 }, { closedS: 5 }, { acceptedInRow: 9 }])
-    t.notOk(isFast(change), Object.entries(change).join());
 });

@@ -1,4 +1,4 @@
-/** The situations in which a change to the pace is judged. `print-map.ts` prints the result of each. */
+/** The situations in which a change to the pace is judged. `pace-map.test.ts` compares each with its stored result. */
 import { Dice } from '../dice.ts';
 import {
   blocking,
@@ -17,7 +17,7 @@ export interface Cell {
   readonly limiter: (typeof limiters)[number];
   readonly periodS: 1 | 60;
   /** The stated quota, as a multiple of the real one. null: none is stated. */
-  readonly stated: 1 | 1.25 | 2 | null;
+  readonly stated: 1 | 1.25 | 2 | 3 | 5 | null;
   readonly status: 429 | 503;
   readonly pace: 'auto' | 'even';
   readonly takesS: 0.15 | 2;
@@ -25,13 +25,17 @@ export interface Cell {
   readonly jitterMs: 1 | 10;
 }
 
-/** Each combination of the first four fields, with the other four drawn. Each possible pair of values occurs. */
+/** Each group has its own dice, so that a further group leaves the stored cells as they are. */
 export function listCells(): Cell[] {
-  const dice = new Dice(1);
+  return [...drawCells([1, 1.25, 2, null], new Dice(1)), ...drawCells([3, 5], new Dice(2))];
+}
+
+/** Each combination of the first four fields, with the other four drawn. */
+function drawCells(multiples: readonly Cell['stated'][], dice: Dice): Cell[] {
   const cells: Cell[] = [];
   for (const limiter of limiters)
     for (const periodS of [1, 60] as const)
-      for (const stated of [1, 1.25, 2, null] as const)
+      for (const stated of multiples)
         for (const status of [429, 503] as const) {
           const pace = stated === null ? 'auto' : dice.pick(['auto', 'even']);
           const takesS = dice.pick([0.15, 2]);
@@ -39,6 +43,11 @@ export function listCells(): Cell[] {
           cells.push({ limiter, periodS, stated, status, pace, takesS, trouble, jitterMs: dice.pick([1, 10]) });
         }
   return cells;
+}
+
+export function nameCell({ limiter, periodS, stated, status, pace, takesS, trouble, jitterMs }: Cell): string {
+  const quota = stated === null ? 'not stated' : `stated x${stated}`;
+  return `${limiter}, per ${periodS} s, ${quota}, ${status}, ${pace}, takes ${takesS} s, jitter ${jitterMs} ms, trouble: ${trouble}`;
 }
 
 /** Runs for the time of 1,200 calls. Returns the used share of the quota, and the refused share of the calls. */

@@ -1,6 +1,6 @@
 /** The controller against models of rate limiters, without a database. `pace.test.ts` runs some of them through the SQL. */
 import t from 'tap';
-import { bySize, seedsUpTo } from '../../../support/size.ts';
+import { bySize, sample, seedsUpTo } from '../../../support/size.ts';
 import { Dice } from '../dice.ts';
 import {
   atRandom,
@@ -30,14 +30,9 @@ function slow(limiter: Limiter, takesS: number): Limiter {
 
 t.test('without a limit, the pace uses nine tenths of the quota after 15 s', async (t) => {
   const buckets = [leakyBucket(0, 503), leakyBucket(10, 429)];
-  for (const limiter of [
-    ...buckets,
-    fixedWindow(1),
-    fixedWindow(3),
-    slidingLog(1),
-    weightedWindow(1),
-    weightedWindow(5),
-  ]) {
+  const windows = [fixedWindow(1), fixedWindow(3), slidingLog(1), weightedWindow(1), weightedWindow(5)];
+  // The small size of `pace-map.test.ts` has further limiters without a stated quota.
+  for (const limiter of sample(2, [...buckets, ...windows])) {
     const { span, failed } = runModel({ limiter, quota, seconds: 60 });
     holds(t, span(15, 60), 18, 0.05);
     t.equal(failed, 0);

@@ -1,0 +1,62 @@
+/**
+ * Measures the cells of the pace's map, and compares them with the results in `map-results.tsv`.
+ * The model repeats itself exactly for a seed. But a harmless change can shift the random refusals, so a cell stores several seeds.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { seedsUpTo } from '../../../support/size.ts';
+import { type Cell, nameCell, runCell } from './pace-map.ts';
+
+export const storedSeeds = 3;
+
+const path = new URL('map-results.tsv', import.meta.url);
+
+/** A figure has moved if its mean is further than its tolerance from the range of the stored seeds. */
+const figures = [
+  { field: 'used', title: 'used %', tolerance: 1 },
+  { field: 'refused', title: 'refused %', tolerance: 0.5 },
+  { field: 'failed', title: 'failed jobs', tolerance: 0 },
+] as const;
+
+/** The value of each figure, for each seed. */
+export type CellResult = Record<(typeof figures)[number]['field'], readonly number[]>;
+
+export function measureCell(cell: Cell, seeds: number): CellResult {
+  const runs = seedsUpTo(seeds).map((seed) => runCell(cell, seed));
+  const toPercent = (share: number) => Math.round(1000 * share) / 10;
+  return {
+    used: runs.map(({ used }) => toPercent(used)),
+    refused: runs.map(({ refused }) => toPercent(refused)),
+    failed: runs.map(({ failed }) => failed),
+  };
+}
+
+/** A line that names the cell and its moved figures. null: the cell is within its tolerances. */
+export function describeMove(cell: Cell, stored: CellResult | undefined, measured: CellResult): string | null {
+  if (stored === undefined) return `${nameCell(cell)}: no result is stored`;
+  const moves: string[] = [];
+  for (const { field, title, tolerance } of figures) {
+    const [least, most] = [Math.min(...stored[field]), Math.max(...stored[field])];
+    const mean = measured[field].reduce((sum, value) => sum + value) / measured[field].length;
+    if (mean >= least - tolerance && mean <= most + tolerance) continue;
+    moves.push(`${title} is ${mean.toFixed(1)}, stored ${least} to ${most}`);
+  }
+  return moves.length === 0 ? null : `${nameCell(cell)}: ${moves.join('; ')}`;
+}
+
+/** By the name of the cell. */
+export function readResults(): Map<string, CellResult> {
+  const [, ...lines] = readFileSync(path, 'utf8').trimEnd().split('\n');
+  const results = new Map<string, CellResult>();
+  for (const line of lines) {
+    const [name, ...columns] = line.split('\t');
+    const values = figures.map(({ field }, nth) => [field, columns[nth]!.split(' ').map(Number)]);
+    results.set(name!, Object.fromEntries(values));
+  }
+  return results;
+}
+
+export function writeResults(results: ReadonlyMap<string, CellResult>): void {
+  const rows = [['cell', ...figures.map(({ title }) => title)]];
+  for (const [name, result] of results) rows.push([name, ...figures.map(({ field }) => result[field].join(' '))]);
+  writeFileSync(path, rows.map((row) => `${row.join('\t')}\n`).join(''));
+}

@@ -55,3 +55,21 @@ $$;
 create function fn.hash_of_entry(p_entry jsonb) returns uuid language sql stable as $$
   select left(encode(sha256(convert_to(p_entry::text, 'UTF8')), 'hex'), 32)::uuid
 $$;
+
+-- The most jobs in the next call of a lane.
+create function fn.next_pack_size(g sluice.lane_groups, p_lane bigint) returns int language plpgsql stable as $$
+declare
+  v_entries jsonb := fn.pack_entries_of(g);
+begin
+  if v_entries is null then return 1; end if;
+  return coalesce((
+    select (fn.pack_entry_of(j, v_entries) ->> 'max_items')::int from sluice.jobs j
+     where j.id = (select r.job_id from fn.first_jobs(p_lane, 1) r)
+  ), 1);
+end $$;
+
+-- The entries of `packs` that apply in a group. null: there are none.
+create function fn.pack_entries_of(g sluice.lane_groups) returns jsonb language plpgsql stable as $$
+begin
+  return (select (fn.packing_of(u.definition, g.fifo)).entries from sluice.upstreams u where u.name = g.upstream);
+end $$;

@@ -105,15 +105,19 @@ begin
     from flow f where x.id = any (f.lanes);
 end $$;
 
--- A lane whose only job comes back rejoins level with the last lane, and may win that tie each time. So after a missed
--- permit, it steps just behind. Otherwise, a job that always misses could take every turn.
-create function fn.step_back_after_miss(p_ended fn.ended[]) returns void language plpgsql as $$
+-- A lane gets back the turns of calls that have missed their permits, so it goes next while its connections are open.
+-- After a second miss in a row, it steps just behind instead. Otherwise, a job that always misses takes every turn.
+create function fn.return_turns(p_ended fn.ended[]) returns void language plpgsql as $$
 declare
-  k_step constant float8 := 1e-6;
-  v_lanes bigint[] := array(select e.lane_id from unnest(p_ended) e where e.missed);
+  k_step constant float8 := 1e-6;  -- breaks a tie
 begin
-  update sluice.lanes x set virtual_time = x.virtual_time + k_step
-   where x.id = any (array(select l.id from sluice.lanes l where l.id = any (v_lanes) for no key update skip locked));
+  update sluice.lanes x
+     set virtual_time = case
+       when exists (select from sluice.missed_permits m where m.lane_id = x.id) then x.virtual_time + k_step
+       else greatest(least(x.virtual_time, fn.front_time(x.group_id, x.tenant)), x.virtual_time - missed.cost) - k_step
+     end
+    from (select e.lane_id, sum(greatest(1, e.cost)) from unnest(p_ended) e where e.missed group by 1) missed (id, cost)
+   where x.id = any (array(select l.id from sluice.lanes l where l.id = missed.id for no key update skip locked));
 end $$;
 
 -- Opens the lanes of a group whose time has come, a limited number in each claim.

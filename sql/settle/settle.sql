@@ -68,7 +68,7 @@ begin
   needs_claim := fn.check_new_orders(v_now);
   if summary.has_repeats or summary.has_recovered then perform fn.book_repeats(ended, v_now); end if;
   if summary.has_recovered then needs_claim := fn.release_repeats(ended, v_now) or needs_claim; end if;
-  if summary.has_missed then perform fn.give_back_starts(ended), fn.step_back_after_miss(ended); end if;
+  if summary.has_missed then perform fn.give_back_starts(ended), fn.return_turns(ended); end if;
   if summary.has_missed or summary.had_missed then standstills := fn.count_missed_permits(ended, v_now); end if;
   ids := to_json(settled);
 end $$;

@@ -406,6 +406,13 @@ export const missedPermits = sluice.table(
   (t) => [index('missed_permits_group').on(t.groupId, t.lastAt)],
 );
 
+/** The one worker that may claim the jobs of an upstream, because it connects for them (sql/claim/next-calls.sql). */
+export const reservedUpstreams = sluice.table('reserved_upstreams', {
+  upstream: exactText('upstream').primaryKey(),
+  workerId: uuid('worker_id').notNull(),
+  until: instant('until').notNull(),
+});
+
 export const lanes = sluice.table(
   'lanes',
   {

@@ -44,6 +44,8 @@ export interface Claims {
   readonly database: Database;
   readonly connectionString: string;
   readonly workerId: string;
+  /** By worker. */
+  readonly memories: ReadonlyMap<string, ClaimMemory>;
   putUpstream(name: string, definition?: object): Promise<void>;
   putLimit(name: string, definition: object): Promise<void>;
   putQueue(name: string, definition: object): Promise<void>;
@@ -83,6 +85,7 @@ export async function useClaims(t: Test, options: TestDatabaseOptions = {}): Pro
     database,
     connectionString,
     workerId,
+    memories,
     async putUpstream(name, definition = {}) {
       await putDefinition(deps, 'upstreams', name, { base_url: 'https://api.example.test', ...definition });
     },

@@ -37,8 +37,9 @@ export async function setupDistantServer(t: Test, { keepsConnections = false } =
   const clock: Clock = {
     ...systemClock,
     sleep(ms, signal) {
-      // A longer silence is a multiple of a measured time. All other pauses are whole numbers.
-      if (ms !== maxSilentMs && (ms < maxSilentMs || Number.isInteger(ms))) return systemClock.sleep(ms, signal);
+      // A longer silence is a multiple of this or of a measured time. All other pauses are whole numbers.
+      if (ms !== maxSilentMs && ms !== 5 * maxSilentMs && (ms < maxSilentMs || Number.isInteger(ms)))
+        return systemClock.sleep(ms, signal);
       return new Promise((resolve) => {
         const end = () => resolve(void silences.delete(end));
         silences.set(end, ms);
@@ -59,7 +60,7 @@ export async function setupDistantServer(t: Test, { keepsConnections = false } =
     failNext: (count: number) => {
       failures = count;
     },
-    endSilence: (afterMs = maxSilentMs) => {
+    endSilence: (afterMs: number) => {
       for (const [end, ms] of silences) if (ms <= afterMs) end();
     },
     hangUp: () => {

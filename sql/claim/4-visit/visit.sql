@@ -22,6 +22,11 @@ declare
   taken fn.lane_result;
 begin
   if (visit.gate).busy or (visit.gate).opens_at is not null then return fn.skip_visit(result, visit); end if;
+  -- Another worker has connected for these jobs (next-calls.sql).
+  if p_member.reserved_for <> p_claim.worker_id and not p_flow.is_live then
+    result.retry_at := fn.recheck_at(fn.at_us(p_now_us));
+    return fn.skip_visit(result, visit);
+  end if;
   -- All lanes have the same target, and this worker has no memory left for its responses (slow-lanes.sql).
   if shares.full_targets is not null and not p_member.has_targets then return result; end if;
   -- At least one, because a job that does not fit must be read to save room for it.
@@ -121,12 +126,12 @@ create function fn.nothing_served(v fn.visit, s fn.slot_shares) returns fn.flow_
     left_tickets => 0, blocked => 0, stays_open => false, shares_probes => false, is_over => false)
 $$;
 
--- Takes no job. If only a pace or a lock delays the flow, room is kept for its first lanes (spaced-lanes.sql).
+-- Takes no job. If only a pace, a lock or a reservation delays the flow, room is kept for it (spaced-lanes.sql).
 create function fn.skip_visit(p_result fn.flow_result, v fn.visit) returns fn.flow_result language plpgsql as $$
 begin
   p_result.busy := (v.gate).busy;
   p_result.gate := v.gate;
-  if (p_result.busy or (v.gate).closed_by = 'pace') and (v.flow).contested <> '{}' then
+  if coalesce((v.gate).closed_by, 'pace') = 'pace' and (v.flow).contested <> '{}' then
     p_result.windows := fn.add_waiters(
       p_result.windows, (v.flow).contested, (v.member).lane_group,
       fn.front_lanes((v.flow).group_id, array[(v.flow).lane_tenant]), fn.at_us(v.now_us));

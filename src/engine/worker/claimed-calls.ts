@@ -33,7 +33,6 @@ export interface ClaimedCall {
   readonly target: string;
   /** undefined: its upstream is no longer defined, so the job goes back. */
   readonly upstream: Upstream | undefined;
-  readonly upstreamVersion: number | undefined;
   readonly permit: Permit;
   /** Until when the job may wait for its slot. */
   readonly goodUntilMs: number;

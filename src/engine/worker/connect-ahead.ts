@@ -1,46 +1,55 @@
 /**
- * Opens connections shortly before a full rate window has room again or a pace has its next start, so that a handshake costs
- * no quota and delays no call. It watches the routes of recent calls. Only while one of them needs slow handshakes does it ask
- * the database which calls come next.
- * A wrong forecast costs connections, and has no effect on any job.
+ * Opens the connection of a call about one handshake before its start, so that the handshake costs no quota and delays no call.
+ * Only while recent calls of an upstream need slow handshakes does it ask the database for the next ones. Under a pace, the
+ * database then keeps these calls for this worker (sql/claim/next-calls.sql). A claim still admits each of them.
  */
 import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import type { SpareConnections } from '../io/outbound/spare-connections.ts';
-import { type CallSource, type Forecast, forecastCalls } from '../io/windows/forecast-calls.ts';
+import type { ReadSecret } from '../decisions/credentials/fill-secrets.ts';
+import { type Destination, routeOf } from '../decisions/requests/route-of.ts';
+import type { ClaimRequest } from '../io/claim/claim-jobs.ts';
+import { reserveNextCalls } from '../io/claim/next-calls.ts';
+import { maxRoutes } from '../io/outbound/routes.ts';
+import type { Sender } from '../io/outbound/send-request.ts';
+import { minHandshakeMs, type SpareConnections } from '../io/outbound/spare-connections.ts';
+import type { Upstream } from '../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
+import type { KnownUpstreams } from './known-upstreams.ts';
 
-/** Between two forecasts while calls are expected. It is longer than the way from a claim to its calls. */
+/** The pause while calls are expected. It is longer than the way from a claim to its calls. */
 const stepMs = 50;
 /** A handshake starts at most this much too early. One step can be lost to the pause, and the handshakes of a burst delay each other. */
 const earlyMs = 3 * stepMs;
-/** The longest pause, because a settle or a change of a limit can open a window earlier than forecast. */
+/** The longest pause, because a settle or a change of a limit can open a window earlier than expected. */
 const maxPauseMs = 250;
 /** If calls without a pace are further apart, a handshake takes about a hundredth of the period or less. */
 const forgetMs = 30_000;
 /** A paced call is awaited for its gap too. No stated pace has a longer one. */
 const maxGapMs = 60_000;
-/** Bounds the work of one forecast. Further sources connect after their permit. */
-const maxSources = 256;
 
 export interface ConnectAheadOptions {
   readonly database: Database;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Bounds the spare connections of all routes together. */
-  readonly freeSlots: () => number;
+  readonly workerId: string;
+  readonly sender: Sender;
+  readonly readSecret: ReadSecret;
+  readonly upstreams: KnownUpstreams;
+  /** Its slots bound the spare connections of all routes together. null: the worker can take no job. */
+  readonly nextClaim: () => ClaimRequest | null;
+  /** A call is due, and other workers may be leaving it to this one. */
+  readonly onDue: () => void;
 }
 
-interface Watched extends Omit<CallSource, 'aheadMs'> {
-  readonly spares: SpareConnections;
-  readonly untilMs: number;
-}
+/** `newUntilMs`: the host of this account had its first call lately, so the next accounts will need such a handshake too. */
+type RecentCalls = Map<SpareConnections, { readonly untilMs: number; readonly newUntilMs: number }>;
+type Expected = Map<SpareConnections, number>;
 
 export class ConnectAhead {
   readonly #options: ConnectAheadOptions;
-  readonly #watched = new Map<number, Watched>();
+  readonly #recent = new Map<string, RecentCalls>();
   readonly #wake: WakeSignal;
 
   constructor(options: ConnectAheadOptions) {
@@ -48,69 +57,82 @@ export class ConnectAhead {
     this.#wake = new WakeSignal(options.clock);
   }
 
-  /** A call uses this route. The next jobs of its group will probably use it too. */
-  called(job: ClaimedJob, upstreamVersion: number | undefined, spares: SpareConnections): void {
-    if ((job.permitMs === null && job.writeGapMs === null) || upstreamVersion === undefined) return;
-    const { groupId } = job;
-    const key = keyOf(job);
-    const laneId = key < 0 ? job.laneId : null;
-    if (this.#watched.size >= maxSources && !this.#watched.has(key)) return;
-    if (this.#watched.size === 0) this.#wake.set();
-    const untilMs = this.#options.clock.monotonicMs() + Math.min(job.writeGapMs ?? 0, maxGapMs) + forgetMs;
-    this.#watched.set(key, { groupId, laneId, upstreamVersion, spares, untilMs });
+  /** A call uses this route. */
+  called({ upstream, account, permitMs, writeGapMs }: ClaimedJob, spares: SpareConnections): void {
+    if (permitMs === null && writeGapMs === null) return;
+    if (this.#recent.size === 0) this.#wake.set();
+    const recent: RecentCalls = this.#recent.get(upstream) ?? new Map();
+    this.#recent.set(upstream, recent);
+    if (recent.size >= maxRoutes && !recent.has(spares)) return;
+    const untilMs = this.#options.clock.monotonicMs() + Math.min(writeGapMs ?? 0, maxGapMs) + forgetMs;
+    const isNewHost = account?.baseUrl !== undefined && spares.taken === 0;
+    recent.set(spares, { untilMs, newUntilMs: isNewHost ? untilMs : (recent.get(spares)?.newUntilMs ?? 0) });
   }
 
   /** Opens a connection for a booked call while it waits for its start. */
-  during<T>(job: ClaimedJob, upstreamVersion: number | undefined, wait: Promise<T>): Promise<T> {
-    const watched = this.#watched.get(keyOf(job));
-    return watched !== undefined && watched.upstreamVersion === upstreamVersion
-      ? wait.finally(watched.spares.book(job.writeGapMs !== null))
-      : wait;
+  during<T>(job: ClaimedJob, upstream: Upstream, wait: Promise<T>): Promise<T> {
+    const spares = this.#recent.has(job.upstream) ? this.#sparesOf(upstream, job.account) : undefined;
+    return spares === undefined ? wait : wait.finally(spares.book(job.writeGapMs !== null));
   }
 
   /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
     signal.addEventListener('abort', () => this.#wake.set());
+    let expected: Expected = new Map();
     while (!signal.aborted) {
-      const pauseMs = await this.#prepare(signal).catch((err: unknown) => {
-        // Claims report a database that fails.
-        this.#options.logger.debug({ err }, 'calls could not be forecast');
-        return maxPauseMs;
-      });
-      await this.#wake.wait(this.#watched.size === 0 ? Infinity : pauseMs);
+      const before = expected;
+      expected = new Map();
+      let pauseMs = before.size > 0 ? stepMs : maxPauseMs;
+      for (const [name, recent] of this.#recent)
+        pauseMs = Math.min(pauseMs, await this.#ask(name, recent, expected, before));
+      if (signal.aborted) return;
+      for (const spares of new Set([...before.keys(), ...expected.keys()])) spares.expect(expected.get(spares) ?? 0);
+      await this.#wake.wait(this.#recent.size === 0 ? Infinity : Math.max(stepMs, pauseMs));
     }
   }
 
-  /** Returns how long to pause. */
-  async #prepare(signal: AbortSignal): Promise<number> {
-    const { database, clock, freeSlots } = this.#options;
-    const askedAtMs = clock.monotonicMs();
-    const sources: (CallSource & { readonly spares: SpareConnections })[] = [];
-    for (const [key, watched] of this.#watched) {
-      const { handshakeMs } = watched.spares;
-      if (askedAtMs > watched.untilMs) this.#watched.delete(key);
-      else if (handshakeMs !== null) sources.push({ ...watched, aheadMs: handshakeMs + earlyMs });
+  /** Adds the next calls of an upstream to `expected`. Returns how long to pause. */
+  async #ask(name: string, recent: RecentCalls, expected: Expected, before: Expected): Promise<number> {
+    const { database, logger, workerId, upstreams, nextClaim, onDue } = this.#options;
+    const slowestMs = this.#slowestHandshakeMs(name, recent);
+    if (slowestMs < minHandshakeMs) return Infinity;
+    const { slots = 0, memory = {} } = nextClaim() ?? {};
+    const maxCalls = Math.max(0, slots - [...expected.values()].reduce((sum, calls) => sum + calls, 0));
+    const claimedBefore = new Map([...recent.keys(), ...before.keys()].map((each) => [each, each.taken + each.booked]));
+    const ask = { workerId, memory, upstream: name, aheadMs: slowestMs + earlyMs, maxCalls };
+    // Claims report a database that fails.
+    const next = await reserveNextCalls(database, ask).catch((err) =>
+      logger.debug({ err }, 'the next calls are unknown'),
+    );
+    if (!next?.calls) return next?.askInMs ?? Infinity;
+    const upstream = upstreams.read([next.stored]).get(name)!;
+    for (const call of next.calls) {
+      const spares = this.#sparesOf(upstream, call);
+      if (spares === undefined) continue;
+      if (!before.has(spares) && call.inMs > (spares.handshakeMs ?? slowestMs) + earlyMs) continue;
+      // The list may include calls that were claimed since it was asked for.
+      const claimed = spares.taken + spares.booked - (claimedBefore.get(spares) ?? spares.taken + spares.booked);
+      expected.set(spares, (expected.get(spares) ?? -claimed) + 1);
     }
-    if (sources.length === 0) return maxPauseMs;
-    const takenBefore = new Map(sources.map(({ spares }) => [spares, spares.taken + spares.booked]));
-    const forecasts = await forecastCalls(database, sources, freeSlots());
-    if (signal.aborted) return 0;
-    for (const [spares, before] of takenBefore) {
-      const own = forecasts.filter((_, nth) => sources[nth]!.spares === spares);
-      const calls = own.reduce((sum, forecast) => sum + forecast.calls, 0);
-      const pacedAtMs = own.flatMap(({ pacedInMs }) => pacedInMs.map((inMs) => askedAtMs + inMs));
-      // The forecast may include calls that were admitted since it was asked for.
-      spares.expect(calls - (spares.taken + spares.booked - before), pacedAtMs);
-    }
-    return pauseAfter(forecasts);
+    if (next.calls.some(({ inMs }) => inMs === 0)) onDue();
+    return stepMs;
   }
-}
 
-/** The id of the group, or the negative id of the lane if its account has its own host. */
-function keyOf({ account, groupId, laneId }: ClaimedJob): number {
-  return account?.baseUrl === undefined ? groupId : -laneId;
-}
+  /** Among the routes whose next calls may need one. It also forgets the old routes. */
+  #slowestHandshakeMs(name: string, recent: RecentCalls): number {
+    const nowMs = this.#options.clock.monotonicMs();
+    let slowestMs = 0;
+    for (const [spares, { untilMs, newUntilMs }] of recent) {
+      if (nowMs > untilMs) recent.delete(spares);
+      else if (nowMs < newUntilMs) slowestMs = Math.max(slowestMs, spares.firstHandshakeMs ?? 0);
+      else if (spares.isWanted) slowestMs = Math.max(slowestMs, spares.handshakeMs ?? 0);
+    }
+    if (recent.size === 0) this.#recent.delete(name);
+    return slowestMs;
+  }
 
-function pauseAfter(forecasts: readonly Forecast[]): number {
-  return Math.max(stepMs, Math.min(maxPauseMs, ...forecasts.map(({ askInMs }) => askInMs ?? Infinity)));
+  #sparesOf(upstream: Upstream, account: Destination | undefined): SpareConnections | undefined {
+    const route = routeOf(upstream, account, this.#options.readSecret);
+    return route && this.#options.sender.sparesOf(route);
+  }
 }

@@ -77,6 +77,11 @@ export class Dispatcher {
     return this.#claimMemory;
   }
 
+  /** The next claim, or null while jobs find no slot, as when their lanes are too slow for the free ones. */
+  requestWithSlots(): ClaimRequest | null {
+    return this.#parts.clock.monotonicMs() < this.#shortUntilMs ? null : this.request(0);
+  }
+
   /** The next claim, or null if the worker can take nothing. */
   request(keptSlots: number): ClaimRequest | null {
     const { workerId, calls, meter, shares, answers, settler, tickets, valve, recalls, clock } = this.#parts;
@@ -212,7 +217,6 @@ export class Dispatcher {
     const shared = { clock, heartbeat, databaseTime: this.#databaseTime, lastWrites: this.#lastWrites };
     const admission = { ...shared, startedAtMs, startedWallMs, arrivedAtMs };
     const upstreams = this.#parts.upstreams.read(claim.upstreams);
-    const versions = new Map(claim.upstreams.map(({ name, updatedAt }) => [name, updatedAt]));
     return claim.jobs.map((job) => {
       const upstream = upstreams.get(job.routedFrom ?? job.upstream);
       const target = targetOf(job, claim.partitioned);
@@ -223,7 +227,6 @@ export class Dispatcher {
         lease: leaseOf(job),
         target,
         upstream,
-        upstreamVersion: versions.get(job.upstream),
         permit,
         goodUntilMs: startedAtMs + (job.permitMs ?? permit.bookedWaitMs + meter.unlimitedMs(job.groupId)),
         prefetchId: job.prefetched ? claim.prefetchId : null,

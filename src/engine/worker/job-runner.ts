@@ -88,13 +88,13 @@ export class JobRunner {
       signal: permit,
       booking: permit.isBooked ? { waitMs: permit.bookedWaitMs, untilStart: () => this.#untilStart(call) } : undefined,
       mayGrow: (bytes: number, readOn: () => void) => answers.grow(call, bytes, readOn),
-      onRoute: (spares: SpareConnections) => connectAhead.called(job, call.upstreamVersion, spares),
+      onRoute: (spares: SpareConnections) => connectAhead.called(job, spares),
     };
     return runAttempt(job, upstream, terms);
   }
 
   async #untilStart(call: ClaimedCall): Promise<boolean> {
-    const starts = await this.#parts.connectAhead.during(call.job, call.upstreamVersion, this.#releaseInTime(call));
+    const starts = await this.#parts.connectAhead.during(call.job, call.upstream!, this.#releaseInTime(call));
     if (starts && call.phase === 'booked') this.#begin(call);
     return starts;
   }

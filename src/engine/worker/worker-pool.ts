@@ -134,7 +134,13 @@ export class WorkerPool {
       onLeaseLost: () => this.#heartbeat.renewNow(),
       recheckLeases: () => this.#dispatcher.returnUnknown(),
     });
-    this.#connectAhead = new ConnectAhead({ database, clock, logger, freeSlots: () => this.#calls.freeSlots });
+    this.#connectAhead = new ConnectAhead({
+      ...options,
+      workerId,
+      upstreams,
+      nextClaim: () => this.#dispatcher.requestWithSlots(),
+      onDue: () => this.#claims.wake(),
+    });
     this.#tickets = new Tickets({ database, clock, logger, onPosted: () => this.wake() });
     this.#tokens = new TokenLoop({
       database,

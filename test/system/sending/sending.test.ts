@@ -10,7 +10,7 @@ const tolerance = { waitMs: 50_000, travelMs: 50_000 };
 /** Overloaded cores cause misses too. */
 const missesPerJob = 10;
 
-const fewCases = ['large-bodies', 'slow-handshake', 'once-a-minute'];
+const fewCases = ['large-bodies', 'three-replicas', 'distant-accounts', 'once-a-minute', 'raised-limit'];
 const named = Object.entries(namedCases);
 const drawnCases = seedsUpTo(40).map((seed): [string, Case] => [`seed ${seed}`, drawCase(seed)]);
 const cases = bySize({ small: named.filter(([name]) => fewCases.includes(name)), full: [...named, ...drawnCases] });

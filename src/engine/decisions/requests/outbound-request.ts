@@ -25,3 +25,6 @@ export interface OutboundRequest {
   /** Values to redact in the response. */
   readonly secrets: readonly string[];
 }
+
+/** What decides which connections a call can use, and how they open. */
+export type RouteTerms = Pick<OutboundRequest, 'url' | 'allowPrivateAddresses' | 'proxy' | 'tls' | 'connectTimeoutMs'>;

@@ -9,7 +9,7 @@ import type { Clock } from '../../../system/clock.ts';
 import { deadlines } from '../../../system/deadlines.ts';
 import { type Names, noAnswerText, systemResolver } from '../../../system/names/resolver.ts';
 import { pemIssues, type Tls } from '../../decisions/definitions/pem-issues.ts';
-import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
+import type { OutboundRequest, RouteTerms } from '../../decisions/requests/outbound-request.ts';
 import {
   invalidTlsCode,
   maxHeaderKiB,
@@ -53,7 +53,7 @@ export class Routes {
   }
 
   /** A text: the error of a call whose certificates cannot be used. */
-  of(request: OutboundRequest): Route | string {
+  of(request: RouteTerms & { readonly timeoutMs?: number }): Route | string {
     const { url, allowPrivateAddresses, proxy, tls } = request;
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#sweptMs > unusedMs) this.#closeUnused(nowMs);
@@ -67,7 +67,7 @@ export class Routes {
       route = new Route(request, context, this.#options);
       this.#routes.set(key, route);
     }
-    route.usedUntilMs = Math.max(route.usedUntilMs, nowMs + request.timeoutMs);
+    route.usedUntilMs = Math.max(route.usedUntilMs, nowMs + (request.timeoutMs ?? 0));
     return route;
   }
 
@@ -109,16 +109,17 @@ export class Route {
   /** By their time limit, which undici fixes when it builds a connector. */
   readonly #connectors = new Map<number, Connector>();
   /** Of the latest call. */
-  #connectTimeoutMs = 0;
+  #connectTimeoutMs: number;
   #agent: ConnectionPool;
   #renewedMs: number;
   /** Sends requests to the proxy itself; undefined: the proxy has not refused a tunnel. */
   #forwarding: ConnectionPool | undefined;
 
-  constructor(request: OutboundRequest, secureContext: SecureContext | undefined, options: RouteOptions) {
+  constructor(request: RouteTerms, secureContext: SecureContext | undefined, options: RouteOptions) {
     const { clock, names = systemResolver, proxies } = options;
     this.#origin = new URL(request.url.origin);
     this.#options = options;
+    this.#connectTimeoutMs = request.connectTimeoutMs;
     this.#proxy = request.proxy && proxies !== undefined ? proxyFor(proxies, request.url) : undefined;
     this.#terms = {
       clock,

@@ -8,19 +8,22 @@
 import { type FaultPoints, noFaultPoints } from '../../../system/fault-points.ts';
 import { fitsHeader } from '../../../system/request/header-secret.ts';
 import { isConnectionHeader } from '../../../system/request/request-rules.ts';
-import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
+import type { OutboundRequest, RouteTerms } from '../../decisions/requests/outbound-request.ts';
 import { invalidTlsCode } from '../../model/jobs/connection-failure.ts';
 import { type CallResult, cancelledCode } from '../../model/jobs/outcome.ts';
 import { Call, type CallContext, givenUpText, type SendOptions } from './call.ts';
 import { CallWatch } from './call-watch.ts';
 import { NameWaits } from './name-waits.ts';
 import { type RouteOptions, Routes } from './routes.ts';
+import type { SpareConnections } from './spare-connections.ts';
 
 export type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
 export type { SendOptions } from './call.ts';
 
 export interface Sender {
   send(request: OutboundRequest, options: SendOptions): Promise<CallResult>;
+  /** undefined: no connection can be opened. */
+  sparesOf(terms: RouteTerms): SpareConnections | undefined;
   /** Aborts the calls in flight, as their signals would, and closes every socket. */
   close(): Promise<void>;
 }
@@ -60,6 +63,10 @@ export function createSender({
         };
         route.send(request, begin, resolve);
       });
+    },
+    sparesOf(terms) {
+      const route = closing.signal.aborted ? undefined : routes.of(terms);
+      return typeof route === 'object' ? route.spares : undefined;
     },
     async close() {
       closing.abort();

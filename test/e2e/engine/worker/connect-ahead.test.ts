@@ -1,13 +1,11 @@
-/** A worker opens connections before their permits, for as many calls as the database forecasts. */
-import t, { type Test } from 'tap';
+/** A worker opens connections before their permits, for the calls that the database names. */
+import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import type { Sender } from '../../../../src/engine/io/outbound/send-request.ts';
 import type { SpareConnections } from '../../../../src/engine/io/outbound/spare-connections.ts';
-import { forecastCalls } from '../../../../src/engine/io/windows/forecast-calls.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { setupDistantServer } from '../../../support/distant-server.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { stopClock } from '../../../support/stopped-clock.ts';
 import { startWorker } from '../../../support/worker.ts';
 
 t.test('with a server that closes each connection, no handshake follows the permits of the next period', async (t) => {
@@ -53,69 +51,4 @@ t.test('with a server that closes each connection, no handshake follows the perm
   await eventually('the second period is used', async () => (await done()).length === 10);
   t.equal(server.handshakes(), 10);
   t.same(await done(), Array(10).fill({ state: 'succeeded', attempts_used: 1 }));
-});
-
-async function setup(t: Test) {
-  const store = await useClaims(t, { max: 1 });
-  const clock = await stopClock(store.database);
-  await store.putUpstream('api');
-  const version = async () => {
-    const text = `select date_part('epoch', updated_at) as version from sluice.upstreams`;
-    return (await store.database.query<{ version: number }>(text))[0]!.version;
-  };
-  const forecast = async (aheadMs: number, { maxCalls = 100, lanes = [null] as (number | null)[], of = 0 } = {}) => {
-    const [group] = await store.database.query<{ id: number }>('select id from sluice.lane_groups');
-    const upstreamVersion = of || (await version());
-    const sources = lanes.map((laneId) => ({ groupId: group!.id, laneId, upstreamVersion, aheadMs }));
-    return (await forecastCalls(store.database, sources, maxCalls)).map(({ calls }) => calls);
-  };
-  const fill = async () => {
-    const jobs = await store.claimAll(100);
-    await store.claim(100);
-    return jobs;
-  };
-  return { store, clock, version, forecast, fill };
-}
-
-t.test('the forecast counts the jobs that a shared window will admit', async (t) => {
-  const { store, clock, version, forecast, fill } = await setup(t);
-  await store.putLimit('all', { limit: 12, per: 1, upstreams: ['api'] });
-  await store.addJobs({ count: 2, cost: 2, partitionKey: 'a' });
-  await store.settle(await fill());
-  t.same(await forecast(5_000), [0], 'no job waits');
-  await clock.pass(500);
-  await store.addJobs({ count: 20, cost: 2, partitionKey: 'a' });
-  await store.addJobs({ count: 20, cost: 2, partitionKey: 'b' });
-  const jobs = await fill();
-  t.same([await forecast(300), await forecast(800), await forecast(1_300)], [[0], [2], [6]], 'as room returns');
-  t.same(await forecast(1_300, { maxCalls: 3 }), [3]);
-  const lanes = [...new Set(jobs.map(({ laneId }) => laneId))];
-  t.same(await forecast(1_300, { lanes }), [6, 0], 'room is counted once');
-
-  const old = await version();
-  await store.putUpstream('api', { base_url: 'https://other.example.test' });
-  await fill();
-  t.same([await forecast(1_300, { of: old }), await forecast(1_300)], [[0], [6]], 'only for the current definition');
-  await store.putUpstream('api', { paused: true });
-  await fill();
-  t.same(await forecast(1_300), [0], 'paused');
-});
-
-t.test('the forecast adds up the windows of accounts, and counts no more jobs than wait', async (t) => {
-  const { store, forecast, fill } = await setup(t);
-  await store.putLimit('each', { limit: 4, per: 1, algorithm: 'token_bucket', by_partition: true, upstreams: ['api'] });
-  await store.addJobs({ count: 20, partitionKey: 'a' });
-  await store.addJobs({ count: 5, partitionKey: 'b' });
-  await fill();
-  t.same([await forecast(100), await forecast(300), await forecast(800)], [[0], [2], [4]]);
-});
-
-t.test('the forecast counts the starts of a pace once, also beyond the burst of a bucket', async (t) => {
-  const { store, forecast, fill } = await setup(t);
-  await store.putUpstream('api', { pace: 'even' });
-  await store.putLimit('all', { limit: 5, per: 1, algorithm: 'token_bucket', burst: 1, upstreams: ['api'] });
-  await store.addJobs({ count: 2, partitionKey: 'a' });
-  await store.addJobs({ count: 20, partitionKey: 'b' });
-  await fill();
-  t.same([await forecast(100), await forecast(300), await forecast(700)], [[0], [1], [3]]);
 });

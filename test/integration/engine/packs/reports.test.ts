@@ -1,8 +1,9 @@
 /** Reports that mean calls count a pack once, and reports that mean jobs count its jobs. */
+import { randomUUID } from 'node:crypto';
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
+import { reserveNextCalls } from '../../../../src/engine/io/claim/next-calls.ts';
 import { WorkJournal } from '../../../../src/engine/io/journal/work-journal.ts';
-import { forecastCalls } from '../../../../src/engine/io/windows/forecast-calls.ts';
 import { HistoryWriter } from '../../../../src/features/history/history-writer.ts';
 import { systemClock as clock } from '../../../../src/system/clock.ts';
 import { Metrics } from '../../../../src/system/metrics.ts';
@@ -93,9 +94,12 @@ t.test('a worker opens one connection ahead for each pack', async (t) => {
   await putLimit('calls', { limit: 5, per: 60, upstreams: ['api'] });
   await add(...elements('abcdefghijklmnopqrstuvwxyz'));
   t.equal((await claim()).length, 5);
-  const sources = await database.query(
-    `select g.id as "groupId", null as "laneId", date_part('epoch', u.updated_at) as "upstreamVersion", 70000 as "aheadMs"
-       from sluice.lane_groups g join sluice.upstreams u on u.name = g.upstream`,
-  );
-  t.match(await forecastCalls(database, sources, 20), strictly([{ calls: 2 }]));
+  const next = await reserveNextCalls(database, {
+    workerId: randomUUID(),
+    memory: {},
+    upstream: 'api',
+    aheadMs: 70_000,
+    maxCalls: 20,
+  });
+  t.equal(next.calls?.length, 2);
 });

@@ -1,7 +1,7 @@
 /** Connections that are opened before their calls: who gets them, and when they are closed. */
 import { Socket } from 'node:net';
 import t, { type Test } from 'tap';
-import { SpareConnections } from '../../../../src/engine/io/outbound/spare-connections.ts';
+import { maxSilentMs, SpareConnections } from '../../../../src/engine/io/outbound/spare-connections.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { setupDistantServer } from '../../../support/distant-server.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -15,7 +15,7 @@ async function setup(t: Test, { keepsConnections = false } = {}) {
     (await server.send({ url: server.url, onRoute: (spares) => routes.push(spares), ...fields })).kind;
   await call();
   const spares = routes[0]!;
-  if (!keepsConnections) await eventually('the connection has closed', () => spares.handshakeMs !== null);
+  if (!keepsConnections) await eventually('the connection has closed', () => spares.isWanted);
   const open = (count: number) =>
     eventually(`${count} are open`, () => server.silent() === count && server.timed() === count);
   return { server, spares, call, open };
@@ -33,7 +33,7 @@ t.test('calls take spare connections, also those that are still opening', async 
 t.test('a server that keeps its connections gets no spare ones', async (t) => {
   const { server, spares } = await setup(t, { keepsConnections: true });
   spares.expect(5);
-  t.same([spares.handshakeMs, server.handshakes()], [null, 1]);
+  t.same([spares.isWanted, server.handshakes()], [false, 1]);
 });
 
 t.test('a call under another address check does not get a spare connection', async (t) => {
@@ -43,27 +43,33 @@ t.test('a call under another address check does not get a spare connection', asy
   t.same([await call({ allowPrivateAddresses: false }), server.requests.length], ['not_sent', 1]);
 });
 
-t.test('a surplus is closed at the second forecast, and the rest after its silence or with the sender', async (t) => {
+t.test('a surplus is closed after its silence, and the rest after a few more or with the sender', async (t) => {
   const { server, spares, call, open } = await setup(t);
   spares.expect(4);
   await open(4);
   spares.expect(1);
-  spares.expect(4);
-  t.equal(server.handshakes(), 1 + 4, 'one low forecast closes nothing');
-  spares.expect(1);
-  spares.expect(1);
-  await open(1);
-  server.endSilence();
+  for (let waits = 1; waits < 5; waits++) {
+    server.endSilence(Infinity);
+    await open(1);
+  }
+  server.endSilence(Infinity);
   await open(0);
   spares.expect(4);
   t.equal(server.handshakes(), 1 + 4, 'no more are opened before the next call');
   await call();
-  await eventually('the connection has closed', () => spares.handshakeMs !== null);
+  await eventually('the connection has closed', () => spares.isWanted);
   spares.expect(2);
   await open(2);
   spares.expect(3);
   await server.sender.close();
   await open(0);
+});
+
+t.test('an expected call that is booked needs no second connection', async (t) => {
+  const { server, spares } = await setup(t);
+  spares.expect(1);
+  spares.book(true);
+  t.equal(server.handshakes(), 1 + 1);
 });
 
 t.test('a spare connection that fails is not the failure of the call that waits for it', async (t) => {
@@ -77,7 +83,7 @@ t.test('after a spare connection has failed, no more are opened', async (t) => {
   const { server, spares } = await setup(t);
   server.failNext(2);
   spares.expect(2);
-  await eventually('they have failed', () => spares.handshakeMs === null);
+  await eventually('they have failed', () => !spares.isWanted);
   spares.expect(5);
   t.equal(server.handshakes(), 1 + 2);
 });
@@ -99,7 +105,7 @@ t.test('a connection that has outlasted its permit is closed after its silence, 
   server.endSilence(Infinity);
   await open(0);
   t.equal(await call(late), 'permit_expired');
-  server.endSilence();
+  server.endSilence(4 * maxSilentMs);
   t.same([await call(), server.handshakes()], ['answered', 1 + 2]);
 });
 
@@ -121,16 +127,17 @@ t.test('the very first connection is closed after its silence too', async (t) =>
   await t.resolves(eventually('it is closed', () => server.silent() === 0));
 });
 
-t.test('a booked call gets a connection, also after a wasted one, and no forecast closes it', async (t) => {
+t.test('a booked call gets a connection, also after a wasted one, and it waits for that call', async (t) => {
   const { server, spares, call, open } = await setup(t);
   spares.expect(1);
   await open(1);
-  server.endSilence();
+  spares.expect(0);
+  server.endSilence(Infinity);
   await open(0);
   const endWait = spares.book();
   await open(1);
-  spares.expect(0);
-  spares.expect(0);
+  server.endSilence(Infinity);
+  await open(1);
   endWait();
   t.same([await call(), server.handshakes()], ['answered', 1 + 2]);
 });
@@ -153,20 +160,20 @@ t.test('a call that keeps a gap gets a connection, also if the handshake is shor
   t.equal(sockets.length, 2);
 });
 
-t.test('under a pace, a connection that closes before the next start is replaced, for a while', async (t) => {
-  const { server, spares, open } = await setup(t);
-  const nowMs = systemClock.monotonicMs();
-  spares.expect(1, [nowMs]);
-  await open(1);
-  spares.expect(1, [nowMs]);
-  t.equal(server.handshakes(), 1 + 1);
-  spares.expect(1, [nowMs + 3_600_000]);
-  await open(2);
-  server.endSilence();
-  await open(0);
-  spares.expect(15, Array(15).fill(nowMs));
-  await open(15);
-  server.endSilence();
-  await open(0);
-  t.equal(spares.handshakeMs, null, 'another replica gets the starts');
+t.test('the connection that has outlasted a permit serves the next call, and no spare one is opened', async (t) => {
+  const { server, spares, call } = await setup(t);
+  t.equal(await call({ mayStillSend: () => false }), 'permit_expired');
+  spares.expect(1);
+  t.same([await call(), server.handshakes()], ['answered', 1 + 1]);
+});
+
+t.test('a host that has had no call gets a spare connection, under its address check', async (t) => {
+  const server = await setupDistantServer(t);
+  const terms = { url: server.url, tls: null, proxy: true, connectTimeoutMs: 600_000 };
+  const guarded = server.sender.sparesOf({ ...terms, allowPrivateAddresses: false })!;
+  guarded.expect(1);
+  await eventually('the address is refused', () => !guarded.isWanted);
+  t.equal(server.silent(), 0);
+  server.sender.sparesOf({ ...terms, allowPrivateAddresses: true })!.expect(1);
+  t.same([(await server.send({ url: server.url })).kind, server.handshakes()], ['answered', 2]);
 });

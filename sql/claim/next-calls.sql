@@ -1,0 +1,176 @@
+-- Names the calls that come next, so that a worker can connect before they start (src/engine/worker/connect-ahead.ts).
+-- If another replica's connection for the same call would be wasted, the worker also *reserves* the upstream: no other
+-- worker claims its jobs (fn.serve_flow) or connects for them. A reservation books no start and charges no window.
+
+-- The calls of the next p_ahead_ms. A worker without free slots passes 0 for p_max, which ends its reservation.
+-- ask_in_ms: when the next opening of a lane will be within p_ahead_ms; null: none is known.
+create function fn.reserve_next_calls(
+  p_worker uuid, p_memory jsonb, p_upstream text, p_ahead_ms float8, p_max int,
+  out calls json, out stored json, out ask_in_ms float8
+) language plpgsql set sluice.plan = 'lookups generic' as $$
+declare
+  k_lease constant interval := '500 milliseconds';  -- a crash delays the other workers by this time at most
+  v_now timestamptz := fn.at_us(fn.clock_us());
+  v_then timestamptz := v_now + p_ahead_ms * interval '1 millisecond';
+  v_holder uuid := fn.reserved_for(p_upstream, v_now);
+  v_lanes sluice.lanes[];
+  must_reserve boolean;
+begin
+  if v_holder <> p_worker then return; end if;
+  v_lanes := fn.lanes_in_turn(p_upstream, p_memory, v_now, v_then, p_max);
+  ask_in_ms := (select date_part('epoch', min(l.opens_at) - v_then) * 1000 from unnest(v_lanes) l);
+  -- Bursts at one host may need all replicas, and so does a limit with the scope `process`.
+  select json_agg(json_build_object('inMs', c.in_ms, 'baseUrl', a.base_url, 'writtenBy', a.written_by)),
+         bool_or(c.is_paced or a.base_url is not null) and bool_and(g.process_limits = '{}')
+    into calls, must_reserve
+    from fn.next_calls(v_lanes, v_now, v_then, p_max) c
+    join sluice.lane_groups g on g.id = any (array[(c.lane).group_id])
+    left join fn.account(p_upstream, nullif((c.lane).partition_key, '')) a on true;
+  perform set_config('synchronous_commit', 'off', true);  -- a lost reservation costs only connections
+  if must_reserve then
+    insert into sluice.reserved_upstreams as r (upstream, worker_id, until)
+    values (p_upstream, p_worker, v_now + k_lease)
+        on conflict (upstream) do update
+       set worker_id = p_worker, until = excluded.until where r.worker_id = p_worker or r.until <= v_now;
+    if not found then calls := null; end if;
+  elsif v_holder = p_worker then
+    delete from sluice.reserved_upstreams r where r.upstream = p_upstream and r.worker_id = p_worker;
+  end if;
+  stored := (select fn.stored_upstream(u) from sluice.upstreams u where u.name = p_upstream and calls is not null);
+end $$;
+
+-- The waiting lanes, in the order in which claims serve them if their calls cost the same (next-flow.sql).
+create function fn.lanes_in_turn(p_upstream text, p_memory jsonb, p_now timestamptz, p_then timestamptz, p_max int)
+returns sluice.lanes[] language plpgsql as $$
+begin
+  return array(
+    with lane as (
+      select l, g.served_at, l.tenant <= g.last_tenant as had_turn, min(q.weight) over () / q.weight as step,
+             fn.virtual_time(x.times -> '', l.tenant) * x.calls as tenant_time,
+             fn.virtual_time(x.times -> l.tenant, fn.flow_name(g.id, false)) * x.calls as flow_time,
+             row_number() over (partition by g.id, l.tenant order by l.virtual_time, l.id) - 1 as before
+        from sluice.lane_groups g
+       cross join lateral (select fn.weight_of((select definition from sluice.queues where name = g.queue))) q (weight)
+       cross join lateral (  -- as in fn.contested_windows
+         select (w.state).turns, fn.fair_capacity(r), 1 from unnest(fn.rules_of(g.shared_limits)) r
+          cross join fn.find_window(r.name, '') w where (w.state).full_until > p_now
+         union all select p_memory -> 'groups' -> ('@' || p_upstream), fn.nominal_capacity(), 2
+         order by 3 limit 1) x (times, calls)
+       cross join fn.lanes_awaiting_quota(g, p_now, p_then, p_max) l where g.upstream = p_upstream)
+    select l from lane
+     order by tenant_time - step + sum(step) over (
+                partition by (l).tenant order by flow_time + before * step, served_at rows unbounded preceding),
+              had_turn, (l).tenant);
+end $$;
+
+-- The first lanes of jobs that wait for nothing but a window or a pace. Each is closed if its group is.
+create function fn.lanes_awaiting_quota(g sluice.lane_groups, p_now timestamptz, p_then timestamptz, p_max int)
+returns setof sluice.lanes language plpgsql as $$
+declare
+  lane sluice.lanes;
+begin
+  if p_max = 0 or g.closed_by not in ('window', 'pace', 'rest') then return; end if;
+  p_max := least(p_max, (select greatest(0, min(x.room)) + 1 from fn.room_ahead(g, null, p_now, p_then) x
+                          having count(*) > 0));
+  for lane in
+    select l.* from unnest(fn.open_tenants(g)) t (tenant) cross join lateral (
+      select * from sluice.lanes x where x.group_id = g.id and x.tenant = t.tenant and x.closed_by is null
+       order by x.virtual_time, x.id limit p_max) l
+    union all
+    (select * from sluice.lanes x where x.group_id = g.id and x.closed_by <> 'empty' order by x.opens_at limit p_max)
+  loop
+    if g.closed_by <> 'rest' then lane.opens_at := greatest(lane.opens_at, g.opens_at); end if;
+    lane.closed_by := coalesce(lane.closed_by, g.closed_by);
+    continue when fn.is_live(lane.tenant) or lane.closed_by not in ('window', 'pace') or lane.opens_at = 'infinity';
+    return next lane;
+  end loop;
+end $$;
+
+-- Lets the lanes take one call each in turn, while all their gates have room. Packs count as full.
+create function fn.next_calls(p_lanes sluice.lanes[], p_now timestamptz, p_then timestamptz, p_max int)
+returns table (lane sluice.lanes, in_ms float8, is_paced boolean) language plpgsql as $$
+begin
+  return query
+  with waiting as materialized (
+    select l.id, l.ordinality as turn, p_lanes[l.ordinality] as lane from unnest(p_lanes) with ordinality l
+     where l.opens_at <= p_then limit 2 * p_max),
+  gate as materialized (
+    select w.turn, x.* from waiting w join sluice.lane_groups g on g.id = any (array[(w.lane).group_id])
+     cross join fn.room_ahead(g, w.lane, p_now, p_then) x),
+  queued as (
+    select x.*, nth, sum(x.cost) over (partition by x.key order by nth, x.turn) as used
+      from (select y.turn, least(p_max, min(floor(y.room / nullif(y.cost, 0))))::int
+              from gate y group by 1) l (turn, calls)
+      join gate x on x.turn = l.turn cross join generate_series(1, l.calls) nth)
+  select p_lanes[q.turn], greatest(date_part('epoch', p_lanes[q.turn].opens_at - p_now) * 1000, 0,
+                                   max(q.first_ms + (q.used - 1) * q.gap_ms)), count(q.gap_ms) > 0
+    from queued q group by q.nth, q.turn
+   -- Without a pace, a claim serves an open lane at once.
+  having bool_and(q.used <= q.room) and (p_lanes[q.turn].closed_by is not null or count(q.gap_ms) > 0)
+   order by q.nth, q.turn limit p_max;
+end $$;
+
+-- What each pace and limit admits until p_then, and what a call of the lane takes from it. Equal keys are shared.
+-- l null: only the gates of the whole group. A pace also says when its next call starts, and how far apart they are.
+create function fn.room_ahead(g sluice.lane_groups, l sluice.lanes, p_now timestamptz, p_then timestamptz)
+returns table (key text, room float8, cost float8, first_ms float8, gap_ms float8) language plpgsql as $$
+declare
+  k_max_jobs constant int := 10000;  -- a worker asks often, so the read must stay short
+  k_max_calls constant int := 256;
+  ahead_us bigint := fn.us_of(p_then) - fn.us_of(p_now);
+  pack_size int := case when l.id is not null then fn.next_pack_size(g, l.id) end;
+  rule sluice.rate_limits;
+  state sluice.rate_windows;
+begin
+  cost := 1;
+  return query
+    select 'pace/' || scope, floor((ahead_us / 1000.0 - x.first) / x.gap) + 1, cost, x.first, x.gap
+      from unnest(array['', fn.partition_scope(l.partition_key)]) scope
+     cross join fn.target('upstream', g.upstream, scope) t
+     cross join lateral (select greatest(0, date_part('epoch', t.last_start_at - p_now) + 1 / t.per_second) * 1000,
+                                1000 / t.per_second) x (first, gap)
+     where t.pace_since is not null and t.pace_until > p_now;
+  if l.id is not null then
+    key := 'jobs/' || l.id;
+    room := (select ceil(count(*)::float8 / pack_size)
+               from fn.first_jobs(l.id, least(k_max_jobs, k_max_calls * pack_size)));
+    if g.fifo then
+      room := least(room, 1) - (select count(*) from sluice.running_jobs r
+                                 where r.counted and r.group_id = g.id and r.lane_id = l.id);
+    end if;
+    return next;
+  end if;
+  foreach rule in array fn.rules_of(g.shared_limits || case when l.id is not null then g.partition_limits end) loop
+    state.partition_key := case when rule.by_partition then l.partition_key else '' end;
+    rule := fn.sized(rule, state.partition_key);
+    key := concat_ws('/', 'in flight', rule.name, state.partition_key);
+    cost := 1;
+    if rule.max_in_flight is not null then
+      room := rule.max_in_flight - fn.in_flight(rule.name, case when rule.by_partition then l.partition_key end);
+      return next;
+    end if;
+    continue when rule."limit" is null;
+    key := concat_ws('/', 'window', rule.name, state.partition_key);
+    state := coalesce((select n.state from fn.find_window(rule.name, state.partition_key) n),
+                      fn.window_empty(rule, state.partition_key, fn.us_of(p_now)));
+    room := fn.room_within(state, rule, fn.us_of(p_now), ahead_us);
+    cost := (fn.next_costs(l.id, array[fn.new_locked_window(rule => rule, state => state)]))[1];
+    -- This limit charges each job of a pack, but no pack is larger than the window.
+    if pack_size > 1 and fn.sums_items(rule) then cost := least(cost * pack_size, fn.window_largest_cost(rule)); end if;
+    return next;
+  end loop;
+end $$;
+
+-- What a window admits within this time if the waiting jobs take its room as it comes.
+create function fn.room_within(w sluice.rate_windows, r sluice.rate_limits, p_now_us bigint, p_us bigint)
+returns float8 language plpgsql immutable as $$
+declare
+  period_us bigint := r.per_seconds * 1000000::bigint;
+begin
+  if r.algorithm = 'token_bucket' then
+    return (fn.window_roll(w, r, p_now_us)).level + fn.bucket_inflow(r, 0, p_us);
+  end if;
+  -- The calls that are still running will give back the unused part of their permits (fn.release_margins).
+  if r.algorithm = 'sliding_window' then p_us := p_us + coalesce(w.permit_ms, 0) * 1000; end if;
+  return fn.window_room(fn.window_roll(w, r, p_now_us + p_us % period_us), r) + r."limit" * (p_us / period_us);
+end $$;

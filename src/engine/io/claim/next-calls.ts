@@ -1,0 +1,33 @@
+/** Asks the database which calls of an upstream come next; sql/claim/next-calls.sql finds and reserves them. */
+import type { Database } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import type { Written } from '../../model/definitions/written-by.ts';
+import type { ClaimMemory, StoredUpstream } from './claim-jobs.ts';
+
+export interface NextCall extends Written {
+  /** It starts after this time at the earliest. */
+  readonly inMs: number;
+  /** Of its account. null: it goes to the upstream's own address. */
+  readonly baseUrl: string | null;
+}
+
+export type NextCalls = { readonly askInMs: number | null } & (
+  | { readonly calls: readonly NextCall[]; readonly stored: StoredUpstream }
+  | { readonly calls: null }
+);
+
+interface Question {
+  readonly workerId: string;
+  readonly memory: ClaimMemory;
+  readonly upstream: string;
+  readonly aheadMs: number;
+  readonly maxCalls: number;
+}
+
+export async function reserveNextCalls(database: Database, ask: Question): Promise<NextCalls> {
+  const rows = await database.query<NextCalls>(
+    `select calls, stored, ask_in_ms as "askInMs" from ${fn}.reserve_next_calls($1, $2, $3, $4, $5)`,
+    [ask.workerId, ask.memory, ask.upstream, ask.aheadMs, ask.maxCalls],
+  );
+  return rows[0]!;
+}

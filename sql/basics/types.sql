@@ -65,6 +65,7 @@ create type fn.flow as (
   member int,             -- the index of its group in the contest
   contested text[],       -- the windows in which it takes turns
   is_active boolean,      -- it may get another visit
+  is_owed boolean,        -- its last turn was lost to a missed permit, so its next visit comes first and is free
   was_served boolean,
   gate fn.gate            -- why it cannot go on
 );

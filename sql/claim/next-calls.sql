@@ -29,7 +29,7 @@ begin
   perform set_config('synchronous_commit', 'off', true);  -- a lost reservation costs only connections
   if must_reserve then
     insert into sluice.reserved_upstreams as r (upstream, worker_id, until)
-    values (p_upstream, p_worker, v_now + k_lease)
+    values (p_upstream, p_worker, fn.at_us(fn.clock_us()) + k_lease)
         on conflict (upstream) do update
        set worker_id = p_worker, until = excluded.until where r.worker_id = p_worker or r.until <= v_now;
     if not found then calls := null; end if;
@@ -42,6 +42,12 @@ end $$;
 -- The waiting lanes, in the order in which claims serve them if their calls cost the same (next-flow.sql).
 create function fn.lanes_in_turn(p_upstream text, p_memory jsonb, p_now timestamptz, p_then timestamptz, p_max int)
 returns sluice.lanes[] language plpgsql as $$
+declare
+  groups sluice.lane_groups[] := array(
+    select g from sluice.lane_groups g
+     where g.upstream = p_upstream and g.opens_at < 'infinity'
+       and coalesce(g.closed_by in ('window', 'pace', 'rest'), true)
+     order by g.served_at limit least(p_max, fn.max_groups()));
 begin
   return array(
     with lane as (
@@ -49,14 +55,14 @@ begin
              fn.virtual_time(x.times -> '', l.tenant) * x.calls as tenant_time,
              fn.virtual_time(x.times -> l.tenant, fn.flow_name(g.id, false)) * x.calls as flow_time,
              row_number() over (partition by g.id, l.tenant order by l.virtual_time, l.id) - 1 as before
-        from sluice.lane_groups g
+        from unnest(groups) g
        cross join lateral (select fn.weight_of((select definition from sluice.queues where name = g.queue))) q (weight)
        cross join lateral (  -- as in fn.contested_windows
          select (w.state).turns, fn.fair_capacity(r), 1 from unnest(fn.rules_of(g.shared_limits)) r
           cross join fn.find_window(r.name, '') w where (w.state).full_until > p_now
          union all select p_memory -> 'groups' -> ('@' || p_upstream), fn.nominal_capacity(), 2
          order by 3 limit 1) x (times, calls)
-       cross join fn.lanes_awaiting_quota(g, p_now, p_then, p_max) l where g.upstream = p_upstream)
+       cross join fn.lanes_awaiting_quota(g, p_now, p_then, p_max / cardinality(groups) + 1) l)
     select l from lane
      order by tenant_time - step + sum(step) over (
                 partition by (l).tenant order by flow_time + before * step, served_at rows unbounded preceding),
@@ -67,15 +73,15 @@ end $$;
 create function fn.lanes_awaiting_quota(g sluice.lane_groups, p_now timestamptz, p_then timestamptz, p_max int)
 returns setof sluice.lanes language plpgsql as $$
 declare
+  tenants text[] := (fn.open_tenants(g))[:p_max];
   lane sluice.lanes;
 begin
-  if p_max = 0 or g.closed_by not in ('window', 'pace', 'rest') then return; end if;
   p_max := least(p_max, (select greatest(0, min(x.room)) + 1 from fn.room_ahead(g, null, p_now, p_then) x
                           having count(*) > 0));
   for lane in
-    select l.* from unnest(fn.open_tenants(g)) t (tenant) cross join lateral (
+    select l.* from unnest(tenants) t (tenant) cross join lateral (
       select * from sluice.lanes x where x.group_id = g.id and x.tenant = t.tenant and x.closed_by is null
-       order by x.virtual_time, x.id limit p_max) l
+       order by x.virtual_time, x.id limit 2 * p_max / greatest(2, cardinality(tenants)) + 1) l
     union all
     (select * from sluice.lanes x where x.group_id = g.id and x.closed_by <> 'empty' order by x.opens_at limit p_max)
   loop

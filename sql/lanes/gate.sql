@@ -77,3 +77,9 @@ $$;
 create function fn.is_spacing(p_closed_by text) returns boolean language sql immutable as $$
   select p_closed_by in ('fifo', 'pace')
 $$;
+
+-- The one worker that may claim the jobs of an upstream (sql/claim/next-calls.sql). null: any.
+create function fn.reserved_for(p_upstream text, p_now timestamptz) returns uuid language plpgsql stable as $$
+begin
+  return (select r.worker_id from sluice.reserved_upstreams r where r.upstream = p_upstream and r.until > p_now);
+end $$;

@@ -155,9 +155,10 @@ begin
   v_flow.was_served := v_flow.was_served or p_result.picks <> '{}';
   v_flow.gate := p_result.gate;
   p_contest.flows[p_nth] := v_flow;
+  p_contest.flows[p_nth].is_owed := false;
   if p_result.has_closed_lanes then p_contest.members[v_flow.member].has_closed_lanes := true; end if;
   foreach name in array v_flow.contested loop
-    exit when p_result.picks = '{}';
+    exit when p_result.picks = '{}' or v_flow.is_owed;
     share := cardinality(p_result.picks)::float8 / fn.nominal_capacity();  -- unless `name` is a window
     rivals := p_contest.flows;
     if cardinality(rivals) > 1 then

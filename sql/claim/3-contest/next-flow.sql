@@ -17,7 +17,7 @@ begin
                      fn.virtual_time(p_times -> n.name -> f.tenant, fn.flow_name(f.group_id, f.is_live)) as of_group
                 from unnest(p_flows) with ordinality f cross join lateral unnest(f.contested) n (name)
                where f.is_active and (not p_only_live or f.is_live)) t) x
-     group by x.nth order by max(x.tenant_lead), max(x.group_lead), x.nth limit 1);
+     group by x.nth order by p_flows[x.nth].is_owed is not true, max(x.tenant_lead), max(x.group_lead), x.nth limit 1);
 end $$;
 
 -- The windows whose times order the flows of a group: the full ones, or else the fullest. If none is full and the

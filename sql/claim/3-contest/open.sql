@@ -91,6 +91,8 @@ declare
   v_group sluice.lane_groups;
   windows fn.locked_window[];
   tenants text[];
+  owed text[];
+  tenant text;
   contested text[];
   is_full boolean;
   lane_opens timestamptz;
@@ -117,11 +119,16 @@ begin
     tenants := fn.open_tenants(v_group);
     contested := case when is_full or cardinality(tenants) > 1 or cardinality(p_contest.members) > 1
                       then fn.contested_windows(p_contest.members[nth], windows, v_now) else '{}' end;
+    owed := case when contested <> '{}' then fn.tenants_owed_a_turn(v_group.id, v_now) else '{}' end;
+    foreach tenant in array owed loop
+      if tenant <> all (tenants) then tenants := tenants[:fn.max_groups() - 1] || tenant; end if;
+    end loop;
     for nth_tenant in 1 .. cardinality(tenants) loop
       v_flow := fn.flow_of(v_group.id, tenants[nth_tenant], p_contest.members[nth].weight);
       v_flow.member := nth;
       v_flow.contested := contested;
       v_flow.is_active := true;
+      v_flow.is_owed := tenants[nth_tenant] = any (owed);
       p_contest.flows := p_contest.flows || v_flow;
     end loop;
     continue when contested = '{}';  -- a lone flow with room needs no fair order
@@ -136,4 +143,16 @@ begin
   end loop;
   p_contest.windows := fn.count_in_flight(p_contest.windows);
   return p_contest;
+end $$;
+
+-- The tenants with an open lane that has missed a permit once, and has not tried again. fn.return_turns has moved that
+-- lane to the front of its flow.
+create function fn.tenants_owed_a_turn(p_group int, p_now timestamptz) returns text[] language plpgsql as $$
+begin
+  return array(
+    select l.tenant from sluice.missed_permits m join sluice.lanes l on l.id = any (array[m.lane_id])
+     where m.group_id = p_group and m.last_at > p_now - interval '2 minutes' and m.first_at = m.last_at
+       and l.closed_by is null
+       and not exists (select from sluice.running_jobs r where r.lane_id = l.id and r.admitted_at >= m.last_at)
+     limit 4);
 end $$;

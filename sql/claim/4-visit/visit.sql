@@ -131,7 +131,7 @@ create function fn.skip_visit(p_result fn.flow_result, v fn.visit) returns fn.fl
 begin
   p_result.busy := (v.gate).busy;
   p_result.gate := v.gate;
-  if coalesce((v.gate).closed_by, 'pace') = 'pace' and (v.flow).contested <> '{}' then
+  if (p_result.busy or coalesce((v.gate).closed_by, 'pace') = 'pace') and (v.flow).contested <> '{}' then
     p_result.windows := fn.add_waiters(
       p_result.windows, (v.flow).contested, (v.member).lane_group,
       fn.front_lanes((v.flow).group_id, array[(v.flow).lane_tenant]), fn.at_us(v.now_us));

@@ -59,7 +59,7 @@ begin
       select v_found.pace_mode from sluice.targets t where t.name = v_group.upstream and t.pace_since is not null
        order by t.name limit 1);
   end if;
-  if v_member.pace_mode is not null or v_found.has_hosts then
+  if (v_member.pace_mode is not null or v_found.has_hosts) and v_group.process_limits = '{}' then
     v_member.reserved_for := fn.reserved_for(v_group.upstream, fn.at_us(fn.clock_us()));
   end if;
   v_member.partition_rules := '{}';
@@ -76,11 +76,6 @@ begin
   v_member.is_alone := false;
   v_member.is_paced := v_member.pace_mode is not null and (v_member.pace_mode = 'even' or not v_member.has_targets);
   return v_member;
-end $$;
-
-create function fn.reserved_for(p_upstream text, p_now timestamptz) returns uuid language plpgsql stable as $$
-begin
-  return (select r.worker_id from sluice.reserved_upstreams r where r.upstream = p_upstream and r.until > p_now);
 end $$;
 
 -- The gate of the targets that all lanes of a group share. As a scope or a host, '' is the upstream's own, and null

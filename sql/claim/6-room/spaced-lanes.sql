@@ -87,7 +87,7 @@ create function fn.may_space_calls(m fn.member) returns boolean language sql imm
   select (m.lane_group).fifo or m.pace_mode is not null
 $$;
 
--- How soon and how often a lane can start calls. `spacing_s` is null if it has neither an order nor a pace.
+-- How soon and how often a lane can start calls. `spacing_s` is null if nothing spaces them.
 create function fn.waiter_of(g sluice.lane_groups, l sluice.lanes, p_weight float8, p_now timestamptz) returns fn.waiter
 language plpgsql stable as $$
 declare
@@ -105,6 +105,8 @@ begin
      and (p.status is null
           or p.partition_key = (select r.scope from fn.route_of(g.upstream, g.partition_limits, l.partition_key) r))
    order by p.per_second, p.partition_key desc limit 1;
+  -- Only the claim of another worker delays it (next-calls.sql).
+  if waiter.spacing_s is null and fn.reserved_for(g.upstream, p_now) is not null then waiter.spacing_s := 0.001; end if;
   if not g.fifo then return waiter; end if;
   waiter.spacing_s := greatest(waiter.spacing_s, l.call_s, 0.001);  -- never 0, because it is a divisor
   select date_part('epoch', p_now - r.admitted_at) into running_s from sluice.running_jobs r

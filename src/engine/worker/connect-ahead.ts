@@ -28,6 +28,10 @@ const maxPauseMs = 250;
 const forgetMs = 30_000;
 /** A paced call is awaited for its gap too. No stated pace has a longer one. */
 const maxGapMs = 60_000;
+/** Longer than a claim and its booked wait. */
+const maxDueMs = 500;
+/** A pause lasts at least this many times as long as the questions before it, which get slower with many lanes. */
+const restFactor = 3;
 
 export interface ConnectAheadOptions {
   readonly database: Database;
@@ -50,6 +54,8 @@ type Expected = Map<SpareConnections, number>;
 export class ConnectAhead {
   readonly #options: ConnectAheadOptions;
   readonly #recent = new Map<string, RecentCalls>();
+  /** By upstream: since when a call has been due, and none was made. */
+  readonly #dueSinceMs = new Map<string, number>();
   readonly #wake: WakeSignal;
 
   constructor(options: ConnectAheadOptions) {
@@ -60,6 +66,7 @@ export class ConnectAhead {
   /** A call uses this route. */
   called({ upstream, account, permitMs, writeGapMs }: ClaimedJob, spares: SpareConnections): void {
     if (permitMs === null && writeGapMs === null) return;
+    this.#dueSinceMs.delete(upstream);
     if (this.#recent.size === 0) this.#wake.set();
     const recent: RecentCalls = this.#recent.get(upstream) ?? new Map();
     this.#recent.set(upstream, recent);
@@ -77,34 +84,42 @@ export class ConnectAhead {
 
   /** Runs until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
+    const { clock, logger } = this.#options;
     signal.addEventListener('abort', () => this.#wake.set());
     let expected: Expected = new Map();
     while (!signal.aborted) {
       const before = expected;
       expected = new Map();
       let pauseMs = before.size > 0 ? stepMs : maxPauseMs;
-      for (const [name, recent] of this.#recent)
-        pauseMs = Math.min(pauseMs, await this.#ask(name, recent, expected, before));
+      const sinceMs = clock.monotonicMs();
+      for (const [name, recent] of this.#recent) {
+        try {
+          pauseMs = Math.min(pauseMs, await this.#ask(name, recent, expected, before));
+        } catch (err) {
+          // Claims report a database that fails, and a definition that cannot be read.
+          logger.debug({ err }, 'the next calls are unknown');
+        }
+      }
+      const restMs = Math.min(maxPauseMs, restFactor * (clock.monotonicMs() - sinceMs));
       if (signal.aborted) return;
       for (const spares of new Set([...before.keys(), ...expected.keys()])) spares.expect(expected.get(spares) ?? 0);
-      await this.#wake.wait(this.#recent.size === 0 ? Infinity : Math.max(stepMs, pauseMs));
+      await this.#wake.wait(this.#recent.size === 0 ? Infinity : Math.max(stepMs, pauseMs, restMs));
     }
   }
 
   /** Adds the next calls of an upstream to `expected`. Returns how long to pause. */
   async #ask(name: string, recent: RecentCalls, expected: Expected, before: Expected): Promise<number> {
-    const { database, logger, workerId, upstreams, nextClaim, onDue } = this.#options;
+    const { database, workerId, upstreams, nextClaim } = this.#options;
     const slowestMs = this.#slowestHandshakeMs(name, recent);
     if (slowestMs < minHandshakeMs) return Infinity;
     const { slots = 0, memory = {} } = nextClaim() ?? {};
     const maxCalls = Math.max(0, slots - [...expected.values()].reduce((sum, calls) => sum + calls, 0));
     const claimedBefore = new Map([...recent.keys(), ...before.keys()].map((each) => [each, each.taken + each.booked]));
     const ask = { workerId, memory, upstream: name, aheadMs: slowestMs + earlyMs, maxCalls };
-    // Claims report a database that fails.
-    const next = await reserveNextCalls(database, ask).catch((err) =>
-      logger.debug({ err }, 'the next calls are unknown'),
-    );
-    if (!next?.calls) return next?.askInMs ?? Infinity;
+    const next = await reserveNextCalls(database, ask);
+    if (next.calls?.some(({ inMs }) => inMs === 0)) this.#noteDue(name);
+    else this.#dueSinceMs.delete(name);
+    if (next.calls === null) return next.askInMs ?? Infinity;
     const upstream = upstreams.read([next.stored]).get(name)!;
     for (const call of next.calls) {
       const spares = this.#sparesOf(upstream, call);
@@ -114,8 +129,16 @@ export class ConnectAhead {
       const claimed = spares.taken + spares.booked - (claimedBefore.get(spares) ?? spares.taken + spares.booked);
       expected.set(spares, (expected.get(spares) ?? -claimed) + 1);
     }
-    if (next.calls.some(({ inMs }) => inMs === 0)) onDue();
     return stepMs;
+  }
+
+  /** A worker that does not get its due call, as without a lease, must not keep it from the others. So it forgets the upstream. */
+  #noteDue(name: string): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    const sinceMs = this.#dueSinceMs.get(name) ?? nowMs;
+    this.#dueSinceMs.set(name, sinceMs);
+    if (nowMs - sinceMs > maxDueMs) this.#recent.delete(name);
+    this.#options.onDue();
   }
 
   /** Among the routes whose next calls may need one. It also forgets the old routes. */

@@ -19,7 +19,9 @@ const maxFirstNeedMs = 1_000;
 const spanMs = 1_000;
 /** Each claim carries the traces. If more lanes miss than this, they keep the traces of their groups alive. */
 const maxTraces = 256;
-/** If more lanes take turns to miss, their second misses cannot be recognised. So the miss that exceeds this counts as one. */
+/** A lane gets its turn back after a first miss, so its next try follows within the longest gap of a pace. */
+const inRowMs = 120_000;
+/** More lanes than a worker has slots. */
 const maxFirstMisses = 10_000;
 /** Half of the shortest period. Only the end of a fixed window cuts a permit shorter, and the next window mends that. */
 const lowestCapMs = 500;
@@ -72,16 +74,10 @@ export class MissedPermits {
   missed(job: Job, neededMs: number, nowMs: number): void {
     this.#all.missed(job, neededMs, nowMs);
     if (job.permitMs === null) return;
-    const firstAtMs = this.#firstMissAtMs.get(job.laneId);
-    if (firstAtMs !== undefined) {
-      // One stall makes many calls miss, so only a delay that began after the first miss is a second one.
-      if (nowMs - neededMs >= firstAtMs) this.#repeated.missed(job, neededMs, nowMs);
-    } else if (this.#firstMissAtMs.size < maxFirstMisses) {
-      this.#firstMissAtMs.set(job.laneId, nowMs);
-    } else {
-      this.#firstMissAtMs.clear();
-      this.#repeated.missed(job, neededMs, nowMs);
-    }
+    const firstAtMs = this.#firstMissAtMs.get(job.laneId) ?? -Infinity;
+    if (nowMs - firstAtMs > inRowMs) remember(this.#firstMissAtMs, job.laneId, nowMs, maxFirstMisses);
+    // One stall makes many calls miss, so only a delay that began after the first miss is a second one.
+    else if (nowMs - neededMs >= firstAtMs) this.#repeated.missed(job, neededMs, nowMs);
   }
 
   /** A call has left in time. @param usualMs the permit that the worker asks for without a trace */
@@ -169,8 +165,8 @@ function permitOf(trace: GroupTrace | undefined): number {
 }
 
 /** Drops the trace with the oldest miss if there are too many. */
-function remember<Trace>(traces: Map<number, Trace>, id: number, trace: Trace): void {
+function remember<Trace>(traces: Map<number, Trace>, id: number, trace: Trace, max = maxTraces): void {
   traces.delete(id);
   traces.set(id, trace);
-  if (traces.size > maxTraces) traces.delete(traces.keys().next().value!);
+  if (traces.size > max) traces.delete(traces.keys().next().value!);
 }

@@ -138,6 +138,56 @@ t.test('a limit of each process keeps all workers claiming', async (t) => {
   t.equal((await store.claim(8, store.other)).jobs.length, 1);
 });
 
+t.test('a queue with such a limit ignores the reservation for another queue', async (t) => {
+  const store = await setup(t, { limit: 1, by_partition: true, queues: ['default'], upstreams: [] });
+  await store.putQueue('second', {});
+  await store.putLimit('each', { limit: 1, per: 1, scope: 'process', queues: ['second'] });
+  await store.addAccounts('a');
+  await store.addJobs({ count: 20, queue: 'second' });
+  await store.settle(await store.fill());
+  await store.wait(0.8);
+  t.same(await store.count(400), [1]);
+  t.equal((await store.claim(8, store.other)).jobs.length, 1);
+});
+
+t.test('a reserved upstream keeps its share of a limit, although another worker always claims first', async (t) => {
+  const store = await setup(t, { limit: 4 });
+  await store.putUpstream('two');
+  await store.putLimit('quota', { limit: 4, per: 1, upstreams: ['api', 'two'] });
+  await store.addAccounts('abc');
+  await store.addJobs({ count: 100, upstream: 'two' });
+  const calls = { api: 0, two: 0 };
+  for (let step = 0; step < 50; step++) {
+    await store.next(400);
+    for (const worker of [store.other, store.workerId]) {
+      const { jobs } = await store.claim(8, worker);
+      for (const { upstream } of jobs) calls[upstream as 'api' | 'two'] += 1;
+      await store.settle(jobs, {}, worker);
+    }
+    await store.wait(0.1);
+  }
+  t.ok(calls.api >= 0.7 * calls.two && calls.two >= 0.7 * calls.api && calls.api > 5, JSON.stringify(calls));
+});
+
+t.test('a missed permit costs no turn among tenants or queues', async (t) => {
+  for (const owner of ['tenant', 'queue']) {
+    const store = await setup(t, { limit: 1 });
+    for (const key of 'abcd') {
+      await store.putQueue(key, {});
+      await store.addAccounts(key, { [owner]: key });
+    }
+    const turns: (string | null)[] = [];
+    for (const outcome of [{}, missed, ...Array(7).fill({})]) {
+      const jobs = await store.fill();
+      turns.push(...jobs.map(({ partitionKey }) => partitionKey));
+      await store.settle(jobs, outcome);
+      await store.wait(1.1);
+    }
+    t.equal(turns[2], turns[1], turns.join(''));
+    t.equal(turns.toSpliced(1, 1).sort().join(''), 'aabbccdd', 'and the next round is fair');
+  }
+});
+
 t.test('a missed permit does not cost a lane its turn, but a second one does', async (t) => {
   const store = await setup(t, { limit: 1 });
   await store.addAccounts('abc');

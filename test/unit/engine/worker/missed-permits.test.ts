@@ -67,12 +67,13 @@ t.test('only a second delay of the same lane in a row counts for a bucket', asyn
   t.equal(missed.permits, undefined);
 });
 
-t.test('a bucket gets longer permits however many lanes take turns to miss', async (t) => {
-  for (const lanes of [1_000, 30_000]) {
-    const missed = new MissedPermits();
-    for (let turn = 0; turn <= lanes; turn++) missed.missed({ ...job, laneId: turn % lanes }, 100, turn);
-    t.equal(missed.permits.buckets?.groups[1], 150);
-  }
+t.test('a second miss counts after those of many other lanes, but not after an hour', async (t) => {
+  const missed = new MissedPermits();
+  for (let lane = 0; lane < 1_000; lane++) missed.missed({ ...job, laneId: lane }, 100, lane);
+  missed.missed({ ...job, laneId: 1 }, 100, 3_600_000);
+  t.equal(missed.permits.buckets, undefined);
+  missed.missed({ ...job, laneId: 0 }, 100, 1_000);
+  t.equal(missed.permits.buckets?.groups[1], 150);
 });
 
 t.test('claims shrink only if the permit cannot grow, and recover by themselves', async (t) => {

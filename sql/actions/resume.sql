@@ -4,8 +4,8 @@
 -- * `targets`: the cooldown, outage or learned pace of an upstream, host, account or rate limit;
 -- * `tokens`: an OAuth token could not be fetched.
 
--- Ends the cooldowns, paces and stops of one account, or of the whole upstream (p_partition null). One call can start
--- at once (`ramp` = 1), and more follow as after any cooldown.
+-- Ends the cooldowns, learned paces and stops of one account, or of the whole upstream (p_partition null). One call can
+-- start at once (`ramp` = 1), and more follow as after any cooldown.
 create function fn.resume_upstream(p_upstream text, p_partition text) returns void language plpgsql as $$
 declare
   v_limits text[] := array(select r.name::text from sluice.rate_limits r
@@ -25,8 +25,10 @@ begin
          ramp = case when t.until > v_now or t.ramp is not null or t.quota_until is not null and t.kind <> 'host' then 1 end,
          reason = case when fn.has_ever_closed(t) then t.reason else 'quota' end,
          at = case when fn.has_ever_closed(t) then t.at else v_now end,
-         per_second = null, pace_in_flight = null, pace_since = null, pace_status = null, pace_until = null,
-         last_start_at = null, memory = fn.memory_without_pace(t)
+         -- A stated pace stays, because a call may just have started.
+         (per_second, pace_since, pace_until, last_start_at) = (
+           select t.per_second, t.pace_since, t.pace_until, t.last_start_at where not fn.is_pace_learned(t)),
+         pace_in_flight = null, pace_status = null, memory = fn.memory_without_pace(t)
    where t.name = any (v_limits || p_upstream) and (p_partition is null or t.partition_key = p_partition)
      and case t.kind when 'limit' then t.name = any (v_limits) and t.job_id is not null else t.name = p_upstream end;
   perform fn.resume_tokens(p_upstream, case when p_partition is not null then array[p_partition] end);

@@ -132,7 +132,6 @@ create type fn.member as (
   beat fn.beat,           -- null: it books only what its pace needs
   pace_mode text,         -- `auto` or `even`; null: no pace is in force at the upstream
   packing fn.packing,     -- null: its jobs share no calls
-  reserved_for uuid,      -- the one worker that may claim its jobs (next-calls.sql); null: any
   is_paced boolean        -- all its lanes share the pace of the whole upstream
 );
 

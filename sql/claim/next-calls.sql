@@ -17,6 +17,11 @@ declare
   must_reserve boolean;
 begin
   if v_holder <> p_worker then return; end if;
+  -- A claim has this lock while it books a start of the pace, and reads the reservation under it.
+  if v_holder is null and not fn.try_lock_target('upstream', p_upstream, '') then
+    ask_in_ms := 0;
+    return;
+  end if;
   v_lanes := fn.lanes_in_turn(p_upstream, p_memory, v_now, v_then, p_max);
   ask_in_ms := (select date_part('epoch', min(l.opens_at) - v_then) * 1000 from unnest(v_lanes) l);
   -- Bursts at one host may need all replicas, and so does a limit with the scope `process`.

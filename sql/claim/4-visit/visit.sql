@@ -22,8 +22,7 @@ declare
   taken fn.lane_result;
 begin
   if (visit.gate).busy or (visit.gate).opens_at is not null then return fn.skip_visit(result, visit); end if;
-  -- Another worker has connected for these jobs (next-calls.sql).
-  if p_member.reserved_for <> p_claim.worker_id and not p_flow.is_live then
+  if fn.is_left_to_other_worker(p_member, p_flow, p_claim, p_now_us) then
     result.retry_at := fn.recheck_at(fn.at_us(p_now_us));
     return fn.skip_visit(result, visit);
   end if;
@@ -77,6 +76,13 @@ begin
   end loop;
   return fn.end_visit(result, visit);
 end $$;
+
+-- Whether another worker has connected for the jobs of this flow (next-calls.sql). PostgreSQL inlines this function.
+create function fn.is_left_to_other_worker(m fn.member, f fn.flow, c fn.claim_state, p_now_us bigint) returns boolean
+language sql stable as $$
+  select case when (m.pace_mode is not null or m.has_hosts) and not f.is_live and (m.lane_group).process_limits = '{}'
+              then fn.reserved_for((m.lane_group).upstream, fn.at_us(p_now_us)) <> c.worker_id end
+$$;
 
 -- A visit ends after this many lanes whose first job does not fit, even if a later lane has a cheaper job.
 create function fn.max_blocked_lanes() returns int language sql immutable as $$

@@ -59,9 +59,6 @@ begin
       select v_found.pace_mode from sluice.targets t where t.name = v_group.upstream and t.pace_since is not null
        order by t.name limit 1);
   end if;
-  if (v_member.pace_mode is not null or v_found.has_hosts) and v_group.process_limits = '{}' then
-    v_member.reserved_for := fn.reserved_for(v_group.upstream, fn.at_us(fn.clock_us()));
-  end if;
   v_member.partition_rules := '{}';
   v_member.has_sizes := false;
   if v_group.partition_limits <> '{}' then

@@ -117,7 +117,7 @@ export class ConnectAhead {
     const claimedBefore = new Map([...recent.keys(), ...before.keys()].map((each) => [each, each.taken + each.booked]));
     const ask = { workerId, memory, upstream: name, aheadMs: slowestMs + earlyMs, maxCalls };
     const next = await reserveNextCalls(database, ask);
-    if (next.calls?.some(({ inMs }) => inMs === 0)) this.#noteDue(name);
+    if (next.calls?.some(({ inMs }) => inMs < stepMs)) this.#noteDue(name);
     else this.#dueSinceMs.delete(name);
     if (next.calls === null) return next.askInMs ?? Infinity;
     const upstream = upstreams.read([next.stored]).get(name)!;

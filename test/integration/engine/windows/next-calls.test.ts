@@ -1,7 +1,8 @@
 /** Which calls a worker is told to connect for, and that they stay its own. The claims that follow are the judge. */
 import t, { type Test } from 'tap';
 import { reserveNextCalls } from '../../../../src/engine/io/claim/next-calls.ts';
-import { neverLeft, newWorker } from '../../../support/claims.ts';
+import { resumeUpstreamNow } from '../../../../src/engine/io/jobs/stopped-lanes.ts';
+import { duringClaim, neverLeft, newWorker, useClaims } from '../../../support/claims.ts';
 import { useSteppedClaims } from '../../../support/stepped-claims.ts';
 
 const missed = { ...neverLeft, missedPermit: true } as const;
@@ -126,6 +127,25 @@ t.test('under a pace, the next calls belong to the first worker that asks', asyn
   t.same([await store.count(400), await ofOther()], [[1], 0]);
   await store.wait(0.5);
   t.equal(await ofOther(), 1, 'and so does a worker that has died');
+});
+
+t.test('a worker reserves nothing while a claim books a start', async (t) => {
+  const store = await useClaims(t);
+  await store.putUpstream('api', { pace: 'even' });
+  await store.putLimit('quota', { limit: 1, per: 60, upstreams: ['api'] });
+  await store.addJobs({ count: 9 });
+  await store.claimAll(8);
+  const ask = { workerId: store.workerId, memory: {}, upstream: 'api', aheadMs: 100_000, maxCalls: 1 };
+  await duringClaim(store, async () => t.equal((await reserveNextCalls(store.database, ask)).calls, null));
+  t.equal((await reserveNextCalls(store.database, ask)).calls?.length, 1);
+});
+
+t.test('a resume keeps the gap after the last start of a stated pace', async (t) => {
+  const store = await setup(t, { limit: 30, per: 60 }, { pace: 'even' });
+  await store.addJobs({ count: 9 });
+  await store.fill();
+  await resumeUpstreamNow(store.database, 'api', null);
+  t.same([(await store.fill()).length, await store.count(3_000)], [0, [1]]);
 });
 
 t.test('a limit of each process keeps all workers claiming', async (t) => {

@@ -4,7 +4,7 @@ import { Command } from 'commander';
 import { openDefinitionsFile } from '../config/definitions-file.ts';
 import { loadSecrets } from '../config.ts';
 import { rateLimitSchema } from '../engine/model/definitions/definitions.ts';
-import { groupUpstreams, type UpstreamGroup } from '../features/definitions/group-upstreams.ts';
+import { groupUpstreams, type UpstreamGroup } from '../features/cells/group-upstreams.ts';
 import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';
 import { findIssues } from './check.ts';

@@ -3,8 +3,8 @@
 import { Command } from 'commander';
 import { loadConfig } from '../config.ts';
 import { openDatabase } from '../db/database.ts';
-import { copyAccounts } from '../features/retention/copy-accounts.ts';
-import { copyKeys } from '../features/retention/copy-keys.ts';
+import { copyAccounts } from '../features/cells/copy-accounts.ts';
+import { copyKeys } from '../features/cells/copy-keys.ts';
 import { createLogger } from '../system/logger.ts';
 import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';

@@ -113,8 +113,8 @@ t.test('within the engine, imports go down only', async (t) => {
 /** The features, from the bottom. */
 const featureOrder =
   `judgement advice jobs actions batches answer-text submit answers results failures interventions erasure
-  definitions accounts config-file rate-windows overview gateway
-  access batch-files calls history pages receipts retention runs`.split(/\s+/);
+  definitions accounts config-file rate-windows overview health gateway
+  access batch-files calls cells history pages receipts retention runs`.split(/\s+/);
 
 t.test('between features, imports go down only', async (t) => {
   const heightOf = (path: string) => featureOrder.findIndex((name) => path.startsWith(`src/features/${name}/`));

@@ -14,8 +14,6 @@ import { type ProblemDependencies, readProblems, timeOfRead } from './read-probl
 import { overviewQuery, overviewSchema } from './schemas.ts';
 import { isStale } from './snapshots.ts';
 
-export { healthPlugin } from './health-routes.ts';
-
 /** The routes with which an operator cures a problem. */
 const curing = /^\/admin\/|\/(retry|dismiss|resume|cancel|erase)$/;
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { groupUpstreams } from '../../../../src/features/definitions/group-upstreams.ts';
+import { groupUpstreams } from '../../../../src/features/cells/group-upstreams.ts';
 
 const limit = (upstreams: string[], queues: string[] = [], scope: 'fleet' | 'process' = 'fleet') => ({
   upstreams,

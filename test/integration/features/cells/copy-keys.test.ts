@@ -2,7 +2,7 @@
 import t from 'tap';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
-import { copyKeys } from '../../../../src/features/retention/copy-keys.ts';
+import { copyKeys } from '../../../../src/features/cells/copy-keys.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';

@@ -5,8 +5,8 @@ import { z } from 'zod';
 import type { WorkJournal } from '../../engine/io/journal/work-journal.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { Metrics } from '../../system/metrics.ts';
-import { levelsOf } from './levels.ts';
-import { type ProblemDependencies, readProblems } from './read-problems.ts';
+import { levelsOf } from '../overview/levels.ts';
+import { type ProblemDependencies, readProblems } from '../overview/read-problems.ts';
 import { createReadinessCheck, type ReadinessOptions } from './readiness.ts';
 
 interface MetricsDependencies extends ProblemDependencies {

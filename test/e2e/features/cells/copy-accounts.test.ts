@@ -2,7 +2,7 @@
 import t from 'tap';
 import { type OldestVersion, selectOldestVersion } from '../../../../src/db/program-version.ts';
 import { release1_1, release1_2 } from '../../../../src/db/take-over.ts';
-import { copyAccounts } from '../../../../src/features/retention/copy-accounts.ts';
+import { copyAccounts } from '../../../../src/features/cells/copy-accounts.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { admitOldReleases } from '../../../support/old-releases.ts';
 import { containing, strictly } from '../../../support/patterns.ts';

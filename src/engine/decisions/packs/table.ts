@@ -1,6 +1,7 @@
 /**
- * What is true of a call need not be true of each job. This is the table of docs/reference/packs.md: what becomes of a job
- * without a result of its own, in a pack of several. The settle, a new judgement and the advice all read it.
+ * Decides what the response to a pack of several jobs means for a job without a result of its own. What is true of a call need
+ * not be true of each job. The settle, a new judgement and the advice all use this file. docs/reference/packs.md lists only
+ * the common cases.
  */
 import type { Meaning } from '../../model/definitions/rule.ts';
 import { effectOfError } from '../outcome/effect.ts';

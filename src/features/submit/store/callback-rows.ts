@@ -8,6 +8,7 @@ import { actionCallbacks, batchEnds } from '../../../db/schema.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import type { Callback } from '../../../engine/model/jobs/callback.ts';
 import type { Reported, Wait } from '../needed-actions.ts';
+import type { BatchPart } from './item-rows.ts';
 
 export interface PendingCallback extends Pick<Callback, 'upstream' | 'path'> {
   readonly batchId: string;
@@ -34,6 +35,11 @@ export function insertCallback(
   { upstream, path, events }: Callback,
 ): Promise<unknown> {
   return client.query(`select ${fn}.watch_batch($1, $2, $3, $4)`, [batchId, upstream, path, events], 'watch-batch');
+}
+
+/** Sends one statement for each batch that has a callback, and does not wait for the results. */
+export function insertCallbacks(client: TransactionClient, batches: readonly BatchPart[]): Promise<unknown>[] {
+  return batches.flatMap(({ batchId, callback }) => (callback ? [insertCallback(client, batchId, callback)] : []));
 }
 
 /** Checks the batches that have changed. Returns whether more are left. */

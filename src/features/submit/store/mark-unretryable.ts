@@ -8,8 +8,14 @@ import { fn } from '../../../db/functions.ts';
 import type { ItemVerdict } from '../../../engine/decisions/items/submission.ts';
 import { needsRetry } from '../../../engine/decisions/items/verdicts.ts';
 import { inDoubtOfRows, jobRows } from '../../../engine/io/jobs/job-state.ts';
+import type { BatchRow } from './batch-rows.ts';
 
 type Marks = Pick<ItemVerdict, 'isUnretryable' | 'isInDoubt' | 'isDismissed'>;
+
+/** Whether `markUnretryable` will read the database for this row. */
+export function hasFailedJob({ verdict, behind }: BatchRow): boolean {
+  return behind?.kind === 'stored' && needsRetry(verdict, behind.state);
+}
 
 export async function markUnretryable<T extends ItemVerdict>(client: Queryable, verdicts: T[]): Promise<T[]> {
   const ended = verdicts.filter(({ verdict, jobState }) => needsRetry(verdict, jobState)).map(({ jobId }) => jobId);

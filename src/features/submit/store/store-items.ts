@@ -1,8 +1,9 @@
 /**
- * Stores items in one transaction, with the same number of statements however many there are. The order of the steps is
- * the lock order of all intakes: queues and upstreams, accounts, ordering keys, jobs that are replaced, keys, lanes,
- * the row of the batch, jobs that are superseded. A usual intake has two round trips: up to the lanes, and from the
- * batch to the commit.
+ * Stores submitted items as jobs, in one transaction (an *intake*). The number of statements does not grow with the items.
+ *
+ * Do not reorder the stages of `storeItems`. Their order is the lock order of all intakes, which prevents deadlocks: queues and
+ * upstreams, accounts, ordering keys, jobs that are replaced, keys, lanes, the row of the batch, jobs that are superseded.
+ * A plain batch usually needs two round trips: one for steps 1 and 2, and one for steps 3 and 4.
  *
  * Invariants:
  * - A key is taken in the same commit that stores its job.
@@ -12,204 +13,125 @@
  * - `job_seq` numbers the accepted items in their order.
  */
 
-import type { ItemVerdict, RequestedJob, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
-import { needsRetry, wentElsewhere } from '../../../engine/decisions/items/verdicts.ts';
+import type { TransactionClient } from '../../../db/transaction.ts';
+import type { ItemVerdict, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import type { LaneGroup } from '../../../engine/io/definitions/lane-groups.ts';
 import type { LaneKey } from '../../../engine/io/definitions/lanes.ts';
-import { eraseLateItems } from '../../../engine/io/jobs/after-erasure.ts';
-import type { Callback } from '../../../engine/model/jobs/callback.ts';
-import type { BatchHead, BatchRow, PartSummary } from './batch-rows.ts';
+import type { PartSummary } from './batch-rows.ts';
 import type { Intake } from './begin-intake.ts';
-import { insertCallback } from './callback-rows.ts';
-import { checkItems, groupKeysOf } from './check-items.ts';
-import { findConflictsInDoubt, reusedKey } from './conflicts.ts';
+import { insertCallbacks } from './callback-rows.ts';
+import { type CheckedItems, checkItems, groupKeysOf } from './check-items.ts';
 import { withEarlierKeys } from './earlier-keys.ts';
+import { eraseLateTexts } from './erased-jobs.ts';
 import { sampleAccepted, withExpiredKeys } from './expired-keys.ts';
-import { findIgnored, type IgnoredByItem } from './find-ignored.ts';
-import { insertBatchRows, type RowsPosition } from './insert-batch-rows.ts';
-import { markUnretryable } from './mark-unretryable.ts';
-import { withNamedJobs } from './named-jobs.ts';
+import { type InsertedRows, insertBatchRows, type RowsPosition, type RowsToInsert } from './insert-batch-rows.ts';
+import { type BatchPart, placesOf, splitByBatch, summarize, toRows, toVerdicts } from './item-rows.ts';
+import { describeKnownKeys } from './known-keys.ts';
+import { hasFailedJob, markUnretryable } from './mark-unretryable.ts';
 import { joinOrders, lockOrders } from './order-jobs.ts';
 import { lockReplaced, markRejectedDoubts, replaceJobs } from './replace-jobs.ts';
-import { type TakenKeys, takeKeys } from './take-keys.ts';
+import { takeKeys } from './take-keys.ts';
 
-/** The items that one batch gains. */
-export interface BatchPart extends BatchHead {
-  /** The index of its first item. */
-  readonly first: number;
-  readonly items: readonly SubmittedItem[];
-  readonly callback?: Callback | null;
+export interface ItemsToStore extends RowsPosition {
+  readonly batches: readonly BatchPart[];
 }
 
 export interface StoredItems {
-  /** Of each batch. */
+  /** One list for each batch. */
   readonly verdicts: ItemVerdict[][];
-  /** Of the new rows. */
+  /** The creation time of the new rows. */
   readonly createdAt: Date;
 }
 
 /**
- * Checks the items, takes their keys, makes their jobs and stores their rows: everything that is the same for a new
- * batch and for one that grows. It is the last work of its `inIntake`, because it may commit.
- * Several batches get the verdicts that they would get one after the other.
+ * Gives each item a verdict, and each accepted item a job. Several batches get the verdicts that they would get one after the
+ * other. Call it last in `inIntake`, because it may commit.
+ *
+ * A plain batch needs only the four numbered steps. Each exception sends no statement unless a batch needs it.
  * @param growStream adds the summary to the row of a stream's batch. It must send that statement before its first
  * `await`, because the rows of the items are sent behind it
  */
 export async function storeItems(
-  { client, begin }: Intake,
-  position: Omit<RowsPosition, 'batches'> & { readonly batches: readonly BatchPart[] },
+  intake: Intake,
+  toStore: ItemsToStore,
   growStream?: (summary: PartSummary) => Promise<void>,
 ): Promise<StoredItems> {
-  const { tenant, batches } = position;
-  const submitted = ([] as SubmittedItem[]).concat(...batches.map((part) => part.items));
-  const places: Place[] = [];
-  batches.forEach(({ first, items }, batch) => {
-    for (const nth of items.keys()) places.push({ at: places.length, batch, index: first + nth });
-  });
+  const { client } = intake;
+  const { tenant, batches } = toStore;
+  const places = placesOf(batches);
   const indexes = places.map(({ index }) => index);
-  const requestKeys = batches.flatMap(({ requestKey }) => requestKey?.key ?? []);
-  const found = await begin({ tenant, groups: groupKeysOf(submitted), requestKeys });
-  const { items: checked, groups } = await checkItems(
-    client,
-    tenant,
-    await withEarlierKeys(client, tenant, submitted),
-    indexes,
-    found,
-  );
-  const orders = await lockOrders(client, tenant, checked);
-  const replacing = await lockReplaced(client, tenant, checked, indexes);
+
+  // 1. Check each item against its queue and its upstream.
+  const checked = await checkAgainstDefinitions(intake, toStore, indexes);
+
+  // Exceptions: items with `ordering_key` or `replaces`. An item that cannot replace its job gets an error.
+  const orders = await lockOrders(client, tenant, checked.items);
+  const replacing = await lockReplaced(client, tenant, checked.items, indexes);
   const { items, replaces } = replacing;
-  const lanes = items.map(({ job, issues }, at) =>
-    job === null || issues.length > 0 ? null : laneOf(job, groups[at]!),
-  );
-  const keys = await takeKeys(client, tenant, items, lanes);
-  await client.confirm();
-  const decided = await withNamedJobs(client, tenant, items, keys.verdicts);
-  const inDoubt = await findConflictsInDoubt(client, decided);
-  const taken = { ...keys, verdicts: decided, inDoubt, ignored: await findIgnored(client, items, decided) };
-  const rows = items.map((item, at) => toRow(item, places[at]!, items, taken));
+
+  // 2. Take the idempotency keys. This recognises duplicates: an item with a known key is a duplicate if it has the same
+  // request as the key's job, and a conflict otherwise.
+  const keys = await takeKeys(client, tenant, items, lanesOf(items, checked.groups));
+  await client.confirm(); // Step 1 may have used cached definitions (begin-intake.ts).
+
+  // Exception: details for the verdicts of duplicates and conflicts.
+  const decided = await describeKnownKeys(client, tenant, items, keys);
+
+  // 3. Insert the batches, and a job for each accepted item. Step 4 waits for the result.
+  const rows = toRows(items, places, decided);
   const summaries = summarize(batches, items, rows);
-  if (growStream !== undefined) client.assume(growStream(summaries[0]!));
-  const opensLanes = !replaces && orders === null;
-  const sample = splitByBatch(batches, rows).flatMap(sampleAccepted);
-  const inserting = insertBatchRows(client, { ...position, summaries, rows, opensLanes, sample });
-  const sent = batches.map(({ batchId, callback }) => callback && insertCallback(client, batchId, callback));
-  const held = replaces ? await replaceJobs(client, replacing, rows) : none;
+  if (growStream !== undefined) client.assume(growStream(summaries[0]!)); // Exception: the batch of a stream exists.
+  const opensLanes = !replaces && orders === null; // Otherwise `replaceJobs` or `joinOrders` opens them.
+  const inserting = insertJobs(client, toStore, { rows, summaries, opensLanes });
+
+  // Exceptions: callbacks, `replaces`, `ordering_key`, and items that name an erased job.
+  const sent = insertCallbacks(client, batches);
+  const held = replaces ? await replaceJobs(client, replacing, rows) : noJobs;
   if (orders !== null) sent.push(joinOrders(client, tenant, orders, rows));
-  // Only a stream can have a file before it has all its items.
-  const erasable = rows.filter(
-    ({ behind, label }) => behind?.kind === 'stored' && (label !== null || position.lines !== null),
-  );
-  if (erasable.length > 0)
-    sent.push(
-      eraseLateItems(
-        client,
-        tenant,
-        erasable.map(({ jobId }) => jobId!),
-      ),
-    );
-  // Otherwise, `markUnretryable` may have to read.
+  sent.push(eraseLateTexts(client, toStore, rows));
+
+  // 4. Commit, and build the verdicts. If a warning below needs a query, `inIntake` commits afterwards.
   if (!replaces && !rows.some(hasFailedJob)) client.commitAhead();
   const [[inserted]] = await Promise.all([inserting, ...sent]);
-  const { createdAt, expiredKeys } = inserted!;
-  const scheduled = new Set(inserted!.scheduled);
-  const unmarked = rows.map((row) => toVerdict(row, { scheduled, held }));
-  const verdicts = await markUnretryable(client, replaces ? await markRejectedDoubts(client, unmarked) : unmarked);
-  return { verdicts: splitByBatch(batches, withExpiredKeys(verdicts, expiredKeys)), createdAt };
+  const { createdAt, scheduled, expiredKeys } = inserted!;
+  let verdicts = toVerdicts(rows, { scheduled: new Set(scheduled), held });
+
+  // Exceptions: warnings about an earlier job that is in doubt, has failed, or has outlived its key.
+  if (replaces) verdicts = await markRejectedDoubts(client, verdicts);
+  verdicts = await markUnretryable(client, verdicts);
+  verdicts = withExpiredKeys(verdicts, expiredKeys);
+
+  return { verdicts: splitByBatch(batches, verdicts), createdAt };
 }
 
-function splitByBatch<T>(parts: readonly BatchPart[], all: readonly T[]): T[][] {
-  const rest = [...all];
-  return parts.map((part) => rest.splice(0, part.items.length));
+const noJobs: ReadonlySet<string> = new Set();
+
+/** Locks the definitions that the items name. Returns the items of all batches in one list, with their errors. */
+async function checkAgainstDefinitions(
+  { client, begin }: Intake,
+  { tenant, batches }: ItemsToStore,
+  indexes: readonly number[],
+): Promise<CheckedItems> {
+  const submitted = ([] as SubmittedItem[]).concat(...batches.map((part) => part.items));
+  const requestKeys = batches.flatMap(({ requestKey }) => requestKey?.key ?? []);
+  const groups = await begin({ tenant, groups: groupKeysOf(submitted), requestKeys });
+  const items = await withEarlierKeys(client, tenant, submitted); // Exception: keys that an earlier release has stored.
+  return checkItems(client, tenant, items, indexes, groups);
 }
 
-function hasFailedJob({ verdict, behind }: BatchRow): boolean {
-  return behind?.kind === 'stored' && needsRetry(verdict, behind.state);
+/** The lane in which the job of each item would wait. null: the item has an error. */
+function lanesOf(items: readonly SubmittedItem[], groups: ReadonlyArray<LaneGroup | undefined>): Array<LaneKey | null> {
+  return items.map(({ job, issues }, at) =>
+    job === null || issues.length > 0 ? null : { groupId: groups[at]!.id!, partitionKey: job.partitionKey ?? '' },
+  );
 }
 
-/** `at` counts the items of all batches. */
-type Place = Pick<BatchRow, 'batch' | 'index'> & { readonly at: number };
-
-const none: ReadonlySet<string> = new Set();
-
-function summarize(
-  parts: readonly BatchPart[],
-  items: readonly SubmittedItem[],
-  rows: readonly BatchRow[],
-): PartSummary[] {
-  const summaries = parts.map((part) => ({
-    total: part.items.length,
-    accepted: 0,
-    duplicate: 0,
-    conflict: 0,
-    rejected: 0,
-    elsewhere: 0,
-    upstreams: new Set<string>(),
-  }));
-  rows.forEach(({ batch, verdict, wentElsewhere }, at) => {
-    const summary = summaries[batch]!;
-    summary[verdict] += 1;
-    if (wentElsewhere) summary.elsewhere += 1;
-    if (verdict === 'accepted' || verdict === 'duplicate') summary.upstreams.add(items[at]!.job!.upstream);
-  });
-  return summaries.map((summary) => ({ ...summary, upstreams: [...summary.upstreams] }));
-}
-
-function laneOf(job: RequestedJob, group: LaneGroup): LaneKey {
-  return { groupId: group.id!, partitionKey: job.partitionKey ?? '' };
-}
-
-interface DecidedItems extends TakenKeys {
-  readonly ignored: IgnoredByItem;
-  readonly inDoubt: ReadonlySet<string>;
-}
-
-function toRow(
-  { key, keySource, label = null, issues }: SubmittedItem,
-  { at, batch, index }: Place,
-  items: readonly SubmittedItem[],
-  { verdicts, jobIds, laneIds, ignored, inDoubt }: DecidedItems,
-): BatchRow {
-  const decided = verdicts[at]!;
-  const { verdict } = decided;
-  if (verdict === 'accepted') {
-    return {
-      batch,
-      index,
-      key,
-      keySource,
-      label,
-      verdict,
-      laneId: laneIds[at]!,
-      jobId: jobIds[at]!,
-      behind: { kind: 'new', job: items[at]!.job! },
-      issues,
-    };
-  }
-  const base = { batch, index, key, keySource, label, verdict, laneId: null, jobId: null, behind: null, issues };
-  if (verdict === 'rejected') return base;
-  const found = {
-    ...base,
-    issues: verdict === 'conflict' ? [reusedKey(index, decided, inDoubt)] : [],
-    ignored: ignored.get(at),
-  };
-  if ('known' in decided) {
-    const { jobId, jobState } = decided.known;
-    return { ...found, jobId, behind: { kind: 'stored', state: jobState }, wentElsewhere: wentElsewhere(decided) };
-  }
-  return { ...found, jobId: jobIds[decided.first]!, behind: { kind: 'new', job: items[decided.first]!.job! } };
-}
-
-function toVerdict(
-  row: BatchRow,
-  { scheduled, held }: Readonly<Record<'scheduled' | 'held', ReadonlySet<string>>>,
-): ItemVerdict {
-  const { index, key, keySource, verdict, jobId, behind, issues, ignored = null } = row;
-  let jobState: ItemVerdict['jobState'] = null;
-  if (jobId !== null && held.has(jobId)) jobState = 'held';
-  else if (behind?.kind === 'stored') jobState = behind.state;
-  else if (behind !== null) jobState = scheduled.has(jobId!) ? 'scheduled' : 'ready';
-  if (verdict === 'conflict') jobState = null;
-  const item = { index, key, keySource, verdict, jobId, jobState, ignored, issues };
-  return row.wentElsewhere ? { ...item, wentElsewhere: true } : item;
+/** Sends the statement before it returns, so later statements find the jobs. */
+function insertJobs(
+  client: TransactionClient,
+  { tenant, batches, lines }: ItemsToStore,
+  { rows, summaries, opensLanes }: Pick<RowsToInsert, 'rows' | 'summaries' | 'opensLanes'>,
+): Promise<InsertedRows[]> {
+  const sample = splitByBatch(batches, rows).flatMap(sampleAccepted);
+  return insertBatchRows(client, { tenant, batches, lines, summaries, rows, opensLanes, sample });
 }

@@ -1,6 +1,6 @@
 -- The "settle": the transaction in which a worker (src/engine/io/settle) writes the outcomes of many calls. A row
 -- leaves running_jobs only if job, worker and epoch match, and moves to exactly one other table. A job that goes back
--- keeps its position in its lane. A plain success needs only fn.end_leases and fn.settle_side_effects.
+-- keeps its position in its lane.
 --
 -- An outcome such as a 429 or a 401 affects other jobs too. The "controller" (src/engine/decisions/targets) decides
 -- how. If its decision (p_changes) is needed but missing, fn.settle only returns the `state` to decide on.
@@ -8,6 +8,17 @@
 -- `ids`: the jobs that this worker still had leased. `state` is also returned if p_changes rest on an outdated state.
 -- `needs_claim`: a job that waited for its ordering key or for the budget for repeats may be able to start.
 -- p_request: SettleRequest (src/engine/io/settle/settle-jobs.ts).
+--
+-- A plain success needs only the four numbered steps. The exceptions, and their files:
+--   target-state.sql             the controller must decide first, so the settle only returns the state
+--   target-changes.sql           the controller has decided (p_changes), for example on a cooldown after a 429
+--   ../jobs/operations.sql       the API has accepted work that ends after its response (also late-acceptances.sql)
+--   late-outcomes.sql            the worker has lost the lease, or sends an outcome again
+--   ../erasure/later-writes.sql  a response may quote an erased job
+--   ../order/checks.sql          a job of an ordering key has ended, so the next job may start
+--   ../windows/repeats.sql       a job has failed or recovered, which changes the budget for repeats
+--   missed-permits.sql           a call was not sent in time
+--   this file                    the sweep settles for a dead worker (`onlyExpired`), or a body is long (p_bodies)
 create function fn.settle(
   p_request jsonb, outcomes fn.outcome[], p_bodies bytea[], p_changes jsonb,
   out ids json, out state text, out needs_claim boolean, out standstills jsonb
@@ -25,8 +36,9 @@ declare
   polling_lanes bigint[];
   summary record;
 begin
-  -- Cancelling a batch waits for the current settles (src/engine/io/jobs/cancel-jobs.ts).
+  -- 1. Take the shared lock, for which the cancel of a batch waits (src/engine/io/jobs/cancel-jobs.ts).
   perform fn.share_settles();
+
   if p_changes is not null or v_returning <> '{}' then perform fn.lock_for_changes(p_changes, v_returning); end if;
   if fn.needs_decision(p_request, p_changes) then
     state := fn.read_state(
@@ -44,12 +56,14 @@ begin
     polling_lanes := fn.follow_late_acceptances(v_worker, outcomes, v_now);
   end if;
 
-  -- Each call is recorded, and its job gets the next state.
+  -- 2. Record each call, and move its job to the next state (end-leases.sql).
   ended := fn.end_leases(v_worker, outcomes, v_now);
   if p_changes is not null then
     perform fn.store_verdicts(p_changes, v_now);
     perform fn.store_stops(p_changes);
   end if;
+
+  -- 3. Correct the rate windows, and wake the lanes that may go on.
   summary := fn.settle_side_effects(ended, v_now);
   settled := summary.jobs;
   if polling_lanes is not null then perform fn.wake_rivals(polling_lanes); end if;
@@ -58,7 +72,7 @@ begin
     if (p_changes ->> 'overwrites')::boolean then perform fn.erase_outdated_evidence(p_changes); end if;
   end if;
 
-  -- The rest is for lost leases, long bodies, ordering keys and jobs that fail.
+  -- Exceptions: lost leases, long bodies, erased jobs, ordering keys, repeats and missed permits.
   if cardinality(settled) < cardinality(outcomes) then
     late_jobs := array(select o.job_id from unnest(outcomes) o where o.job_id <> all (settled));
     settled := settled || fn.keep_late_outcomes(v_worker, outcomes, settled);
@@ -70,6 +84,8 @@ begin
   if summary.has_recovered then needs_claim := fn.release_repeats(ended, v_now) or needs_claim; end if;
   if summary.has_missed then perform fn.give_back_starts(ended), fn.return_turns(ended); end if;
   if summary.has_missed or summary.had_missed then standstills := fn.count_missed_permits(ended, v_now); end if;
+
+  -- 4. Return the settled jobs.
   ids := to_json(settled);
 end $$;
 

@@ -5,10 +5,16 @@
 -- flow's next job does not fit, room is saved for it (saved-room.sql), and later flows get only the rest. Saved room is
 -- not stored, so a cancelled job leaves nothing to undo. A *live* flow has tickets instead of jobs.
 
+-- Plain jobs need only the five numbered steps. The exceptions, and their files:
+--   ../7-take/other-tickets.sql  a live flow goes on without offered slots, and leaves room for other workers' tickets
+--   ../4-visit/free-slots.sql    slots are free, but the group may not use them
+--   ../../lanes/wake.sql         a visit has emptied a lane, so the lane is closed until it gets a job
+--   scan-budget.sql              the claim has read many lanes, so it drops the flows that give no job
 -- p_starts: the slots on offer. p_has_others: other groups are due too.
 create function fn.run_contest(p_claim fn.claim_state, p_group int, p_starts int, p_has_others boolean)
 returns fn.claim_state language plpgsql as $$
 declare
+  -- 1. Lock the rate windows, and find the flows that compete (open.sql).
   v_contest fn.contest := fn.open_contest(p_claim, p_group, p_has_others);
   v_now timestamptz := fn.at_us(v_contest.now_us);
   active_flows int := cardinality(v_contest.flows);
@@ -25,6 +31,7 @@ begin
   p_claim.busy := p_claim.busy or v_contest.busy;
   p_claim.finished := p_claim.finished || v_contest.left_out;
   while active_flows > 0 and p_claim.bytes > 0 and p_claim.lanes_left > 0 loop
+    -- 2. Choose the next flow, and how many jobs it may take.
     nth := case when cardinality(v_contest.flows) = 1 and not only_live then 1
                 else fn.next_flow(v_contest.flows, v_contest.times, only_live) end;
     exit when nth is null;
@@ -32,6 +39,7 @@ begin
     v_member := v_contest.members[v_flow.member];
     slots := fn.visit_slots(p_claim, v_member, v_flow, p_starts);
     jobs := slots + fn.visit_prefetch(p_claim, v_member, v_flow, slots);
+
     -- The offered slots are used up, so this flow waits for the next offer. Only live flows can go on.
     if jobs = 0 and p_starts = 0 then
       exit when p_claim.live_slots = 0;
@@ -46,10 +54,13 @@ begin
       continue;
     end if;
 
+    -- 3. Visit the flow, which picks jobs and charges the windows in memory (../4-visit/visit.sql).
     v_result := fn.serve_flow(
       v_member, v_flow, fn.windows_of(v_contest.windows, v_member.lane_group, active_flows, v_flow.is_live),
       case when active_flows = 1 then jobs else least(jobs, greatest(1, visit_size)) end,
       slots, p_claim, v_contest.now_us);
+
+    -- 4. Lease the picked jobs to the worker. fn.record_visit then adds their cost to the flow's usage.
     filled := least(slots, cardinality(v_result.picks));
     p_claim := fn.lease_visit(p_claim, v_member, v_flow, v_result, filled, v_now);
     -- Lanes that an intake is filling stay open, and the next visit would find the same ones.
@@ -57,6 +68,7 @@ begin
       v_result.has_more := false;
     end if;
     v_contest := fn.record_visit(v_contest, nth, v_result);
+
     if fn.must_spare_lanes(p_claim, v_result) then
       p_claim := fn.spare_lanes(p_claim, v_result, v_now);
       v_contest.flows := fn.stop_scanning(v_contest.flows, nth, v_result, v_now);
@@ -71,6 +83,8 @@ begin
       p_starts := p_starts - filled;
     end if;
   end loop;
+
+  -- 5. Store the charged windows, and when each group is due again (close.sql).
   return fn.close_contest(p_claim, v_contest);
 end $$;
 

@@ -7,6 +7,12 @@
 
 -- The gate of the result says why the flow cannot go on. It is open if the flow can, or if only this worker must wait.
 -- p_slots: how many of the jobs get a slot at once.
+--
+-- Plain jobs need only the four numbered steps. Each exception has its own file:
+--   ../next-calls.sql            another worker has connected for these jobs, so this worker leaves them
+--   slow-lanes.sql               slow calls or large responses limit a lane's share of the worker (`shares`)
+--   ../7-take/other-tickets.sql  a live flow has tickets instead of jobs
+--   ../7-take/packs.sql          several jobs share one bulk call (`packing`, `takes_riders`, `pack_bytes`)
 create function fn.serve_flow(
   p_member fn.member, p_flow fn.flow, p_windows fn.locked_window[], p_jobs int, p_slots int, p_claim fn.claim_state,
   p_now_us bigint
@@ -21,6 +27,7 @@ declare
   lane sluice.lanes;
   taken fn.lane_result;
 begin
+  -- 1. Stop if the gate from fn.judge_flow is closed, as during a cooldown.
   if (visit.gate).busy or (visit.gate).opens_at is not null then return fn.skip_visit(result, visit); end if;
   if fn.is_left_to_other_worker(p_member, p_flow, p_claim, p_now_us) then
     result.retry_at := fn.recheck_at(fn.at_us(p_now_us));
@@ -28,7 +35,8 @@ begin
   end if;
   -- All lanes have the same target, and this worker has no memory left for its responses (slow-lanes.sql).
   if shares.full_targets is not null and not p_member.has_targets then return result; end if;
-  -- At least one, because a job that does not fit must be read to save room for it.
+
+  -- 2. Lock the first lanes. Ask for at least one job: a job that does not fit must be read to save room for it.
   p_jobs := greatest(1, fn.jobs_with_room(p_windows, least(p_jobs, (visit.gate).calls), (visit.gate).horizon_us));
   max_lanes := greatest(fn.max_blocked_lanes(), least(p_jobs, p_claim.lanes_left));
   lanes := fn.lock_first_lanes(p_member.lane_group, p_flow, shares, max_lanes);
@@ -66,6 +74,7 @@ begin
     end if;
 
     result.lanes_read := nth;
+    -- 3. Take jobs from each lane in turn, up to its allowance (serve-lane.sql, which calls fn.take).
     taken := fn.serve_lane(visit, lane, result.windows, allowance);
     result := fn.leave_lane(fn.add_taken(result, visit, lane, taken), visit, lane, taken);
     if shares.are_in_force and taken.picks <> '{}' then
@@ -74,6 +83,8 @@ begin
     end if;
     exit when result.is_over;
   end loop;
+
+  -- 4. Return the picked jobs and the flow's gate.
   return fn.end_visit(result, visit);
 end $$;
 

@@ -1,269 +1,410 @@
 /**
- * What the controller reads and writes. Targets, stops and tokens have the names of their columns (src/db/schema.ts), and their
- * times are milliseconds since 1970 by the database's clock. `fn.read_state` in sql/settle/target-state.sql supplies the values.
+ * The data of the *controller* (controller.ts), which decides how one response affects other calls. After a 429 with
+ * `Retry-After: 30`, for example, it sets `Target.until` 30 seconds ahead, and no worker claims a call before then.
+ * Start with `State`, its input, and `Target`, its main output. The other types serve special cases.
+ *
+ * - A *settle* is the transaction that writes the outcomes of calls. It reads the `State` with `fn.read_state`
+ *   (sql/settle/target-state.sql), and stores the controller's changes.
+ * - A *claim* is the transaction that gives jobs to a worker. It *admits* their calls.
+ * - A *target* is an upstream, or one of its accounts or partitions. A throttle or an outage closes the target.
+ * - A *lane* holds the waiting jobs of one tenant, queue, upstream and account.
+ * - A *probe* is the single call that tests the API after a wait.
+ * - A *pack* is one bulk call for several jobs.
+ * - A *record* is all jobs with one ordering key, or a single job without an ordering key.
+ *
+ * Fields in snake case have the names of their columns (src/db/schema.ts). Times are milliseconds since 1970, by the
+ * database's clock.
  */
 import type { SettleRow } from '../outcome/settle-row.ts';
 import type { QuotaWindow } from './quota-window.ts';
 
+/** A `host` is the server that several targets of an upstream share. A `limit` is a rate limit that can close too. */
 export interface TargetKey {
   readonly kind: 'upstream' | 'host' | 'limit';
+  /** The name of the upstream, or of the rate limit. */
   readonly name: string;
+  /** Empty for the whole upstream or limit. For a host: its origin, or empty for the origin of the upstream. */
   readonly partition_key: string;
 }
 
+/**
+ * A row of `targets`. It can delay calls in three independent ways: a wait (`until` and `ramp`), a quota that the API
+ * has reported (`quota_*`), and a pace (`per_second` and `pace_*`). A healthy target has no row.
+ */
 export interface Target extends TargetKey {
-  /** 0: the target has no row, or no settle has written it. */
+  /** Lets the settle detect a concurrent change. 0: the target has no row, or no settle has written the row. */
   readonly version: number;
-  /** The end of the last cooldown, or of the last pause of an outage. */
+  /** The target is closed until this time, for example because of a Retry-After or an outage. */
   until: number;
-  /** The calls that may be in flight after `until`. null: any number. */
+  /** How many calls may be in flight after `until`. It starts at 1 and doubles as the API answers. null: no limit. */
   ramp: number | null;
-  /** How often it has closed with no other response in between. The backoff grows with this count. */
+  /**
+   * How many times in a row the target has closed, with no other response in between. The backoff grows with this
+   * count.
+   */
   in_row: number;
+  /**
+   * Why the target last closed, such as `throttled`. The next four fields describe the response that closed it, and
+   * when.
+   */
   reason: string;
   status: number | null;
   header: string | null;
   job_id: string | null;
   at: number;
+  /** When the current outage began. null: there is no outage. */
   outage_since: number | null;
+  /** The last job that failed, if no call has succeeded since. */
   failed_job: string | null;
-  /** The calls, and the tokens, that the reported quota allows before its reset. */
+  /** How many calls the API allows before its quota resets, according to its response headers (quota.ts). */
   quota_left: number | null;
+  /** The same for an API that also counts tokens, as language models do. */
   quota_tokens: readonly TokensLeft[] | null;
-  /** The calls that may start together after the reset. The size of a full quota is in `memory`. */
+  /** How many calls may start together after the reset. `memory.quota.size` has the size of a full quota. */
   quota_size: number | null;
-  /** The reset. null: no quota is known. */
+  /** When the quota resets. null: no quota is known. */
   quota_until: number | null;
-  /** When the latest report arrived. */
+  /** When the latest response with quota headers arrived. */
   quota_at: number | null;
-  /** The report surely includes the calls that were admitted before this time. */
+  /** `quota_left` already counts the calls that were admitted before this time. Later calls must be subtracted. */
   quota_from: number | null;
+  /** The pace, in calls per second (pace.ts). null: calls are not paced. */
   per_second: number | null;
+  /** If set, the pace limits the calls in flight to this number, and does not space them. */
   pace_in_flight: number | null;
+  /** When the pace began. */
   pace_since: number | null;
+  /** The HTTP status of the refusal that last lowered the pace. null: no refusal has set the pace. */
   pace_status: number | null;
+  /** When the pace expires, unless the API refuses another call. */
   pace_until: number | null;
+  /** The start time of the last paced call. The next call starts one gap later. */
   last_start_at: number | null;
-  /** What has no column of its own. */
+  /** Further state, stored in one JSON column. */
   memory: {
-    /** The first and the last of the refusals that no success has followed. */
+    /**
+     * The times of the first and the last refusal that no success has followed. An older refusal was followed by a
+     * success, so the API worked, and the refused job may be to blame (blame.ts).
+     */
     unproven?: readonly [firstMs: number, lastMs: number] | undefined;
     quota?: QuotaMemory | undefined;
+    /** The recent failures that no success has followed. Enough of them begin an outage (outage.ts). */
     failures?: readonly Failure[] | undefined;
-    /** Since when jobs that are probably bad have counted as an outage. */
+    /**
+     * Set while only jobs that are probably bad suggest an outage: when that began. Such an outage ends after ten
+     * minutes, so that those jobs can use up their attempts and fail.
+     */
     doubtSinceMs?: number | undefined;
-    /** A broken path could explain the outage, so it delays only jobs that have failed. */
+    /**
+     * So few jobs have failed that one broken endpoint could explain the outage. Only the failed jobs then wait, and
+     * other jobs still start. Set only for an upstream with `retry.for_s`.
+     */
     isSmall?: true | undefined;
-    /** The probes of this outage by new jobs (sql/targets/outage.sql). */
+    /**
+     * In an outage, a newly submitted job may probe the API before the wait is over (sql/targets/outage.sql). This
+     * counts those probes, and has the time and the lane of the last one.
+     */
     invited?: { readonly count: number; readonly atMs: number; readonly laneId: number } | undefined;
-    /** In an outage, a GET of `probe_path` is the probe until this time, and a job after it. */
+    /**
+     * If the upstream has `outage.probe_path`, a GET of that path is the probe until this time. Afterwards a job is the
+     * probe, because the path alone may be broken.
+     */
     jobProbeMs?: number | undefined;
-    /** Jobs that were to blame for a Retry-After. After a cooldown, claims take other jobs first (sql/claim/7-take/probes.sql). */
+    /**
+     * Jobs that got a Retry-After again while other jobs succeeded. After a cooldown, a claim takes other jobs first,
+     * so that these jobs do not close the target again at once (sql/claim/7-take/probes.sql).
+     */
     blamed?: readonly { readonly jobId: string; readonly record: string; readonly atMs: number }[] | undefined;
     wave?: Wave | undefined;
-    /** When the first throttle since the last success came. */
+    /** When the first throttle since the last success arrived. */
     throttledMs?: number | undefined;
-    /** When a job last succeeded that had been throttled. */
+    /**
+     * When a throttled job last succeeded. Such a success suggests that throttles come from a quota, and not from a
+     * job.
+     */
     recoveredMs?: number | undefined;
     pace?: StoredPace | undefined;
   };
 }
 
-/** `pace-stored.ts` has the fields. Earlier releases have stored fewer, and others. */
+/**
+ * The details of the search for a pace. pace-stored.ts lists the fields. Rows from earlier releases have different
+ * fields.
+ */
 export type StoredPace = Readonly<Record<string, number | null>>;
 
-/** The calls that were in flight when a throttle closed the target, as far as they have ended. */
+/**
+ * Counts the responses to the calls that were in flight when a throttle closed the target. If few of these calls were
+ * throttled, the ramp after the cooldown grows faster (cooldown.ts).
+ */
 export interface Wave {
   readonly throttled: number;
+  /** The responses that were not throttles. */
   readonly answered: number;
-  /** How long the last throttle took to come back. */
+  /** How long the last throttled call took. */
   readonly tookMs: number;
-  /** The last one was a pack that can be halved, so the probe keeps the order of the lane. */
+  /**
+   * That call was a pack that can be halved. The probe then keeps the order of the lane, and does not skip the refused
+   * job.
+   */
   readonly isOfPack?: true;
 }
 
-/** Tokens that are left, and the rate limit under which jobs name their cost. null: the largest cost of a job counts. */
+/** The tokens that the API allows before `untilMs`. They are units of a quota, and not OAuth tokens. */
 export interface TokensLeft {
+  /** The rate limit under which a job states its cost in these tokens. null: the job's largest cost counts. */
   readonly limit: string | null;
   readonly left: number;
   readonly untilMs: number;
 }
 
+/** The facts that Sluice has learned from an API's quota headers. */
 export interface QuotaMemory {
   readonly window: QuotaWindow;
-  /** Calls of a full quota. The ETA uses it until `refill` is known. */
+  /** How many calls a full quota allows. The ETA of a batch uses this number until `refill` is known. */
   readonly size: number;
-  /** The calls that the last reset of an empty quota gave back. A bucket gives back only a few. */
+  /** How many calls the last reset of an empty quota gave back. A token bucket gives back only a few. */
   readonly refill: number | null;
-  /** Until then, no reset is expected to restore the whole quota. */
+  /** Until this time, Sluice does not expect a reset to restore the whole quota. */
   readonly doubtUntilMs: number;
+  /** The header that reported the quota. `status` is the HTTP status of that response. */
   readonly header: string;
   readonly status: number | null;
 }
 
+/**
+ * Whether the job caused its failure, and not the API. `sure`: the job failed again after a later call had succeeded.
+ */
 export type Blame = 'sure' | 'likely' | 'none';
 
-/** A record whose calls have failed since the last success, with its last job. 1.0.0 stores none of the optional fields but `blame`. */
+/**
+ * A record whose calls have failed since the target's last success. `jobId` is the record's latest job. Rows from
+ * release 1.0.0 lack all optional fields except `blame`.
+ */
 export interface Failure {
   readonly jobId: string;
   readonly laneId: number;
+  /** The `scope` of the job's lane. */
   readonly scope: string;
-  /** The number of the first call whose attempt an outage gives back. null: it gives none back. */
+  /**
+   * If an outage begins, the job gets its attempts back, starting with the call of this number. null: it gets none
+   * back.
+   */
   readonly firstCall: number | null;
+  /** When the first failed call was admitted. `lastMs` is when the last one was settled. */
   readonly firstMs: number;
   readonly lastMs: number;
-  /** It has no attempt left. */
+  /** The job has no attempt left. */
   readonly hasEnded: boolean;
   readonly record?: string;
-  /** It got a 502, a 503 or no connection, which a single record can hardly cause. */
+  /** The call got a 502, a 503 or no connection. A single bad record rarely causes these errors. */
   readonly foundApiDown?: boolean;
-  /** The failure has held the job, and no call has succeeded since. */
+  /** The job is held for a person's decision because of this failure, and no call has succeeded since. */
   readonly isHeld?: boolean;
-  /** It is the failure of a lookup, and so were all that came before it. */
+  /** This failure and all earlier ones were lookups, which only ask the API whether a lost call took effect. */
   readonly isOfLookups?: boolean;
-  /** Earlier releases have stored only jobs without blame. */
+  /** Absent in rows from earlier releases, which stored only jobs without blame. */
   readonly blame?: Blame;
 }
 
+/**
+ * A row of `stops`. After a 401, or another response that means `stop`, the lane holds back its jobs, because the API
+ * would probably refuse them all (stop.ts).
+ */
 export interface Stop {
+  /**
+   * `asking`: one other job may try, to show whether the job or the credentials are bad. `stopped`: that job was
+   * refused too. `resumed`: the credentials may be new, so the lane sends one call at a time until a call succeeds.
+   */
   state: 'asking' | 'stopped' | 'resumed';
+  /** The job whose response stopped the lane. `status` and `message` come from that response. */
   job_id: string;
   status: number | null;
   message: string | null;
   at: number;
+  /**
+   * The stop applies to the jobs up to this sequence number. A later job with other headers may try. null: all jobs.
+   */
   last_seq: number | null;
+  /** The API has accepted such a later job, so the later jobs run as usual. */
   later_jobs_pass: boolean;
+  /** The jobs that were refused since the stop began. They can fail once the API accepts another job. */
   refused: readonly string[];
+  /** The jobs that were refused with earlier credentials. The next try avoids them. */
   suspects: readonly string[];
+  /** How many tries the API has refused. */
   tries: number;
+  /** When one job tries again. `probe_s` is the length of that wait. null: the stop waits for a person. */
   probe_at?: number | null;
   probe_s?: number | null;
-  /** The stop applies to the batches of these jobs. The database derives `last_seq` from them. */
+  /** Not a column. The stop applies to the batches of these jobs, and the database derives `last_seq` from them. */
   holds?: readonly string[] | undefined;
 }
 
+/** The state of the OAuth access token that a lane uses. */
 export interface Token {
   readonly upstream: string;
   readonly partition_key: string;
   readonly version: number;
-  /** A fetch is in progress, and may have ended this token at the provider. */
+  /** A worker is fetching the next token, so the provider may have revoked this one. */
   readonly isFetching: boolean;
+  /** The token was discarded, so the next call needs a new one. */
   isDropped: boolean;
-  /** It was fetched because of a refusal, no call has succeeded with it, and it has not aged. */
+  /** The token was recently fetched because of a refusal, and no call has succeeded with it yet. */
   isNew: boolean;
+  /** The API has refused a token, and has accepted no call since. */
   isUnproven: boolean;
-  /** Until then, a refusal that other jobs can explain fetches no token. */
+  /** Until this time, a refusal that a bad job could explain does not fetch a new token. */
   quietUntilMs: number | null;
 }
 
+/** A lane of the settled calls, with the settings of its upstream. */
 export interface Lane {
   readonly id: number;
   readonly upstream: string;
-  /** The `partition_key` of its target, and of its host. */
+  /** The `partition_key` of the lane's target. */
   readonly scope: string;
+  /** The `partition_key` of the lane's host. */
   readonly host: string;
+  /** The lane's rate limits. With `sharesCooldown`, a throttle closes the limit too. */
   readonly limits: readonly (TargetKey & { readonly sharesCooldown: boolean })[];
   readonly isFifo: boolean;
   readonly paceMode: 'auto' | 'even' | 'off';
-  /** The paces that suit its limits (sql/targets/stated-pace.sql). null, also in the fields: the limits state no rate. */
+  /**
+   * The range of paces that the lane's rate limits suggest, in calls per second (sql/targets/stated-pace.sql). null,
+   * here or in the fields: no such rate is known.
+   */
   readonly statedPace: { readonly fastest: number | null; readonly slowest: number | null } | null;
   readonly maxAttempts: number;
-  /** Its upstream has `retry.for_s`. */
+  /** The upstream has `retry.for_s`, so its jobs are retried for a length of time. */
   readonly isPatient?: boolean | null;
-  /** When its address or idempotency header, and when its account, upstream or token, last changed. */
+  /** When the upstream's address or idempotency header last changed. Earlier calls say little about the new address. */
   readonly movedMs: number | null;
+  /** When the account, the upstream or the token last changed. Earlier calls may have used old credentials. */
   readonly credentialsMs: number | null;
+  /** null: the lane has no stop. */
   readonly stop: Stop | null;
+  /** Lets the settle detect a concurrent change of `stop`. */
   readonly stopVersion: string | null;
-  /** A job that was not refused since the stop began is ready, or runs and is no part of this settle. */
+  /** Another job could test the token. That job is not in `stop.refused`, and is ready or runs outside this settle. */
   readonly hasUntried: boolean;
-  /** One of its next jobs has had no call, or only one throttle. A job with more throttles may always get them. */
+  /**
+   * One of the next jobs could show whether the API works: it has had no call, or only one call, which was throttled. A
+   * job with more throttles does not count, because the API may always throttle that job.
+   */
   readonly hasUncalled: boolean;
   readonly token: Token | null;
 }
 
+/** `throttle`: a 429, for example. `failure`: a 5xx or no response, for example. `stop`: a 401, for example. */
 export type RefusalKind = 'throttle' | 'failure' | 'stop';
 
+/** A call that the API has refused. */
 export interface Refusal {
+  /** The call's number among the calls of its job, from 1. */
   readonly number: number;
   readonly status: number | null;
   readonly wasSent: boolean;
   readonly admittedMs: number;
   readonly endedMs: number;
-  /** When the job's newest refusal of this kind ended. */
+  /** When the job's latest refusal of the same kind ended. */
   readonly lastEndedMs: number;
 }
 
-/** What the database knows about a call that has ended. */
+/**
+ * The database's facts about a call that has ended. Some fields are expensive to read, so the settle reads them only
+ * for the calls that need them. They are null or absent for other calls.
+ */
 export interface Lease {
   readonly jobId: string;
+  /** Distinguishes this lease from other leases of the same job. */
   readonly epoch: number;
   readonly laneId: number;
+  /** The job's sequence number, in the order of submission. */
   readonly seq: number;
+  /** When a worker claimed the job. */
   readonly admittedMs: number;
+  /** The planned start, if the claim has booked the call for a later time. */
   readonly bookedMs?: number | null;
-  /** These two are read only for refused calls, and for calls that may be the try of a stop. */
+  /**
+   * When the job was created. This field and the next are read for refused calls, and for calls that may test a stop.
+   */
   readonly createdMs: number | null;
+  /** The job's own limit. null: `Lane.maxAttempts` applies. */
   readonly maxAttempts: number | null;
-  /** It is later than the batches that the stop applies to, and has other headers. */
+  /** The job may try despite the lane's stop: it is later than the stopped batches, and has other headers. */
   readonly passesStop: boolean | null;
-  /** Of the job's earlier calls. */
+  /** The job's earlier calls. */
   readonly calls: number;
+  /** The attempts that the job has used, plus its throttles. */
   readonly spent: number;
   readonly throttles: number;
-  /** Read only for refused calls: its batch has a name, as the batch of a file has. */
+  /** The job's batch has a name, as a batch from a file does. Read only for refused calls. */
   readonly isOfFile?: boolean | null;
-  /** Read only in an outage: the budget for repeats under each of its limits (sql/windows/repeats.sql). */
+  /** One budget for each rate limit of the call. Read only in an outage. */
   readonly probeBudgets?: readonly ProbeBudget[] | null;
-  /** Of its ordering key; absent or null: it has none. */
+  /** Identifies the job's ordering key. Absent or null: the job has no ordering key. */
   readonly orderId?: string | null;
-  /** These two are read only for refused calls: a job of its ordering key waits behind it, or is among `refused` of the lane's stop. */
+  /** Another job with the same ordering key waits behind this job. Read only for refused calls. */
   readonly hasJobBehind?: boolean | null;
+  /** A job with the same ordering key is in the lane's `stop.refused`. Read only for refused calls. */
   readonly isRefusedRecord?: boolean | null;
-  /** Read only for refused packs. */
+  /** The API is still working on requests that it has accepted from this account. Read only for refused packs. */
   readonly hasOpenOperations?: boolean | null;
-  /** Of the job, and of the jobs that it has superseded. Read only for refused calls. */
+  /** The first refusal of each kind, of this job or of a job that it has superseded. Read only for refused calls. */
   readonly firstRefusals: Partial<Record<RefusalKind, Refusal>> | null;
 }
 
+/**
+ * Repeats of failed calls may use only a part of a rate limit (sql/windows/repeats.sql). In an outage, this budget also
+ * spaces the probes.
+ */
 export interface ProbeBudget {
-  /** How long it needs to earn one call, and how much of that time it can save. */
+  /** How long the budget needs to earn one call. */
   readonly costMs: number;
+  /** How much unused time the budget can save up. */
   readonly savingsMs: number;
-  /** Those that are down and share it. */
+  /** How many targets in an outage share the budget. */
   readonly targets: number;
 }
 
-/** The jobs of one ordering key are one record. Any other job is a record of its own. */
+/**
+ * Identifies the job's record. All jobs with one ordering key are one record, and any other job is a record of its own.
+ */
 export function recordOf({ orderId, jobId }: Lease): string {
   return orderId ?? jobId;
 }
 
-/** The call has not left before this time. Its response says nothing about the API during its booked wait. */
+/** The earliest time at which the call can have left. Its response says nothing about the API before this time. */
 export function startOf({ bookedMs, admittedMs }: Lease): number {
   return bookedMs ?? admittedMs;
 }
 
+/** The controller's input for one settle. */
 export interface State {
   readonly nowMs: number;
-  /** The worker slots of the fleet. */
+  /** How many calls all workers together can have in flight. */
   readonly slots: number;
   readonly leases: readonly Lease[];
   readonly lanes: readonly Lane[];
   readonly targets: readonly Target[];
 }
 
-/** A call on its way through the controller, which may replace its `row`. */
+/** A lease with its lane and its outcome. Most rules of the controller take one. */
 export interface Call extends Lease {
   readonly lane: Lane;
   readonly nowMs: number;
-  /** Uniform in [0, 1). */
+  /** A uniform random number in [0, 1). */
   readonly random01: number;
+  /** The outcome that the settle will write. The controller may replace it, for example to give an attempt back. */
   row: SettleRow;
-  /** The pace has taken its refusal for jitter. */
+  /**
+   * The pace assumes that this call was refused only because it arrived too soon after a late call (pace-jitter.ts).
+   */
   isJitter?: boolean;
 }
 
+/** The values of a target that has no row. */
 export function healthyTarget({ kind, name, partition_key }: TargetKey): Target {
   const closure = { until: 0, ramp: null, in_row: 0, reason: '', status: null, header: null, job_id: null, at: 0 };
   const amounts = { quota_left: null, quota_tokens: null, quota_size: null };
@@ -274,12 +415,12 @@ export function healthyTarget({ kind, name, partition_key }: TargetKey): Target 
   return { kind, name, partition_key, version: 0, ...closure, ...quota, ...pace, ...outage, memory: {} };
 }
 
-/** Whether a claim has to obey anything in this row. */
+/** Whether the target has a wait, a ramp, a quota or a pace that a claim must obey. */
 export function delaysCalls({ until, ramp, quota_until, per_second }: Target, nowMs: number): boolean {
   return until > nowMs || ramp !== null || quota_until !== null || per_second !== null;
 }
 
-/** Such a target needs no row. */
+/** A healthy target delays no call and remembers nothing, so it needs no row. */
 export function isHealthy(target: Target, nowMs: number): boolean {
   const remembers = Object.values(target.memory).some((value) => value !== undefined);
   return !delaysCalls(target, nowMs) && !remembers && target.in_row === 0 && target.outage_since === null;

@@ -122,6 +122,7 @@ export class Gate {
 /** Notes when each call is written. On a busy machine, the upstream may see it any time later. */
 export function notingStarts(startsMs: number[]): (sender: Sender) => Sender {
   return (sender) => ({
+    ...sender,
     send(request, options) {
       const mayStillSend = () => {
         const nowMs = systemClock.monotonicMs();
@@ -131,17 +132,16 @@ export function notingStarts(startsMs: number[]): (sender: Sender) => Sender {
       };
       return sender.send(request, { ...options, mayStillSend });
     },
-    close: () => sender.close(),
   });
 }
 
 /** Stops every call between its claim and its send, as a process that was suspended there would. */
 export function behind(gate: Gate): (sender: Sender) => Sender {
   return (sender) => ({
+    ...sender,
     async send(request, options) {
       await gate.pass();
       return sender.send(request, options);
     },
-    close: () => sender.close(),
   });
 }

@@ -29,11 +29,11 @@ const faultPoints = faultPointsOf('token.before_write=57P01,57P01;token.after_wr
 /** Awaited before a call to an API is sent. */
 let beforeCall: ((path: string) => Promise<void>) | undefined;
 const around = (sender: Sender): Sender => ({
+  ...sender,
   async send(request, terms) {
     if (request.url.pathname !== '/token') await beforeCall?.(request.url.pathname);
     return sender.send(request, terms);
   },
-  close: () => sender.close(),
 });
 const options = { around, connectionString, vault, metrics, faultPoints, readSecret: () => 'secret: from+a variable' };
 const workers = [await startWorker(thisFile, options), await startWorker(thisFile, options)];

@@ -40,7 +40,7 @@ async function setup(t: Test, options: Partial<WorkerOptions> = {}, fields = {})
 t.test('no booked call leaves before its start, also if the clock of its worker is an hour ahead', async (t) => {
   const sentAtMs = new Map<Booking, number>();
   const around = (sender: Sender): Sender => ({
-    close: () => sender.close(),
+    ...sender,
     send(request, terms: AttemptTerms) {
       if (terms.booking?.waitMs) sentAtMs.set(terms.booking, systemClock.wallMs());
       return sender.send(request, terms);

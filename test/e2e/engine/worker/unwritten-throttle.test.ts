@@ -16,7 +16,7 @@ t.test('a worker that has read a throttle starts no call, even before the thrott
   const [sends, writes] = [new Gate(), new Gate()];
   let calls = 0;
   const around = (sender: Sender): Sender => ({
-    close: () => sender.close(),
+    ...sender,
     send: async (request, options) => {
       if (++calls > 1) await sends.pass();
       return sender.send(request, options);

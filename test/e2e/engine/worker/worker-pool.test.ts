@@ -199,11 +199,11 @@ t.test('a call that breaks the code that makes it ends by max_attempts, and the 
   });
   await store.addJobs({ count: 5 });
   const breaksAt = (sender: Sender): Sender => ({
+    ...sender,
     async send(request, options) {
       if (request.headers['idempotency-key'] === 'k3') throw new TypeError('nobody thought of this');
       return sender.send(request, options);
     },
-    close: () => sender.close(),
   });
   await startWorker(t, { connectionString: store.connectionString, around: breaksAt });
   await eventually('all have ended', async () => (await done(store)).length === 5);

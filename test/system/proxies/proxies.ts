@@ -48,7 +48,8 @@ function caddy(name: string, site: string): ReverseProxy {
   };
 }
 
-const [nginxBlock = '', prefixLines = ''] = guideBlocks('nginx');
+const [nginxBlock = ''] = guideBlocks('nginx');
+const prefixLines = fences(section(readDocument('docs/reference/hosting.md'), '### Under a path prefix'))[0]!.text;
 
 export const plainNginx = nginx('nginx', `location / { proxy_pass http://${usualAddress}; client_max_body_size 0; }`);
 export const guideNginx = nginx('nginx as in the guide', nginxBlock);

@@ -11,6 +11,7 @@ const documents = [
   'CONTRIBUTING.md',
   'CHANGELOG.md',
   'SECURITY.md',
+  'src/README.md',
   ...readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).map((path) => `docs/${path}`),
 ].filter((path) => path.endsWith('.md'));
 
@@ -47,6 +48,18 @@ t.test('the index of the manual lists every page', async (t) => {
   const pages = documents.filter((path) => /^docs\/.+\//.test(path));
   t.same(
     pages.filter((path) => !index.includes(`(${path.slice('docs/'.length)})`)),
+    [],
+  );
+});
+
+t.test('the map of the source names every entry of src and of its features', async (t) => {
+  const map = readDocument('src/README.md');
+  const entries = ['src', 'src/features']
+    .flatMap((folder) => readdirSync(join(root, folder), { withFileTypes: true }))
+    .map((entry) => (entry.isDirectory() ? `${entry.name}/` : entry.name))
+    .filter((name) => /(\/|\.ts)$/.test(name));
+  t.same(
+    entries.filter((name) => !map.includes(`\`${name}\``)),
     [],
   );
 });

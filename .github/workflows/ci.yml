@@ -18,7 +18,8 @@ jobs:
     # As root on Debian, .ci/run installs the programs that it needs. Tests kill processes, and `--init` reaps their children.
     # The network tests create namespaces, mount a file and turn on forwarding, which only a privileged container may do.
     container:
-      image: node:20-bookworm
+      # The Dockerfile's Node. The job `versions` tests the other supported ones.
+      image: node:24-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v7

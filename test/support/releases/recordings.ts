@@ -13,6 +13,7 @@ export const releases = [
   '5c4f19cf',
   'ca756324',
   '4a771e5e',
+  '71c7e469',
 ] as const;
 
 /** Whether the release has accounts, paces, and names and files of batches. */

@@ -16,7 +16,7 @@ import { strictly } from '../../support/patterns.ts';
 import { startNode } from '../../support/program.ts';
 import { accountKeys, fileBytes, format3Env, tokenRule } from '../../support/releases/format-3.ts';
 import { openQueue, rulesThatFinish } from '../../support/releases/open-work.ts';
-import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
+import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
 import { adminKey, hasFormat3, hasQuestions, releases } from '../../support/releases/recordings.ts';
 import { restore } from '../../support/releases/restore.ts';
 import { startService } from '../../support/service.ts';
@@ -41,7 +41,7 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
     return expected === now ? [] : [`${at}: ${JSON.stringify(then)} became ${JSON.stringify(now)}`];
   }
   // A poll that has gained the warning of doubles has gained its receipt too.
-  const warns = (poll: object) => /can take effect again/.test(Reflect.get(poll, 'advice') ?? '');
+  const warns = (poll: object) => /Each repeat after a/.test(Reflect.get(poll, 'advice') ?? '');
   if (warns(now) && !warns(then))
     now = { ...now, advised_requests: Reflect.get(now, 'advised_requests')?.slice(0, -1) };
   const names = Array.isArray(then) ? [...then.keys(), 'length'] : Object.keys(then);
@@ -50,7 +50,13 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
 
 const debian = givenServer === undefined ? await useInstalledPostgres(thisFile) : undefined;
 
-for (const release of releases) {
+/** The recordings from 1.4.0 on hold the same work, so the small size has only the first and the last of them. */
+const testedReleases = bySize<readonly (typeof releases)[number][]>({
+  small: [...releases.slice(0, releases.indexOf('ca756324') + 1), previousVersion],
+  full: releases,
+});
+
+for (const release of testedReleases) {
   t.test(`a database of ${release}`, needsCommit(release), async (t) => {
     const main = releaseFile(release, 'dist/main.js');
     const urls = new Map<string, string>();

@@ -49,7 +49,7 @@ begin
     due := due || v_group.id;
   end loop;
 
-  -- Steps 2 to 8. Each step calls the next.
+  -- Steps 2 to 8. Each step calls later ones.
   if due <> '{}' then v_claim := fn.offer_slots(v_claim, due); end if;
   if cardinality(due) = fn.max_groups() then v_claim := fn.leave_groups_for_later(v_claim, due, v_now); end if;
 

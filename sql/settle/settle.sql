@@ -5,8 +5,10 @@
 -- An outcome such as a 429 or a 401 affects other jobs too. The "controller" (src/engine/decisions/targets) decides
 -- how. If its decision (p_changes) is needed but missing, fn.settle only returns the `state` to decide on.
 
+-- Records each outcome, and moves its job to the next state.
 -- `ids`: the jobs that this worker still had leased. `state` is also returned if p_changes rest on an outdated state.
 -- `needs_claim`: a job that waited for its ordering key or for the budget for repeats may be able to start.
+-- `standstills`: the lanes whose calls keep missing their permits.
 -- p_request: SettleRequest (src/engine/io/settle/settle-jobs.ts).
 --
 -- A plain success needs only the four numbered steps. The exceptions, and their files:
@@ -26,7 +28,7 @@ create function fn.settle(
 set sluice.plan = 'lookups generic' as $$
 declare
   v_worker uuid := p_request ->> 'workerId';
-  -- A change of the upstream's address must see the returning jobs that may have had an effect, so it waits for these.
+  -- The upstreams of jobs that go again after a possible effect. A change of their address waits for this settle.
   v_returning text[] := translate(p_request ->> 'returning', '[]', '{}');
   v_now timestamptz;
   ended fn.ended[];
@@ -39,6 +41,7 @@ begin
   -- 1. Take the shared lock, for which the cancel of a batch waits (src/engine/io/jobs/cancel-jobs.ts).
   perform fn.share_settles();
 
+  -- Exceptions: the controller, a dead worker, operations. A plain success goes on at step 2.
   if p_changes is not null or v_returning <> '{}' then perform fn.lock_for_changes(p_changes, v_returning); end if;
   if fn.needs_decision(p_request, p_changes) then
     state := fn.read_state(

@@ -3,7 +3,8 @@
 --
 -- The loop visits the flow that has used the least quota (next-flow.sql): it takes some jobs, and leases them. If the
 -- flow's next job does not fit, room is saved for it (saved-room.sql), and later flows get only the rest. Saved room is
--- not stored, so a cancelled job leaves nothing to undo. A *live* flow has tickets instead of jobs.
+-- not stored, so a cancelled job leaves nothing to undo. A *live* flow has calls through the gateway, which
+-- wait as tickets instead of jobs.
 
 -- Plain jobs need only the five numbered steps. The exceptions, and their files:
 --   ../7-take/other-tickets.sql  a live flow goes on without offered slots, and leaves room for other workers' tickets
@@ -63,13 +64,13 @@ begin
     -- 4. Lease the picked jobs to the worker. fn.record_visit then adds their cost to the flow's usage.
     filled := least(slots, cardinality(v_result.picks));
     p_claim := fn.lease_visit(p_claim, v_member, v_flow, v_result, filled, v_now);
-    -- Lanes that an intake is filling stay open, and the next visit would find the same ones.
+    -- Exception: emptied lanes. If an intake is filling them, they stay open, and the next visit would find them again.
     if v_result.emptied <> '{}' and fn.close_empty_lanes(v_result.emptied, v_now) = 0 and v_result.picks = '{}' then
       v_result.has_more := false;
     end if;
     v_contest := fn.record_visit(v_contest, nth, v_result);
 
-    if fn.must_spare_lanes(p_claim, v_result) then
+    if fn.must_spare_lanes(p_claim, v_result) then  -- exception: scan-budget.sql
       p_claim := fn.spare_lanes(p_claim, v_result, v_now);
       v_contest.flows := fn.stop_scanning(v_contest.flows, nth, v_result, v_now);
       active_flows := (select count(*) from unnest(v_contest.flows) f where f.is_active);
@@ -77,7 +78,7 @@ begin
       active_flows := active_flows - 1;
     end if;
     if v_flow.is_live then
-      -- The next paced start is for the ticket of another worker.
+      -- Exception: the next paced start is for the ticket of another worker.
       exit when v_result.left_tickets > 0 and v_member.is_paced;
     else
       p_starts := p_starts - filled;

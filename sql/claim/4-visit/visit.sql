@@ -1,12 +1,13 @@
 -- Step 4 of a claim: a *visit* takes jobs from the flow that fn.run_contest has chosen. The lane with the lowest
--- virtual time goes first, and serve-lane.sql takes its jobs. The caller stores the shared windows that they charge.
+-- virtual time goes first, and serve-lane.sql takes its jobs. The shared windows are charged in memory, and
+-- fn.close_contest stores them.
 --
 -- Each lane leaves flags in the result. `is_over` ends this visit, and `has_more` asks for another. The others say why
 -- jobs were left: `blocked` (no room), `needs_slots`, `busy` (a lock) and `retry_at` (a short wait, as for a probe).
 -- fn.end_visit turns them into the gate of the flow.
 
+-- Picks up to p_jobs jobs from the flow's lanes. p_slots of them get a slot at once.
 -- The gate of the result says why the flow cannot go on. It is open if the flow can, or if only this worker must wait.
--- p_slots: how many of the jobs get a slot at once.
 --
 -- Plain jobs need only the four numbered steps. Each exception has its own file:
 --   ../next-calls.sql            another worker has connected for these jobs, so this worker leaves them
@@ -48,7 +49,7 @@ begin
   end if;
   visit := fn.with_lanes(visit, lanes);
   result.has_more := cardinality(lanes) = max_lanes;
-  if p_flow.is_live then
+  if p_flow.is_live then  -- exceptions: live calls and packs
     allowance.tickets := case when p_claim.live_slots > 0 then p_claim.tickets else '{}' end;
   else
     allowance.packing := p_member.packing;
@@ -58,6 +59,7 @@ begin
 
   for nth in 1 .. cardinality(lanes) loop
     lane := lanes[nth];
+    -- The allowance is the most that this lane may take. `lead`: how much more the next lane has already had.
     allowance.jobs := p_jobs - cardinality(result.picks);
     allowance.bookings := p_slots - cardinality(result.picks);
     allowance.bytes := p_claim.bytes - result.bytes;
@@ -67,7 +69,7 @@ begin
       result.has_more := true;
       exit;
     end if;
-    if shares.are_in_force then
+    if shares.are_in_force then  -- exception: slow lanes
       allowance.jobs := fn.jobs_within_share(shares, lane, allowance.jobs);
       result.needs_slots := result.needs_slots or allowance.jobs < 1;
       continue when allowance.jobs < 1;

@@ -87,6 +87,7 @@ begin
     bytes := bytes + coalesce(pack.bytes, job.bytes);
     exit when pack.ends_visit;
   end loop;
+  -- Charge the windows in memory; fn.close_contest stores them. Booked jobs were charged in the loop.
   if not room.is_booking then room.windows := fn.charge_starts_now(room.windows, taken, cardinality(picks)); end if;
   -- The memory of the claim is used up. Otherwise this job would be the first of the next visit.
   if fits is not true and bytes > 0 and bytes + job.bytes > p_allowance.bytes then bytes := p_allowance.bytes; end if;

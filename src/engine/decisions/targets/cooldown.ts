@@ -13,7 +13,10 @@ import { roleOf, waitAt } from './phase.ts';
 import type { Call, Target } from './state.ts';
 import { delayBlamedJob, judgeThrottle, recordThrottle, shrinkThrottledPack } from './throttled-job.ts';
 
-/** @param sharing the rate limits that close with the target (`shares_cooldown`) */
+/**
+ * Closes the target for all replicas until Retry-After has passed: `coolDown` passes that time to `close`, which sets `until`.
+ * @param sharing the rate limits that close with the target (`shares_cooldown`)
+ */
 export function throttle(target: Target, sharing: readonly Target[], call: Call): void {
   const blame = judgeThrottle(target, call);
   if (blame.closesTarget) {

@@ -1,13 +1,14 @@
 /**
  * The data of the *controller* (controller.ts), which decides how one response affects other calls. After a 429 with
  * `Retry-After: 30`, for example, it sets `Target.until` 30 seconds ahead, and no worker claims a call before then.
- * Start with `State`, its input, and `Target`, its main output. The other types serve special cases.
+ * For a plain 429, read `State`, which is the input, then `Call`, and `Target` down to `at`. The controller returns the
+ * changed targets in a `Reaction` (controller.ts).
  *
  * - A *settle* is the transaction that writes the outcomes of calls. It reads the `State` with `fn.read_state`
  *   (sql/settle/target-state.sql), and stores the controller's changes.
  * - A *claim* is the transaction that gives jobs to a worker. It *admits* their calls.
  * - A *target* is an upstream, or one of its accounts or partitions. A throttle or an outage closes the target.
- * - A *lane* holds the waiting jobs of one tenant, queue, upstream and account.
+ * - A *lane* holds the waiting jobs of one tenant, queue, upstream and partition key, such as an account.
  * - A *probe* is the single call that tests the API after a wait.
  * - A *pack* is one bulk call for several jobs.
  * - A *record* is all jobs with one ordering key, or a single job without an ordering key.

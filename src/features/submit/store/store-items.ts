@@ -72,9 +72,9 @@ export async function storeItems(
   // 2. Take the idempotency keys. This recognises duplicates: an item with a known key is a duplicate if it has the same
   // request as the key's job, and a conflict otherwise.
   const keys = await takeKeys(client, tenant, items, lanesOf(items, checked.groups));
-  await client.confirm(); // Step 1 may have used cached definitions (begin-intake.ts).
+  await client.confirm(); // If step 1 has used outdated definitions, the intake runs again (begin-intake.ts).
 
-  // Exception: details for the verdicts of duplicates and conflicts.
+  // Exception: details for the verdicts of duplicates and conflicts. New keys pass through unchanged.
   const decided = await describeKnownKeys(client, tenant, items, keys);
 
   // 3. Insert the batches, and a job for each accepted item. Step 4 waits for the result.

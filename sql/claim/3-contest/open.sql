@@ -92,7 +92,6 @@ declare
   windows fn.locked_window[];
   tenants text[];
   owed text[];
-  tenant text;
   contested text[];
   is_full boolean;
   lane_opens timestamptz;
@@ -120,9 +119,10 @@ begin
     contested := case when is_full or cardinality(tenants) > 1 or cardinality(p_contest.members) > 1
                       then fn.contested_windows(p_contest.members[nth], windows, v_now) else '{}' end;
     owed := case when contested <> '{}' then fn.tenants_owed_a_turn(v_group.id, v_now) else '{}' end;
-    foreach tenant in array owed loop
-      if tenant <> all (tenants) then tenants := tenants[:fn.max_groups() - 1] || tenant; end if;
-    end loop;
+    if not owed <@ tenants then
+      tenants := tenants[:fn.max_groups() - cardinality(owed)];
+      tenants := tenants || array(select distinct x from unnest(owed) x where x <> all (tenants));
+    end if;
     for nth_tenant in 1 .. cardinality(tenants) loop
       v_flow := fn.flow_of(v_group.id, tenants[nth_tenant], p_contest.members[nth].weight);
       v_flow.member := nth;
@@ -152,7 +152,7 @@ begin
   return array(
     select l.tenant from sluice.missed_permits m join sluice.lanes l on l.id = any (array[m.lane_id])
      where m.group_id = p_group and m.last_at > p_now - interval '2 minutes' and m.first_at = m.last_at
-       and l.closed_by is null
+       and l.closed_by is null and l.virtual_time <= fn.front_time(p_group, l.tenant)
        and not exists (select from sluice.running_jobs r where r.lane_id = l.id and r.admitted_at >= m.last_at)
      limit 4);
 end $$;

@@ -208,6 +208,20 @@ t.test('a missed permit costs no turn among tenants or queues', async (t) => {
   }
 });
 
+t.test('a second miss after a break gives the other lanes of its tenant no free turns', async (t) => {
+  const store = await setup(t, { limit: 1 });
+  await store.addAccounts('abcdef', { tenant: 'x' });
+  await store.addAccounts('z', { tenant: 'y' });
+  let turns = '';
+  for (const outcome of [{}, {}, missed, missed, {}, {}, {}, {}]) {
+    const jobs = await store.fill();
+    turns += jobs[0]!.partitionKey;
+    await store.settle(jobs, outcome);
+    await store.wait(10);
+  }
+  t.equal(turns, 'azbbzczd');
+});
+
 t.test('a missed permit does not cost a lane its turn, but a second one does', async (t) => {
   const store = await setup(t, { limit: 1 });
   await store.addAccounts('abc');

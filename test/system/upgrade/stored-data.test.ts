@@ -16,7 +16,7 @@ import { strictly } from '../../support/patterns.ts';
 import { startNode } from '../../support/program.ts';
 import { accountKeys, fileBytes, format3Env, tokenRule } from '../../support/releases/format-3.ts';
 import { openQueue, rulesThatFinish } from '../../support/releases/open-work.ts';
-import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
+import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
 import { adminKey, hasFormat3, hasQuestions, releases } from '../../support/releases/recordings.ts';
 import { restore } from '../../support/releases/restore.ts';
 import { startService } from '../../support/service.ts';
@@ -50,13 +50,7 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
 
 const debian = givenServer === undefined ? await useInstalledPostgres(thisFile) : undefined;
 
-/** The recordings from 1.4.0 on hold the same work, so the small size has only the first and the last of them. */
-const testedReleases = bySize<readonly (typeof releases)[number][]>({
-  small: [...releases.slice(0, releases.indexOf('ca756324') + 1), previousVersion],
-  full: releases,
-});
-
-for (const release of testedReleases) {
+for (const release of releases) {
   t.test(`a database of ${release}`, needsCommit(release), async (t) => {
     const main = releaseFile(release, 'dist/main.js');
     const urls = new Map<string, string>();

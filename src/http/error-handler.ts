@@ -7,6 +7,7 @@ import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify';
 import { DatabaseUnavailableError } from '../db/database.ts';
 import type { Clock } from '../system/clock.ts';
 import { deadlines } from '../system/deadlines.ts';
+import { codeOf } from '../system/error-code.ts';
 import { type ProblemCode, ProblemError } from '../system/errors.ts';
 import { secondValue } from '../system/json/syntax-issue.ts';
 import type { Logger } from '../system/logger.ts';
@@ -47,6 +48,8 @@ const unstorableText: ReadonlySet<string> = new Set(['22021', '22P05']);
 
 export function createErrorHandler({ logger, clock }: { logger: Logger; clock: Clock }) {
   return async function handleError(error: unknown, request: FastifyRequest, reply: FastifyReply): Promise<void> {
+    // If a client leaves before the first piece of a streamed response, the framework reports the end of that stream.
+    if (reply.raw.destroyed && codeOf(error) === 'ERR_STREAM_PREMATURE_CLOSE') return;
     const problem = asProblem(error, request.routeOptions?.bodyLimit ?? 0);
     // The log gets the cause. The response does not reveal the address of the database.
     if (error instanceof DatabaseUnavailableError) request.facts.cause = error.message;

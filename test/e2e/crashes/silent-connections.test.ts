@@ -139,8 +139,9 @@ t.test('sessions that fall silent', async (t) => {
     const healedMs = systemClock.monotonicMs();
     await eventually('it to be ready', async () => (await client.send('GET', '/readyz')).status === 200, backWithinMs);
     // Nobody knows what became of those that were refused; asked again, all of them are there once.
-    const { batch_id } = await client.submit('api', items);
-    await client.waitForBatch(batch_id, 10_000);
+    // A connection that lay idle during the silence stays dead, and the request that meets it gets a 503.
+    const { batch_id } = await eventually('the repeat to be taken in', () => client.submit('api', items), toldWithinMs);
+    await eventually('the batch to end', () => client.waitForBatch(batch_id, 10_000), toldWithinMs);
     t.comment(`done ${Math.round(systemClock.monotonicMs() - healedMs)} ms after the healing`);
     const statuses = new Set((await Promise.all(requests)).map(({ status }) => status));
     t.ok(

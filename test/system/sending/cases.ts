@@ -62,7 +62,7 @@ export const namedCases: Readonly<Record<string, Case>> = {
   'once-a-minute': { ...usual, limit: 1, per: 60, roundTripMs: 600, calls: 1 },
   'large-bodies': { ...slowLink, limit: 50, calls: 36, jobBytes: 1_000_000 },
   'raised-limit': { ...usual, limit: 1, per: 60, calls: 5, changedTo: { limit: 5, per: 1 } },
-  'three-replicas': { ...farHosts, limit: 1, roundTripMs: 50, replicas: 3, calls: 8 },
+  'three-replicas': { ...farHosts, limit: 1, roundTripMs: 50, replicas: 3, calls: 20 },
   'distant-accounts': { ...farHosts, limit: 2, calls: 24, accounts: { count: 12, distant: 'all' } },
   'one-distant-account': { ...farHosts, limit: 3, calls: 48, accounts: { count: 12, distant: 'one' } },
   'sealed-pack': {

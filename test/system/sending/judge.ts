@@ -7,6 +7,8 @@ export interface Tolerance {
   readonly waitMs: number;
   /** To the time between the start of a call and its entry in the log. */
   readonly travelMs: number;
+  /** To the empty connections. A process that stalls misses its permit, or loses its next call to another replica. */
+  readonly connections: number;
 }
 
 /** What accounts must get, of their common quota and of the other accounts' mean. */
@@ -53,8 +55,9 @@ export function findExcess(each: Case, arrivals: readonly number[], { travelMs }
 export function findEmptyConnections(
   { pace, replicas, accounts }: Case,
   { calls, empty, waiting }: Readonly<Record<'calls' | 'empty' | 'waiting', number>>,
+  tolerated = 0,
 ): string | undefined {
-  const allowed = waiting + 0.1 * (calls + waiting) + replicas * (accounts?.count ?? 1);
+  const allowed = waiting + 0.1 * (calls + waiting) + replicas * (accounts?.count ?? 1) + tolerated;
   return pace === 'even' && empty > allowed ? `${empty} empty connections beside ${calls} calls` : undefined;
 }
 

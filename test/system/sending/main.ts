@@ -16,9 +16,10 @@ const program = new Command('test/system/sending/main.ts')
   .option('--dist <folder>', 'the build to run', builtFile('.'))
   .option('--wait-ms <n>', 'how long a call with quota may wait', wholeNumber(1), 8_000)
   .option('--travel-ms <n>', 'how much the travel times of calls may differ', wholeNumber(1), 250)
+  .option('--connections <n>', 'how many more connections may stay empty', wholeNumber(0), 0)
   .parse();
 const { from, seeds, together, dist, ...tolerance } = program.opts<
-  Record<'from' | 'seeds' | 'together' | 'waitMs' | 'travelMs', number> & { dist: string }
+  Record<'from' | 'seeds' | 'together' | 'waitMs' | 'travelMs' | 'connections', number> & { dist: string }
 >();
 const names = program.args.length > 0 ? program.args : Array.from({ length: seeds }, (_, nth) => String(from + nth));
 const queue = names.map((name) => ({ name, each: caseOf(name) }));

@@ -5,10 +5,16 @@ import { type Case, drawCase, inWords, namedCases, usual } from './cases.ts';
 import { findEmptyConnections, findExcess, findNeglect, findStandstill } from './judge.ts';
 import { runTrial } from './trial.ts';
 
-/** A bound for hanging, but less than the gap of a minute that some cases would wait in vain. */
-const tolerance = { waitMs: 50_000, travelMs: 50_000 };
+const tolerance = {
+  /** A bound for hanging, but less than the gap of a minute that some cases would wait in vain. */
+  waitMs: 50_000,
+  travelMs: 50_000,
+  /** Overloaded cores have left 6 empty in `three-replicas`. Replicas that connect for each start have left 11 to 32. */
+  connections: 10,
+};
 /** Overloaded cores cause misses too. */
 const missesPerJob = 10;
+const strict = { waitMs: 1_000, travelMs: 0, connections: 0 };
 
 const fewCases = ['large-bodies', 'three-replicas', 'distant-accounts', 'once-a-minute', 'raised-limit'];
 const named = Object.entries(namedCases);
@@ -17,7 +23,6 @@ const cases = bySize({ small: named.filter(([name]) => fewCases.includes(name)),
 
 t.test('the judge tells a wait for quota from a standstill, and finds a broken bound', async (t) => {
   const each = { ...usual, limit: 1, per: 10 };
-  const strict = { waitMs: 1_000, travelMs: 0 };
   t.equal(findStandstill(each, [0], strict, 10_000), undefined);
   t.match(findStandstill(each, [0], strict, 13_000), /call 2 had quota/);
   t.match(findStandstill(usual, [900, 1_800, 2_700], strict), /less than half/);
@@ -29,6 +34,7 @@ t.test('the judge allows one empty connection for ten calls, and one for each re
   const each: Case = { ...usual, replicas: 3, accounts: { count: 2, distant: 'all' } };
   t.equal(findEmptyConnections(each, { calls: 20, empty: 8, waiting: 0 }), undefined);
   t.match(findEmptyConnections(each, { calls: 20, empty: 9, waiting: 0 }), /9 empty/);
+  t.equal(findEmptyConnections(each, { calls: 20, empty: 9, waiting: 0 }, 1), undefined);
   t.equal(findEmptyConnections(each, { calls: 19, empty: 9, waiting: 1 }), undefined);
   t.equal(findEmptyConnections({ ...each, pace: 'off' }, { calls: 20, empty: 9, waiting: 0 }), undefined);
 });
@@ -37,7 +43,6 @@ t.test('the judge finds a neglected account, and accounts that leave their quota
   const each: Case = { ...usual, limit: 1, accounts: { count: 3, distant: 'one' } };
   t.equal(findNeglect(each, [1, 2, 0, 1, 2, 1, 0, 2]), undefined);
   t.match(findNeglect(each, [1, 2, 1, 2, 0, 0]), /account 0 has 0 calls/);
-  const strict = { waitMs: 1_000, travelMs: 0 };
   const every = (gapMs: number) => Array.from({ length: 20 }, (_, nth) => nth * gapMs);
   t.equal(findStandstill(each, every(1_150), strict), undefined);
   t.match(findStandstill(each, every(1_300), strict), /less than 0.85/);

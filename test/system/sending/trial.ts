@@ -70,10 +70,11 @@ export async function runTrial(scope: Scope, each: Case, tolerance: Tolerance, s
 
 function judge(lane: Lane, tolerance: Tolerance): string[] {
   const { name, case: each, arrivals, waiting, elapsedMs } = lane;
+  const counts = { calls: arrivals.length, empty: lane.emptyConnections, waiting: waiting.size };
   return [
     findStandstill(each, arrivals, tolerance, waiting.size > 0 ? elapsedMs : undefined),
     findExcess(each, arrivals, tolerance),
-    findEmptyConnections(each, { calls: arrivals.length, empty: lane.emptyConnections, waiting: waiting.size }),
+    findEmptyConnections(each, counts, tolerance.connections),
     findNeglect(each, lane.callers),
   ].flatMap((fault) => (fault === undefined ? [] : `${name}: ${fault}`));
 }

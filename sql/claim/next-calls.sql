@@ -103,7 +103,7 @@ returns table (lane sluice.lanes, in_ms float8, is_paced boolean) language plpgs
 begin
   return query
   with waiting as materialized (
-    select l.id, l.ordinality as turn, p_lanes[l.ordinality] as lane from unnest(p_lanes) with ordinality l
+    select l.ordinality as turn, p_lanes[l.ordinality] as lane from unnest(p_lanes) with ordinality l
      where l.opens_at <= p_then limit 2 * p_max),
   gate as materialized (
     select w.turn, x.* from waiting w join sluice.lane_groups g on g.id = any (array[(w.lane).group_id])

@@ -53,11 +53,13 @@ export function findExcess(each: Case, arrivals: readonly number[], { travelMs }
  * @param waiting jobs that may still use a connection
  */
 export function findEmptyConnections(
-  { pace, replicas, accounts }: Case,
+  { pace, replicas, accounts, connections, limit, per, roundTripMs }: Case,
   { calls, empty, waiting }: Readonly<Record<'calls' | 'empty' | 'waiting', number>>,
   tolerated = 0,
 ): string | undefined {
-  const allowed = waiting + 0.1 * (calls + waiting) + replicas * (accounts?.count ?? 1) + tolerated;
+  // Only a response shows that a server keeps its connections. The first takes four round trips, with a tunnel and TLS.
+  const firstCalls = connections === 'closed' ? 0 : (4 * roundTripMs * limit) / (1000 * per);
+  const allowed = waiting + 0.1 * (calls + waiting) + replicas * Math.max(accounts?.count ?? 1, firstCalls) + tolerated;
   return pace === 'even' && empty > allowed ? `${empty} empty connections beside ${calls} calls` : undefined;
 }
 

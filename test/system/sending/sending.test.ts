@@ -39,6 +39,13 @@ t.test('the judge allows one empty connection for ten calls, and one for each re
   t.equal(findEmptyConnections({ ...each, pace: 'off' }, { calls: 20, empty: 9, waiting: 0 }), undefined);
 });
 
+t.test('the judge allows more empty connections at a distant server only if that server keeps them', async (t) => {
+  const each: Case = { ...usual, limit: 5, roundTripMs: 300, replicas: 3 };
+  t.equal(findEmptyConnections(each, { calls: 40, empty: 22, waiting: 0 }), undefined);
+  t.match(findEmptyConnections(each, { calls: 40, empty: 23, waiting: 0 }), /23 empty/);
+  t.match(findEmptyConnections({ ...each, connections: 'closed' }, { calls: 40, empty: 8, waiting: 0 }), /8 empty/);
+});
+
 t.test('the judge finds a neglected account, and accounts that leave their quota unused', async (t) => {
   const each: Case = { ...usual, limit: 1, accounts: { count: 3, distant: 'one' } };
   t.equal(findNeglect(each, [1, 2, 0, 1, 2, 1, 0, 2]), undefined);

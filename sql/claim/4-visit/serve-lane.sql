@@ -58,14 +58,18 @@ end $$;
 -- A call has one permit for all its limits, so a single token bucket among them decides which request applies.
 create function fn.with_longer_permit(v fn.visit, l sluice.lanes) returns fn.visit language plpgsql as $$
 declare
-  has_bucket boolean := exists (
-    select from unnest(array(select w.rule from unnest(v.windows) w)
-                       || fn.partition_rules(v.member, l, (v.flow).is_live)) r
-     where r.algorithm = 'token_bucket' and r."limit" is not null);
-  asked jsonb := case when has_bucket then v.longer_permits -> 'buckets' else v.longer_permits end;
-  wanted_ms float8 := greatest(
-    (asked -> 'groups' -> l.group_id::text)::float8, (asked -> 'lanes' -> l.id::text)::float8);
+  rules sluice.rate_limits[] := fn.partition_rules(v.member, l, (v.flow).is_live);
+  asked jsonb := v.longer_permits;
+  wanted_ms float8;
 begin
+  for nth in 1 .. cardinality(v.windows) loop
+    rules := rules || v.windows[nth].rule;
+  end loop;
+  for nth in 1 .. cardinality(rules) loop
+    continue when rules[nth].algorithm <> 'token_bucket' or rules[nth]."limit" is null;
+    asked := v.longer_permits -> 'buckets';
+  end loop;
+  wanted_ms := greatest((asked -> 'groups' -> l.group_id::text)::float8, (asked -> 'lanes' -> l.id::text)::float8);
   if wanted_ms > v.wanted_permit_ms then
     v.wanted_permit_ms := wanted_ms;
     v.gate.permit_ms := (fn.judge_windows(v.windows, v.now_us, wanted_ms)).permit_ms;

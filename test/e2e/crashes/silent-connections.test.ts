@@ -1,7 +1,7 @@
 /** Connections to the database that die without a word: no error, no end, and nothing passes any more. */
 import t, { type Test } from 'tap';
 import { systemClock } from '../../../src/system/clock.ts';
-import { numberedItems } from '../../support/client.ts';
+import { numberedItems, waitFor } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';
@@ -14,6 +14,12 @@ const pollWithinMs = 8_000;
 
 /** A silent connection is given up after 3 s; a POST may wait for its turn, and meet two connections of those. */
 const toldWithinMs = 20_000;
+
+/** Any other error fails the test, also a batch that does not end in time. */
+async function repeatAfter503<T>(request: () => Promise<T>): Promise<T> {
+  const tryOnce = () => request().catch((error) => (error.status === 503 ? undefined : Promise.reject(error)));
+  return (await waitFor(tryOnce, Boolean, toldWithinMs))!;
+}
 
 interface Bench {
   readonly stage: Stage;
@@ -140,8 +146,8 @@ t.test('sessions that fall silent', async (t) => {
     await eventually('it to be ready', async () => (await client.send('GET', '/readyz')).status === 200, backWithinMs);
     // Nobody knows what became of those that were refused; asked again, all of them are there once.
     // A connection that lay idle during the silence stays dead, and the request that meets it gets a 503.
-    const { batch_id } = await eventually('the repeat to be taken in', () => client.submit('api', items), toldWithinMs);
-    await eventually('the batch to end', () => client.waitForBatch(batch_id, 10_000), toldWithinMs);
+    const { batch_id } = await repeatAfter503(() => client.submit('api', items));
+    await repeatAfter503(() => client.waitForBatch(batch_id, 10_000));
     t.comment(`done ${Math.round(systemClock.monotonicMs() - healedMs)} ms after the healing`);
     const statuses = new Set((await Promise.all(requests)).map(({ status }) => status));
     t.ok(

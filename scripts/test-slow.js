@@ -1,30 +1,38 @@
-/** `npm run test:slow -- KIND`: runs one kind of the tests that `npm test` leaves out. Further arguments go to tap. */
-import { spawnSync } from 'node:child_process';
+/**
+ * `npm run test:slow -- KIND…`: runs the tests of these kinds, or all that `npm test` leaves out. A kind is a name from the table
+ * below, or a folder or file below `test`. Options go to tap, and need their `=`.
+ */
+import { isWithin, listTestFiles, tierOf } from '../test/tiers.js';
+import { runTests } from './run-tests.js';
 
-const all = ['--timeout=7200', 'test/slow.ts'];
+const isSlow = (file) => tierOf(file) !== 'everyday';
 const kinds = {
-  all: { tap: all },
-  full: { tap: all, isFullSize: true },
-  e2e: { tap: ['--jobs=4', 'test/e2e/**/suite.ts'] },
-  system: { tap: ['--jobs=3', 'test/system/**/suite.ts'] },
-  simulations: {
-    tap: ['--jobs=3', 'test/system/simulation/**/suite.ts', 'test/system/advice/advice.test.ts'],
-    isFullSize: true,
-  },
-  sql: { tap: ['test/sql/suite.ts'], needsNoTools: true },
-  upgrades: { tap: ['test/system/upgrade/stored-data.test.ts'], needsNoTools: true },
+  all: { has: isSlow },
+  full: { has: isSlow, isFullSize: true },
+  ci: { has: (file) => tierOf(file) === 'ci' },
+  release: { has: (file) => tierOf(file) === 'release' },
+  simulations: { has: (file) => /^test\/system\/(simulation|advice)\//.test(file), isFullSize: true },
+  upgrades: { has: (file) => file.startsWith('test/system/upgrade/stored-data'), needsNoTools: true },
 };
 
-const options = process.argv.slice(2);
-const name = options.length === 0 || options[0].startsWith('-') ? 'all' : options.shift();
-if (!Object.hasOwn(kinds, name)) {
-  process.stderr.write(`There are no tests of the kind "${name}". Kinds: ${Object.keys(kinds).join(', ')}\n`);
+const options = process.argv.slice(2).filter((each) => each.startsWith('-'));
+const names = process.argv.slice(2).filter((each) => !each.startsWith('-'));
+const all = listTestFiles();
+const chosen = (names.length > 0 ? names : ['all']).map(findKind);
+const files = all.filter((file) => chosen.some(({ has }) => has(file)));
+
+if (chosen.some(({ needsNoTools }) => !needsNoTools)) await import('../tools/install.js');
+if (chosen.some(({ isFullSize }) => isFullSize)) process.env.FULL_SIZE = '1';
+await runTests(files, options);
+
+function findKind(name) {
+  if (Object.hasOwn(kinds, name)) return kinds[name];
+  const path = name.replace(/^(\.\/)?test\/|\/$/g, '');
+  const has = (file) => isWithin(file, path);
+  if (all.some(has)) return { has, needsNoTools: !/^(e2e|system)\b/.test(path) };
+  const known = Object.keys(kinds).join(', ');
+  process.stderr.write(
+    `There are no tests of the kind "${name}". Name a folder or a file of test, or one of: ${known}\n`,
+  );
   process.exit(2);
 }
-const { tap, isFullSize, needsNoTools } = kinds[name];
-if (!needsNoTools) await import('../tools/install.js');
-const env = { ...process.env, ...(isFullSize && { FULL_SIZE: '1' }) };
-// npm has put tap on the PATH.
-const { status, error } = spawnSync('tap', [...tap, ...options], { env, stdio: 'inherit' });
-if (error) throw error;
-process.exitCode = status ?? 1;

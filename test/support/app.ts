@@ -24,7 +24,10 @@ export interface TestApp {
   logText(): string;
 }
 
-type Parts = Pick<AppDependencies, 'database' | 'metrics' | 'snapshots' | 'journal' | 'memory'> & {
+type Parts = Pick<
+  AppDependencies,
+  'database' | 'metrics' | 'snapshots' | 'journal' | 'memory' | 'vault' | 'secrets'
+> & {
   log: DestinationStream;
 };
 
@@ -39,19 +42,21 @@ interface BuiltApp {
 /** In the slow tests, the overview gives up on the database after 2 s, which a busy machine can exceed. This clock waits a minute. */
 const patientClock: Clock = { ...systemClock, sleep: (_ms, signal) => systemClock.sleep(60_000, signal) };
 
-/** To build an app takes longer than most tests, so an app stays with its database for the next test. */
-const spares = new WeakMap<Database['pool'], BuiltApp>();
+/** To build an app takes longer than most tests, so an app stays with its database for the next test with the same settings. */
+const sparesByPool = new WeakMap<Database['pool'], Map<string, BuiltApp>>();
+
+/** An app reads these when it is built, and keeps no state for them. */
+const settingNames = ['strict', 'signsCallbacks'];
 
 /**
- * Not listening yet: use `inject`, or `listen({ port: 0 })` for real sockets. Without `overrides`, an earlier test may have used
- * the app. Its log, metrics, snapshots and memory are new, but its limits on log lines and its key for cursors are not.
+ * Not listening yet: use `inject`, or `listen({ port: 0 })` for real sockets. An earlier test may have used the app, unless
+ * `overrides` is empty or has more than parts and settings. The parts are new, but the limits on log lines and the key for cursors are not.
  */
 export async function createTestApp(
   t: Test,
   database: Database,
   overrides?: Partial<AppDependencies>,
 ): Promise<TestApp> {
-  const isShared = overrides === undefined && isPlainTestDatabase(database);
   let text = '';
   const log = {
     write(line: string) {
@@ -59,23 +64,32 @@ export async function createTestApp(
     },
   };
   const { metrics = new Metrics() } = overrides ?? {};
-  const parts = {
+  const usualParts = {
     database,
     log,
     metrics,
     snapshots: new Snapshots({ database, clock: patientClock }),
     journal: new WorkJournal({ metrics, logger: testLogger('debug', log), clock: systemClock }),
     memory: new MemoryBudget(256 * 1_048_576, systemClock),
+    vault: new Vault([randomBytes(32)]),
+    secrets: new Set(['API_KEY']),
   };
-  const built: BuiltApp = isShared
-    ? takeSpare(parts)
-    : { app: build({ ...parts, ...overrides }), parts, open: new Set() };
+  const parts = { ...usualParts, ...overrides };
+  const names = Object.keys(overrides ?? {});
+  const canShare = names.length > 0 && names.every((name) => name in usualParts || settingNames.includes(name));
+  const isShared = (overrides === undefined || canShare) && isPlainTestDatabase(database);
+  const spares = isShared ? sparesOf(database.pool) : new Map<string, BuiltApp>();
+  const settings = JSON.stringify([database.max, ...settingNames.map((name) => parts[name])]);
+  const built: BuiltApp =
+    spares.get(settings) ?? (isShared ? buildShared(parts) : { app: build(parts), parts, open: new Set() });
+  spares.delete(settings);
+  built.parts = parts;
   const { app } = built;
   t.teardown(async () => {
     // A request that is still open must not reach the next test.
     const isIdle = built.open.size === 0 && !app.server.listening;
-    if (!isShared || !isIdle || built.isClosed || spares.has(database.pool)) return app.close();
-    spares.set(database.pool, built);
+    if (!isShared || !isIdle || built.isClosed || spares.has(settings)) return app.close();
+    spares.set(settings, built);
   });
   await app.ready();
   return {
@@ -94,8 +108,6 @@ function build({ log, ...parts }: Parts & Partial<AppDependencies>): TestApp['ap
     logger: testLogger('debug', log),
     clock: processClock,
     processLevels: () => ({ slots: 0, slotsUsed: 0, unwritten: 0 }),
-    secrets: new Set(['API_KEY']),
-    vault: new Vault([randomBytes(32)]),
     keyRetentionDays: 7,
     adminKey: undefined,
     readiness: () => [],
@@ -105,12 +117,20 @@ function build({ log, ...parts }: Parts & Partial<AppDependencies>): TestApp['ap
   });
 }
 
-function takeSpare(parts: Parts): BuiltApp {
-  const { pool } = parts.database;
-  const spare = spares.get(pool) ?? buildShared(parts);
-  spares.delete(pool);
-  spare.parts = parts;
-  return spare;
+function sparesOf(pool: Database['pool']): Map<string, BuiltApp> {
+  const known = sparesByPool.get(pool);
+  if (known !== undefined) return known;
+  const spares = new Map<string, BuiltApp>();
+  sparesByPool.set(pool, spares);
+  const closeAll = async () => {
+    const closing = [...spares.values()].map(({ app }) => app.close());
+    spares.clear();
+    await Promise.all(closing);
+  };
+  // A database that loses a connection gets no further test.
+  pool.once('remove', closeAll);
+  serverScope.teardown(closeAll);
+  return spares;
 }
 
 /** An app that uses the parts of whichever test has it now. */
@@ -123,16 +143,13 @@ function buildShared(parts: Parts): BuiltApp {
       },
     });
   const built = { parts, open: new Set() } as BuiltApp;
-  built.app = build(Object.fromEntries(Object.keys(parts).map((name) => [name, current(name)])));
+  const names = Object.keys(parts).filter((name) => !settingNames.includes(name));
+  built.app = build({ ...parts, ...Object.fromEntries(names.map((name) => [name, current(name)])) });
   built.app.addHook('onRequest', async (request) => void built.open.add(request));
   built.app.addHook('onResponse', async (request) => void built.open.delete(request));
   built.app.addHook('preClose', async () => {
     built.isClosed = true;
   });
-  // A database that loses a connection gets no further test.
-  const { pool } = parts.database;
-  pool.once('remove', () => spares.get(pool) === built && spares.delete(pool) && built.app.close());
-  serverScope.teardown(() => built.app.close());
   return built;
 }
 

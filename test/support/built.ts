@@ -29,12 +29,13 @@ async function importBuilt(path: string): Promise<unknown> {
 }
 
 /** The processes of one run of tap take turns, so only the first one builds. */
-export async function buildOnce(): Promise<void> {
+export async function buildOnce(buildMore: () => Promise<void>): Promise<void> {
   const lock = join(root, '.tap', `building-${process.ppid}`);
   mkdirSync(dirname(lock), { recursive: true });
   await eventually(`the end of ${lock}`, () => mkdirSync(lock) ?? true, 3 * hangMs);
   try {
     buildIfStale();
+    await buildMore();
   } finally {
     rmdirSync(lock);
   }

@@ -8,9 +8,10 @@ import type { Test } from 'tap';
 import type { Queryable } from '../../src/db/database.ts';
 import { type Clock, systemClock } from '../../src/system/clock.ts';
 import { createTestDatabase, type TestDatabase, type TestDatabaseOptions } from './database.ts';
+import { isThisFileIn } from './this-file.ts';
 
 /** The tests of other folders run workers, which wait for real time. */
-export const isClockCounted = /\btest[\\/]integration[\\/]/.test(process.argv[1] ?? '');
+const isClockCounted = () => isThisFileIn('integration');
 
 /**
  * A change of a limit waits a second until earlier permits have ended, which only matters to a running worker. So this clock
@@ -18,20 +19,16 @@ export const isClockCounted = /\btest[\\/]integration[\\/]/.test(process.argv[1]
  */
 export const processClock: Clock = {
   ...systemClock,
-  sleep: (ms, signal) => systemClock.sleep(isClockCounted && signal === undefined ? 1 : ms, signal),
+  sleep: (ms, signal) => systemClock.sleep(isClockCounted() && signal === undefined ? 1 : ms, signal),
 };
 
 const replaceClocks = readFileSync(new URL('counted-clock.sql', import.meta.url), 'utf8');
 
-interface CountedOptions extends TestDatabaseOptions {
-  /** For a test in another folder that runs no worker. */
-  readonly countsClock?: boolean;
-}
-
 /** Like `createTestDatabase`. The clock begins at the last whole minute, so that short windows have the same steps in each run. */
-export async function createCountedDatabase(t: Test, options?: CountedOptions): Promise<TestDatabase> {
-  const created = await createTestDatabase(t, options);
-  if (!isClockCounted && !options?.countsClock) return created;
+export async function createCountedDatabase(t: Test, options?: TestDatabaseOptions): Promise<TestDatabase> {
+  const countsClock = isClockCounted() || options?.countsClock === true;
+  const created = await createTestDatabase(t, { ...options, countsClock });
+  if (!countsClock) return created;
   const { query } = created.database;
   const schemas = await query(`select from pg_namespace where nspname = 'counted'`);
   if (schemas.length === 0) await query(replaceClocks);

@@ -7,7 +7,9 @@ import pg from 'pg';
 import type { Test } from 'tap';
 import { withClient } from '../../src/db/connections.ts';
 import { type Database, DatabaseUnavailableError, openDatabase, withoutTurns } from '../../src/db/database.ts';
+import { systemClock } from '../../src/system/clock.ts';
 import { type FaultPoints, noFaultPoints } from '../../src/system/fault-points.ts';
+import { Semaphore } from '../../src/system/semaphore.ts';
 import { eventually } from './eventually.ts';
 import { assertInvariants, findBroken, type Invariant } from './invariants.ts';
 import { testLogger } from './log.ts';
@@ -20,13 +22,15 @@ export interface TestDatabase {
 }
 
 export interface TestDatabaseOptions {
-  /** The size of the pool of `database`. */
+  /** The most connections that `database` lends at once. */
   readonly max?: number;
   /** Invariants that the test breaks on purpose, or that do not apply to what it makes; `all`: none is looked at. */
   readonly breaks?: readonly Invariant[] | 'all';
   readonly faultPoints?: FaultPoints;
   /** A database that no other test uses before or after, for tests of plans, statistics or the pool itself. */
   readonly fresh?: boolean;
+  /** For `createCountedDatabase`, in a test outside test/integration that runs no worker. */
+  readonly countsClock?: boolean;
 }
 
 /** A test may fill its tables with one statement, which takes minutes on a busy machine. */
@@ -39,7 +43,11 @@ const limits = {
   idleSessionMs: 0,
 };
 
-const spares = new Set<TestDatabase>();
+/** The pool of a database that tests share. Each test gets its own part of it. */
+const sharedPoolMax = 100;
+
+/** The functions of the counted clock stay in a database, and are slower. So no other test gets that database. */
+const sparesByClock = { counted: new Set<TestDatabase>(), real: new Set<TestDatabase>() };
 const plainOnes = new WeakSet<Database>();
 
 /** Whether `createTestDatabase` has returned this very object, and a later test may get the same connections. */
@@ -51,12 +59,15 @@ export function isPlainTestDatabase(database: Database): boolean {
 export async function createTestDatabase(t: Test, options: TestDatabaseOptions = {}): Promise<TestDatabase> {
   const { max = 10, breaks = [], faultPoints = noFaultPoints, fresh = false } = options;
   const server = await testServer();
-  const own = [...spares].find(({ database }) => !fresh && database.max === max) ?? (await openCopy(server, max));
+  const spares = sparesByClock[options.countsClock ? 'counted' : 'real'];
+  // The newest has the warmest sessions.
+  const spare = fresh ? undefined : [...spares].at(-1);
+  const own = spare ?? (await openCopy(server, fresh ? max : sharedPoolMax));
   const { connectionString, database } = own;
   spares.delete(own);
   // What a test leaves running, such as a request whose client has gone, must not reach the next test. It gets the error of a
   // closed pool.
-  let connect = database.connect;
+  let connect = fresh ? database.connect : lendingAtMost(max, database);
   // A pool remembers why it has lost a connection, for example a full disk.
   let isSpent = fresh;
   const spend = () => {
@@ -79,9 +90,29 @@ export async function createTestDatabase(t: Test, options: TestDatabaseOptions =
     }
   });
   // With one purpose, `isReusable` reaches every session.
-  const forTest = withoutTurns({ ...database, faultPoints, connect: () => connect('duties') });
+  const forTest = withoutTurns({ ...database, max, faultPoints, connect: () => connect('duties') });
   if (!fresh && faultPoints === noFaultPoints) plainOnes.add(forTest);
   return { connectionString, database: forTest };
+}
+
+function lendingAtMost(max: number, { connect }: Database): Database['connect'] {
+  const slots = new Semaphore(max, systemClock);
+  return async (purpose) => {
+    if (!(await slots.take(limits.turnMs))) throw new Error(`all ${max} connections of this test stay in use`);
+    const { client, release } = await connect(purpose).catch((error) => {
+      slots.give();
+      throw error;
+    });
+    let isReleased = false;
+    return {
+      client,
+      release(then) {
+        release(then);
+        if (!isReleased) slots.give();
+        isReleased = true;
+      },
+    };
+  };
 }
 
 /** A database with nothing in it, dropped when `t` ends. */

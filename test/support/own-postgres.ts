@@ -1,17 +1,14 @@
 /**
  * A PostgreSQL server of the test's own, for tests that do to a server what would hurt everybody else's: stopped, started,
- * frozen, made read-only. Empty at first: a service migrates it at its start. Gone when the test ends.
+ * frozen, made read-only. Its database is already migrated. Gone when the test ends.
  */
-import { execFile } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import pg from 'pg';
 import { onExit } from 'signal-exit';
 import { findAccount } from '../../src/db/embedded/embedded-account.ts';
 import { prepareBinaries } from '../../src/db/embedded/embedded-binaries.ts';
-import { createServerFolder } from '../../src/db/embedded/embedded-folder.ts';
 import {
   type RunningServer,
   type ServerSetup,
@@ -21,6 +18,7 @@ import {
 import { systemClock } from '../../src/system/clock.ts';
 import { eventually } from './eventually.ts';
 import { testLogger } from './log.ts';
+import { copyMigratedFolder, copyWithOwners } from './migrated-folder.ts';
 import type { Scope } from './scope.ts';
 import { makeServerHome } from './server-home.ts';
 
@@ -54,7 +52,7 @@ export async function useOwnPostgres(t: Scope, settings: Readonly<Record<string,
   removeAtEnd(t, home);
   const binaries = await prepareBinaries(account, home, testLogger());
   const folder = join(home, 'postgres');
-  await createServerFolder(folder, { account, binaries });
+  await copyMigratedFolder(folder);
   const setup = { folder, account, binaries, clock: systemClock, settings: { ...fastSettings, ...settings } };
   return startOwnPostgres(t, setup);
 }
@@ -159,8 +157,7 @@ export async function useStandby(
   const home = await makeServerHome(setup.account);
   removeAtEnd(t, home);
   const folder = join(home, 'postgres');
-  // Owners too: the data is its user's alone.
-  await promisify(execFile)('cp', ['-a', setup.folder, folder]);
+  await copyWithOwners(setup.folder, folder);
   await writeFile(join(folder, 'data', 'standby.signal'), '');
   await primary.start();
   const { hostname, port, username, password } = new URL(primary.connectionString);

@@ -1,8 +1,8 @@
 /** The built program as a process: what it says, and how it ends. Killed when its test ends. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { builtFile } from './built.ts';
 import { checkLogLine } from './log.ts';
+import { programFile } from './quick-program.ts';
 import type { Scope } from './scope.ts';
 
 /** In a process that lives for seconds, the optimising compilers and early garbage collections cost more than they save. */
@@ -33,7 +33,7 @@ export function startProgram(
   args: readonly string[],
   options: { readonly cwd?: string; readonly env?: Readonly<Record<string, string>> } = {},
 ): RunningProgram {
-  return startNode(t, [builtFile('main.js'), ...args], options);
+  return startNode(t, [programFile(), ...args], options);
 }
 
 /** Runs Node with these arguments. */

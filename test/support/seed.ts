@@ -3,7 +3,7 @@ import { draw } from '../../src/simulator/draw.ts';
 
 export const seed = Number(process.env.FUZZ_SEED ?? 1);
 
-/** Sluice draws its jitter from `Math.random`. A file gets the same numbers alone and in its suite. */
+/** Sluice draws its jitter from `Math.random`. A file gets the same numbers alone and among others. */
 export function seedMathRandom(testFile: string): void {
   let drawn = 0;
   Math.random = () => draw(seed, `${testFile} ${drawn++}`);

@@ -1,14 +1,16 @@
-/** tap loads this before each test file or suite (`node-arg` in .taprc). */
+/** tap loads this in each of its processes (`node-arg` in .taprc). */
 import { relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import fc from 'fast-check';
 import processOnSpawn from 'process-on-spawn';
 import t from 'tap';
 import { lengthenDeadlines } from '../../src/system/deadlines.ts';
+import { hasLongDeadlines } from '../tiers.js';
 import { buildOnce } from './built.ts';
-import { abort, keepingOpen } from './suite.ts';
+import { abort, keepingOpen } from './queue.ts';
 import './built-threads.ts';
 import { watchLogs } from './log.ts';
+import { prepareQuickProgram } from './quick-program.ts';
 import { seed } from './seed.ts';
 import { stopTestServer } from './test-server.ts';
 import { beginFile, endFile } from './this-file.ts';
@@ -22,12 +24,12 @@ process.env.NODE_OPTIONS &&= process.env.NODE_OPTIONS.replace(
 // For a thread or a fork that inherits tap's loaders (see .taprc). On Node 20, tap has reset the variable by now.
 process.env.TAP_TYPE_STRIP_ONLY = '1';
 
-await buildOnce();
+await buildOnce(prepareQuickProgram);
 fc.configureGlobal({ seed });
 
-const path = relative('.', process.argv[1]!);
-// The other suites have tests of the real deadlines.
-if (/^test.(unit|integration|smoke|system.browser|system.simulation)\b/.test(path)) {
+const path = relative('.', process.argv[1]!).replaceAll('\\', '/');
+// The path is a test file, or a process of a queue.
+if (hasLongDeadlines(path) || path.includes('/long-deadlines/')) {
   lengthenDeadlines();
   // For the processes that the tests start.
   process.env.TEST_LONG_DEADLINES = '1';

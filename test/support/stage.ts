@@ -4,17 +4,17 @@
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import pg from 'pg';
 import type { Exit, Replica, ReplicaOptions } from '../../src/cli/demo/replica.ts';
 import { wantsLongDeadlines } from '../../src/config.ts';
-import { builtFile } from './built.ts';
 import { TestClient } from './client.ts';
 import { hangMs } from './eventually.ts';
 import { serviceUrl } from './given-server.ts';
 import { checkLogLine } from './log.ts';
 import { inherited, shortLifeFlags } from './program.ts';
+import { programFile } from './quick-program.ts';
 import type { Scope } from './scope.ts';
 
 /** The default of tests: a busy machine must not cost a service its lease, and its calls with it. */
@@ -57,7 +57,7 @@ export class Stage {
     return this.replicas.at(-1)!.client;
   }
 
-  async add({ dist = builtFile('.'), env, ...options }: StartOptions = {}): Promise<Member> {
+  async add({ dist = dirname(programFile()), env, ...options }: StartOptions = {}): Promise<Member> {
     const environment = { ...this.#env, ...env };
     const defaults = { cwd: this.#cwd, nodeFlags: shortLifeFlags, readyWithinMs: hangMs, onLine: checkLogLine };
     const starter = import(pathToFileURL(join(dist, 'cli/demo/replica.js')).href);

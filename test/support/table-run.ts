@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { findAccount } from '../../src/db/embedded/embedded-account.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { databaseProcessesIn } from './database-processes.ts';
+import { copyMigratedFolder } from './migrated-folder.ts';
 import { type Ended, startNode } from './program.ts';
 import { type SeenRequest, startRecordingApi } from './recording-api.ts';
 import type { Scope } from './scope.ts';
@@ -41,9 +42,18 @@ export interface TableRun {
   databaseProcesses(): number[];
 }
 
-/** @param program the path of `main.js` */
-export async function tableRun(t: Scope, program: string, respond = respondWithId): Promise<TableRun> {
+/**
+ * The folder already has a migrated database, unless the test wants a first start.
+ * @param program the path of `main.js`
+ */
+export async function tableRun(
+  t: Scope,
+  program: string,
+  respond = respondWithId,
+  { isFirstStart = false } = {},
+): Promise<TableRun> {
   const folder = await makeServerHome(await findAccount('/nowhere'));
+  if (!isFirstStart) await copyMigratedFolder(join(folder, '.sluice', 'run', 'postgres'));
   const calls: Call[] = [];
   const { url: origin } = await startRecordingApi(t, (response, request) => {
     const id = Number(request.url.split('/').at(-1));

@@ -32,7 +32,8 @@ async function startTestServer(): Promise<string> {
   const server = givenServer ?? (await startEmbeddedServer());
   const template = Object.assign(new URL(server), { pathname: `/${templateName}` }).href;
   const drop = `DROP DATABASE IF EXISTS ${templateName}`;
-  await execute(server, drop, `CREATE DATABASE ${templateName}`);
+  // The embedded server's own database is already migrated.
+  await execute(server, drop, `CREATE DATABASE ${templateName} ${givenServer ? '' : 'TEMPLATE postgres'}`);
   if (givenServer) serverScope.teardown(() => execute(server, drop));
   await migrate(template, initialQueue, testLogger());
   const grants = serviceRole === undefined ? [] : grantsFor(serviceRole);

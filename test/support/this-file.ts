@@ -1,5 +1,6 @@
-/** The test file that is running. In a suite, tap's root `t` lasts for many files. */
+/** The test file that is running. In a process of a queue, tap's root `t` lasts for many files. */
 import t from 'tap';
+import { isWithin } from '../tiers.js';
 import { watchLogs } from './log.ts';
 import { OwnScope } from './scope.ts';
 import { seedMathRandom } from './seed.ts';
@@ -15,6 +16,11 @@ export const thisFile = {
   teardown: (work: () => unknown) => file.scope.teardown(work),
   passing: () => t.passing(),
 };
+
+/** @param paths folders below `test` */
+export function isThisFileIn(...paths: string[]): boolean {
+  return paths.some((path) => isWithin(file.path, path));
+}
 
 export function beginFile(path: string): void {
   file = { path, scope: new OwnScope(), logged: new Set() };

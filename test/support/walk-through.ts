@@ -22,6 +22,7 @@ import { waitFor } from './client.ts';
 import type { Fence } from './documents.ts';
 import { hangMs } from './eventually.ts';
 import { startNode } from './program.ts';
+import { programFile } from './quick-program.ts';
 import type { Service } from './service.ts';
 import { type CurlRequest, curlRequest, shellCommands } from './shell-commands.ts';
 import { differences, type Ids, parseShown, textAt } from './shown-answer.ts';
@@ -92,7 +93,7 @@ export class WalkThrough {
       else if (program === 'python3') this.#outputs.push(await this.python(rest));
       else if (program === 'npx' && rest[0] === 'sluice') {
         if (rest.includes('--out')) this.#outFile = rest[rest.indexOf('--out') + 1]!;
-        await this.#runProgram([builtFile('main.js'), ...rest.slice(1)]);
+        await this.#runProgram([programFile(), ...rest.slice(1)]);
       } else if (!ignored.has(program)) throw new Error(`unknown command in the document: ${words.join(' ')}`);
     }
   }

@@ -1,10 +1,10 @@
 /** `sluice jobs`, as an operator uses it for an application's tenant. */
 import t from 'tap';
 import { SluiceClient } from '../../../src/client/index.ts';
-import { builtFile } from '../../support/built.ts';
 import { adminKey, useComposedService } from '../../support/composed-service.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startNode } from '../../support/program.ts';
+import { programFile } from '../../support/quick-program.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
 const asTerminal = '--import=data:text/javascript,process.stdin.isTTY=true';
@@ -28,7 +28,7 @@ t.test('an operator acts on the jobs of one shop', async (t) => {
     return jobs.map((job) => (job.erased_at ? 'erased' : job.state));
   };
   const sluice = (line: string, typed?: string) => {
-    const args = [...(typed === undefined ? [] : [asTerminal]), builtFile('main.js'), ...line.split(' ')];
+    const args = [...(typed === undefined ? [] : [asTerminal]), programFile(), ...line.split(' ')];
     const { child, ended } = startNode(t, args, { env: { SLUICE_URL: url, SLUICE_API_KEY: adminKey } });
     if (typed !== undefined) child.stdin!.write(`${typed}\n`);
     return ended;

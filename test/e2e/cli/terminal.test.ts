@@ -2,11 +2,11 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { builtFile } from '../../support/built.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { expectError } from '../../support/log.ts';
 import { containing } from '../../support/patterns.ts';
 import { type Ended, startNode } from '../../support/program.ts';
+import { programFile } from '../../support/quick-program.ts';
 import { startService } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
@@ -22,7 +22,7 @@ function assertText(t: Test, { stdout, stderr }: Ended, name: string): void {
 }
 
 function sluice(t: Test, args: readonly string[], nodeFlags: readonly string[] = []): Promise<Ended> {
-  return startNode(t, [...nodeFlags, builtFile('main.js'), ...args]).ended;
+  return startNode(t, [...nodeFlags, programFile(), ...args]).ended;
 }
 
 async function setup(t: Test, status: number) {

@@ -2,11 +2,11 @@ import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { useClaims } from '../../support/claims.ts';
 
-/** Runs a test, and returns the address of its database. No other file has this pool size, so there is at most one spare. */
+/** Runs a test, and returns the address of its database. The spare that came back last goes out first. */
 async function useOnce(statement: string): Promise<string> {
   let address = '';
   await t.test(`a test finds nothing of the one before, and runs: ${statement}`, async (t) => {
-    const store = await useClaims(t, { max: 13 });
+    const store = await useClaims(t);
     address = store.connectionString;
     t.strictSame(await store.database.query('select id from sluice.jobs'), []);
     t.ok((await store.clockUs()) > 1);

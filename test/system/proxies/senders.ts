@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { SluiceClient } from '../../../src/client/index.ts';
-import { builtFile } from '../../support/built.ts';
 import { hangMs } from '../../support/eventually.ts';
 import { inherited } from '../../support/program.ts';
+import { programFile } from '../../support/quick-program.ts';
 import { releaseFile } from '../../support/releases/previous-version.ts';
 import { guideBlocks } from './proxies.ts';
 import { apiKey } from './site.ts';
@@ -33,7 +33,7 @@ function execute({ url, folder }: Place, program: string, args: readonly string[
 }
 
 export function sluice(place: Place, args: readonly string[]): Promise<unknown> {
-  return execute(place, process.execPath, [builtFile('main.js'), ...args]);
+  return execute(place, process.execPath, [programFile(), ...args]);
 }
 
 /** The command of the guide, with a key of its own. */

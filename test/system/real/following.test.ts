@@ -9,12 +9,12 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
-import { builtFile } from '../../support/built.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { fences, readDocument, section } from '../../support/documents.ts';
 import { eventually, hangMs } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
 import { startProgram } from '../../support/program.ts';
+import { programFile } from '../../support/quick-program.ts';
 import { curlRequest, shellCommands } from '../../support/shell-commands.ts';
 import { bySize } from '../../support/size.ts';
 import { Stage } from '../../support/stage.ts';
@@ -177,7 +177,7 @@ for (const [title, ids, headings, largestCall] of [
 }
 
 t.test('`sluice run` with bad rows exits with 1, and its table agrees with the index', async (t) => {
-  const [search, run] = await Promise.all([startMeilisearch(t), tableRun(t, builtFile('main.js'))]);
+  const [search, run] = await Promise.all([startMeilisearch(t), tableRun(t, programFile())]);
   const ids = singleIds;
   writeFileSync(join(run.folder, 'products.csv'), `id,name\n${ids.map((id) => `${id},Kettle\n`).join('')}`);
   const args = commandUnder('## Send a table', search.url).slice(2);

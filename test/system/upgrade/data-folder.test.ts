@@ -13,7 +13,7 @@ import { startIn, tableRun } from '../../support/table-run.ts';
 
 t.test('after an upgrade, a table sends only its corrected row', needsCommit(previousVersion), async (t) => {
   const [old, current] = [releaseFile(previousVersion, 'dist/main.js'), builtFile('main.js')];
-  const { folder } = await tableRun(t, current);
+  const { folder } = await tableRun(t, current, undefined, { isFirstStart: true });
   const rows = ['gold', 'bad', 'lost', 'silver'].map((tier, at) => ({ id: `${at + 1}`, name: `Name ${at + 1}`, tier }));
   const unfinished = { code: 5, calls: 4, states: ['succeeded', 'failed', 'held', 'succeeded'] };
   const expectRun = async ({ name, kind, api, result }, main: string, args: string[], expected: object) => {

@@ -21,7 +21,7 @@ const classify = ['--body', '{"prompt":"Classify: {text}"}', ...addLabel];
 const ticket = ['--body', '{"title":"{text}","queue":"{label}"}'];
 
 async function setup(t: Test) {
-  const { folder } = await tableRun(t, current);
+  const { folder } = await tableRun(t, current, undefined, { isFirstStart: true });
   const api = await startRecordingApi(t, (response) => response.writeHead(200, json).end('{"label":"support"}'));
   for (const [name, text] of Object.entries(tables)) writeFileSync(join(folder, name), text);
   const { connectionString } = await createEmptyDatabase(t);

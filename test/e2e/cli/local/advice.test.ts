@@ -7,11 +7,11 @@ import { Command } from 'commander';
 import t, { type Test } from 'tap';
 import { type RunOptions, runOptions } from '../../../../src/spreadsheet/commands/run/options.ts';
 import { runFile } from '../../../../src/spreadsheet/commands/run.ts';
-import { builtFile } from '../../../support/built.ts';
 import { createAuthority } from '../../../support/certificates.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { listen } from '../../../support/listen.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { programFile } from '../../../support/quick-program.ts';
 import { startIn } from '../../../support/table-run.ts';
 
 const serve = async (t: Test, respond: RequestListener) => `http://127.0.0.1:${await listen(t, createServer(respond))}`;
@@ -78,7 +78,7 @@ t.test('an untrusted certificate names its cure, and the cured run does not repe
   const { run, folder, args } = await setup(t, `https://127.0.0.1:${await listen(t, server)}`, 10);
   t.match((await run()).stderr, /NODE_EXTRA_CA_CERTS/);
   writeFileSync(join(folder, 'ca.pem'), authority.ca);
-  const cured = await startIn(t, folder, [builtFile('main.js'), ...args], { NODE_EXTRA_CA_CERTS: 'ca.pem' }).ended;
+  const cured = await startIn(t, folder, [programFile(), ...args], { NODE_EXTRA_CA_CERTS: 'ca.pem' }).ended;
   t.equal(cured.code, 0);
   t.notMatch(cured.stderr, /certificate/);
 });

@@ -2,18 +2,19 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { builtFile } from '../../../support/built.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
+import { programFile } from '../../../support/quick-program.ts';
 import { tableRun } from '../../../support/table-run.ts';
 
 const secrets = { file: 'secret-of-the-file-4711', shell: 'secret-of-the-shell-0815' };
 
 t.test('a killed run continues only with its own command, and leaves no secret and no process', async (t) => {
-  const run = await tableRun(t, builtFile('main.js'), (id, response, { headers }) => {
+  const respond = (id, response, { headers }) => {
     const seen = `${headers.authorization?.split(' ')[1]} ${headers['x-signed']} ${headers.accept}`;
     if (id !== 3) response.end(JSON.stringify({ id: seen }));
-  });
+  };
+  const run = await tableRun(t, programFile(), respond, { isFirstStart: true });
   writeFileSync(join(run.folder, '.env'), `# the key\nexport TOKEN="${secrets.file}"\n`);
   writeFileSync(join(run.folder, 'sluice.json'), 'of a service, and broken');
   const headers = [`Authorization: Bearer \${TOKEN}`, `X-Signed: ${secrets.shell}`, 'Accept: application/json'];
@@ -78,7 +79,7 @@ t.test('a killed run continues only with its own command, and leaves no secret a
 });
 
 t.test('--pace even spreads the calls of one run, and warns if it has no rate', async (t) => {
-  const run = await tableRun(t, builtFile('main.js'));
+  const run = await tableRun(t, programFile());
   const look = (...args: string[]) => run.start(['--dry-run', '--strict', ...args]).ended;
   run.writeRows(1, 51);
   const even = await look('--rate', '100/min', '--pace', 'even');

@@ -6,9 +6,10 @@ import { respondWithId, tableRun } from '../../../support/table-run.ts';
 
 t.test('after a kill while the database is created and one during a call, `resend` finishes every row', async (t) => {
   let isHanging = true;
-  const run = await tableRun(t, builtFile('main.js'), (id, ...exchange) => {
+  const respond = (id, ...exchange) => {
     if (id !== 3 || !isHanging) respondWithId(id, ...exchange);
-  });
+  };
+  const run = await tableRun(t, builtFile('main.js'), respond, { isFirstStart: true });
   run.writeRows(1, 5);
   const start = () => run.start(['--on-unknown', 'resend', '--concurrency', '1']);
   const callsOfThirdRow = () => run.calls.filter(({ id }) => id === 3);

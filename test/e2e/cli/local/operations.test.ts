@@ -2,11 +2,11 @@
 
 import { EventEmitter, once } from 'node:events';
 import t from 'tap';
-import { builtFile } from '../../../support/built.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { follow, following } from '../../../support/operations.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 import { runHere } from '../../../support/player/in-process.ts';
+import { programFile } from '../../../support/quick-program.ts';
 import { tableRun } from '../../../support/table-run.ts';
 
 const rule = (fields = {}) => ['--rule', JSON.stringify(following({ every_s: 0.1, ...fields }).rules)];
@@ -15,7 +15,7 @@ const failed = () => ({ status: 'failed', error: { message: 'no such city' } });
 
 async function setup(t, rows, task) {
   const api = { task, sent: 0 };
-  const run = await tableRun(t, builtFile('main.js'), (id, response, { url }) => {
+  const run = await tableRun(t, programFile(), (id, response, { url }) => {
     if (url.startsWith('/tasks/') && api.task === null) return response.writeHead(404).end();
     if (url.startsWith('/tasks/')) return response.end(JSON.stringify(api.task(id)));
     api.sent += 1;

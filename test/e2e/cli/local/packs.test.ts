@@ -8,10 +8,10 @@ import { readStored } from '../../../../src/engine/io/definitions/stored-definit
 import { applyPlan } from '../../../../src/spreadsheet/commands/local/apply-plan.ts';
 import { type LocalRequest, planLocal } from '../../../../src/spreadsheet/commands/local/plan.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
-import { builtFile } from '../../../support/built.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { listen } from '../../../support/listen.ts';
 import { containing } from '../../../support/patterns.ts';
+import { programFile } from '../../../support/quick-program.ts';
 import { startIn, tableRun } from '../../../support/table-run.ts';
 
 const plan = (request: Partial<LocalRequest>) =>
@@ -71,7 +71,7 @@ t.test('each row gets its own element, and a second run sends nothing', async (t
     response.end(JSON.stringify({ results: results.reverse(), errors }));
   });
   const to = `POST http://127.0.0.1:${await listen(t, api)}/crm/v3/objects/contacts/batch/create`;
-  const program = builtFile('main.js');
+  const program = programFile();
   const run = await tableRun(t, program);
   run.writeRows(1, 250);
   writeFileSync(

@@ -7,9 +7,9 @@ import { readAnswer } from '../../../../src/engine/decisions/outcome/meaning.ts'
 import { withEvents } from '../../../../src/engine/io/attempt/with-events.ts';
 import { type LocalRequest, planLocal } from '../../../../src/spreadsheet/commands/local/plan.ts';
 import { checkOptions } from '../../../../src/spreadsheet/commands/run/options.ts';
-import { builtFile } from '../../../support/built.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
+import { programFile } from '../../../support/quick-program.ts';
 import { startIn, tableRun } from '../../../support/table-run.ts';
 
 const plan = (request: Partial<LocalRequest>) =>
@@ -19,7 +19,7 @@ const throttle = '{"body":{"/status":"OVER_QUERY_LIMIT"},"then":"throttle"}';
 t.test('after errors inside a 200, one more command ends with all rows right, and stores no key', async (t) => {
   const keys = ['first/key+4711 &', 'second-key-0815'] as const;
   const seen: Array<Record<string, string>> = [];
-  const program = builtFile('main.js');
+  const program = programFile();
   const run = await tableRun(t, program, (_id, response, { url }) => {
     const query = Object.fromEntries(new URL(url!, run.origin).searchParams);
     // The quota ends after seven calls, and the first call of the next run is refused too.
@@ -60,7 +60,7 @@ t.test('after errors inside a 200, one more command ends with all rows right, an
 });
 
 t.test('a mistyped --expect holds POSTs and stops the run, and its correction sends nothing again', async (t) => {
-  const program = builtFile('main.js');
+  const program = programFile();
   const run = await tableRun(t, program);
   const { connectionString } = await createTestDatabase(t);
   const command = [program, 'run', 'rows.json', '--to', `${run.origin}/c/{id}`, '--out', 'out.ndjson', '--expect'];

@@ -1,0 +1,41 @@
+/**
+ * Says which command runs a test file. Each command also runs the tiers before its own.
+ *
+ * - `everyday`: `npm test`. It needs only `npm ci`, and tests the main job and each guarantee of the README.
+ * - `ci`: `.ci/run`. It adds the other integration and end-to-end tests, and at least one story of each slower kind.
+ * - `release`: `.ci/run release`. It adds the rest.
+ */
+import { readdirSync } from 'node:fs';
+
+/** Folders and files below `test`. The longest path that fits a file decides. */
+export const tiers = {
+  everyday: ['unit', 'smoke', 'integration', 'integration/features/submit/batches.test.ts'],
+  ci: ['sql', 'integration/features', 'e2e', 'system'],
+  release: [],
+};
+
+/** undefined: no command would run this file. */
+export function tierOf(file) {
+  const fitting = Object.entries(tiers).flatMap(([tier, paths]) =>
+    paths.filter((path) => isWithin(file, path)).map(({ length }) => ({ tier, length })),
+  );
+  return fitting.sort((a, b) => b.length - a.length)[0]?.tier;
+}
+
+/** @param path a folder or a file below `test` */
+export function isWithin(file, path) {
+  return `${file}/`.startsWith(`test/${path}/`);
+}
+
+/** With slashes on every system, from the top of the repository. */
+export function listTestFiles() {
+  return readdirSync('test', { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.test.ts') && !name.includes('node_modules'))
+    .map((name) => `test/${name.replaceAll('\\', '/')}`)
+    .sort();
+}
+
+/** Whether each second of `src/system/deadlines.ts` lasts a minute in this file. The other files test the real deadlines. */
+export function hasLongDeadlines(file) {
+  return ['unit', 'integration', 'smoke', 'system/browser', 'system/simulation'].some((path) => isWithin(file, path));
+}

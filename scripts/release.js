@@ -1,8 +1,10 @@
 /**
  * `npm run release -- major|minor|patch`: raises the version in the files of the current folder, and moves the unreleased changes
  * of the changelog under it. npm then renews the generated files. Nothing is committed, tagged or published.
+ * It needs a run of the release tier, because `.ci/run` alone leaves tests out.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
+import { hasReleaseTierPassed } from './release-stamp.js';
 
 // Without `--` before it, npm takes this option for itself, and still runs the script.
 if (process.env.npm_config_dry_run === 'true') fail('This script has no dry run. Run it, and read `git diff`.');
@@ -19,6 +21,9 @@ const nextVersions = new Map([
 ]);
 const version =
   nextVersions.get(process.argv.slice(2).join(' ')) ?? fail('Usage: npm run release -- major|minor|patch');
+if (!hasReleaseTierPassed()) {
+  fail('The release tier has not passed on the present sources, so no file was changed. Run `.ci/run release` first.');
+}
 const today = new Date().toISOString().slice(0, 10);
 const ownVersion = /(?<="name": "sluice",\s+"version": ")[^"]+/g;
 const headingWithChanges = /^## \[Unreleased\]$(?!\s*^## )/m;

@@ -31,10 +31,13 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - run: .ci/run
+      - if: github.event_name != 'schedule' && github.ref_type != 'tag'
+        run: .ci/run
+      # Weekly, and for a release: all tests, in their full size.
+      - if: github.event_name == 'schedule' || github.ref_type == 'tag'
+        run: .ci/run release
         env:
-          # The slow tests have their full size weekly, and for a release.
-          FULL_SIZE: ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && '1' || '0' }}
+          FULL_SIZE: '1'
 
   # The upgrades and the tests with a database, on the newest minor version of each supported PostgreSQL and Node.
   versions:
@@ -69,7 +72,7 @@ jobs:
       - run: npm ci --no-audit --no-fund
       - run: psql "$TEST_DATABASE_URL" -c 'alter system set autovacuum = off' -c 'alter system set fsync = off' -c 'select pg_reload_conf()'
       - run: npm run test:slow -- upgrades
-      - run: npx tap --jobs=1 'test/{smoke,integration}/**/suite.ts'
+      - run: npm run test:slow -- smoke integration --jobs=1
 
   # What users install. The development packages never reach them.
   audit:

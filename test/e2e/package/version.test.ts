@@ -1,6 +1,6 @@
 /** The files that repeat the version of package.json, and the script that raises it. */
-import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
@@ -17,14 +17,24 @@ function versionsIn(folder: string): string[] {
   return [...new Set([manifest.version, lock.version, lock.packages[''].version, images[0].newTag])];
 }
 
-function release(t: Test, part: string, changes: string, { from = '1.2.3', env = process.env } = {}) {
+/** As the end of `.ci/run release`. */
+function passTier(cwd: string): void {
+  const hash = execFileSync(process.execPath, [join(root, 'scripts/release-stamp.js')], { cwd });
+  writeFileSync(join(cwd, '.tap/release-passed'), hash);
+}
+
+function release(t: Test, part: string, changes: string, { from = '1.2.3', env = process.env, test = passTier } = {}) {
   const own = { name: 'sluice', version: from };
   const cwd = t.testdir({
     'package.json': JSON.stringify(own, null, 2),
     'package-lock.json': JSON.stringify({ ...own, packages: { '': own, other: { version: '1.2.3' } } }, null, 2),
+    '.gitignore': '.tap/\n',
+    '.tap': {},
     'CHANGELOG.md': `## [Unreleased]\n\n${changes}## [1.2.3] - 2026-01-01\n`,
     deploy: { kubernetes: { 'kustomization.yaml': 'images:\n  - newTag: 1.2.3\n' } },
   });
+  execFileSync('git', ['init', '--quiet'], { cwd });
+  test(cwd);
   const script = join(root, 'scripts/release.js');
   return { cwd, ...spawnSync(process.execPath, [script, part], { cwd, env, encoding: 'utf8' }) };
 }
@@ -53,6 +63,23 @@ t.test('a release without changes is refused, and changes no version', async (t)
   t.match(stderr, /CHANGELOG\.md lacks changes/);
   t.strictSame(versionsIn(cwd), ['1.2.3']);
 });
+
+const untested = {
+  'has never passed': () => undefined,
+  'has passed before a file was changed': (cwd: string) => [
+    passTier(cwd),
+    appendFileSync(join(cwd, 'CHANGELOG.md'), '\n'),
+  ],
+  'has passed before a file was added': (cwd: string) => [passTier(cwd), writeFileSync(join(cwd, 'new.ts'), '')],
+};
+for (const [name, test] of Object.entries(untested)) {
+  t.test(`a release is refused if the release tier ${name}`, async (t) => {
+    const { cwd, status, stderr } = release(t, 'patch', '### Fixed\n\n', { test });
+    t.equal(status, 1);
+    t.match(stderr, /Run `\.ci\/run release` first/);
+    t.strictSame(versionsIn(cwd), ['1.2.3']);
+  });
+}
 
 t.test('an unknown argument gets the usage', async (t) => {
   const { status, stderr } = release(t, 'next', '### Fixed\n\n');

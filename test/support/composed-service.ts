@@ -1,4 +1,4 @@
-/** The whole service, with both roles, in the process of the test. It listens on loopback, and has a database of its own. */
+/** The whole service, in the process of the test. It listens on loopback. */
 import { fileURLToPath } from 'node:url';
 import type { Test } from 'tap';
 import { startService } from '../../src/compose.ts';
@@ -23,6 +23,7 @@ export interface ComposedTestService {
 
 export const adminKey = 'admin-key-of-the-composed-service';
 
+/** With both roles, and a database of its own. */
 export async function useComposedService(
   t: Test,
   secrets: Readonly<Record<string, string>> = {},
@@ -30,6 +31,18 @@ export async function useComposedService(
   { fresh = false } = {},
 ): Promise<ComposedTestService> {
   const { database, connectionString } = await createTestDatabase(t, { max: 2, fresh });
+  const withSecrets = { SLUICE_SECRETS: Object.keys(secrets).join(), ...secrets, ...env };
+  const service = await startComposedService(t, connectionString, withSecrets);
+  const { key } = await service.client.admin.apiKeys.create({ name: 'application', scopes: ['submit'] });
+  return { ...service, key, database };
+}
+
+/** On a database of the test's choice, which it migrates. */
+export async function startComposedService(
+  t: Test,
+  connectionString: string,
+  env: Readonly<Record<string, string>>,
+): Promise<Pick<ComposedTestService, 'url' | 'client' | 'log'>> {
   const config = loadConfig({
     DATABASE_URL: connectionString,
     PORT: '0',
@@ -40,16 +53,12 @@ export async function useComposedService(
     // Other tests block this event loop.
     SLUICE_SHED_DELAY_MS: '0',
     SLUICE_SHUTDOWN_SECONDS: '1',
-    SLUICE_SECRETS: Object.keys(secrets).join(),
     ...longLease,
-    ...secrets,
     ...env,
   });
   const log: string[] = [];
   const logger = testLogger('debug', { write: (line) => void log.push(line) });
   const service = (await startService(config, logger, new AbortController().signal))!;
   t.teardown(() => service.stop());
-  const client = new TestClient(service.address, adminKey);
-  const { key } = await client.admin.apiKeys.create({ name: 'application', scopes: ['submit'] });
-  return { url: service.address, client, key, database, log };
+  return { url: service.address, client: new TestClient(service.address, env.SLUICE_ADMIN_KEY ?? adminKey), log };
 }

@@ -43,10 +43,15 @@ export function releaseFile(commit: string, path: string): string {
   return join(folder, 'checkout', path);
 }
 
+/** Writes these paths of a commit into an existing folder. */
+export function extract(commit: string, paths: readonly string[], folder: string): void {
+  execFileSync('tar', ['-x', '-C', folder], { input: git('archive', commit, ...paths) });
+}
+
 function build(commit: string, folder: string): void {
   const checkout = join(folder, 'checkout');
   fs.mkdirSync(checkout, { recursive: true });
-  execFileSync('tar', ['-x', '-C', checkout], { input: git('archive', commit, ':!test', ':!bench', ':!biome.json') });
+  extract(commit, [':!test', ':!bench', ':!biome.json'], checkout);
   fs.symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'));
   for (const name of absentPackages) {
     fs.mkdirSync(join(folder, 'node_modules', name), { recursive: true });

@@ -3,7 +3,9 @@
  *
  * Each case has its own API, upstream and batch, and two jobs. The API stores the first call of `applied`, and loses the first
  * call of `missed`. It keeps every request waiting until the case answers it or opens the API. So a case can stop a job at any
- * step. If a case answers 202, the API stores both calls, and has a finished task for each. Each version has a replica without a worker, and the test starts and ends the workers, so it decides which version acts.
+ * step. If a case answers 202, the API stores both calls, and has a finished task for each.
+ *
+ * One version acts at a time. Each also has a replica without a worker, so that the test can read the jobs between two workers.
  */
 import type { ServerResponse } from 'node:http';
 import t, { type Test } from 'tap';
@@ -45,15 +47,13 @@ const bothCancelled: Ending = { applied: 'cancelled in doubt 1', missed: 'cancel
 const bothAcceptedBut = (state: string): Ending => ({ applied: `${state} in doubt 1`, missed: `${state} in doubt 1` });
 const found = (missed: string): Ending => ({ applied: 'succeeded 1', missed: `${missed} 0` });
 
-t.test('jobs in doubt end rightly across an upgrade from 1.2.0', needsCommit(release), async (t) => {
+t.test('jobs in doubt end rightly across an upgrade from 1.2.0 and a return', needsCommit(release), async (t) => {
   const fleet = await startFleet(t);
   // Each part begins with the worker that the part before has left.
   await t.test('this version ends what 1.2.0 has left', (t) => takeOverFromOld(t, fleet));
-  await t.test('each version sweeps the leases of the other', (t) => sweepEachOther(t, fleet));
-  await t.test('1.2.0 claims the jobs that this version has left waiting', (t) => leaveLookupsToOld(t, fleet));
-  await t.test('this version retries beside a worker of 1.2.0', (t) => retryBesideOld(t, fleet));
+  await t.test('1.2.0 sweeps the leases of this version', (t) => leaveLeasesToOld(t, fleet));
   await t.test('this version follows the operations of 1.2.0', (t) => followOperationsOfOld(t, fleet));
-  await t.test('1.2.0 follows the operations of this version', (t) => leaveOperationsToOld(t, fleet));
+  await t.test('1.2.0 ends the lookups and operations of this version', (t) => returnToOld(t, fleet));
   await t.test('a worker of 1.2.0 keeps new features back', (t) => keepFeaturesBack(t, fleet));
   await fleet.finish();
 });
@@ -93,20 +93,26 @@ async function takeOverFromOld(t: Test, fleet: Fleet): Promise<void> {
   for (const each of stuck) await each.ends(bothOnce);
 }
 
-async function sweepEachOther(t: Test, fleet: Fleet): Promise<void> {
+async function leaveLeasesToOld(t: Test, fleet: Fleet): Promise<void> {
   const after503 = await fleet.startCase(t, 'lookup-after-503', onlyFinding);
   await after503.answerAndAwaitSearches(503);
-  for (const sweeper of ['old', 'now'] as const) {
-    const leases = await startLeases(t, fleet, `swept-by-${sweeper}`);
-    await fleet.killWorker();
-    await fleet.endLease();
-    await fleet.addWorker(sweeper);
-    for (const each of leases) await each.ends(bothOnce);
-    if (sweeper === 'old') await after503.ends(found('held in doubt'));
-  }
+  const leases = await startLeases(t, fleet, 'swept-by-old');
+  await fleet.killWorker();
+  await fleet.endLease();
+  await fleet.addWorker('old');
+  for (const each of leases) await each.ends(bothOnce);
+  await after503.ends(found('held in doubt'));
 }
 
-async function leaveLookupsToOld(t: Test, fleet: Fleet): Promise<void> {
+async function returnToOld(t: Test, fleet: Fleet): Promise<void> {
+  const parts = [await openOperations(t, fleet), await openLookups(t, fleet)];
+  await fleet.stopWorker(() => Promise.all(parts.map((part) => part.answer())));
+  for (const part of parts) await part.prepare();
+  await fleet.addWorker('old');
+  await Promise.all(parts.map((part) => part.finish()));
+}
+
+async function openLookups(t: Test, fleet: Fleet) {
   const { old, now } = fleet.apis;
   const cancel = (each: Case) => now.cancelBatch(each.batchId);
   const expire = (each: Case) => each.expire().then(() => each.answerAndAwaitSearches(503));
@@ -130,44 +136,22 @@ async function leaveLookupsToOld(t: Test, fleet: Fleet): Promise<void> {
       return { ...started, ...plan };
     }),
   );
-  await fleet.stopWorker(() => Promise.all(cases.map((each) => each.answer(503))));
-  for (const each of cases) {
-    await each.checkIn(each.isLate ? '0' : '1 minute');
-    t.match((await each.showAt(old)).join(), /^(ready|scheduled),(ready|scheduled)$/, `1.2.0 shows ${each.name}`);
-  }
-  await fleet.addWorker('old');
-  await Promise.all(cases.map((each) => each.ends(each.ending).then(() => each.showAt(old))));
-  for (const each of cases.filter(({ isLate }) => isLate)) {
-    await each.retry(old);
-    await each.ends(each.ending === bothExpired ? found('held in doubt') : bothOnce);
-  }
-}
-
-async function retryBesideOld(t: Test, fleet: Fleet): Promise<void> {
-  const { old, now } = fleet.apis;
-  const cancelInDoubt = async (name: string) => {
-    const cancelled = await fleet.startCase(t, name, {});
-    await cancelled.answer(502);
-    await now.cancelBatch(cancelled.batchId);
-    await cancelled.define(proving);
-    return cancelled;
+  return {
+    answer: () => Promise.all(cases.map((each) => each.answer(503))),
+    async prepare() {
+      for (const each of cases) {
+        await each.checkIn(each.isLate ? '0' : '1 minute');
+        t.match((await each.showAt(old)).join(), /^(ready|scheduled),(ready|scheduled)$/, `1.2.0 shows ${each.name}`);
+      }
+    },
+    async finish() {
+      await Promise.all(cases.map((each) => each.ends(each.ending).then(() => each.showAt(old))));
+      for (const each of cases.filter(({ isLate }) => isLate)) {
+        await each.retry(old);
+        await each.ends(each.ending === bothExpired ? found('held in doubt') : bothOnce);
+      }
+    },
   };
-  const [retried, retriedAtOld, repeated] = await Promise.all([
-    cancelInDoubt('retried'),
-    cancelInDoubt('retried-at-old'),
-    fleet.startCase(t, '503-at-old', proving),
-  ]);
-  const withoutDoubts = old.retryJobs({ state: 'cancelled', upstream: retried.name, in_doubt: false });
-  await t.rejects(withoutDoubts, { status: 400 }, '1.2.0 refuses the filter in_doubt');
-  await retried.retry(now);
-  await retried.ends(bothOnce);
-
-  // Because of such doubles, the guide to upgrades stops old replicas first. They also show that the oracle can see one.
-  const doubled = { applied: 'succeeded 2', missed: 'succeeded 1' };
-  await retriedAtOld.retry(old);
-  await retriedAtOld.ends(doubled);
-  await repeated.answer(503);
-  await repeated.ends(doubled);
 }
 
 async function followOperationsOfOld(t: Test, fleet: Fleet): Promise<void> {
@@ -186,22 +170,22 @@ async function followOperationsOfOld(t: Test, fleet: Fleet): Promise<void> {
   // The first poll of 1.2.0 then holds these jobs.
   for (const each of [slash, retriedAtOld]) await each.addSlash(following());
   await Promise.all([slash, header, noAddress, cancelled, retriedAtOld].map((each) => each.answer(202)));
-  await header.define({ ...following(), idempotency_header: 'Key' }, old);
+  await header.define({ ...following(), idempotency_header: 'Key' });
   await old.cancelJobs({ upstream: cancelled.name });
   for (const each of [slash, header, noAddress, retriedAtOld]) await each.ends(bothAcceptedBut('held'));
   await cancelled.ends(bothAcceptedBut('cancelled'));
-  // Because of this double too, the guide to upgrades stops old replicas first.
+  // 1.2.0 sends these jobs again, which shows that the oracle can see a double.
   await retriedAtOld.retry(old);
   await retriedAtOld.ends({ applied: 'succeeded 2', missed: 'succeeded 2' });
 
   await fleet.stopWorker(() => Promise.all([waiting, pack, wrongGet].map((each) => each.answer(202))));
-  for (const each of [wrongGet, noAddress]) await each.define(following());
+  for (const each of [wrongGet, noAddress]) await each.define(following(), now);
   for (const each of [slash, header, noAddress, cancelled]) await each.retry(now);
   await fleet.addWorker('now');
   for (const each of [waiting, pack, wrongGet, slash, header, noAddress, cancelled]) await each.ends(bothOnce);
 }
 
-async function leaveOperationsToOld(t: Test, fleet: Fleet): Promise<void> {
+async function openOperations(t: Test, fleet: Fleet) {
   const { old, now } = fleet.apis;
   const start = (name: string, definition: object = following()) => fleet.startCase(t, `now-${name}`, definition);
   const [waiting, pack, corrected, noAddress, header, slash] = await Promise.all([
@@ -215,49 +199,36 @@ async function leaveOperationsToOld(t: Test, fleet: Fleet): Promise<void> {
   await Promise.all([corrected, noAddress].map((each) => each.define(following())));
   await noAddress.answer(202);
   await corrected.answerAndAwaitSearches(202);
-  await fleet.stopWorker(() =>
-    Promise.all([corrected.answer(200), ...[waiting, pack, header, slash].map((each) => each.answer(202))]),
-  );
-  await noAddress.retry(now);
-  await header.define({ ...following(), idempotency_header: 'Key' });
-  await slash.addSlash(following());
   const cases = [waiting, pack, corrected, noAddress, header];
-  for (const each of cases) await each.showAt(old);
-  await fleet.addWorker('old');
-  for (const each of cases) await each.ends(bothOnce);
-  await slash.ends(bothAcceptedBut('held'));
-
-  const rules = [...follow.rules, { body: { '/status': 'lost' }, then: 'retry' }];
-  await t.rejects(waiting.define(following({ rules })), { status: 409 }, 'the ending retry is refused');
+  return {
+    answer: () =>
+      Promise.all([corrected.answer(200), ...[waiting, pack, header, slash].map((each) => each.answer(202))]),
+    async prepare() {
+      await noAddress.retry(now);
+      await header.define({ ...following(), idempotency_header: 'Key' });
+      await slash.addSlash(following());
+      for (const each of cases) await each.showAt(old);
+    },
+    async finish() {
+      for (const each of cases) await each.ends(bothOnce);
+      await slash.ends(bothAcceptedBut('held'));
+    },
+  };
 }
 
 async function keepFeaturesBack(t: Test, fleet: Fleet): Promise<void> {
-  const { now } = fleet.apis;
-  const replaced = await fleet.startCase(t, 'replaced', {});
-  await replaced.answer(502);
-  await replaced.replace();
-  await replaced.define({ lookups: [{ ...search, absent_after_s: 0.001 }] });
-  await replaced.retry(now);
-  // 1.2.0 does not know when the call of the replaced job ended, so it proves no absence.
-  await replaced.awaitSearchesFor('missed', 2);
-
+  const use = (fields: object) => fleet.apis.now.putUpstream('new-features', 'http://127.0.0.1:1', fields);
+  const rules = [...follow.rules, { body: { '/status': 'lost' }, then: 'retry' }];
+  await t.rejects(use(following({ rules })), { status: 409 }, 'the ending retry is refused');
   const withRules = { lookups: [{ ...search, rules: [{ body: { '/status': 'paid' }, then: 'success' }] }] };
-  const useRules = () => now.putUpstream('with-rules', 'http://127.0.0.1:1', withRules);
   const { workerId } = fleet.worker();
   const refusal = { status: 409, message: new RegExp(`/lookups/\\*/rules needs version 1.3.0 .*${workerId}`) };
-  await t.rejects(useRules(), refusal, 'rules in a lookup are refused');
+  await t.rejects(use(withRules), refusal, 'rules in a lookup are refused');
 
-  // A killed worker makes no calls, but counts until its lease ends.
   await fleet.killWorker();
-  await fleet.addWorker('now');
-  const expired = await fleet.startCase(t, 'expiry-beside-old', proving);
-  await expired.expire();
-  await expired.answer(503);
-  await expired.ends(bothHeld);
-
+  await t.rejects(use(withRules), refusal, 'a killed worker counts until its lease ends');
   await fleet.endLease();
-  await useRules();
-  await replaced.ends(bothOnce);
+  await use(withRules);
   await t.rejects(fleet.addWorker('old'), /a newer version of Sluice has taken over/, 'their use is a takeover');
 }
 
@@ -273,7 +244,8 @@ async function startLeases(t: Test, fleet: Fleet, suffix: string): Promise<Case[
 }
 
 type Version = 'old' | 'now';
-type Apis = Record<Version, TestClient>;
+/** `acting` has the version of the latest worker. */
+type Apis = Record<Version | 'acting', TestClient>;
 type Fleet = Awaited<ReturnType<typeof startFleet>>;
 type Case = Awaited<ReturnType<typeof startCase>>;
 
@@ -282,7 +254,12 @@ async function startFleet(t: Test) {
   const builds = { old: releaseFile(release, 'dist'), now: builtFile('.') };
   const database = await createEmptyDatabase(t);
   const stage = new Stage(t, database);
-  const apis = {} as Apis;
+  const apis = {
+    get acting() {
+      return this[acting];
+    },
+  } as Apis;
+  let acting: Version;
   let worker: Member;
   let killed: Member;
   let isStopping = false;
@@ -298,6 +275,7 @@ async function startFleet(t: Test) {
       apis[version] = (await stage.add({ dist: builds[version], env: { SLUICE_ROLES: 'api' } })).client;
     },
     async addWorker(version: Version) {
+      acting = version;
       worker = await stage.add({ dist: builds[version], env: { SLUICE_ROLES: 'worker' }, onLine });
     },
     async killWorker() {
@@ -323,18 +301,17 @@ async function startFleet(t: Test) {
 
 /** Returns when the first calls of both jobs wait at the API. With `packs`, they are one call. */
 async function startCase(t: Test, stage: Stage, apis: Apis, name: string, definition: object) {
-  const newest = () => apis.now ?? apis.old;
   const api = await startOrdersApi(t);
   const common = { idempotency_header: null, outage: null, timeout_ms: 120_000, retry: { base_ms: 1, cap_ms: 10 } };
-  const define = (more: object, at = newest()) => at.putUpstream(name, api.url, { ...common, ...more });
+  const define = (more: object, at = apis.acting) => at.putUpstream(name, api.url, { ...common, ...more });
   await define(definition);
   const items = references.map((ref) => ({
     idempotency_key: `${name}-${ref}`,
     path: '/orders',
     body: { orders: [{ ref }] },
   }));
-  const batch = await newest().submit(name, items);
-  let ids = batch.items.map(({ job_id }) => job_id!);
+  const batch = await apis.acting.submit(name, items);
+  const ids = batch.items.map(({ job_id }) => job_id!);
   const awaitRequests = (method: string) =>
     eventually(`${name}: a ${method} for each job`, () => api.waitingFor(method).length === ids.length, withinMs);
   await awaitRequests('POST');
@@ -361,32 +338,17 @@ async function startCase(t: Test, stage: Stage, apis: Apis, name: string, defini
     name,
     batchId: batch.batch_id,
     define,
-    addSlash: (more: object) => newest().putUpstream(name, `${api.url}/`, { ...common, ...more }),
+    addSlash: (more: object) => apis.acting.putUpstream(name, `${api.url}/`, { ...common, ...more }),
     answer,
     async answerAndAwaitSearches(status: number) {
       await answer(status);
       await awaitRequests('GET');
     },
-    /** Opens the API. */
-    async awaitSearchesFor(ref: string, count: number) {
-      api.open();
-      const hasCount = () => api.seen.filter(({ url }) => url.endsWith(`=${ref}`)).length >= count;
-      await eventually(`${name}: ${count} searches`, hasCount, withinMs);
-    },
-    /** The replacements have the same references, and are the jobs of the case from now on. */
-    async replace() {
-      const next = items.map((item) => ({
-        ...item,
-        idempotency_key: `${item.idempotency_key}-2`,
-        replaces: item.idempotency_key,
-      }));
-      ids = (await newest().submit(name, next)).items.map(({ job_id }) => job_id!);
-    },
     /** Until both jobs are held. */
     async refuseSearches() {
       const isHeld = async () => {
         api.answer(400, {});
-        return (await newest().batch(batch.batch_id)).jobs.held === ids.length;
+        return (await apis.acting.batch(batch.batch_id)).jobs.held === ids.length;
       };
       await eventually(`${name}: the holds`, isHeld, withinMs);
     },

@@ -1,4 +1,4 @@
-/** A replica of an earlier release reads and runs all that this version stores, until a new feature is used. */
+/** After a return, an earlier release reads and runs all that this version has stored. The use of a new feature ends that. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
@@ -12,15 +12,15 @@ import { testLogger } from '../../support/log.ts';
 import { declareFormat3, format3Env, tokenRule } from '../../support/releases/format-3.ts';
 import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
 import { adminKey } from '../../support/releases/recordings.ts';
-import { startService } from '../../support/service.ts';
 import { Stage } from '../../support/stage.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
 /** 1.0.0, which lacks every new feature. */
 const release = 'eb8b65f';
+const newestFeatures = [{ key_format: 'uuid' }, { rules: [{ method: 'DELETE', status: 404, then: 'success' }] }];
 const takenOver = /a newer version of Sluice has taken over the database: it needs version 1\.1\.0 or later/;
 
-t.test(`a replica of ${release} beside this version`, needsCommit(release), async (t) => {
+t.test(`a return to ${release}, and a takeover`, needsCommit(release), async (t) => {
   const dist = releaseFile(release, 'dist');
   const { connectionString: ownerUrl } = await useInstalledPostgres(t);
   const owner = new pg.Client({ connectionString: ownerUrl });
@@ -46,41 +46,57 @@ t.test(`a replica of ${release} beside this version`, needsCommit(release), asyn
           union all select to_jsonb(x) from sluice.filed_definitions x order by 1`);
 
   let old = await startOld();
+  await old.client.putUpstream('pages', upstream.url);
+  const page = await old.client.submit('pages', [{ idempotency_key: 'page', path: '/page' }]);
+  await old.client.waitForBatch(page.batch_id);
+  await stage.stop(old);
   const filedByOld = await storedDefinitions();
-  // The role of this version may change no table, and its process makes no calls.
+
+  // The role of this version may change no table.
   await migrate(ownerUrl, initialQueue, testLogger());
   await rows(`create role app login password 'secret'; ${grantsFor('app').join(';')}`);
   const databaseUrl = Object.assign(new URL(ownerUrl), { username: 'app', password: 'secret' }).href;
-  const { client } = await startService(t, { databaseUrl, env: { ...env, SLUICE_ROLES: 'api' } });
+  const startNew = (roles: string) => stage.add({ env: { DATABASE_URL: databaseUrl, SLUICE_ROLES: roles } });
+  const upgraded = await startNew('api');
+  let { client } = upgraded;
 
   await t.test('an unchanged config file changes nothing', async (t) => {
     t.strictSame(await storedDefinitions(), filedByOld);
   });
 
-  await t.test('it restarts, shows the same definitions and accepts them', async (t) => {
-    await declareFormat3(client, upstream.url);
-    for (const file of readdirSync('presets').filter((name) => name.endsWith('.json'))) {
-      const { definitions } = JSON.parse(readFileSync(join('presets', file), 'utf8'));
-      for (const [name, { headers: _, credentials: __, ...preset }] of Object.entries<Record<string, unknown>>(
-        definitions.upstreams,
-      )) {
-        await client.putUpstream(name, upstream.url, { ...preset, base_url: upstream.url, routes: [] });
-      }
+  await declareFormat3(client, upstream.url);
+  for (const file of readdirSync('presets').filter((name) => name.endsWith('.json'))) {
+    const { definitions } = JSON.parse(readFileSync(join('presets', file), 'utf8'));
+    for (const [name, { headers: _, credentials: __, ...preset }] of Object.entries<Record<string, unknown>>(
+      definitions.upstreams,
+    )) {
+      await client.putUpstream(name, upstream.url, { ...preset, base_url: upstream.url, routes: [] });
     }
-    await stage.stop(old);
-    old = await startOld();
-    for (const kind of ['upstreams', 'rate-limits', 'queues', 'upstreams/shops/accounts']) {
-      const { items } = await client.call<{ items: unknown }>('GET', `/admin/${kind}`);
-      t.strictSame((await old.client.call<{ items: unknown }>('GET', `/admin/${kind}`)).items, items, kind);
-    }
-    const shown = await client.call('GET', '/admin/upstreams/down');
+  }
+  const readDefinitions = async (reader: TestClient) => {
+    const kinds = ['upstreams', 'rate-limits', 'queues', 'upstreams/shops/accounts'];
+    return Promise.all(
+      kinds.map(async (kind) => (await reader.call<{ items: unknown }>('GET', `/admin/${kind}`)).items),
+    );
+  };
+  const definitions = await readDefinitions(client);
+  const shown = await client.call('GET', '/admin/upstreams/down');
+  const { key } = await client.admin.apiKeys.create({ name: 'shop', scopes: ['submit', 'read', 'receipts'] });
+  const items = numberedItems('ordered', 5).map((item) => ({ ...item, path: '/suspect', ordering_key: 'record' }));
+  const { batch_id } = await client.submit('paced', items);
+  await client.call('POST', `/v1/batches/${page.batch_id}/judge`, { body: {} });
+  const groupOf = async (reader: TestClient) =>
+    (await reader.call<{ suspects: [{ job_id: string }] }>('GET', `/v1/batches/${page.batch_id}/failures`)).suspects[0];
+  t.has(await groupOf(client), { rule: { then: 'unavailable' } });
+  await stage.stop(upgraded);
+  old = await startOld();
+
+  await t.test('it shows the same definitions and accepts them', async (t) => {
+    t.strictSame(await readDefinitions(old.client), definitions);
     t.equal((await old.client.send('PUT', '/admin/upstreams/down', { body: shown })).status, 200);
   });
 
-  await t.test('it sends the jobs that this version accepts, and knows its API keys', async (t) => {
-    const { key } = await client.admin.apiKeys.create({ name: 'shop', scopes: ['submit', 'read', 'receipts'] });
-    const items = numberedItems('ordered', 5).map((item) => ({ ...item, path: '/suspect', ordering_key: 'record' }));
-    const { batch_id } = await client.submit('paced', items);
+  await t.test('it sends the jobs that this version has accepted, and knows its API keys', async (t) => {
     const viaOld = new TestClient(old.url, key);
     t.equal((await viaOld.waitForBatch(batch_id)).jobs.succeeded, 5);
     const { suspects } = await viaOld.call<{ suspects: [{ jobs: number }] }>('GET', `/v1/batches/${batch_id}/failures`);
@@ -91,20 +107,15 @@ t.test(`a replica of ${release} beside this version`, needsCommit(release), asyn
     );
   });
 
-  await t.test('it reads the suspect pages that this version stores', async (t) => {
-    const { batch_id } = await client.submit('paced', [{ idempotency_key: 'page', path: '/page' }]);
-    await old.client.waitForBatch(batch_id);
-    await client.call('POST', `/v1/batches/${batch_id}/judge`, { body: {} });
-    const groupOf = async (reader: typeof client) =>
-      (await reader.call<{ suspects: [{ job_id: string }] }>('GET', `/v1/batches/${batch_id}/failures`)).suspects[0];
-    t.has(await groupOf(client), { rule: { then: 'unavailable' } });
+  await t.test('it reads the suspect pages that this version has stored', async (t) => {
     const group = await groupOf(old.client);
     t.has(group, { message: 'Maintenance', rule: { then: 'hold' } });
     t.has(await old.client.call('GET', `/v1/jobs/${group.job_id}`), { suspect: { message: 'Maintenance' } });
-    for (const path of [`/v1/batches/${batch_id}/answers`, '/v1/results', '/admin/overview'])
+    for (const path of [`/v1/batches/${page.batch_id}/answers`, '/v1/results', '/admin/overview'])
       t.equal((await old.client.send('GET', path)).status, 200, path);
   });
 
+  ({ client } = await startNew('api,worker'));
   const store = (fields: object) => client.putUpstream('patient', upstream.url, fields);
   const forADay = { retry: { for_s: 86_400 } };
 
@@ -115,6 +126,12 @@ t.test(`a replica of ${release} beside this version`, needsCommit(release), asyn
     for (const fields of [forADay, { outage: { probe_path: '/status' } }, { rules: [{ then: 'unavailable' }] }]) {
       await t.rejects(store(fields), refusal);
     }
+    for (const fields of newestFeatures)
+      await t.rejects(store(fields), { ...refusal, message: new RegExp(`needs version 1.4.0 .*${old.workerId}`) });
+    await t.rejects(
+      client.putRateLimit('newest', { limit: 1, per: 1, queues: ['default'], counts_throttles: false }),
+      refusal,
+    );
     const text = { contains: '<Code>' };
     await t.rejects(store({ rules: [{ ...text, then: 'fail' }] }), refusal);
     for (const list of ['applied_when', 'absent_when'])
@@ -127,7 +144,7 @@ t.test(`a replica of ${release} beside this version`, needsCommit(release), asyn
 
   await t.test('the first use waits for no backup, and then keeps it from starting', async (t) => {
     await stage.kill(old);
-    await rows('update sluice.workers set lease_expires_at = now()');
+    await rows(`update sluice.workers set lease_expires_at = now() where id = '${old.workerId}'`);
     await rows('begin; lock table sluice.workers in access share mode');
     const body = { base_url: 'https://api.example.test', ...forADay };
     const duringBackup = await fetch(`${client.baseUrl}/admin/upstreams/patient`, {
@@ -141,7 +158,6 @@ t.test(`a replica of ${release} beside this version`, needsCommit(release), asyn
     await store(forADay);
     for (const roles of ['api', 'worker']) await t.rejects(startOld(roles), takenOver, roles);
 
-    await startService(t, { databaseUrl, env });
     const { batch_id } = await client.submit('paced', numberedItems('after', 1));
     t.equal((await client.waitForBatch(batch_id)).jobs.succeeded, 1);
   });

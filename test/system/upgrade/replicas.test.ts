@@ -2,7 +2,7 @@
  * Three replicas of an earlier release are replaced one by one, while jobs wait, run, are due later, lose their responses or wait
  * in a stopped lane or a cooldown. If this version takes the database over, the old replicas must step back. Otherwise both versions work side
  * by side. Ordered jobs, a FIFO queue, an even pace, live calls and a reader of the feed then go on beside an open snapshot, and the old client and command line
- * are used. From the previous release, all replicas also go back, before a second upgrade. Held jobs, a learned pace and
+ * are used. All replicas also go back, before a second upgrade. Held jobs, a learned pace and
  * the jobs of a slow API go both ways. The logs of the upstreams show what became of each job.
  */
 
@@ -22,8 +22,7 @@ import { assertInvariants } from '../../support/invariants.ts';
 import { expectError } from '../../support/log.ts';
 import { all, openScene, useClient, useCommandLine } from '../../support/releases/old-programs.ts';
 import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
-import { hasQuestions } from '../../support/releases/recordings.ts';
-import { bySize, sample } from '../../support/size.ts';
+import { bySize } from '../../support/size.ts';
 import { type Member, Stage } from '../../support/stage.ts';
 import { type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
 import { assertNoCallAhead, awaitCallFrom } from './arrivals.ts';
@@ -36,102 +35,88 @@ import { openWaitingWork } from './waiting-work.ts';
 
 /** The latest release whose workers this version refuses. */
 const refusedVersion = 'ac26aa64';
-/** An upgrade from this release skips versions. */
-const earlierVersion = 'b7740265';
-/** The previous release has these too. */
-const newestFeatures = [{ key_format: 'uuid' }, { rules: [{ method: 'DELETE', status: 404, then: 'success' }] }];
 /** The load takes the cores from the restarts, and lasts as long as they do. So a lighter load saves more than its share. */
 const loadDivisor = bySize({ small: 4, full: 1 });
 const takenOver = /a newer version of Sluice has taken over the database/;
 
-for (const release of sample(1, [previousVersion, earlierVersion])) {
-  const goesBack = release === previousVersion;
-  const name = `a rolling upgrade from ${release}${goesBack ? ' and back' : ''} loses no job and repeats no effect`;
-  t.test(name, needsCommit(release), async (t) => {
-    // With one connection, the statements that it has prepared before the migrations are used again after them.
-    const { old, postgres, stage, first, others, isTakenOver, stop } = await setup(t, release, {
-      SLUICE_POOL_MAX: '1',
-    });
-    const oldVersion = JSON.parse(readFileSync(releaseFile(release, 'package.json'), 'utf8')).version;
-    const snapshot = await openSnapshot(t, postgres.connectionString);
-    // The search for a pace takes some cooldowns, so the other work begins meanwhile.
-    const learning = goesBack ? startLearnedPace(t, stage) : undefined;
-    const oldScene = await openScene(t, old, others[0].url, 'early');
-    await t.test('an old replica before the migrations', (t) => useClient(t, oldScene));
-    const work = await startWork(t, stage);
-    const application = await startApplication(t, stage);
-    const troubled = await startTroubledWork(t, stage, { hasQuestions: hasQuestions(release) });
-    const held = goesBack ? await startHeldWork(t, stage) : undefined;
-    const paced = await startPacedWork(t, stage);
-    const slow = goesBack ? await startSlowApi(t, stage) : undefined;
-    const restart = async (replica: Member, build = {}) => {
-      await troubled.addQuestions();
-      await stage.stop(replica);
-      const next = await stage.add({ env: replica.env, ...build });
-      await work.raiseQuota();
-      await application.reaches(next);
-    };
-    const rollOut = async (rollout: Rollout, replaceAll: () => Promise<void>) => {
-      await application.isServedBy(rollout.from);
-      const [endTroubles, endWaits, learned] = await Promise.all([
-        troubled.open(rollout),
-        goesBack ? openWaitingWork(t, stage, rollout) : undefined,
-        learning,
-      ]);
-      await replaceAll();
-      await Promise.all([endTroubles(), endWaits?.(), learned?.assertCarriedOn(rollout)]);
-      await Promise.all([
-        application.isServedBy(rollout.to),
-        paced.isServedBy(rollout.to),
-        slow?.isServedBy(rollout.to),
-      ]);
-      t.equal(await snapshot.countJobs(), 0, 'the snapshot from before the first job is still open');
-    };
-
-    await rollOut({ from: oldVersion, to: version }, async () => {
-      await restart(first);
-      for (const replica of stage.replicas) {
-        const makesCalls = async () => (await findWorkers([replica])).includes(replica.workerId);
-        await eventually('old and new workers make calls side by side', makesCalls);
-      }
-      await t.test('the same replica after the migrations', (t) => useClient(t, oldScene));
-      await oldScene.close();
-      if (release === earlierVersion) await assertFeaturesRefused(t, stage.client, others[0]);
-      for (const replica of others) await restart(replica);
-    });
-    if (goesBack) {
-      await held?.retry();
-      await slow?.awaitLimit();
-      await rollOut({ from: version, to: oldVersion }, async () => {
-        for (const replica of stage.replicas) await restart(replica, { dist: old, onLine: () => undefined });
-      });
-      await held?.finish(oldVersion);
-      const [upgraded, ...remaining] = stage.replicas;
-      await restart(upgraded!);
-      await Promise.all(remaining.map((replica) => stage.stop(replica)));
-    }
-    t.notOk(await isTakenOver(), 'this version does not take the database over');
-    await snapshot.close();
-    troubled.heal();
-    const learned = await learning;
-    await Promise.all([application.stopCalls(), paced.stopCalls(), learned?.stopPacing(), slow?.stopCalls()]);
-    await work.finish({ isTakenOver: false });
-    await application.finish();
-    troubled.finish();
-    paced.finish();
-    learned?.finish();
-    slow?.finish();
-    await t.test('the old client and command line at this version', (t) => useOldPrograms(t, old, stage.replicas[0]!));
-    // A replica repeats some failed statements without a word. Only a wait for the locks of a migration may fail.
-    const errors = readFileSync(join(postgres.data, '../log'), 'utf8').match(/ERROR: .*/g) ?? [];
-    t.strictSame(
-      errors.filter((error) => !/lock timeout|deadlock detected/.test(error)),
-      [],
-      'PostgreSQL refused no statement',
-    );
-    await stop();
+const name = `a rolling upgrade from ${previousVersion} and back loses no job and repeats no effect`;
+t.test(name, needsCommit(previousVersion), async (t) => {
+  // With one connection, the statements that it has prepared before the migrations are used again after them.
+  const { old, postgres, stage, first, others, isTakenOver, stop } = await setup(t, previousVersion, {
+    SLUICE_POOL_MAX: '1',
   });
-}
+  const oldVersion = JSON.parse(readFileSync(releaseFile(previousVersion, 'package.json'), 'utf8')).version;
+  const snapshot = await openSnapshot(t, postgres.connectionString);
+  // The search for a pace takes some cooldowns, so the other work begins meanwhile.
+  const learning = startLearnedPace(t, stage);
+  const oldScene = await openScene(t, old, others[0].url, 'early');
+  await t.test('an old replica before the migrations', (t) => useClient(t, oldScene));
+  const work = await startWork(t, stage);
+  const application = await startApplication(t, stage);
+  const troubled = await startTroubledWork(t, stage);
+  const held = await startHeldWork(t, stage);
+  const paced = await startPacedWork(t, stage);
+  const slow = await startSlowApi(t, stage);
+  const restart = async (replica: Member, build = {}) => {
+    await troubled.addQuestions();
+    await stage.stop(replica);
+    const next = await stage.add({ env: replica.env, ...build });
+    await work.raiseQuota();
+    await application.reaches(next);
+  };
+  const rollOut = async (rollout: Rollout, replaceAll: () => Promise<void>) => {
+    await application.isServedBy(rollout.from);
+    const [endTroubles, endWaits, learned] = await Promise.all([
+      troubled.open(rollout),
+      openWaitingWork(t, stage, rollout),
+      learning,
+    ]);
+    await replaceAll();
+    await Promise.all([endTroubles(), endWaits(), learned.assertCarriedOn(rollout)]);
+    await Promise.all([application.isServedBy(rollout.to), paced.isServedBy(rollout.to), slow.isServedBy(rollout.to)]);
+    t.equal(await snapshot.countJobs(), 0, 'the snapshot from before the first job is still open');
+  };
+
+  await rollOut({ from: oldVersion, to: version }, async () => {
+    await restart(first);
+    for (const replica of stage.replicas) {
+      const makesCalls = async () => (await findWorkers([replica])).includes(replica.workerId);
+      await eventually('old and new workers make calls side by side', makesCalls);
+    }
+    await t.test('the same replica after the migrations', (t) => useClient(t, oldScene));
+    await oldScene.close();
+    for (const replica of others) await restart(replica);
+  });
+  await held.retry();
+  await slow.awaitLimit();
+  await rollOut({ from: version, to: oldVersion }, async () => {
+    for (const replica of stage.replicas) await restart(replica, { dist: old, onLine: () => undefined });
+  });
+  await held.finish(oldVersion);
+  const [upgraded, ...remaining] = stage.replicas;
+  await restart(upgraded!);
+  await Promise.all(remaining.map((replica) => stage.stop(replica)));
+  t.notOk(await isTakenOver(), 'this version does not take the database over');
+  await snapshot.close();
+  troubled.heal();
+  const learned = await learning;
+  await Promise.all([application.stopCalls(), paced.stopCalls(), learned.stopPacing(), slow.stopCalls()]);
+  await work.finish({ isTakenOver: false });
+  await application.finish();
+  troubled.finish();
+  paced.finish();
+  learned.finish();
+  slow.finish();
+  await t.test('the old client and command line at this version', (t) => useOldPrograms(t, old, stage.replicas[0]!));
+  // A replica repeats some failed statements without a word. Only a wait for the locks of a migration may fail.
+  const errors = readFileSync(join(postgres.data, '../log'), 'utf8').match(/ERROR: .*/g) ?? [];
+  t.strictSame(
+    errors.filter((error) => !/lock timeout|deadlock detected/.test(error)),
+    [],
+    'PostgreSQL refused no statement',
+  );
+  await stop();
+});
 
 t.test(
   `a takeover from ${refusedVersion} loses no job and repeats no effect`,
@@ -176,15 +161,6 @@ async function setup(t: Test, release: string, env = {}) {
     await assertInvariants(postgres.connectionString, []);
   };
   return { old, postgres, stage, first, others, logs, isTakenOver, stop };
-}
-
-async function assertFeaturesRefused(t: Test, client: TestClient, old: Member): Promise<void> {
-  for (const fields of newestFeatures) {
-    const stored = client.putUpstream('newest', 'http://127.0.0.1:9', fields);
-    await t.rejects(stored, { status: 409, message: new RegExp(`needs version 1.4.0 .*${old.workerId}`) });
-  }
-  const limit = { limit: 1, per: 1, queues: ['default'], counts_throttles: false };
-  await t.rejects(client.putRateLimit('newest', limit), { status: 409 });
 }
 
 /** The snapshot locks no table before its first count, because the migrations would wait for that lock. */

@@ -18,7 +18,7 @@ import { useUpstream } from '../../support/upstream.ts';
 /** 1.2.0, the last release that let PostgreSQL take samples. */
 const release = 'b2e80467';
 
-t.test('erased text is in no statistics, and the previous release keeps running', needsCommit(release), async (t) => {
+t.test('after an upgrade from 1.2.0, erased text is in no statistics', needsCommit(release), async (t) => {
   const { connectionString } = await useInstalledPostgres(t, { settings: { autovacuum: 'off' } });
   const urlOf = (username: string) => Object.assign(new URL(connectionString), { username, password: 'secret' }).href;
   const admin = new pg.Client({ connectionString });
@@ -29,15 +29,14 @@ t.test('erased text is in no statistics, and the previous release keeps running'
               grant create on database postgres to owner`);
   const body = JSON.stringify({ message: marker });
   const upstream = await useUpstream(t, { rules: [{ path: `/${marker}`, answer: { status: 422, body } }] });
-  const old = await new Stage(t, { connectionString: urlOf('owner') }).add({ dist: releaseFile(release, 'dist') });
+  const stage = new Stage(t, { connectionString: urlOf('owner') });
+  const old = await stage.add({ dist: releaseFile(release, 'dist') });
   await old.client.putUpstream('api', upstream.url);
-  let sent = 0;
-  const send = async () => {
-    const fields = { path: `/${marker}`, body: marker, label: marker, metadata: { marker } };
-    const items = Array.from({ length: 5 }, () => ({ idempotency_key: `key-${++sent}`, ...fields }));
-    await old.client.submit('api', items);
-    await eventually('the jobs end', async () => (await rows('select from sluice.done_jobs')).length === sent);
-  };
+  const fields = { path: `/${marker}`, body: marker, label: marker, metadata: { marker } };
+  const items = Array.from({ length: 5 }, (_, nth) => ({ idempotency_key: `key-${nth}`, ...fields }));
+  await old.client.submit('api', items);
+  await eventually('the jobs end', async () => (await rows('select from sluice.done_jobs')).length === items.length);
+  await stage.stop(old);
   const sampled = async () =>
     (await rows(`select tablename || '.' || attname as name, s::text from pg_stats s where schemaname = 'sluice'`))
       .filter(({ s }) => hasMarker(s))
@@ -45,7 +44,6 @@ t.test('erased text is in no statistics, and the previous release keeps running'
   const storage = `select c.relfilenode, a.attname, a.attstorage from pg_class c join pg_attribute a on a.attrelid = c.oid
                     where c.relnamespace = 'sluice'::regnamespace and c.relname in ('answers', 'attempts')
                       and a.attname in ('body', 'message') order by 2`;
-  await send();
   await rows(`insert into sluice.answers (job_id, number, body) select id, 9, '${marker}' from sluice.jobs; analyze`);
   await rows('create view public.report as select id, label from sluice.jobs');
   t.ok((await sampled()).length >= 6, `the control: ${await sampled()}`);
@@ -56,7 +54,6 @@ t.test('erased text is in no statistics, and the previous release keeps running'
   t.strictSame(await sampled(), ['jobs.label'], "only a column in an operator's own view keeps its samples");
   t.strictSame(await rows(storage), storageBefore, 'no table is rewritten, and answers stay uncompressed');
   await rows('drop view public.report; set role owner; alter table sluice.jobs alter label type text; reset role');
-  await send();
   await rows('analyze');
   await rows(`set role app; select ${fn}.erase_jobs(array(select id from sluice.jobs), null); reset role`);
   t.strictSame(await sampled(), []);

@@ -20,10 +20,9 @@ const retry = { max_attempts: 2, base_ms: 50, cap_ms: 3000, for_s: 86_400 };
 
 export const readVersion = ({ headers }: Pick<SeenRequest, 'headers'>) => headers['user-agent']!.replace('sluice/', '');
 
-/** @param hasQuestions whether the old release has lookups and operations */
-export async function startTroubledWork(t: Test, stage: Stage, { hasQuestions }: { hasQuestions: boolean }) {
+export async function startTroubledWork(t: Test, stage: Stage) {
   const packs = await startPacks(t, stage);
-  const questions = hasQuestions ? await startQuestions(t, stage) : undefined;
+  const questions = await startQuestions(t, stage);
   const failing = await useUpstream(t, { rules: [{ path: '/first', answer: { status: 500 } }] });
   await stage.client.putUpstream('failing', failing.url, { retry });
   const ofRecord = ['first', 'second'].map((name) => ({ idempotency_key: name, path: `/${name}`, ordering_key: 'r' }));
@@ -33,11 +32,11 @@ export async function startTroubledWork(t: Test, stage: Stage, { hasQuestions }:
   return {
     /** Opens the work before the replicas are replaced, and returns a function that lets it succeed. */
     async open(rollout: Rollout): Promise<() => Promise<unknown>> {
-      const [endPack, endQuestions] = await Promise.all([packs.open(rollout), questions?.open(rollout)]);
-      return () => Promise.all([endPack(), endQuestions?.()]);
+      const [endPack, endQuestions] = await Promise.all([packs.open(rollout), questions.open(rollout)]);
+      return () => Promise.all([endPack(), endQuestions()]);
     },
     /** Adds lookups and an operation that the API does not keep open, so that they end while both versions run. */
-    addQuestions: () => questions?.add(),
+    addQuestions: () => questions.add(),
     heal(): void {
       t.notOk(
         failing.log.requests.some(({ path }) => path === '/second'),
@@ -48,7 +47,7 @@ export async function startTroubledWork(t: Test, stage: Stage, { hasQuestions }:
     /** All jobs must have ended. */
     finish(): void {
       packs.finish();
-      questions?.finish();
+      questions.finish();
     },
   };
 }

@@ -12,7 +12,7 @@ const breaking = [
   /\bADD COLUMN\b(?!.*\bDEFAULT\b).*\bNOT NULL\b/i,
 ];
 
-/** It gives columns the types that they have. test/system/upgrade/statistics.test.ts runs it beside the previous release. */
+/** It gives columns the types that they have. test/system/upgrade/statistics.test.ts checks that it rewrites no table. */
 const keepsTypes = /^\d+_no_samples\.sql$/;
 
 function isBreaking(migration: string): boolean {

@@ -7,11 +7,22 @@
  */
 import { readdirSync } from 'node:fs';
 
+const filesIn = (folder, names) => names.split(' ').map((name) => `${folder}/${name}.test.ts`);
+
 /** Folders and files below `test`. The longest path that fits a file decides. */
 export const tiers = {
-  everyday: ['unit', 'smoke', 'integration', 'integration/features/submit/batches.test.ts'],
-  ci: ['sql', 'integration/features', 'e2e', 'system'],
-  release: [],
+  everyday: [
+    'unit',
+    'smoke',
+    'integration/db',
+    'integration/support',
+    ...filesIn('integration/features/submit', 'batches'),
+    ...['order', 'targets', 'windows', 'worker'].map((folder) => `integration/engine/${folder}`),
+    ...filesIn('integration/engine', 'cancel-jobs claim-heads claim-jobs failover idempotency-keys one-at-a-time'),
+    ...filesIn('integration/engine', 'other-tenants settle-jobs settle-rings settle-wake-ups steps stop stops sweep'),
+  ],
+  ci: ['sql', 'integration', 'unit/http/openapi.test.ts', 'e2e', 'system'],
+  release: [...filesIn('system/upgrade', 'stored-data-between')],
 };
 
 /** undefined: no command would run this file. */

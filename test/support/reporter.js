@@ -44,6 +44,8 @@ export default class Reporter extends Transform {
     if (this.#seen.has(result)) return;
     this.#seen.add(result);
     const { ok, skip, fullname, diag } = result;
+    // The other processes have emptied its queue.
+    if (skip && /process-\d+\.js$/.test(result.name)) return;
     if (ok) this.#counts[skip ? 'skipped' : 'passed'] += 1;
     else this.#counts.failed += 1;
     if (ok || this.#counts.failed > maxFailuresShown) return;

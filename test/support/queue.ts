@@ -44,6 +44,8 @@ async function runFile(path: string): Promise<void> {
   beginFile(path);
   await keepingOpen(import(pathToFileURL(path).href));
   await keepingOpen(endFile());
+  // The file may have let its own tests run side by side.
+  t.jobs = 1;
   clearTimeout(watchdog);
   const [seconds, used] = [(performance.now() - startMs) / 1000, Math.max(0, processorSeconds() - usedBefore)];
   t.comment(`${path} (${seconds.toFixed(1)} s, ${used.toFixed(1)} s of processor time)`);

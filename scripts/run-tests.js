@@ -4,6 +4,7 @@
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { availableParallelism, totalmem } from 'node:os';
+import { onExit } from 'signal-exit';
 import { hasLongDeadlines, isWithin } from '../test/tiers.js';
 
 /** A process, with its PostgreSQL and the services that it starts. */
@@ -22,7 +23,7 @@ export async function runTests(files, options) {
     // These tests spend half of their time waiting.
     { name: 'real-deadlines', files: inOrder.filter((file) => !hasLongDeadlines(file)), processes: 2 * cores },
   ].map((queue) => ({ ...queue, processes: Math.min(queue.processes, queue.files.length, fittingProcesses()) }));
-  process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
+  onExit(() => rmSync(folder, { recursive: true, force: true }));
   const entries = queues.flatMap((queue) => writeQueue(`${folder}/${queue.name}`, queue));
   const jobs = Math.max(...queues.map(({ processes }) => processes));
   await runTap([`--jobs=${jobs}`, ...options, ...entries]);

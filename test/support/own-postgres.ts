@@ -2,9 +2,11 @@
  * A PostgreSQL server of the test's own, for tests that do to a server what would hurt everybody else's: stopped, started,
  * frozen, made read-only. Its database is already migrated. Gone when the test ends.
  */
+import { execFile } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import pg from 'pg';
 import { onExit } from 'signal-exit';
 import { findAccount } from '../../src/db/embedded/embedded-account.ts';
@@ -18,7 +20,7 @@ import {
 import { systemClock } from '../../src/system/clock.ts';
 import { eventually } from './eventually.ts';
 import { testLogger } from './log.ts';
-import { copyMigratedFolder, copyWithOwners } from './migrated-folder.ts';
+import { copyMigratedFolder } from './migrated-folder.ts';
 import type { Scope } from './scope.ts';
 import { makeServerHome } from './server-home.ts';
 
@@ -157,7 +159,8 @@ export async function useStandby(
   const home = await makeServerHome(setup.account);
   removeAtEnd(t, home);
   const folder = join(home, 'postgres');
-  await copyWithOwners(setup.folder, folder);
+  // Owners too: the data is its user's alone.
+  await promisify(execFile)('cp', ['-a', setup.folder, folder]);
   await writeFile(join(folder, 'data', 'standby.signal'), '');
   await primary.start();
   const { hostname, port, username, password } = new URL(primary.connectionString);

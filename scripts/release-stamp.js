@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 const stampFile = '.tap/release-passed';
@@ -19,11 +19,16 @@ function hashSources() {
     encoding: 'utf8',
   });
   const hash = createHash('sha256');
-  for (const path of listed.split('\0').filter(existsSync).sort()) {
+  for (const path of listed.split('\0').filter(isFile).sort()) {
     const content = readFileSync(path);
     hash.update(`${path}\0${content.length}\0`).update(content);
   }
   return hash.digest('hex');
+}
+
+/** git also lists a deleted file, a link to a folder, and another clone inside this one. */
+function isFile(path) {
+  return statSync(path, { throwIfNoEntry: false })?.isFile();
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) process.stdout.write(`${hashSources()}\n`);

@@ -8,7 +8,7 @@ import type { Test } from 'tap';
 import type { Queryable } from '../../src/db/database.ts';
 import { type Clock, systemClock } from '../../src/system/clock.ts';
 import { createTestDatabase, type TestDatabase, type TestDatabaseOptions } from './database.ts';
-import { isThisFileIn } from './this-file.ts';
+import { isThisFileIn } from './this-path.ts';
 
 /** The tests of other folders run workers, which wait for real time. */
 const isClockCounted = () => isThisFileIn('integration');

@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'esbuild';
 import { buildModule, builtFile } from './built.ts';
 import { cachedFolder } from './cached-folder.ts';
-import { isThisFileIn } from './this-file.ts';
+import { isThisFileIn } from './this-path.ts';
 
 const starter = new URL('quick-start.js', import.meta.url);
 let folder: string | undefined;

@@ -1,9 +1,9 @@
 /** The test file that is running. In a process of a queue, tap's root `t` lasts for many files. */
 import t from 'tap';
-import { isWithin } from '../tiers.js';
 import { watchLogs } from './log.ts';
 import { OwnScope } from './scope.ts';
 import { seedMathRandom } from './seed.ts';
+import { setThisPath } from './this-path.ts';
 
 let file = { path: '', scope: new OwnScope(), logged: new Set<string>() };
 let newestTest = '';
@@ -17,13 +17,9 @@ export const thisFile = {
   passing: () => t.passing(),
 };
 
-/** @param paths folders below `test` */
-export function isThisFileIn(...paths: string[]): boolean {
-  return paths.some((path) => isWithin(file.path, path));
-}
-
 export function beginFile(path: string): void {
   file = { path, scope: new OwnScope(), logged: new Set() };
+  setThisPath(path);
   seedMathRandom(path);
   watchLogs(({ msg, err }) => file.logged.add([newestTest, msg, ...(err?.stack?.split(/\n */, 2) ?? [])].join(' | ')));
 }

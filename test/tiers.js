@@ -21,8 +21,21 @@ export const tiers = {
     ...filesIn('integration/engine', 'cancel-jobs claim-heads claim-jobs failover idempotency-keys one-at-a-time'),
     ...filesIn('integration/engine', 'other-tenants settle-jobs settle-rings settle-wake-ups steps stop stops sweep'),
   ],
-  ci: ['sql', 'integration', 'unit/http/openapi.test.ts', 'e2e', 'system'],
-  release: [...filesIn('system/upgrade', 'stored-data-between')],
+  ci: [
+    'sql',
+    'integration',
+    'unit/http/openapi.test.ts',
+    'e2e',
+    ...['advice', 'clients', 'deploy', 'example', 'network', 'order', 'sending'].map((kind) => `system/${kind}`),
+    ...filesIn('system/browser', 'advice dashboard'),
+    ...filesIn('system/load', 'engine/crowded-claims http/openapi-fuzz'),
+    ...filesIn('system/packs', 'real-servers'),
+    ...filesIn('system/proxies', 'responses'),
+    ...filesIn('system/real', 'pgbouncer retry-after'),
+    ...filesIn('system/simulation', 'simulation evidence/evidence'),
+    ...filesIn('system/upgrade', 'replicas stored-data'),
+  ],
+  release: ['system'],
 };
 
 /** undefined: no command would run this file. */

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { onExit } from 'signal-exit';
+import type { Test } from 'tap';
 import { findAccount } from '../../src/db/embedded/embedded-account.ts';
 import { prepareBinaries } from '../../src/db/embedded/embedded-binaries.ts';
 import {
@@ -19,7 +20,7 @@ import {
 } from '../../src/db/embedded/embedded-server.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import { eventually } from './eventually.ts';
-import { testLogger } from './log.ts';
+import { expectError, testLogger } from './log.ts';
 import { copyMigratedFolder } from './migrated-folder.ts';
 import type { Scope } from './scope.ts';
 import { makeServerHome } from './server-home.ts';
@@ -115,6 +116,8 @@ export async function startOwnPostgres(t: Scope, setup: ServerSetup, port?: numb
     },
     async stop(how) {
       const { pid } = server!;
+      // A server that is going away can answer the request for TLS with an error.
+      expectError(t as Test, /error establishing an SSL connection.*a spare PostgreSQL connection could not be opened/);
       if (how === 'killed') {
         await freeze();
         for (const each of frozen) signal(each, 'SIGKILL');

@@ -10,7 +10,6 @@ import { saveContact } from '../../../examples/contacts/store.mjs';
 import { systemClock as clock } from '../../../src/system/clock.ts';
 import { createEmptyDatabase, createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
-import { expectError } from '../../support/log.ts';
 import { useOwnPostgres } from '../../support/own-postgres.ts';
 import { startExample } from './application.ts';
 import { type Crm, startCrm } from './crm.ts';
@@ -22,8 +21,6 @@ const patienceMs = 600_000;
 t.test('with 429s, 500s and kills, no record goes back, and each event gets one result', async (t) => {
   const crm = await startCrm(t, { throttles: 0.01, failures: 0.05 });
   const database = await useOwnPostgres(t);
-  // A server that is being killed can answer the request for TLS with an error.
-  expectError(t, /error establishing an SSL connection.*a spare PostgreSQL connection could not be opened/);
   await database.admin('create database application');
   const APP_DATABASE_URL = new URL('/application', database.connectionString).href;
   // A wide limit leaves fewer updates to supersede, and more calls that could overtake each other.

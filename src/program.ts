@@ -20,6 +20,7 @@ import { watchCommand } from './cli/watch.ts';
 import { answersCommand } from './spreadsheet/commands/answers.ts';
 import { runCommand } from './spreadsheet/commands/run.ts';
 import { submitCommand } from './spreadsheet/commands/submit.ts';
+import { syncCommand } from './sync/command.ts';
 import { print } from './system/terminal.ts';
 import { version } from './system/version.ts';
 
@@ -40,6 +41,7 @@ export function createProgram(): Command {
     .version(version)
     .commandsGroup('Everyday commands:')
     .addCommand(runCommand())
+    .addCommand(syncCommand())
     .addCommand(failuresCommand())
     .addCommand(answersCommand())
     .addCommand(failureActionCommand('retry'))

@@ -117,7 +117,8 @@ export function tell({ lines }: Failure): void {
   for (const line of lines) print(`sluice: ${line.trimEnd()}`, 'stderr');
 }
 
-function failureOf(error: unknown): Failure | undefined {
+/** undefined: the error is unexpected. */
+export function failureOf(error: unknown): Failure | undefined {
   if (error instanceof CommandError) return error.failure;
   if (error instanceof UsageError || error instanceof FileError)
     return { exitCode: exitCodes.usage, code: 'usage', lines: error.lines };

@@ -8320,6 +8320,8 @@ export interface GetPresetsData {
 }
 
 export interface GetUpstreamAliasesParams {
+  /** For `address_digest`: an account, which may have its own `base_url` */
+  partition_key?: string;
   /** Name of the upstream */
   name: string;
 }
@@ -8328,6 +8330,8 @@ export interface GetUpstreamAliasesParams {
 export interface GetUpstreamAliasesData {
   /** Their names */
   aliases: string[];
+  /** Changes when the `base_url` changes. Absent before version 1.10.0 */
+  address_digest?: string;
 }
 
 export interface ListAccountsParams {

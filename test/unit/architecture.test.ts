@@ -42,7 +42,8 @@ const bySource = new Map(src.map((source) => [source.path, source]));
 /** What each part may import besides itself and `system`. */
 const allowed: Readonly<Record<string, readonly string[]>> = {
   main: ['program', 'compose', 'config', 'db'],
-  program: ['spreadsheet', 'cli', 'compose', 'config', 'db'],
+  sync: ['spreadsheet', 'cli', 'client', 'engine'],
+  program: ['sync', 'spreadsheet', 'cli', 'compose', 'config', 'db'],
   // Its commands can run the service in their own process.
   spreadsheet: ['cli', 'compose', 'config', 'client', 'features', 'engine', 'db'],
   cli: ['compose', 'config', 'client', 'simulator', 'features', 'engine', 'db'],

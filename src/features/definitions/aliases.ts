@@ -1,7 +1,9 @@
 /** Finds the upstreams that lead to the same account of the same API. A call to one of them has the effect of a call to the others. */
+import { createHash } from 'node:crypto';
+import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
 import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
 import { listStored, type Stored } from '../../engine/io/definitions/stored-definitions.ts';
-import { isSameAddress, type Upstream } from '../../engine/model/definitions/definitions.ts';
+import { isSameAddress, normalAddress, type Upstream } from '../../engine/model/definitions/definitions.ts';
 import type { DefinitionDependencies } from './change-definitions.ts';
 
 const pageSize = 1_000;
@@ -24,6 +26,21 @@ export async function aliasesOf(deps: DefinitionDependencies, own: Stored<'upstr
     (state, at) => state && deps.vault?.open(state.sealed, accountRefs[at]!),
   );
   return names.filter((_, at) => mine === undefined || others[at] === undefined || others[at] === mine);
+}
+
+/** Of the address that a tenant's calls reach. State files of `sluice sync` keep it, so its form must never change. */
+export async function addressDigestOf(
+  { database }: DefinitionDependencies,
+  { name, definition }: Stored<'upstreams'>,
+  tenant: string,
+  partitionKey: string | undefined,
+): Promise<string> {
+  const [account] = partitionKey === undefined ? [] : await readAccounts(database, name, [partitionKey]);
+  const own = account?.definition.tenant === tenant ? account.definition.base_url : undefined;
+  return createHash('sha256')
+    .update(normalAddress(own ?? definition.base_url))
+    .digest('hex')
+    .slice(0, 32);
 }
 
 function headersOf({ headers }: Upstream): string {

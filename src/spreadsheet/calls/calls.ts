@@ -4,6 +4,7 @@ import type { Sentence } from '../../system/text-file/sentence.ts';
 import type { Doubt } from '../doubts/doubt.ts';
 import type { ResultInput } from '../result/own-columns.ts';
 import type { CallTable } from './call-table.ts';
+import type { RowItem } from './row-items.ts';
 
 export const emptyModes = ['omit', 'null', 'keep'] as const;
 export type EmptyMode = (typeof emptyModes)[number];
@@ -22,6 +23,8 @@ export interface CallOptions {
   readonly headers?: readonly string[] | undefined;
   /** A JSON template. */
   readonly body?: string | undefined;
+  /** Without `body`, the body also has the columns that the URL uses. */
+  readonly hasAllColumns?: boolean | undefined;
   /** What an empty cell becomes where it is the whole value of a member. Default: `keep`. */
   readonly empty?: EmptyMode | undefined;
   /** A write whose query has only empty cells is meant, and is no doubt. */
@@ -90,6 +93,8 @@ export interface Calls {
   readonly lines: () => AsyncIterable<string | Uint8Array>;
   /** One text for each index. In a file of items, the text can be invalid. */
   readonly items: () => AsyncIterable<string>;
+  /** For rows: the same items in their parts, each with the number of its row. */
+  readonly numberedItems?: () => AsyncIterable<readonly [number, RowItem]>;
   /** For rows: the same items, each with its label. */
   readonly labelledItems?: () => AsyncIterable<string>;
   /** The position in the file, from 1. */

@@ -104,6 +104,7 @@ export async function planRows(
     unit,
     lines: items,
     items,
+    numberedItems,
     async *labelledItems() {
       for await (const row of source.rows()) yield withLabel(maker.itemOf(row, marks).text, maker.labelOf(row, unit));
     },

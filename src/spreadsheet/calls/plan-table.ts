@@ -40,7 +40,8 @@ export async function planCallTable(
     }
   }
   const watched = { ...table, rows: () => (readings++ === 0 ? firstReading() : table.rows()) };
-  const rows = await planRows(tableRows(watched, maker.placeholders, maker.inUrl), maker, options, signal);
+  const source = tableRows(watched, maker.placeholders, options.hasAllColumns ? [] : maker.inUrl);
+  const rows = await planRows(source, maker, options, signal);
   if (rows.total === 0) {
     const which = options.rows === 'visible' ? 'visible rows' : 'rows';
     throw new FileError(`it has no ${which} below its header in row ${table.headerRow}`);

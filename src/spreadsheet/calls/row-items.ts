@@ -43,6 +43,13 @@ export interface RowItem {
   readonly target: string;
   /** Whether a member of the body has an empty cell. */
   readonly hasEmpty: boolean;
+  /** What `text` is made of. The bodies are JSON texts, and empty if the call has none. */
+  readonly parts: {
+    readonly path: string;
+    readonly headers: Readonly<Record<string, string>> | undefined;
+    readonly body: string;
+    readonly canonicalBody: string;
+  };
 }
 
 /** Hex digits of a digest in a key: 128 bits. */
@@ -143,17 +150,16 @@ export class RowItems {
         this.#keyColumn!.column,
       );
 
-    const call = JSON.stringify({
-      method,
-      path,
-      headers: headers.length > 0 ? Object.fromEntries(headers) : undefined,
-    });
+    const headersByName = headers.length > 0 ? Object.fromEntries(headers) : undefined;
+    const call = JSON.stringify({ method, path, headers: headersByName });
     const rest = body === undefined ? call.slice(1) : `${call.slice(1, -1)},"body":${body}}`;
     refuseLarge(`{${rest}`);
     const target = JSON.stringify([this.#destination, method, path, this.#inHeaders.map(values.text)]);
-    const digest = digestOf(target + (body === undefined ? '' : exactCanonicalJson(body))).slice(0, digestLength);
+    const canonicalBody = body === undefined ? '' : exactCanonicalJson(body);
+    const digest = digestOf(target + canonicalBody).slice(0, digestLength);
     const key = keyCell === undefined ? `row-${digest}` : `row-${digestOf(keyCell).slice(0, digestLength)}#${digest}`;
-    return { key, keyCell, target, hasEmpty, text: `{"idempotency_key":"${key}",${rest}` };
+    const parts = { path, headers: headersByName, body: body ?? '', canonicalBody };
+    return { key, keyCell, target, hasEmpty, parts, text: `{"idempotency_key":"${key}",${rest}` };
   }
 }
 

@@ -1,4 +1,4 @@
-/** Shared by `submit` and `run`: the options for files and templates, and the calls of the file that the user names. */
+/** Shared by `submit`, `run` and `sync`: the options for files and templates, and the calls of the file that the user names. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { UsageError } from '../../cli/run-client-command.ts';
 import type { Bytes } from '../../system/text-file/bytes.ts';
@@ -25,7 +25,7 @@ export interface FileOptions extends Omit<TableOptions, 'wanted'> {
 }
 
 export type OpenOptions = FileOptions &
-  Pick<CallOptions, 'scope' | 'partitionKey' | 'method' | 'path' | 'defaultPath' | 'format' | 'add'>;
+  Pick<CallOptions, 'scope' | 'partitionKey' | 'method' | 'path' | 'defaultPath' | 'format' | 'add' | 'hasAllColumns'>;
 
 const decimalMarks: Readonly<Record<string, CallOptions['decimal']>> = { point: '.', comma: ',', '.': '.', ',': ',' };
 

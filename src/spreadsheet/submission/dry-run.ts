@@ -138,7 +138,8 @@ export async function forecastOf(
   }
 }
 
-function requestLines(item: Members, options: DryRunOptions): string[] {
+/** The request of an item, with its secrets masked. */
+export function requestLines(item: Members, options: DryRunOptions): string[] {
   const field = (name: string) => (item.has(name) ? textOf(item.get(name)!) : undefined);
   const path = (field('path') ?? options.path ?? '')
     .replace(secretMarkPattern, '***')

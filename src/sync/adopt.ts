@@ -1,0 +1,125 @@
+/** `--adopt`: a person says which id a record has, or that the API lacks it. The file may list any other records too. */
+import { UsageError } from '../cli/run-client-command.ts';
+import { plainCell } from '../spreadsheet/calls/call-table.ts';
+import { Problems, RowProblem } from '../spreadsheet/calls/problems.ts';
+import { objectRows, tableRows } from '../spreadsheet/calls/row-sources.ts';
+import type { Placeholder } from '../spreadsheet/calls/template.ts';
+import { fileBytes } from '../spreadsheet/commands/file-bytes.ts';
+import { isRounded } from '../spreadsheet/doubts/row-doubts.ts';
+import { openFile } from '../spreadsheet/open-file.ts';
+import { quoted } from '../system/errors.ts';
+import { FileError } from '../system/text-file/file-error.ts';
+import { idColumn } from './requests.ts';
+import type { Parts } from './rounds.ts';
+
+export interface Adoption {
+  /** The entries that count, by key. An empty id: the API lacks the record. */
+  readonly ids: ReadonlyMap<string, string>;
+  /** The keys of the other entries. */
+  readonly otherKeys: readonly string[];
+}
+
+interface AdoptEntry {
+  readonly place: string;
+  readonly key: string;
+  readonly id: string;
+}
+
+/** Changes nothing. Throws a UsageError. */
+export async function readAdoption(
+  file: string,
+  keyColumn: string,
+  parts: Parts,
+  signal: AbortSignal,
+): Promise<Adoption> {
+  const [ids, otherKeys] = [new Map<string, string>(), [] as string[]];
+  const keysById = new Map<string, string>();
+  const problems = new Problems();
+  try {
+    for await (const entry of readEntries(file, keyColumn, signal)) {
+      const { place, key, id } = entry;
+      const isCounted = counts(entry, parts);
+      const sharer = keysById.get(id) ?? key;
+      const problem =
+        sharer !== key ? sharedId(id, sharer) : isCounted ? problemOf(entry, ids.get(key), parts) : undefined;
+      if (problem !== undefined) problems.add(`${place}, key ${quoted(key)}: ${problem}`);
+      if (id !== '' && parts.requests.needsIds) keysById.set(id, key);
+      if (isCounted) ids.set(key, id);
+      else otherKeys.push(key);
+    }
+    for (const [key, id] of ids) {
+      const owner = parts.ledger.ownerOf(id)?.key;
+      if (owner !== undefined && !ids.has(owner))
+        problems.add(`key ${quoted(key)}: in the state, ${sharedId(id, owner)}`);
+    }
+    problems.throwIfAny();
+  } catch (cause) {
+    if (!(cause instanceof FileError || cause instanceof RowProblem)) throw cause;
+    throw new UsageError([
+      `--adopt ${file} is refused, so nothing was sent:`,
+      ...('lines' in cause ? cause.lines : [cause.message]),
+    ]);
+  }
+  return { ids, otherKeys };
+}
+
+/** Ends the open jobs of the adopted records. Throws a UsageError if one has started meanwhile. */
+export async function closeAdoptedJobs({ ids }: Adoption, { jobs }: Parts): Promise<void> {
+  for (const key of ids.keys()) {
+    if (jobs.of(key) === undefined || jobs.of(key)!.isClosed || (await jobs.close(key))) continue;
+    throw new UsageError(
+      `the call for ${quoted(key)} is in flight. Nothing was sent. When it has ended, check the record again.`,
+    );
+  }
+}
+
+export function adopt({ ids }: Adoption, { ledger, requests }: Parts): void {
+  // First all, because two keys may swap their ids.
+  for (const key of ids.keys()) ledger.store(key, undefined);
+  for (const [key, id] of ids)
+    if (id !== '') ledger.store(key, { is: 'stale', id: requests.needsIds ? id : undefined });
+}
+
+async function* readEntries(file: string, keyColumn: string, signal: AbortSignal): AsyncGenerator<AdoptEntry> {
+  const wanted = [keyColumn.trim(), idColumn];
+  const cells = wanted.map((column): Placeholder => ({ column, type: 'text', followsDollar: false }));
+  const opened = await openFile(await fileBytes(file), { fileName: file, wanted }, signal);
+  const source = 'table' in opened ? tableRows(opened.table, cells, []) : objectRows(opened.json);
+  for await (const row of source.rows()) {
+    const [key, id] = cells.map((cell) => row.cell(cell).text.trim()) as [string, string];
+    // A result of `run` has an apostrophe before an id that looks like a formula.
+    if (key !== '')
+      yield { place: `${source.unit} ${row.number}`, key, id: 'table' in opened ? plainCell(opened.table, id) : id };
+  }
+}
+
+/** An entry counts if the state lacks a key of the file, or shows the key in trouble. */
+function counts({ key, id }: AdoptEntry, { source, ledger, jobs, requests }: Parts): boolean {
+  const record = ledger.records.get(key);
+  if (record === undefined) return source.rows.has(key);
+  if (record.is === 'confirmed' || record.is === 'stale') return requests.needsIds && record.id === undefined;
+  const isHealthy = jobs.of(key)?.is === 'going';
+  // A create that only awaits its turn would double the record.
+  return !isHealthy || (record.is === 'creating' && id !== '');
+}
+
+function problemOf(
+  { key, id }: AdoptEntry,
+  earlierId: string | undefined,
+  { ledger, jobs, requests }: Parts,
+): string | undefined {
+  if (earlierId !== undefined && earlierId !== id)
+    return `it also has the id ${quoted(earlierId)}. Keep one record for each key`;
+  if (jobs.of(key)?.state === 'running') return 'its call is in flight. When it has ended, check the record again';
+  if (id === '') {
+    if (ledger.records.has(key)) return undefined;
+    return `its ${idColumn} is empty, as for a held row of sluice run. Enter its id, or delete this row if the API lacks the record`;
+  }
+  if (isRounded(id))
+    return `a spreadsheet has rounded its id to ${quoted(id)}. Format the column as text, and enter all digits`;
+  return requests.isId(id, key) ? undefined : `${quoted(id)} cannot be the id in a path`;
+}
+
+function sharedId(id: string, otherKey: string): string {
+  return `the id ${quoted(id)} also belongs to ${quoted(otherKey)}`;
+}

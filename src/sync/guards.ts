@@ -1,0 +1,102 @@
+/** The checks that stop a run before it sends anything. Each throws a UsageError that names the way on. */
+import { batchArguments } from '../cli/batch-arguments.ts';
+import { UsageError } from '../cli/run-client-command.ts';
+import { normalForms, quotedSpelling } from '../spreadsheet/calls/normal-forms.ts';
+import { counted } from '../system/counted.ts';
+import { quoted } from '../system/errors.ts';
+import type { Entry, Service } from './journal.ts';
+import type { SyncOptions } from './options.ts';
+import { callOf } from './record.ts';
+import type { Parts } from './rounds.ts';
+import type { Source } from './source.ts';
+import { correlationIdOf, type Target } from './target.ts';
+
+const maxListed = 5;
+
+/** A lost state must stop a nightly job, and must not create every record again. */
+export function refuseWrongStart(hasFile: boolean, { state, new: isNew, adopt }: SyncOptions): void {
+  if (hasFile && isNew)
+    throw new UsageError(`${state} exists already. --new is only for the first run, so leave it out.`);
+  if (hasFile || isNew || adopt !== undefined) return;
+  throw new UsageError([
+    `there is no state ${state}. If it is lost, restore a copy. Nothing was sent.`,
+    'To start one, add --new if the API has none of these records, or --adopt FILE with the ids of those that it has.',
+  ]);
+}
+
+/** A retry of such a job could create a record that the new state does not know, or overwrite a newer value. */
+export async function refuseOpenJobsOfOthers(
+  { client, signal }: Service,
+  target: Target,
+  { rows }: Source,
+): Promise<void> {
+  const correlation_id = correlationIdOf(target);
+  const names = new Set<string>();
+  for await (const job of client.listJobs({ correlation_id }, { signal })) {
+    const isDismissed = job.dismissed_at !== null && job.ended_at !== null;
+    const isOpen = job.state !== 'succeeded' && job.superseded_by === null && !isDismissed;
+    const entry = job.metadata as Entry | null;
+    if (isOpen && entry !== null && rows.has(entry.key)) names.add(entry.sync);
+  }
+  if (names.size === 0) return;
+  const commands = [...names].flatMap((sync) => {
+    const filter = batchArguments(
+      `--correlation-id ${correlation_id} --metadata '${JSON.stringify({ sync })}'`,
+      client,
+    );
+    return [`  sluice jobs cancel ${filter}`, `  sluice jobs dismiss ${filter}`];
+  });
+  throw new UsageError([
+    'another state has unfinished or failed jobs for these records. Nothing was sent. Use that state, or end its jobs:',
+    ...commands,
+    'Then wait for its running calls, export the keys and ids from the API, and start the new state with --adopt.',
+  ]);
+}
+
+/** @param otherKeys known besides those of the state */
+export function refuseRespelledKeys({ source, ledger }: Parts, otherKeys: Iterable<string>): void {
+  const absent = new Map<string, string>();
+  for (const keys of [ledger.records.keys(), otherKeys]) {
+    for (const key of keys) if (!source.rows.has(key)) for (const form of normalForms(key)) absent.set(form, key);
+  }
+  const lines: string[] = [];
+  for (const [key, { number }] of absent.size === 0 ? [] : source.rows) {
+    const known = ledger.records.has(key)
+      ? undefined
+      : normalForms(key)
+          .map((form) => absent.get(form))
+          .find(Boolean);
+    if (known !== undefined)
+      lines.push(
+        `${source.unit} ${number}: the new key ${quotedSpelling(key)} is another spelling of ${quotedSpelling(known)}`,
+      );
+  }
+  if (lines.length === 0) return;
+  throw new UsageError([
+    ...lines.slice(0, maxListed),
+    ...(lines.length > maxListed ? [`… and ${lines.length - maxListed} more`] : []),
+    'Nothing was sent. For the same record, restore the spelling. For a new one, add --spelling new.',
+  ]);
+}
+
+/** An export that has broken off looks like many deletes. Those that an earlier run has submitted were allowed then. */
+export function refuseManyDeletes({ source, ledger, jobs, isTooMany }: Parts): void {
+  const keys: string[] = [];
+  for (const [key, record] of ledger.records) {
+    if (source.rows.has(key)) continue;
+    const job = jobs.of(key);
+    const isSubmitted = callOf(record)?.action === 'delete' && job!.state !== 'cancelled';
+    const wasNeverCreated = record.is === 'creating' && job!.is === 'failed' && !job!.isInDoubt;
+    if (!isSubmitted && !wasNeverCreated) keys.push(key);
+  }
+  if (!isTooMany(keys.length)) return;
+  throw new UsageError([
+    `the file lacks ${keys.length} of ${counted(ledger.records.size, 'record')}, such as ${keys.slice(0, maxListed).map(quoted).join(', ')}. Nothing was sent.`,
+    `Check that the file is whole. To delete them, run once with --max-missing ${keys.length}.`,
+  ]);
+}
+
+export function isTooMany(count: number, known: number, { maxMissing }: SyncOptions): boolean {
+  if (maxMissing !== undefined) return count > maxMissing;
+  return (count > 10 && count > known / 10) || (count > 1 && count > known / 2);
+}

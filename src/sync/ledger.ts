@@ -1,0 +1,85 @@
+/**
+ * Changes the records of a state. Invariant: an id belongs to one key. An API may give the id of a deleted record to a new one,
+ * and a call for the old key would then reach the new record.
+ */
+import { type Call, callOf, idOf, type SyncRecord } from './record.ts';
+
+interface Owner {
+  readonly key: string;
+  /** A create is surely newer than this owner only if it was submitted in this batch or a later one. */
+  readonly sinceBatch: number;
+}
+
+export class Ledger {
+  readonly records: Map<string, SyncRecord>;
+  /** By id. It is built on demand, and an entry counts only while its record has the id. */
+  #owners: Map<string, Owner> | undefined;
+  /** The ids that have had an open call during this run. */
+  readonly #calledIds = new Set<string | undefined>();
+
+  constructor(records: Map<string, SyncRecord>) {
+    this.records = records;
+    for (const record of records.values()) if (record.is === 'changing') this.#calledIds.add(record.id);
+  }
+
+  /** Notes a call that this run has submitted. */
+  open(key: string, id: string | undefined, call: Call): void {
+    this.records.set(key, call.action === 'create' ? { is: 'creating', call } : { is: 'changing', id, call });
+    this.#calledIds.add(id);
+  }
+
+  /** Notes a call of a batch that the state lacked. That run knew more, so its id counts. */
+  replay(key: string, id: string | undefined, call: Call): void {
+    const owner = id === undefined ? undefined : this.ownerOf(id);
+    if (owner !== undefined && owner.key !== key) this.#displace(owner.key, id!);
+    this.open(key, id, call);
+    if (id !== undefined) this.#owners!.set(id, { key, sinceBatch: call.batch });
+  }
+
+  /** undefined: the key has no record. */
+  store(key: string, record: SyncRecord | undefined): void {
+    const before = this.records.get(key);
+    const id = idOf(record);
+    if (record === undefined) this.records.delete(key);
+    else if (id === undefined || id === idOf(before)) this.records.set(key, record);
+    else this.#takeId(key, record, id, before?.is === 'creating' ? before.call.batch : undefined);
+    // Its last call may have reached the record that has the id now.
+    if (before?.is === 'displaced' && before.call !== undefined) this.#distrust(this.ownerOf(before.formerId)?.key);
+  }
+
+  ownerOf(id: string): Owner | undefined {
+    if (this.#owners === undefined) {
+      this.#owners = new Map();
+      for (const [key, record] of this.records) {
+        const own = idOf(record);
+        if (own !== undefined) this.#owners.set(own, { key, sinceBatch: 0 });
+      }
+    }
+    const owner = this.#owners.get(id);
+    return owner !== undefined && idOf(this.records.get(owner.key)) === id ? owner : undefined;
+  }
+
+  /** @param batch of the create. undefined: a person has given the id */
+  #takeId(key: string, record: SyncRecord, id: string, batch: number | undefined): void {
+    const owner = this.ownerOf(id);
+    this.records.set(key, record);
+    this.#owners!.set(id, { key, sinceBatch: batch === undefined ? 0 : batch + 1 });
+    if (this.#calledIds.has(id)) this.#distrust(key);
+    if (owner === undefined) return;
+    this.#displace(owner.key, id);
+    if (batch !== undefined && batch < owner.sinceBatch) this.#displace(key, id);
+  }
+
+  #displace(key: string, formerId: string): void {
+    this.records.set(key, { is: 'displaced', formerId, call: callOf(this.records.get(key)) });
+  }
+
+  /** The record needs an update, also after its open call. */
+  #distrust(key: string | undefined): void {
+    const record = key === undefined ? undefined : this.records.get(key);
+    if (record?.is === 'confirmed') this.records.set(key!, { is: 'stale', id: record.id });
+    if (record?.is === 'changing' && record.call.action === 'update') {
+      this.records.set(key!, { ...record, call: { ...record.call, provesNoValue: true } });
+    }
+  }
+}

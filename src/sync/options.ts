@@ -1,0 +1,77 @@
+/** The options of `sluice sync`. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { integerOption } from '../cli/integer-option.ts';
+import { clientCommand, type ServiceOptions } from '../cli/run-client-command.ts';
+import { durationMs } from '../engine/decisions/outcome/duration.ts';
+import { type FileOptions, fileOptions } from '../spreadsheet/commands/open-calls.ts';
+import { type AddedColumn, addedColumn } from '../spreadsheet/result/added-cells.ts';
+
+export interface SyncOptions extends FileOptions, ServiceOptions {
+  readonly upstream: string;
+  readonly keyColumn: string;
+  readonly state: string;
+  readonly path?: string;
+  readonly recordPath?: string;
+  readonly updateMethod: 'PUT' | 'PATCH' | 'POST';
+  readonly id?: readonly AddedColumn[];
+  readonly delete?: true;
+  readonly new?: true;
+  readonly adopt?: string;
+  readonly moved?: true;
+  readonly maxMissing?: number;
+  readonly spelling?: 'new';
+  readonly yes?: true;
+  /** In milliseconds. */
+  readonly maxWait?: number;
+  readonly partitionKey?: string;
+  readonly queue?: string;
+  readonly json?: true;
+}
+
+export function syncOptions(command: Command): Command {
+  command
+    .argument('<file>', 'a table or a file of JSON objects, with one row for each record; - for stdin')
+    .requiredOption('--upstream <name>', 'the API')
+    .requiredOption('--state <file>', 'where the sync keeps the id of each record')
+    .option('--path <path>', 'where a POST creates a record (default: the API upserts at --record-path)')
+    .option('--record-path <path>', 'of one record, with {api_id} or the key column (default: --path and /{api_id})')
+    .addOption(new Option('--update-method <method>', 'of an update').choices(['PUT', 'PATCH', 'POST']).default('PUT'))
+    .option(
+      '--id <place>',
+      'of the id in the answer to a create, or header:NAME; repeatable (default: /id)',
+      addIdPlace,
+    )
+    .option('--delete', 'delete the records whose rows have left the file')
+    .addOption(new Option('--new', 'start a state: the API has none of these records').conflicts('adopt'))
+    .option('--adopt <file>', 'a table with the key column and api_id, for records that the API already has')
+    .option('--moved', 'the state belongs to these records, although their address has changed')
+    .option('--max-missing <count>', 'the most records that may be deleted or gone', integerOption(0, 1e9))
+    .addOption(new Option('--spelling <what>', 'another spelling of a known key is a new record').choices(['new']))
+    .option('--yes', 'send despite a doubt about the file')
+    .option('--max-wait <time>', 'end the wait after this time, such as 2h; the calls go on', parseWait)
+    .option('--partition-key <key>', 'the account')
+    .option('--queue <name>', 'the queue of the calls')
+    .option('--json', 'write the result as JSON to stdout');
+  const { options } = clientCommand(fileOptions(command));
+  const shared = (name: string): Option => options.find((option) => option.name() === name)!;
+  shared('key-column').makeOptionMandatory();
+  shared('body').description = 'JSON template with {column}, or @file (default: all columns)';
+  shared('dry-run').description = 'print the plan and its first requests; change nothing';
+  // Each row needs its own key, so no two are equal.
+  shared('merge-equal').hideHelp();
+  return command;
+}
+
+function addIdPlace(text: string, earlier: readonly AddedColumn[] = []): AddedColumn[] {
+  try {
+    return [...earlier, addedColumn(`id=${text}`, [])];
+  } catch {
+    throw new InvalidArgumentError('It must be a JSON pointer or a header, such as /data/id or header:location.');
+  }
+}
+
+function parseWait(text: string): number {
+  const ms = text.trim() === '0' ? 0 : durationMs(text.trim().toLowerCase());
+  if (ms === null) throw new InvalidArgumentError('Write a time with its unit, such as 90s or 2h.');
+  return ms;
+}

@@ -1,0 +1,62 @@
+/** Polls the batches that have unfinished calls, shows their progress, and says which are worth reading again. */
+import { progressIn, type ShowBatch } from '../cli/batch-progress.ts';
+import type { ProgressView } from '../cli/progress-view.ts';
+import type { BatchProgress } from '../client/index.ts';
+import { patiently } from '../client/patience.ts';
+import { systemClock } from '../system/clock.ts';
+import type { Service } from './journal.ts';
+import { isStuck } from './open-jobs.ts';
+
+type Counts = BatchProgress['jobs'];
+
+/** A short run ends soon after its last call, and a long one polls once a second. */
+const pauses = { firstMs: 25, maxMs: 1_000 };
+
+export class BatchWatch {
+  readonly #service: Service;
+  readonly #show: ShowBatch;
+  /** Of each batch that this run has waited for. */
+  readonly #counts = new Map<string, Partial<Counts>>();
+  /** What each batch looked like when it was last worth reading. */
+  readonly #seen = new Map<string, string>();
+
+  constructor(service: Service, view: ProgressView) {
+    this.#service = service;
+    this.#show = progressIn(view);
+  }
+
+  /**
+   * Waits until a batch has news, and returns the polls of those that have. Empty: `untilMs` has passed.
+   * @param batches their numbers of unfinished calls, the oldest batch first
+   */
+  async news(batches: ReadonlyMap<string, number>, untilMs: number): Promise<Map<string, BatchProgress>> {
+    const { client, signal } = this.#service;
+    for (const [batchId, ready] of batches) if (!this.#counts.has(batchId)) this.#counts.set(batchId, { ready });
+    const news = new Map<string, BatchProgress>();
+    for (let pauseMs = pauses.firstMs; news.size === 0 && systemClock.monotonicMs() < untilMs; pauseMs *= 1.5) {
+      await systemClock.sleep(Math.min(pauseMs, pauses.maxMs), signal);
+      for (const batchId of batches.keys()) {
+        const poll = await patiently(() => client.getBatch(batchId, { signal }), this.#service);
+        const { jobs } = poll;
+        this.#showSum(poll, batches.size);
+        // The later batches wait behind this one, and to read a batch is expensive.
+        if (jobs.ready > 0 && !isStuck(poll)) break;
+        const look = JSON.stringify([jobs, isStuck(poll)]);
+        // A person's retry can end in the same counts.
+        const isAtRest = jobs.scheduled + jobs.running === 0;
+        if (isAtRest || look !== this.#seen.get(batchId)) news.set(batchId, poll);
+        this.#seen.set(batchId, look);
+      }
+    }
+    return news;
+  }
+
+  #showSum(poll: BatchProgress, batches: number): void {
+    this.#counts.set(poll.batch_id, poll.jobs);
+    const jobs = { ...poll.jobs };
+    for (const state of Object.keys(jobs) as (keyof Counts)[]) {
+      jobs[state] = [...this.#counts.values()].reduce((sum, counts) => sum + (counts[state] ?? 0), 0);
+    }
+    this.#show({ ...poll, jobs, eta: batches === 1 ? poll.eta : null });
+  }
+}

@@ -1,6 +1,6 @@
 /**
  * The practice API of docs/guides/nightly-sync.md: a catalog that has no idempotency keys and chooses its own ids.
- * It refuses a product without a positive price. The optional argument is the port.
+ * It refuses a product without a positive price, and `GET /products?sku=…` searches. The optional argument is the port.
  */
 import { createServer } from 'node:http';
 import { json } from 'node:stream/consumers';
@@ -17,8 +17,11 @@ server.listen(Number(process.argv[2] ?? 4002), '127.0.0.1', () => {
 });
 
 function respond({ method, url }, product) {
-  if (method === 'GET') return [200, [...products.values()]];
-  const id = method === 'POST' ? lastId + 1 : Number(url.split('/')[2]);
+  const { pathname, searchParams } = new URL(url, 'http://catalog');
+  if (pathname === '/health') return [200, { ok: true }];
+  const isWanted = ({ sku }) => !searchParams.has('sku') || sku === searchParams.get('sku');
+  if (method === 'GET') return [200, [...products.values()].filter(isWanted)];
+  const id = method === 'POST' ? lastId + 1 : Number(pathname.split('/')[2]);
   if (method !== 'POST' && !products.has(id)) return [404, { message: 'no such product' }];
   if (method === 'DELETE') return [200, { deleted: products.delete(id) }];
   if (!(product?.price > 0)) return [422, { message: 'the price must be positive' }];

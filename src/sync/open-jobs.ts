@@ -131,13 +131,13 @@ function describeJob(
     isInDoubt: job.in_doubt,
     isClosed: state === 'succeeded' || isErased || (isDismissed && state !== 'held'),
   };
-  // It has moved between the two reads, so the next poll finds news.
-  if (answer.state !== state) return { is: 'going' };
   if (state === 'scheduled' || state === 'ready' || state === 'running') {
     if (poll !== undefined && isStuck(poll))
       return { ...facts, is: 'blocked', message: poll.condition.cause ?? poll.advice ?? null };
     return { ...facts, is: job.failing_since === null ? 'going' : 'failing', isClosed: false };
   }
+  // It has moved between the two reads, so the next poll finds news.
+  if (answer.state !== state) return { is: 'going' };
   if (state === 'held' && !isDismissed) return { ...facts, is: 'held' };
   const endingStatus = state === 'succeeded' ? job.response?.status : status;
   if (action !== 'create' && (endingStatus === 404 || endingStatus === 410)) return { ...facts, is: 'missing' };

@@ -38,12 +38,16 @@ export class Rounds {
   readonly #irreplaceable = new Set<string>();
   /** Each job is closed at most once in each of its states. */
   readonly #closed = new Set<string>();
+  /** The keys whose 404 came before this run. A later one is this run's first. */
+  readonly #missedBefore = new Set<string>();
   readonly #gone = new Set<string>();
   #hasProbed = false;
 
   constructor(parts: Parts, options: Pick<RunFacts, 'deletes' | 'upserts'>) {
     this.#parts = parts;
     this.#run = { ...options, needsIds: parts.requests.needsIds, proof: 'awaited', gone: 'counting' };
+    for (const key of parts.ledger.records.keys())
+      if (parts.jobs.of(key)?.is === 'missing') this.#missedBefore.add(key);
   }
 
   /** The next step of each key in the file or in the state. */
@@ -81,8 +85,8 @@ export class Rounds {
       const batches = this.#unfinishedBatches();
       if (batches.size === 0 || isLast) return;
       const news = await watch.news(batches, untilMs);
-      isLast = news.size === 0;
-      await jobs.read(isLast ? new Map([...batches.keys()].map((batchId) => [batchId, undefined])) : news);
+      isLast = systemClock.monotonicMs() >= untilMs;
+      await jobs.read(isLast ? new Map([...batches.keys()].map((batchId) => [batchId, news.get(batchId)])) : news);
     }
   }
 
@@ -90,10 +94,11 @@ export class Rounds {
     const { source, ledger, jobs } = this.#parts;
     const record = ledger.records.get(key);
     const row = source.rows.get(key);
+    const job = jobs.of(key);
     const step = nextStep(record, {
       hash: row?.hash,
-      job: jobs.of(key),
-      tried: this.#tried.get(key) ?? 'no',
+      job,
+      tried: this.#tried.get(key) ?? (job?.is === 'missing' && !this.#missedBefore.has(key) ? 'yes' : 'no'),
       isIrreplaceable: this.#irreplaceable.has(key),
       run: this.#run,
     });

@@ -33,7 +33,7 @@ export class BatchWatch {
     const { client, signal } = this.#service;
     for (const [batchId, ready] of batches) if (!this.#counts.has(batchId)) this.#counts.set(batchId, { ready });
     const news = new Map<string, BatchProgress>();
-    for (let pauseMs = pauses.firstMs; news.size === 0 && systemClock.monotonicMs() < untilMs; pauseMs *= 1.5) {
+    for (let pauseMs = pauses.firstMs; ; pauseMs *= 1.5) {
       await systemClock.sleep(Math.min(pauseMs, pauses.maxMs), signal);
       for (const batchId of batches.keys()) {
         const poll = await patiently(() => client.getBatch(batchId, { signal }), this.#service);
@@ -41,14 +41,14 @@ export class BatchWatch {
         this.#showSum(poll, batches.size);
         // The later batches wait behind this one, and to read a batch is expensive.
         if (jobs.ready > 0 && !isStuck(poll)) break;
-        const look = JSON.stringify([jobs, isStuck(poll)]);
+        const look = JSON.stringify(jobs);
         // A person's retry can end in the same counts.
-        const isAtRest = jobs.scheduled + jobs.running === 0;
+        const isAtRest = isStuck(poll) || jobs.scheduled + jobs.running === 0;
         if (isAtRest || look !== this.#seen.get(batchId)) news.set(batchId, poll);
         this.#seen.set(batchId, look);
       }
+      if (news.size > 0 || systemClock.monotonicMs() >= untilMs) return news;
     }
-    return news;
   }
 
   #showSum(poll: BatchProgress, batches: number): void {

@@ -1,0 +1,53 @@
+/**
+ * A seed draws many nights of `sluice sync` at the real service, and the API's records judge. `SEEDS=7,12` plays only these seeds.
+ * The calls race, so a seed repeats its draw, but not always its story.
+ */
+import t from 'tap';
+import type { Database } from '../../../src/db/database.ts';
+import { useComposedService } from '../../support/composed-service.ts';
+import { retain } from '../../support/old-rows.ts';
+import { bySize, seedsUpTo } from '../../support/size.ts';
+import { Play } from './nights/play.ts';
+import { events } from './nights/story.ts';
+
+const chosenSeeds = process.env.SEEDS?.split(',').map(Number);
+const seeds = chosenSeeds ?? seedsUpTo(bySize({ small: 3, full: 48 }));
+const seedsAtOnce = 12;
+/** What expires after each night. Retention acts on the whole database, so all seeds share this calendar. */
+const calendar = [null, 'keys', null, null, 'older batches', null, 'keys', null, 'all batches', null] as const;
+
+async function expire(database: Database, plays: readonly Play[], what: string, nightMs: number): Promise<void> {
+  const retentionDays = { keys: 30, 'older batches': nightMs / 86_400_000, 'all batches': 0 }[what]!;
+  const { keys, batches } = await retain(database, { retentionDays, keyRetentionDays: 0 });
+  for (const play of plays) {
+    if (keys > 0) play.site.story.tell('keys expire');
+    if (batches > 0) play.site.story.tell('batches expire', what);
+    if (batches > 0) play.forgetCopies();
+  }
+}
+
+t.test('many nights double no record, touch no other record, and end with the records of the file', async (t) => {
+  const { url, client, database } = await useComposedService(t, {}, { SLUICE_STRICT: 'true' });
+  const { key: syncKey } = await client.admin.apiKeys.create({ name: 'sync', scopes: ['submit', 'read'] });
+  const service = { url, client, syncKey, folder: t.testdir() };
+  const seen = new Set<string>();
+  for (let from = 0; from < seeds.length; from += seedsAtOnce) {
+    const plays = seeds.slice(from, from + seedsAtOnce).map((seed) => new Play(service, seed));
+    const all = (part: (play: Play) => Promise<void>) =>
+      Promise.all(plays.map((play) => play.unlessFailed(() => part(play))));
+    await all((play) => play.begin(t));
+    for (const [nth, expiring] of calendar.entries()) {
+      const duskMs = performance.now();
+      await all((play) => play.night(nth + 1));
+      if (expiring !== null) await expire(database, plays, expiring, performance.now() - duskMs);
+    }
+    await all((play) => play.recover());
+    for (const { site, complaint } of plays) {
+      if (complaint !== undefined) t.comment(complaint);
+      t.equal(complaint?.split('\n')[0], undefined, `seed ${site.setting.seed}`);
+      for (const event of site.story.events) seen.add(event);
+    }
+  }
+  const unseen = events.filter((event) => !seen.has(event));
+  if (chosenSeeds === undefined) t.strictSame(unseen, [], 'each kind of event has occurred');
+});

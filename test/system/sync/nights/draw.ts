@@ -1,0 +1,47 @@
+/** What a seed draws. Each night has its own dice, so a race in one night leaves the next night's draw as it is. */
+import { Dice } from '../../simulation/dice.ts';
+
+export type Setting = ReturnType<typeof drawSetting>;
+export type Night = ReturnType<typeof drawNight>;
+export type Weather = Night['weather'];
+
+export function diceOf(seed: number, ...parts: number[]): Dice {
+  return new Dice(parts.reduce((sum, part) => Math.imul(sum, 1_009) + part, seed) | 0);
+}
+
+export function drawSetting(seed: number) {
+  const dice = diceOf(seed);
+  return {
+    seed,
+    ids: dice.pick(['never reused', 'beyond 2^53', 'lowest free', 'highest plus one']),
+    updateMethod: dice.pick(['PUT', 'PUT', 'PATCH', 'POST']),
+    deletes: dice.next() < 0.85,
+    hasLookup: dice.next() < 0.35,
+    detectsOutages: dice.next() < 0.3,
+    /** A rule makes a success of a DELETE that gets a 404. */
+    accepts404: dice.next() < 0.4,
+    rows: dice.int(4, 8),
+    /** So many rows have a record before the first run. */
+    existing: dice.pick([0, 0, 3]),
+  };
+}
+
+export function drawNight(seed: number, night: number) {
+  const dice = diceOf(seed, night);
+  return {
+    weather: dice.pick(['fine', 'fine', 'lossy', 'lossy', 'lossy', 'lossy', 'captcha', 'outage', '404', '404']),
+    /** The weather clears after so many calls. */
+    weatherLasts: dice.pick([3, 6, 1_000, 1_000]),
+    deletedRecords: dice.pick([0, 0, 0, 1, 1, 2]),
+    hasForeignRecord: dice.next() < 0.15,
+    state: dice.pick(['kept', 'kept', 'kept', 'kept', 'kept', 'kept', 'restored', 'restored', 'lost']),
+    /** Whether a person reads the last output, and the advice of the service. */
+    readsOutput: dice.next() < 0.75,
+    readsAdvice: dice.next() < 0.6,
+    runs: dice.several(1, 2, () => ({
+      is: dice.pick(['plain', 'plain', 'killed', 'killed', 'hasty', 'doubled', 'overtaken', 'disturbed']),
+      /** Counts the beginnings and the ends of its requests. */
+      moment: dice.int(4, 36),
+    })),
+  };
+}

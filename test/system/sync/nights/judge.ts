@@ -1,0 +1,84 @@
+/**
+ * Judges what happens to the API's records. It reads neither the state nor a job. It has three excuses:
+ *
+ * - The sync cannot know a record that was created by other means, until it is adopted. That is a foreign record, and any record
+ *   whose key was not in the file when a new state began.
+ * - A key loses the id of its deleted record only when another key's create has returned that id. Until then, its call can reach
+ *   the new record. After exit code 0, that damage must be repaired all the same.
+ * - The sync does not notice a person's deletion while the row stays the same.
+ */
+import type { Product, Witness } from './model-api.ts';
+
+/** The title of each SKU. */
+export type Rows = ReadonlyMap<string, string>;
+
+export class Judge implements Witness {
+  readonly complaints: string[] = [];
+  /** The SKUs that the state cannot know. They never enter the file. */
+  readonly foreign = new Set<string>();
+  readonly #products = new Set<Product>();
+  /** Those whose id a run has confirmed. */
+  readonly #confirmed = new WeakSet<Product>();
+  /** The SKUs whose calls have reached a record, if there are several. */
+  readonly #sharers = new WeakMap<Product, Set<string>>();
+  /** The id of each SKU's deleted record, until the SKU has a new one. */
+  readonly #formerIds = new Map<string, string>();
+  /** The title that a person has deleted, until the next call for its SKU. */
+  readonly #deletedTitles = new Map<string, string>();
+  readonly #note: (line: string) => void;
+
+  constructor(note: (line: string) => void) {
+    this.#note = note;
+  }
+
+  onCall(sender: string): void {
+    this.#deletedTitles.delete(sender);
+  }
+
+  onCreate(product: Product): void {
+    const twin = [...this.#products].find((other) => other.sku === product.sku && !this.#sharers.has(other));
+    if (twin !== undefined) this.#complain(`${product.sku} has two records, ${twin.id} and ${product.id}`);
+    this.#products.add(product);
+    this.#formerIds.delete(product.sku);
+  }
+
+  onChange(sender: string, product: Product): void {
+    if (sender === product.sku) return;
+    const sharers = this.#sharers.get(product) ?? new Set([product.sku]);
+    const mayHaveId = sharers.has(sender) || this.#formerIds.get(sender) === product.id;
+    const what = `a call for ${sender} changes the record ${product.id} of ${product.sku}`;
+    if (mayHaveId && !this.#confirmed.has(product)) this.#note(`excused: ${what}`);
+    else this.#complain(what);
+    this.#sharers.set(product, sharers.add(sender));
+  }
+
+  onDelete(product: Product, by: 'a call' | 'a person'): void {
+    this.#products.delete(product);
+    for (const sku of this.#sharers.get(product) ?? [product.sku]) this.#formerIds.set(sku, product.id);
+    if (by === 'a person') this.#deletedTitles.set(product.sku, product.title);
+  }
+
+  /** A run has ended with no call on its way, and has reported no trouble for these SKUs. */
+  onConfirmed(keys: readonly string[]): void {
+    for (const product of this.#products) if (keys.includes(product.sku)) this.#confirmed.add(product);
+  }
+
+  /** After exit code 0. */
+  compare(rows: Rows, deletes: boolean): void {
+    for (const [sku, title] of rows) {
+      const titles = [...this.#products].flatMap((product) => (product.sku === sku ? product.title : []));
+      const isUnnoticed = titles.length === 0 && this.#deletedTitles.get(sku) === title;
+      if (titles.join() !== title && !isUnnoticed)
+        this.#complain(`the file has ${title} for ${sku}, but the API has ${titles.join() || 'no record'}`);
+    }
+    for (const { sku, id } of deletes ? this.#products : []) {
+      if (!rows.has(sku) && !this.foreign.has(sku))
+        this.#complain(`the file lacks ${sku}, but the API has it as ${id}`);
+    }
+  }
+
+  #complain(complaint: string): void {
+    this.complaints.push(complaint);
+    this.#note(`WRONG: ${complaint}`);
+  }
+}

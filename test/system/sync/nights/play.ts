@@ -1,0 +1,184 @@
+/** Plays the nights of one seed. */
+import assert from 'node:assert/strict';
+import type { Scope } from '../../../support/scope.ts';
+import type { Dice } from '../../simulation/dice.ts';
+import { diceOf, drawNight, drawSetting, type Night } from './draw.ts';
+import { Person } from './person.ts';
+import { type OnMoment, type Output, type Service, Site } from './site.ts';
+
+/** Once the faults have ended, a person who follows each printed step must not need more runs. */
+const maxLastRuns = 12;
+
+export class Play {
+  readonly site: Site;
+  readonly #person: Person;
+  /** The earlier titles of each SKU. */
+  readonly #titles = new Map<string, string[]>();
+  #output: Output = { exit_code: 0 };
+  #failure: string | undefined;
+
+  constructor(service: Service, seed: number) {
+    this.site = new Site(service, drawSetting(seed));
+    this.#person = new Person(this.site, diceOf(seed, -1));
+  }
+
+  /** With the story. undefined: all is well. */
+  get complaint(): string | undefined {
+    const { judge, setting, story } = this.site;
+    const first = judge.complaints[0] ?? this.#failure;
+    return first && [first, JSON.stringify(setting), ...story.lines].join('\n');
+  }
+
+  /** A play ends with its first complaint. */
+  async unlessFailed(part: () => Promise<unknown>): Promise<void> {
+    if (this.complaint === undefined) await part().catch((error) => (this.#failure = error.stack));
+  }
+
+  async begin(t: Scope): Promise<void> {
+    const { api, rows, setting } = this.site;
+    await this.site.open(t);
+    this.#addForeignRecord();
+    for (let nth = 0; nth < setting.rows; nth++) this.#addRow('first');
+    for (const sku of [...rows.keys()].slice(0, setting.existing)) api.create(sku, 'old');
+    api.setWeather(drawNight(setting.seed, 0).weather, setting.rows);
+    this.#output = await this.site.run(await this.#person.startState());
+  }
+
+  async night(number: number): Promise<void> {
+    const site = this.site;
+    const person = this.#person;
+    const night = drawNight(site.setting.seed, number);
+    const dice = diceOf(site.setting.seed, number, 0);
+    site.story.note(`--- night ${number}: ${night.weather}`);
+    if (site.state !== undefined) person.copies.push(site.state);
+    if (night.readsAdvice) await person.advice.follow();
+    this.#changeRecords(night, dice);
+    site.api.setWeather(night.weather, night.weatherLasts);
+    if (night.state === 'restored') person.restoreCopy();
+    if (night.state === 'lost') this.#loseState();
+    for (const [nth, run] of night.runs.entries()) {
+      this.#changeRows(`${number}${'ab'[nth]}`, dice);
+      // The result of a search stays true only if nothing else acts before the run that adopts it.
+      const isAlone = ['plain', 'hasty', 'killed'].includes(run.is);
+      const flags =
+        night.readsOutput && isAlone && this.#output.exit_code !== 2 ? await person.follow(this.#output) : [];
+      this.#remember(await this.#run(run, flags, dice));
+      for (let guards = 0; guards < 3 && this.#output.exit_code === 2; guards++) await this.#followAndRun();
+    }
+  }
+
+  /** A backup is safe only within the retention. */
+  forgetCopies(): void {
+    this.#person.copies = [];
+    if (this.#person.hasOldCopy) this.#loseState();
+  }
+
+  async recover(): Promise<void> {
+    const { api, judge, rows, setting, story } = this.site;
+    story.note('--- the faults end');
+    api.setWeather('fine', 0);
+    this.#remember(await this.site.run());
+    for (let runs = 1; this.#output.exit_code !== 0; runs++) {
+      assert(runs < maxLastRuns, 'The printed steps do not lead to exit code 0.');
+      await this.#followAndRun();
+    }
+    // Any advice that is left must do no harm.
+    await this.#person.advice.follow();
+    await this.site.jobsAtRest();
+    judge.compare(rows, setting.deletes);
+  }
+
+  async #followAndRun(): Promise<void> {
+    this.#remember(await this.site.run(await this.#person.follow(this.#output)));
+  }
+
+  #remember(output: Output): void {
+    this.#output = output;
+    if (output.troubles !== undefined) this.#person.hasOldCopy = false;
+  }
+
+  async #run({ is, moment }: Night['runs'][number], flags: readonly string[], dice: Dice): Promise<Output> {
+    const site = this.site;
+    let moments = 0;
+    const runWith = (event: OnMoment) => site.run(flags, (kill) => ++moments === moment && event(kill));
+    switch (is) {
+      case 'plain':
+        return site.run(flags);
+      case 'hasty':
+        site.story.tell('a run does not wait');
+        return site.run([...flags, '--max-wait', '0s']);
+      case 'killed':
+        return runWith((kill) => {
+          site.story.tell('a run is killed', `at moment ${moment}`);
+          kill();
+        });
+      case 'doubled':
+        site.story.tell('runs overlap');
+        return (await Promise.all([site.run(), site.run()]))[1];
+      case 'overtaken':
+        return runWith(async () => {
+          site.story.tell('runs overlap', `the first stalls at moment ${moment}`);
+          if (dice.next() < 0.5) this.#changeRows(`${site.story.lines.length}c`, dice);
+          await site.run();
+        });
+      case 'disturbed':
+        return runWith(() => {
+          site.story.tell('a person acts during a run', `at moment ${moment}`);
+          return this.#person.advice.follow();
+        });
+    }
+  }
+
+  #changeRows(stamp: string, dice: Dice): void {
+    const { rows, everSeen, judge, story } = this.site;
+    for (let changes = dice.int(1, 5); changes > 0; changes--) {
+      const title = `${dice.next() < 0.2 ? 'bad' : 'new'}-${stamp}`;
+      const sku = dice.pick([...everSeen].filter((each) => !judge.foreign.has(each)));
+      const change = dice.pick(['comes', 'comes', 'changes', 'changes', 'changes', 'returns', 'goes', 'goes']);
+      if (change === 'comes') this.#addRow(title);
+      else if (change === 'returns' || !rows.has(sku)) {
+        rows.set(sku, dice.pick(this.#titles.get(sku)!));
+        story.tell('a row returns', `${sku} ${rows.get(sku)}`);
+      } else if (change === 'goes' && rows.size > 1) {
+        rows.delete(sku);
+        story.tell('a row goes', sku);
+      } else {
+        rows.set(sku, title);
+        this.#titles.get(sku)!.push(title);
+        story.tell('a row changes', `${sku} ${title}`);
+      }
+    }
+  }
+
+  #addRow(title: string): void {
+    const { rows, everSeen, story } = this.site;
+    const sku = `k${everSeen.size + 1}`;
+    everSeen.add(sku);
+    rows.set(sku, title);
+    this.#titles.set(sku, [title]);
+    story.tell('a row comes', `${sku} ${title}`);
+  }
+
+  #changeRecords({ deletedRecords, hasForeignRecord }: Night, dice: Dice): void {
+    const { api, story } = this.site;
+    for (let left = deletedRecords; left > 0 && api.products.size > 0; left--) {
+      const product = dice.pick([...api.products.values()]);
+      story.tell('a person deletes a record', `${product.id} of ${product.sku}`);
+      api.delete(product, 'a person');
+    }
+    if (hasForeignRecord) this.#addForeignRecord();
+  }
+
+  #addForeignRecord(): void {
+    const { api, judge, story } = this.site;
+    const sku = `foreign${judge.foreign.size}`;
+    judge.foreign.add(sku);
+    story.tell('a person creates a foreign record', `${api.create(sku, 'foreign').id} of ${sku}`);
+  }
+
+  #loseState(): void {
+    this.site.state = undefined;
+    this.site.story.tell('the state is lost');
+    this.#output = { exit_code: 0 };
+  }
+}

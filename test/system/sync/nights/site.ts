@@ -1,0 +1,148 @@
+/** One seed's API, source and state, and the command that joins them. */
+import assert from 'node:assert/strict';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { JobSummary } from '../../../../src/client/index.ts';
+import type { TestClient } from '../../../support/client.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { startRecordingApi } from '../../../support/recording-api.ts';
+import type { Scope } from '../../../support/scope.ts';
+import { syncHere } from '../../../support/sync.ts';
+import type { Setting } from './draw.ts';
+import { Judge } from './judge.ts';
+import { ModelApi, senderHeader } from './model-api.ts';
+import { Story } from './story.ts';
+
+export interface Service {
+  readonly url: string;
+  /** Has all scopes. */
+  readonly client: TestClient;
+  /** Has the scopes `submit` and `read`. */
+  readonly syncKey: string;
+  readonly folder: string;
+}
+
+export interface Output {
+  readonly exit_code: number;
+  readonly error?: { readonly message: string };
+  readonly troubles?: readonly { key: string; trouble: string; step: string; job_id: string | null }[];
+}
+
+/** Is called before and after each request of a run. */
+export type OnMoment = (kill: () => void) => unknown;
+
+/** No run of a few rows needs so many requests. */
+const maxMoments = 2_000;
+
+export class Site {
+  readonly story = new Story();
+  readonly judge = new Judge((line) => this.story.note(line));
+  /** The title of each SKU. */
+  readonly rows = new Map<string, string>();
+  /** The SKUs that the file has ever had. */
+  readonly everSeen = new Set<string>();
+  readonly setting: Setting;
+  readonly service: Service;
+  readonly api: ModelApi;
+  readonly upstream: string;
+  readonly #folder: string;
+  readonly #statePath: string;
+  #files = 0;
+
+  constructor(service: Service, setting: Setting) {
+    this.service = service;
+    this.setting = setting;
+    this.api = new ModelApi(setting, this.story, this.judge);
+    this.upstream = `catalog-${setting.seed}`;
+    this.#folder = join(service.folder, this.upstream);
+    this.#statePath = join(this.#folder, 'products.sync');
+  }
+
+  async open(t: Scope): Promise<void> {
+    const { hasLookup, detectsOutages, accepts404 } = this.setting;
+    const { url } = await startRecordingApi(t, (response, request) => this.api.respond(response, request));
+    const lookup = { method: 'POST', path: '/products', key: '/sku', get: '/products?sku={key}', list: '' };
+    mkdirSync(this.#folder);
+    await this.service.client.putUpstream(this.upstream, url, {
+      idempotency_header: null,
+      retry: { max_attempts: 2, base_ms: 50, cap_ms: 100 },
+      outage: detectsOutages ? { probe_path: '/products' } : null,
+      lookups: hasLookup ? [{ ...lookup, record_key: '/sku', absent_after_s: 1 }] : [],
+      rules: accepts404 ? [{ method: 'DELETE', status: 404, then: 'success' }] : [],
+    });
+  }
+
+  /** The text of the state's file. undefined: there is none. */
+  get state(): string | undefined {
+    return existsSync(this.#statePath) ? readFileSync(this.#statePath, 'utf8') : undefined;
+  }
+
+  set state(text: string | undefined) {
+    if (text === undefined) rmSync(this.#statePath, { force: true });
+    else writeFileSync(this.#statePath, text);
+  }
+
+  /** Returns the path of a new file. */
+  writeTable(column: string, cells: Iterable<readonly [sku: string, cell: string]>): string {
+    const path = join(this.#folder, `${column}-${++this.#files}.csv`);
+    writeFileSync(path, [['sku', column], ...cells].map((line) => `${line.join()}\n`).join(''));
+    return path;
+  }
+
+  /** Runs the command on the present rows, and calls the judge unless they have changed meanwhile. */
+  async run(flags: readonly string[] = [], onMoment?: OnMoment): Promise<Output> {
+    const { updateMethod, deletes } = this.setting;
+    const rows = new Map(this.rows);
+    const args = [
+      ...[this.writeTable('title', rows), '--upstream', this.upstream, '--key-column', 'sku', '--path', '/products'],
+      ...['--state', this.#statePath, '--id', '/product/id', '--id', '/id', '--update-method', updateMethod],
+      ...['--header', `${senderHeader}: {sku}`, '--json', ...(deletes ? ['--delete'] : []), ...flags],
+    ];
+    this.story.note(`run ${flags.filter((flag) => !flag.endsWith('.csv')).join(' ')} on ${[...rows].join(' ')}`);
+    const output = await this.#command(args, onMoment);
+    const { exit_code, error, troubles } = output;
+    const words = error?.message ?? troubles?.map(({ key, trouble }) => `${key} ${trouble}`).join(', ');
+    this.story.note(`exit code ${exit_code} ${words?.replaceAll(`${this.#folder}/`, '')}`);
+    if (troubles === undefined || String([...rows]) !== String([...this.rows])) return output;
+    if (troubles.every(({ trouble }) => trouble !== 'unfinished'))
+      this.judge.onConfirmed([...rows.keys()].filter((sku) => troubles.every(({ key }) => key !== sku)));
+    if (exit_code === 0) this.judge.compare(rows, deletes);
+    return output;
+  }
+
+  /** Waits until no call goes on by itself, and returns all jobs. */
+  jobsAtRest(): Promise<JobSummary[]> {
+    return eventually('the end of all calls', async () => {
+      const jobs: JobSummary[] = [];
+      for await (const job of this.service.client.listJobs({ upstream: this.upstream })) jobs.push(job);
+      return jobs.every(({ state }) => !['scheduled', 'ready', 'running'].includes(state)) && jobs;
+    });
+  }
+
+  async #command(args: readonly string[], onMoment?: OnMoment): Promise<Output> {
+    const life = new AbortController();
+    let moments = 0;
+    let failure: unknown;
+    const pass = async () => {
+      try {
+        assert(++moments < maxMoments, 'The run does not end.');
+        await onMoment?.(() => life.abort());
+      } catch (error) {
+        // The client would take it for a broken connection.
+        failure = error;
+        life.abort();
+      }
+      life.signal.throwIfAborted();
+    };
+    const watchedFetch: typeof fetch = async (...request) => {
+      await pass();
+      const response = await fetch(...request);
+      await pass();
+      return response;
+    };
+    const client = { baseUrl: this.service.url, apiKey: this.service.syncKey, fetch: watchedFetch };
+    const { stdout } = await syncHere(args, client, life.signal);
+    if (failure !== undefined) throw failure;
+    return JSON.parse(stdout);
+  }
+}

@@ -1,0 +1,50 @@
+/** What has happened in the nights of one seed. */
+
+/** Each of these must occur in some story. */
+export const events = [
+  'a row comes',
+  'a row changes',
+  'a row returns',
+  'a row goes',
+  'the API refuses',
+  'the API loses a response',
+  'the API loses a call',
+  'the API sends a captcha page',
+  'the API reuses an id',
+  'the API is down',
+  'the API has a spell of 404',
+  'a person deletes a record',
+  'a person creates a foreign record',
+  'a person corrects a row',
+  'a person retries a job',
+  'a person replaces a job',
+  'a person sends a receipt with a body',
+  'a person sends a receipt without a body',
+  'a person adopts an id',
+  'a person reports a missing record',
+  'a person ends the jobs of a lost state',
+  'a person acts during a run',
+  'a run is killed',
+  'a run does not wait',
+  'runs overlap',
+  'the state is lost',
+  'the state is restored',
+  'keys expire',
+  'batches expire',
+] as const;
+
+export type Event = (typeof events)[number];
+
+export class Story {
+  readonly lines: string[] = [];
+  readonly events: Event[] = [];
+
+  tell(event: Event, detail = ''): void {
+    this.events.push(event);
+    this.note(detail === '' ? event : `${event}: ${detail}`);
+  }
+
+  note(line: string): void {
+    this.lines.push(line);
+  }
+}

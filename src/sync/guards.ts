@@ -24,6 +24,26 @@ export function refuseWrongStart(hasFile: boolean, { state, new: isNew, adopt }:
   ]);
 }
 
+/** The service would reject every call, for example in a FIFO queue. A key that cannot submit is refused here too. */
+export async function refuseUnfitLane({ client, signal }: Service, options: SyncOptions): Promise<void> {
+  const { upstream, queue, partitionKey: partition_key } = options;
+  const sample = {
+    idempotency_key: 'sync-sample',
+    ordering_key: 'sync-sample',
+    path: '/',
+    upstream,
+    queue,
+    partition_key,
+  };
+  const { items } = await client.dryRun(JSON.stringify({ items: [sample] }), { signal });
+  const errors = items[0]!.errors?.filter(({ pointer }) => /\/(queue|ordering_key|partition_key)$/.test(pointer ?? ''));
+  if (!errors?.length) return;
+  throw new UsageError([
+    ...errors.map(({ pointer, message }) => `Sluice would reject each call: ${pointer!.split('/').at(-1)}: ${message}`),
+    'Nothing was sent. Check --partition-key, and name a --queue that is not fifo.',
+  ]);
+}
+
 /** A retry of such a job could create a record that the new state does not know, or overwrite a newer value. */
 export async function refuseOpenJobsOfOthers(
   { client, signal }: Service,

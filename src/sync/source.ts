@@ -37,7 +37,7 @@ export async function openSource(
   // A result of `run` can be the source too.
   const calls = await openCalls(
     file,
-    { ...options, ...rowOptions, mergeEqual: undefined, add: [{ name: idColumn }] },
+    { ...options, ...rowOptions, mergeEqual: false, add: [{ name: idColumn }] },
     signal,
   );
   const doubts = calls.doubts.map(doubtLine);

@@ -9,6 +9,7 @@ import {
   refuseManyDeletes,
   refuseOpenJobsOfOthers,
   refuseRespelledKeys,
+  refuseUnfitLane,
   refuseWrongStart,
 } from './guards.ts';
 import { Journal, type Service } from './journal.ts';
@@ -37,6 +38,7 @@ export async function syncFile(
   refuseWrongStart(stored !== undefined, options);
   const target = await readTarget(client, options, signal);
   if (stored !== undefined && !options.moved) refuseOtherTarget(options.state, stored.target, target);
+  await refuseUnfitLane(service, options);
   const state = stored === undefined ? newState(target) : { ...stored, target };
 
   const ledger = new Ledger(state.records);

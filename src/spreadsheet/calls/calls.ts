@@ -34,6 +34,7 @@ export interface CallOptions {
   /** The columns of the file, once it is open. One of them may be named like `a:path`. */
   readonly columnNames?: readonly string[];
   readonly keyColumn?: string | undefined;
+  /** false: the command never merges rows, so no message offers it. */
   readonly mergeEqual?: boolean | undefined;
   /** Whether the hidden rows of a workbook make calls. Default: all rows do, and hidden rows are a doubt. */
   readonly rows?: 'visible' | 'all' | undefined;

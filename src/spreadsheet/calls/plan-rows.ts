@@ -40,7 +40,8 @@ export async function planRows(
     const sameCell = keyCell === undefined ? undefined : keyCells.add(keyCell, number);
     if (equal !== undefined && (maker.method !== 'POST' || options.mergeEqual)) return null;
     if (sameCell !== undefined) {
-      const merge = equal === undefined ? '' : sentence`, or ${option('--merge-equal')} sends one call for both`;
+      const mayMerge = equal !== undefined && options.mergeEqual !== false;
+      const merge = !mayMerge ? '' : sentence`, or ${option('--merge-equal')} sends one call for both`;
       return sentence`${unit} ${sameCell} and ${unit} ${number} both have ${quoted(keyCell!)} in column ${quoted(options.keyColumn!)}. ${option('--key-column')} needs another value in each row${merge}`;
     }
     if (equal === undefined) return null;

@@ -18,7 +18,7 @@ export interface FileOptions extends Omit<TableOptions, 'wanted'> {
   readonly apostrophes?: CallOptions['apostrophes'];
   readonly header?: readonly string[] | undefined;
   readonly keyColumn?: string | undefined;
-  readonly mergeEqual?: true | undefined;
+  readonly mergeEqual?: CallOptions['mergeEqual'];
   readonly rows?: CallOptions['rows'];
   readonly decimal?: string | undefined;
   readonly dryRun?: true | undefined;

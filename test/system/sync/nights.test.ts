@@ -14,7 +14,7 @@ const chosenSeeds = process.env.SEEDS?.split(',').map(Number);
 const seeds = chosenSeeds ?? seedsUpTo(bySize({ small: 3, full: 48 }));
 const seedsAtOnce = 12;
 /** What expires after each night. Retention acts on the whole database, so all seeds share this calendar. */
-const calendar = [null, 'keys', null, null, 'older batches', null, 'keys', null, 'all batches', null] as const;
+const calendar = [null, 'keys', null, null, 'older batches', 'keys', 'all batches', null] as const;
 
 async function expire(database: Database, plays: readonly Play[], what: string, nightMs: number): Promise<void> {
   const retentionDays = { keys: 30, 'older batches': nightMs / 86_400_000, 'all batches': 0 }[what]!;

@@ -42,6 +42,8 @@ export class Person {
       else if (/--adopt/.test(step)) searched.push(key);
     }
     if (decided.length > 0) await this.advice.follow(decided);
+    // The cause can be a job of another batch.
+    if (troubles.some(({ step }) => /sluice watch/.test(step))) await this.advice.follow();
     return searched.length === 0 ? flags : [...flags, ...(await this.#adopt(searched))];
   }
 

@@ -115,7 +115,13 @@ export class Site {
     return eventually('the end of all calls', async () => {
       const jobs: JobSummary[] = [];
       for await (const job of this.service.client.listJobs({ upstream: this.upstream })) jobs.push(job);
-      return jobs.every(({ state }) => !['scheduled', 'ready', 'running'].includes(state)) && jobs;
+      if (jobs.some(({ state }) => state === 'running')) return false;
+      for (const { state, batch_id, ordering_key } of jobs) {
+        if (state !== 'scheduled' && state !== 'ready') continue;
+        const isBehindAnother = jobs.some((job) => job.ordering_key === ordering_key && isDeadLetter(job));
+        if (!isBehindAnother || (await this.service.client.getBatch(batch_id)).conclusion === null) return false;
+      }
+      return jobs;
     });
   }
 
@@ -145,4 +151,8 @@ export class Site {
     if (failure !== undefined) throw failure;
     return JSON.parse(stdout);
   }
+}
+
+function isDeadLetter({ state, dismissed_at }: JobSummary): boolean {
+  return (state === 'failed' || state === 'held') && dismissed_at === null;
 }

@@ -36,9 +36,15 @@ export async function readAdoption(
   const keysById = new Map<string, string>();
   const problems = new Problems();
   try {
-    for await (const entry of readEntries(file, keyColumn, signal)) {
+    const entries: AdoptEntry[] = [];
+    for await (const entry of readEntries(file, keyColumn, signal)) entries.push(entry);
+    // A key whose id another entry takes is in trouble too.
+    const takenFrom = new Set(
+      entries.flatMap((entry) => (counts(entry, parts) && parts.ledger.ownerOf(entry.id)?.key) || []),
+    );
+    for (const entry of entries) {
       const { place, key, id } = entry;
-      const isCounted = counts(entry, parts);
+      const isCounted = takenFrom.has(key) || counts(entry, parts);
       const sharer = keysById.get(id) ?? key;
       const problem =
         sharer !== key ? sharedId(id, sharer) : isCounted ? problemOf(entry, ids.get(key), parts) : undefined;
@@ -49,8 +55,10 @@ export async function readAdoption(
     }
     for (const [key, id] of ids) {
       const owner = parts.ledger.ownerOf(id)?.key;
-      if (owner !== undefined && !ids.has(owner))
-        problems.add(`key ${quoted(key)}: in the state, ${sharedId(id, owner)}`);
+      if (owner === undefined || ids.has(owner)) continue;
+      problems.add(
+        `key ${quoted(key)}: in the state, ${sharedId(id, owner)}. If the API has reused the id, add a row for that key too`,
+      );
     }
     problems.throwIfAny();
   } catch (cause) {
@@ -78,6 +86,12 @@ export function adopt({ ids }: Adoption, { ledger, requests }: Parts): void {
   for (const key of ids.keys()) ledger.store(key, undefined);
   for (const [key, id] of ids)
     if (id !== '') ledger.store(key, { is: 'stale', id: requests.needsIds ? id : undefined });
+}
+
+export function describeAdoption({ ids, otherKeys }: Adoption, { ledger }: Parts): string {
+  const unknown = otherKeys.filter((key) => !ledger.records.has(key)).length;
+  const skipped = `. Skipped ${unknown} whose key is not in the file; if such a key comes, adopt it then, or it is created again`;
+  return `Took ${ids.size} of the entries of --adopt${unknown > 0 ? skipped : ''}.`;
 }
 
 async function* readEntries(file: string, keyColumn: string, signal: AbortSignal): AsyncGenerator<AdoptEntry> {

@@ -1,10 +1,12 @@
 /** The checks that stop a run before it sends anything. Each throws a UsageError that names the way on. */
 import { batchArguments } from '../cli/batch-arguments.ts';
 import { UsageError } from '../cli/run-client-command.ts';
+import type { JobSummary } from '../client/index.ts';
 import { normalForms, quotedSpelling } from '../spreadsheet/calls/normal-forms.ts';
 import { counted } from '../system/counted.ts';
 import { quoted } from '../system/errors.ts';
 import type { Entry, Service } from './journal.ts';
+import { findJob } from './open-jobs.ts';
 import type { SyncOptions } from './options.ts';
 import { callOf } from './record.ts';
 import type { Parts } from './rounds.ts';
@@ -45,32 +47,38 @@ export async function refuseUnfitLane({ client, signal }: Service, options: Sync
 }
 
 /** A retry of such a job could create a record that the new state does not know, or overwrite a newer value. */
-export async function refuseOpenJobsOfOthers(
-  { client, signal }: Service,
-  target: Target,
-  { rows }: Source,
-): Promise<void> {
+export async function refuseOpenJobsOfOthers(service: Service, target: Target, { rows }: Source): Promise<void> {
+  const { client, signal } = service;
   const correlation_id = correlationIdOf(target);
-  const names = new Set<string>();
-  for await (const job of client.listJobs({ correlation_id }, { signal })) {
-    const isDismissed = job.dismissed_at !== null && job.ended_at !== null;
-    const isOpen = job.state !== 'succeeded' && job.superseded_by === null && !isDismissed;
-    const entry = job.metadata as Entry | null;
-    if (isOpen && entry !== null && rows.has(entry.key)) names.add(entry.sync);
+  const filters = new Set<string>();
+  const newerJobs = new Set<string>();
+  for await (const listed of client.listJobs({ correlation_id }, { signal })) {
+    newerJobs.add(listed.job_id);
+    const entry = listed.metadata as Entry | null;
+    if (entry === null || !rows.has(entry.key)) continue;
+    const ofState = `--correlation-id ${correlation_id} --metadata '${JSON.stringify({ sync: entry.sync })}'`;
+    if (isOpen(listed)) filters.add(ofState);
+    // A person's replacement has only the ordering key in common with its job.
+    let job: JobSummary | undefined = listed;
+    while (job?.replaced_by != null && !newerJobs.has(job.replaced_by)) {
+      job = await findJob(service, job.replaced_by);
+      if (job !== undefined && isOpen(job)) filters.add(`--ordering-key ${listed.ordering_key}`);
+    }
   }
-  if (names.size === 0) return;
-  const commands = [...names].flatMap((sync) => {
-    const filter = batchArguments(
-      `--correlation-id ${correlation_id} --metadata '${JSON.stringify({ sync })}'`,
-      client,
-    );
-    return [`  sluice jobs cancel ${filter}`, `  sluice jobs dismiss ${filter}`];
-  });
+  if (filters.size === 0) return;
+  const commands = [...filters].flatMap((filter) =>
+    ['cancel', 'dismiss'].map((action) => `  sluice jobs ${action} ${batchArguments(filter, client)}`),
+  );
   throw new UsageError([
     'another state has unfinished or failed jobs for these records. Nothing was sent. Use that state, or end its jobs:',
     ...commands,
     'Then wait for its running calls, export the keys and ids from the API, and start the new state with --adopt.',
   ]);
+}
+
+/** A held job stays held when it is dismissed. */
+function isOpen({ state, superseded_by, dismissed_at, ended_at }: JobSummary): boolean {
+  return state !== 'succeeded' && superseded_by === null && (dismissed_at === null || ended_at === null);
 }
 
 /** @param otherKeys known besides those of the state */

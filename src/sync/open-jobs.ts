@@ -91,10 +91,7 @@ export class OpenJobs {
 
   /** Returns the batch of the replacement, which becomes the record's call. It may carry anything. */
   async #followReplacement(key: string, call: Call, job: JobSummary): Promise<string> {
-    const { client, signal } = this.#service;
-    const next = await client.getJob(job.replaced_by!, { signal }).catch((error: unknown) => {
-      if (!(error instanceof SluiceError) || error.status !== 404) throw error;
-    });
+    const next = await findJob(this.#service, job.replaced_by!);
     const isSameDelete = call.action === 'delete' && next?.method === 'DELETE' && next.path === job.path;
     const followed = {
       ...call,
@@ -111,6 +108,14 @@ export class OpenJobs {
     );
     return followed.batchId;
   }
+}
+
+/** undefined: Sluice has deleted it. */
+export function findJob({ client, signal }: Service, jobId: string): Promise<JobSummary | undefined> {
+  return client.getJob(jobId, { signal }).catch((error: unknown) => {
+    if (error instanceof SluiceError && error.status === 404) return undefined;
+    throw error;
+  });
 }
 
 function describeJob(

@@ -47,7 +47,7 @@ export async function openSource(
   return calls;
 }
 
-/** Throws a FileError. */
+/** Throws a FileError. @param records a row that one of them confirms needs no request */
 export async function readRows(
   calls: Calls,
   records: ReadonlyMap<string, SyncRecord>,

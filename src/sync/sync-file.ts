@@ -3,7 +3,7 @@ import { sayOnce } from '../cli/follow-batch.ts';
 import type { ProgressView } from '../cli/progress-view.ts';
 import { CommandError, exitCodes, UsageError } from '../cli/run-client-command.ts';
 import type { SluiceClient } from '../client/index.ts';
-import { adopt, closeAdoptedJobs, readAdoption } from './adopt.ts';
+import { adopt, closeAdoptedJobs, describeAdoption, readAdoption } from './adopt.ts';
 import {
   isTooMany,
   refuseManyDeletes,
@@ -46,7 +46,8 @@ export async function syncFile(
   if (stored !== undefined) await journal.catchUp();
   const jobs = new OpenJobs(service, state.records, requests);
   await jobs.read();
-  const source = await readRows(calls, state.records, requests, signal);
+  // An adoption can undo a confirmation.
+  const source = await readRows(calls, options.adopt === undefined ? state.records : new Map(), requests, signal);
   const known = state.records.size;
   const parts: Parts = {
     source,
@@ -67,7 +68,7 @@ export async function syncFile(
   if (adoption !== undefined) {
     if (!options.dryRun) await closeAdoptedJobs(adoption, parts);
     adopt(adoption, parts);
-    view.say(`--adopt: ${adoption.ids.size} taken, ${adoption.otherKeys.length} not needed`);
+    view.say(describeAdoption(adoption, parts));
   }
 
   const plan = planOf(rounds, parts, options);

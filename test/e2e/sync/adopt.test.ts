@@ -1,0 +1,92 @@
+/** `sluice sync --adopt`, and a new state after a lost one. */
+import { rmSync } from 'node:fs';
+import t from 'tap';
+import { eventually } from '../../support/eventually.ts';
+import { useShops } from './shop-nights.ts';
+
+const { client, setup } = await useShops();
+
+t.test('adopted records get an update, and an entry that the file lacks is ignored', async (t) => {
+  const { shop, write, night } = await setup(t);
+  const [mug, foreign] = ['mug', 'foreign'].map((sku) => shop.add({ sku, price: 1 }));
+  const resultOfRun = `sku,price,state,status,message,api_id\nmug,1,succeeded,200,,${mug}\nforeign,1,succeeded,200,,${foreign}\n`;
+  await night({ mug: 8, pot: 30 }, 0, ['PUT mug', 'POST pot'], {}, { flags: ['--adopt', write(resultOfRun)] });
+  t.strictSame(shop.list(), ['foreign 1', 'mug 8', 'pot 30']);
+});
+
+t.test('an entry for a healthy record is ignored', async (t) => {
+  const { shop, adopting, night } = await setup(t, { mug: 8, pot: 30 });
+  const flags = adopting({ mug: shop.add({ sku: 'foreign', price: 1 }), pot: '' });
+  await night({ mug: 9, pot: 30 }, 0, ['PUT mug'], {}, { flags });
+  t.strictSame(shop.list(), ['foreign 1', 'mug 9', 'pot 30']);
+});
+
+t.test('an id or an empty id ends a held create, and its job', async (t) => {
+  const { shop, adopting, night, synced, deadLetters, jobs } = await setup(t, { cup: 4 });
+  shop.nextFaults.set('mug', 'loses_response').set('pot', 'loses_call');
+  const prices = { cup: 4, mug: 8, pot: 30 };
+  await night(prices, 5, ['POST mug', 'POST pot'], { mug: 'held', pot: 'held' });
+  await synced(prices, ['PUT mug', 'POST pot'], { flags: adopting({ mug: shop.idOf('mug'), pot: '' }) });
+  t.strictSame([await deadLetters(), await jobs({ state: 'held' })], [[], []]);
+});
+
+t.test('an adopted record whose row has left the file gets its delete', async (t) => {
+  const { shop, adopting, night, synced } = await setup(t, { cup: 4 });
+  shop.nextFaults.set('mug', 'loses_response');
+  await night({ cup: 4, mug: 8 }, 5, ['POST mug'], { mug: 'held' });
+  await night({ cup: 4 }, 5, [], { mug: 'held' });
+  await synced({ cup: 4 }, ['DELETE mug'], { flags: adopting({ mug: shop.idOf('mug') }) });
+});
+
+t.test('an id for two keys is refused', async (t) => {
+  const { shop, adopting, refused } = await setup(t, { cup: 4 });
+  const prices = { cup: 4, mug: 8, pot: 30 };
+  await refused(prices, /pot.*7.*mug/, { flags: adopting({ mug: '7', pot: '7' }) });
+  await refused(prices, /mug.*cup/, { flags: adopting({ mug: shop.idOf('cup') }) });
+});
+
+t.test('an empty id for a key that the state lacks is refused', async (t) => {
+  const { adopting, refused } = await setup(t);
+  await refused({ mug: 8 }, /mug.*api_id is empty/, { flags: adopting({ mug: '' }) });
+});
+
+t.test('a rounded id, two ids for a key, and a table without ids are refused', async (t) => {
+  const { adopting, write, refused } = await setup(t);
+  await refused({ mug: 8 }, /mug.*rounded/, { flags: adopting({ mug: '7.12346E+12' }) });
+  await refused({ mug: 8 }, /mug.*also has the id/, { flags: ['--adopt', write('sku,api_id\nmug,1\nmug,2\n')] });
+  await refused({ mug: 8 }, 'api_id', { flags: ['--adopt', write('sku,id\nmug,1\n')] });
+});
+
+t.test('an entry whose call is in flight is refused', async (t) => {
+  const { shop, adopting, run, refused, synced } = await setup(t);
+  const release = shop.delay('mug');
+  await run({ mug: 8 }, { flags: ['--new', '--max-wait', '0s'] });
+  await eventually('the call', () => shop.calls.length > 0);
+  await refused({ mug: 8 }, /mug.*in flight/, { flags: adopting({ mug: '7' }) });
+  release();
+  await synced({ mug: 8 }, ['POST mug']);
+});
+
+t.test('a new state is refused until the printed commands have ended the jobs of a lost one', async (t) => {
+  const { shop, upstream, state, adopting, night, refused, synced } = await setup(t, { cup: 4 });
+  await night({ cup: 4, mug: -1 }, 1, ['POST mug'], { mug: 'refused' });
+  rmSync(state);
+  const flags = adopting({ cup: shop.idOf('cup') });
+  const { stderr } = await refused({ cup: 4, mug: 8 }, /sluice jobs cancel.*sluice jobs dismiss/s, { flags });
+  const [, correlation_id, metadata] = /dismiss --correlation-id (\S+) --metadata '(.*)'/.exec(stderr);
+  const filter = { correlation_id, metadata: JSON.parse(metadata) };
+  await client.cancelJobs(filter);
+  await client.dismissJobs(filter);
+  await synced({ cup: 4, mug: 8 }, ['PUT cup', 'POST mug'], { flags });
+
+  await client.admin.upstreams.pause(upstream);
+  await night({ cup: 4, mug: 8, pot: 30 }, 5, [], { pot: 'blocked' });
+  rmSync(state);
+  await refused({ pot: 30 }, 'sluice jobs cancel', { flags: ['--new'] });
+});
+
+t.test('an open job for another key does not stop a new state', async (t) => {
+  const { state, night, synced } = await setup(t);
+  await night({ mug: -1 }, 1, ['POST mug'], { mug: 'refused' }, { flags: ['--new'] });
+  await synced({ pot: 30 }, ['POST pot'], { flags: ['--new', '--state', `${state}-2`] });
+});

@@ -81,7 +81,7 @@ function isOpen({ state, superseded_by, dismissed_at, ended_at }: JobSummary): b
   return state !== 'succeeded' && superseded_by === null && (dismissed_at === null || ended_at === null);
 }
 
-/** @param otherKeys known besides those of the state */
+/** @param otherKeys keys that the API has, although the state lacks them */
 export function refuseRespelledKeys({ source, ledger }: Parts, otherKeys: Iterable<string>): void {
   const absent = new Map<string, string>();
   for (const keys of [ledger.records.keys(), otherKeys]) {

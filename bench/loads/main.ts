@@ -21,6 +21,7 @@ import { polls } from './polls.ts';
 import { type Options, Scene } from './scene.ts';
 import { smallBatches } from './small-batches.ts';
 import { smallDatabase } from './small-database.ts';
+import { sync } from './sync.ts';
 
 const loads: Record<string, [measure: (scene: Scene, options: Options) => Promise<void>, summary: string]> = {
   'small-database': [smallDatabase, 'table: memory, sessions and processor time of PostgreSQL; needs pgbouncer'],
@@ -33,6 +34,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   disk: [disk, 'bytes of tables and indexes for each ended job'],
   'long-calls': [longCalls, 'use of 1,024 slots, and memory, with calls of 20 s'],
   'live-latency': [liveLatency, 'the time that the gateway adds to a call'],
+  sync: [sync, 'calls, time and memory of a sync of 100 changed rows, beside submit --dry-run'],
 };
 /** A run that takes longer is stuck. */
 const longestMinutes = 60;
@@ -45,7 +47,7 @@ const command = new Command('npm run bench -- load')
   .option('--slots <number>', 'slots of each replica', wholeNumber(1))
   .option('--runs <number>', 'rounds of live-latency (default: 3), or of a table', wholeNumber(1))
   .option('--beside <path>', 'the dist folder of a build that a table compares with (default: none)')
-  .option('--rows <names>', 'rows of a table, or kinds of open-snapshot, with commas between them')
+  .option('--rows <names>', 'rows of a table, kinds of open-snapshot or sizes of sync, with commas between them')
   .option(
     '--seconds <number>',
     'length of a round of small-database (default: 30 to 300), polls (10), one-at-a-time (1) or idle (300)',

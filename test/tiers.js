@@ -26,7 +26,9 @@ export const tiers = {
     'integration',
     'unit/http/openapi.test.ts',
     'e2e',
-    ...['advice', 'clients', 'deploy', 'example', 'network', 'order', 'sending'].map((kind) => `system/${kind}`),
+    ...['advice', 'clients', 'deploy', 'example', 'network', 'order', 'sending', 'sync'].map(
+      (kind) => `system/${kind}`,
+    ),
     ...filesIn('system/browser', 'advice dashboard'),
     ...filesIn('system/load', 'engine/crowded-claims http/openapi-fuzz'),
     ...filesIn('system/packs', 'real-servers'),

@@ -90,3 +90,31 @@ t.test('an open job for another key does not stop a new state', async (t) => {
   await night({ mug: -1 }, 1, ['POST mug'], { mug: 'refused' }, { flags: ['--new'] });
   await synced({ pot: 30 }, ['POST pot'], { flags: ['--new', '--state', `${state}-2`] });
 });
+
+t.test("a new state is refused until the printed commands have ended a person's replacement", async (t) => {
+  const { shop, upstream, state, night, refused, synced, jobOf, callsEnd } = await setup(t);
+  await night({ mug: -1 }, 1, ['POST mug'], { mug: 'refused' }, { flags: ['--new'] });
+  shop.nextFaults.set('mug', 'loses_call');
+  const replaces = (await jobOf('mug')).idempotency_key;
+  const body = { sku: 'mug', price: 1 };
+  await client.submit(upstream, [{ idempotency_key: 'by-hand', path: '/products', body, replaces }]);
+  await callsEnd();
+  rmSync(state);
+  const { stderr } = await refused({ mug: 8 }, /jobs cancel --ordering-key/, { flags: ['--new'] });
+  const [, ordering_key] = /dismiss --ordering-key (\S+)/.exec(stderr) ?? [];
+  await client.cancelJobs({ ordering_key });
+  await client.dismissJobs({ ordering_key });
+  await synced({ mug: 8 }, ['POST mug', 'POST mug'], { flags: ['--new'] });
+});
+
+t.test('a reused id goes to its true key if the table has a row for its former key too', async (t) => {
+  const { shop, adopting, night, refused, synced } = await setup(t, { mug: 8 });
+  const id = shop.idOf('mug');
+  shop.remove('mug');
+  shop.nextIds.push(id);
+  shop.nextFaults.set('pot', 'loses_response');
+  const prices = { mug: 8, pot: 30 };
+  await night(prices, 5, ['POST pot'], { pot: 'held' });
+  await refused(prices, /belongs to "mug".*add a row for that key/, { flags: adopting({ pot: id }) });
+  await synced(prices, ['POST mug', 'PUT pot'], { flags: adopting({ mug: '', pot: id }) });
+});

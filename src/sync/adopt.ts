@@ -1,22 +1,29 @@
 /** `--adopt`: a person says which id a record has, or that the API lacks it. The file may list any other records too. */
 import { UsageError } from '../cli/run-client-command.ts';
 import { plainCell } from '../spreadsheet/calls/call-table.ts';
+import { digestOf } from '../spreadsheet/calls/digest.ts';
 import { Problems, RowProblem } from '../spreadsheet/calls/problems.ts';
 import { objectRows, tableRows } from '../spreadsheet/calls/row-sources.ts';
 import type { Placeholder } from '../spreadsheet/calls/template.ts';
 import { fileBytes } from '../spreadsheet/commands/file-bytes.ts';
+import { statOf } from '../spreadsheet/commands/run/replace-file.ts';
 import { isRounded } from '../spreadsheet/doubts/row-doubts.ts';
 import { openFile } from '../spreadsheet/open-file.ts';
 import { quoted } from '../system/errors.ts';
 import { FileError } from '../system/text-file/file-error.ts';
 import { idColumn } from './requests.ts';
 import type { Parts } from './rounds.ts';
+import type { State } from './state-file.ts';
 
 export interface Adoption {
   /** The entries that count, by key. An empty id: the API lacks the record. */
   readonly ids: ReadonlyMap<string, string>;
   /** The keys of the other entries. */
   readonly otherKeys: readonly string[];
+  /** Changes when the file is saved again. */
+  readonly mark: string;
+  /** An earlier run has taken this file, so its entries may be older than the calls of their records. */
+  readonly isRepeated: boolean;
 }
 
 interface AdoptEntry {
@@ -29,6 +36,7 @@ interface AdoptEntry {
 export async function readAdoption(
   file: string,
   keyColumn: string,
+  state: State,
   parts: Parts,
   signal: AbortSignal,
 ): Promise<Adoption> {
@@ -38,13 +46,16 @@ export async function readAdoption(
   try {
     const entries: AdoptEntry[] = [];
     for await (const entry of readEntries(file, keyColumn, signal)) entries.push(entry);
+    const mark = digestOf(JSON.stringify([(await statOf(file))?.mtimeMs, entries]));
+    const isRepeated = mark === state.adopted;
     // A key whose id another entry takes is in trouble too.
     const takenFrom = new Set(
       entries.flatMap((entry) => (counts(entry, parts) && parts.ledger.ownerOf(entry.id)?.key) || []),
     );
     for (const entry of entries) {
       const { place, key, id } = entry;
-      const isCounted = takenFrom.has(key) || counts(entry, parts);
+      const isOutdated = isRepeated && state.records.has(key);
+      const isCounted = !isOutdated && (takenFrom.has(key) || counts(entry, parts));
       const sharer = keysById.get(id) ?? key;
       const problem =
         sharer !== key ? sharedId(id, sharer) : isCounted ? problemOf(entry, ids.get(key), parts) : undefined;
@@ -61,6 +72,7 @@ export async function readAdoption(
       );
     }
     problems.throwIfAny();
+    return { ids, otherKeys, mark, isRepeated };
   } catch (cause) {
     if (!(cause instanceof FileError || cause instanceof RowProblem)) throw cause;
     throw new UsageError([
@@ -68,7 +80,6 @@ export async function readAdoption(
       ...('lines' in cause ? cause.lines : [cause.message]),
     ]);
   }
-  return { ids, otherKeys };
 }
 
 /** Ends the open jobs of the adopted records. Throws a UsageError if one has started meanwhile. */
@@ -88,10 +99,12 @@ export function adopt({ ids }: Adoption, { ledger, requests }: Parts): void {
     if (id !== '') ledger.store(key, { is: 'stale', id: requests.needsIds ? id : undefined });
 }
 
-export function describeAdoption({ ids, otherKeys }: Adoption, { ledger }: Parts): string {
+export function describeAdoption({ ids, otherKeys, isRepeated }: Adoption, { ledger }: Parts): string {
   const unknown = otherKeys.filter((key) => !ledger.records.has(key)).length;
   const skipped = `. Skipped ${unknown} whose key is not in the file; if such a key comes, adopt it then, or it is created again`;
-  return `Took ${ids.size} of the entries of --adopt${unknown > 0 ? skipped : ''}.`;
+  const repeated =
+    '. An earlier run has taken this file, so it counts only for new keys. Leave --adopt out, or check the file and save it again';
+  return `Took ${ids.size} of the entries of --adopt${unknown > 0 ? skipped : ''}${isRepeated ? repeated : ''}.`;
 }
 
 async function* readEntries(file: string, keyColumn: string, signal: AbortSignal): AsyncGenerator<AdoptEntry> {

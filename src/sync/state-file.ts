@@ -21,6 +21,8 @@ export interface State {
   batch: number;
   /** The batches up to `until` may have been submitted, after this cursor of the feed of results. */
   noted?: { readonly until: number; readonly cursor: string } | undefined;
+  /** The mark of the last file of `--adopt`. */
+  adopted?: string | undefined;
   readonly records: Map<string, SyncRecord>;
 }
 
@@ -67,7 +69,8 @@ export async function readState(path: string): Promise<State | undefined> {
       `${path} is no state of sluice sync, or is damaged. Restore a copy, or start a new state with --adopt.`,
     );
   }
-  return { name: header.name, target: header.target, batch: header.batch, noted: header.noted, records };
+  const { name, target, batch, noted, adopted } = header;
+  return { name, target, batch, noted, adopted, records };
 }
 
 /** After a crash, the file has its old content or its new one. Each run has its own draft, because two may write at once. */

@@ -62,12 +62,15 @@ export async function syncFile(
 
   if (stored === undefined) await refuseOpenJobsOfOthers(service, target, source);
   const adoption =
-    options.adopt === undefined ? undefined : await readAdoption(options.adopt, options.keyColumn, parts, signal);
+    options.adopt === undefined
+      ? undefined
+      : await readAdoption(options.adopt, options.keyColumn, state, parts, signal);
   if (options.spelling === undefined) refuseRespelledKeys(parts, adoption?.otherKeys ?? []);
   if (options.delete) refuseManyDeletes(parts);
   if (adoption !== undefined) {
     if (!options.dryRun) await closeAdoptedJobs(adoption, parts);
     adopt(adoption, parts);
+    state.adopted = adoption.mark;
     view.say(describeAdoption(adoption, parts));
   }
 

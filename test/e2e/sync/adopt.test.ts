@@ -1,5 +1,5 @@
 /** `sluice sync --adopt`, and a new state after a lost one. */
-import { rmSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import t from 'tap';
 import { eventually } from '../../support/eventually.ts';
 import { useShops } from './shop-nights.ts';
@@ -117,4 +117,29 @@ t.test('a reused id goes to its true key if the table has a row for its former k
   await night(prices, 5, ['POST pot'], { pot: 'held' });
   await refused(prices, /belongs to "mug".*add a row for that key/, { flags: adopting({ pot: id }) });
   await synced(prices, ['POST mug', 'PUT pot'], { flags: adopting({ mug: '', pot: id }) });
+});
+
+t.test('a table that stays in the command doubles no record, and counts again when it is saved again', async (t) => {
+  const { shop, adopting, night, synced } = await setup(t, { cup: 4 });
+  shop.faults.set('mug', 'loses_call');
+  await night({ cup: 4, mug: 8 }, 5, ['POST mug'], { mug: 'held' });
+  const nightly = { flags: adopting({ mug: '' }) };
+  await night({ cup: 4, mug: 8 }, 5, ['POST mug'], { mug: 'held' }, nightly);
+  shop.faults.clear();
+  const { stderr } = await night({ cup: 4, mug: 8 }, 5, [], { mug: 'held' }, nightly);
+  t.match(stderr, /save it again/);
+  writeFileSync(nightly.flags[1], 'sku,api_id\nmug,\n');
+  await synced({ cup: 4, mug: 8 }, ['POST mug'], nightly);
+  await night({ cup: 4, mug: -1 }, 1, ['PUT mug'], { mug: 'refused' }, nightly);
+  await synced({ cup: 4, mug: 9 }, ['PUT mug'], nightly);
+});
+
+t.test('a table that stays in the command adopts a later key, and lets a gone record be created', async (t) => {
+  const { shop, adopting, night, synced } = await setup(t);
+  const [mug, pot] = ['mug', 'pot'].map((sku) => shop.add({ sku, price: 1 }));
+  const nightly = { flags: adopting({ mug, pot }) };
+  await night({ mug: 8 }, 0, ['PUT mug'], {}, nightly);
+  shop.remove('mug');
+  await night({ mug: 9, pot: 30 }, 1, ['PUT mug', 'PUT pot'], { mug: 'missing' }, nightly);
+  await synced({ mug: 9, pot: 31 }, ['PUT pot', 'PUT mug', 'POST mug'], nightly);
 });

@@ -7,7 +7,7 @@ import { objectRows, tableRows } from '../spreadsheet/calls/row-sources.ts';
 import type { Placeholder } from '../spreadsheet/calls/template.ts';
 import { fileBytes } from '../spreadsheet/commands/file-bytes.ts';
 import { statOf } from '../spreadsheet/commands/run/replace-file.ts';
-import { isRounded } from '../spreadsheet/doubts/row-doubts.ts';
+import { hasErrorAt, hasRoundedIdAt } from '../spreadsheet/doubts/row-doubts.ts';
 import { openFile } from '../spreadsheet/open-file.ts';
 import { quoted } from '../system/errors.ts';
 import { FileError } from '../system/text-file/file-error.ts';
@@ -30,7 +30,12 @@ interface AdoptEntry {
   readonly place: string;
   readonly key: string;
   readonly id: string;
+  /** Which cells a spreadsheet has changed. */
+  readonly damaged: { readonly key: boolean; readonly id: boolean };
 }
+
+/** A whole number with a fraction of zero, or with commas between its thousands. */
+const formattedNumber = /^\d+[.,]0{1,2}$|^\d{1,3}(,\d{3})+$/;
 
 /** Changes nothing. Throws a UsageError. */
 export async function readAdoption(
@@ -60,6 +65,9 @@ export async function readAdoption(
       const problem =
         sharer !== key ? sharedId(id, sharer) : isCounted ? problemOf(entry, ids.get(key), parts) : undefined;
       if (problem !== undefined) problems.add(`${place}, key ${quoted(key)}: ${problem}`);
+      // Its record would be created again under its true key.
+      if (entry.damaged.key && !parts.source.rows.has(key) && !state.records.has(key))
+        problems.add(`${place}: ${changedCell('key', key)}`);
       if (id !== '' && parts.requests.needsIds) keysById.set(id, key);
       if (isCounted) ids.set(key, id);
       else otherKeys.push(key);
@@ -111,12 +119,18 @@ async function* readEntries(file: string, keyColumn: string, signal: AbortSignal
   const wanted = [keyColumn.trim(), idColumn];
   const cells = wanted.map((column): Placeholder => ({ column, type: 'text', followsDollar: false }));
   const opened = await openFile(await fileBytes(file), { fileName: file, wanted }, signal);
-  const source = 'table' in opened ? tableRows(opened.table, cells, []) : objectRows(opened.json);
+  const isTable = 'table' in opened;
+  const source = isTable ? tableRows(opened.table, cells, []) : objectRows(opened.json);
   for await (const row of source.rows()) {
-    const [key, id] = cells.map((cell) => row.cell(cell).text.trim()) as [string, string];
+    const read = cells.map((cell) => row.cell(cell));
+    const [key, id] = read.map(({ text }) => text.trim()) as [string, string];
+    const numeric = read.map(({ json }) => isTable && json !== undefined);
+    const pair = { number: row.number, cells: [key, id], numeric };
+    const isIdDamaged = hasRoundedIdAt(pair, 1) || hasErrorAt(pair, 1) || (isTable && formattedNumber.test(id));
+    const damaged = { key: hasRoundedIdAt(pair, 0), id: isIdDamaged };
     // A result of `run` has an apostrophe before an id that looks like a formula.
     if (key !== '')
-      yield { place: `${source.unit} ${row.number}`, key, id: 'table' in opened ? plainCell(opened.table, id) : id };
+      yield { place: `${source.unit} ${row.number}`, key, id: isTable ? plainCell(opened.table, id) : id, damaged };
   }
 }
 
@@ -131,7 +145,7 @@ function counts({ key, id }: AdoptEntry, { source, ledger, jobs, requests }: Par
 }
 
 function problemOf(
-  { key, id }: AdoptEntry,
+  { key, id, damaged }: AdoptEntry,
   earlierId: string | undefined,
   { ledger, jobs, requests }: Parts,
 ): string | undefined {
@@ -142,9 +156,12 @@ function problemOf(
     if (ledger.records.has(key)) return undefined;
     return `its ${idColumn} is empty, as for a held row of sluice run. Enter its id, or delete this row if the API lacks the record`;
   }
-  if (isRounded(id))
-    return `a spreadsheet has rounded its id to ${quoted(id)}. Format the column as text, and enter all digits`;
+  if (damaged.id) return changedCell('id', id);
   return requests.isId(id, key) ? undefined : `${quoted(id)} cannot be the id in a path`;
+}
+
+function changedCell(what: string, cell: string): string {
+  return `a spreadsheet has rounded or changed its ${what} to ${quoted(cell)}. Format the column as text, and enter the value that the API has`;
 }
 
 function sharedId(id: string, otherKey: string): string {

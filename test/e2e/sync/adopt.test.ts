@@ -143,3 +143,17 @@ t.test('a table that stays in the command adopts a later key, and lets a gone re
   await night({ mug: 9, pot: 30 }, 1, ['PUT mug', 'PUT pot'], { mug: 'missing' }, nightly);
   await synced({ mug: 9, pot: 31 }, ['PUT pot', 'PUT mug', 'POST mug'], nightly);
 });
+
+t.test('a table whose keys or ids a spreadsheet has changed is refused', async (t) => {
+  const { write, refused } = await setup(t);
+  const messages = {
+    '4.00638E+12,7': /4\.00638E\+12.*row 3|row 3.*4\.00638E\+12/s,
+    'pot,#N/A': '#N/A',
+    'pot,17.0': /pot.*17\.0/,
+    'pot,"1,234"': /pot.*1,234/,
+  };
+  for (const [row, message] of Object.entries(messages)) {
+    const flags = ['--adopt', write(`sku,api_id\nmug,1\n${row}\n`)];
+    await refused({ mug: 8, pot: 30, 4006381333931: 4 }, message, { flags });
+  }
+});

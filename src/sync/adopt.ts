@@ -79,6 +79,10 @@ export async function readAdoption(
         `key ${quoted(key)}: in the state, ${sharedId(id, owner)}. If the API has reused the id, add a row for that key too`,
       );
     }
+    if (state.batch === 0 && state.records.size === 0 && ids.size === 0)
+      problems.add(
+        'it has no key of the file. Check its keys. If the API has none of these records, use --new instead',
+      );
     problems.throwIfAny();
     return { ids, otherKeys, mark, isRepeated };
   } catch (cause) {

@@ -157,3 +157,9 @@ t.test('a table whose keys or ids a spreadsheet has changed is refused', async (
     await refused({ mug: 8, pot: 30, 4006381333931: 4 }, message, { flags });
   }
 });
+
+t.test('a new state is refused if its table has no key of the file', async (t) => {
+  const { adopting, refused } = await setup(t);
+  for (const ids of [{}, { MUG: '7' }])
+    await refused({ mug: 8 }, /no key of the file.*--new/s, { flags: adopting(ids) });
+});

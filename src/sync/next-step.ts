@@ -1,4 +1,4 @@
-/** Decides what happens next to one record. It is pure; `run-rounds.ts` takes the step, and asks again. */
+/** Decides what happens next to one record. It is pure; `rounds.ts` takes the step, and asks again. */
 import { type Action, type Call, isUnfinished, type OpenJob, type SyncRecord } from './record.ts';
 import type { Trouble } from './troubles.ts';
 
@@ -62,6 +62,11 @@ export function nextStep(record: SyncRecord | undefined, at: Situation): Step {
         ? needsAdoption('id_reused', at)
         : endDisplacedCall(record, record.call, at.job!);
   }
+}
+
+export function plannedAction(step: Step): Action | undefined {
+  if (step.do === 'send') return step.action;
+  return 'before' in step ? step.before : undefined;
 }
 
 /** The call that an existing record needs if it is not confirmed. */

@@ -6,9 +6,9 @@ import { membersOf } from '../spreadsheet/json/json-object.ts';
 import { requestLines } from '../spreadsheet/submission/dry-run.ts';
 import { counted } from '../system/counted.ts';
 import { quoted } from '../system/errors.ts';
-import type { Step } from './next-step.ts';
+import { plannedAction, type Step } from './next-step.ts';
 import type { SyncOptions } from './options.ts';
-import { type Action, callOf } from './record.ts';
+import { callOf } from './record.ts';
 import type { Parts, Rounds } from './rounds.ts';
 import { type Trouble, troubles } from './troubles.ts';
 
@@ -58,11 +58,6 @@ export function planOf(rounds: Rounds, { source }: Parts, options: SyncOptions):
   ];
   const notes = [`${counted(source.rows.size, source.unit)}: ${words.join(', ')}`];
   return { exitCode: exitCodes.ok, lines: requests.flat(), json: { plan, requests }, notes };
-}
-
-function plannedAction(step: Step): Action | undefined {
-  if (step.do === 'send') return step.action;
-  return 'before' in step ? step.before : undefined;
 }
 
 export function resultOf(rounds: Rounds, parts: Parts, options: SyncOptions): Report {

@@ -62,15 +62,11 @@ export class Requests {
   /** The members of an item, as JSON text without braces. Throws a RowProblem. */
   membersOf(action: Action, key: string, id: string | undefined, row: RowRequest | undefined): string {
     if (action === 'create') return `"method":"POST","path":${JSON.stringify(row!.path)},${row!.content}`;
-    const target = `"path":${JSON.stringify(this.pathOf(key, id))},"supersede":true`;
+    const values = this.#valuesOf(key, id);
+    const target = `"path":${JSON.stringify(fillPath(this.#recordPath, values, ''))},"supersede":true`;
     if (action === 'update') return `"method":"${this.#options.updateMethod}",${target},${row!.content}`;
-    const headers = this.#headers.map((header) => [header.name, fillHeader(header, this.#valuesOf(key, id))]);
+    const headers = this.#headers.map((header) => [header.name, fillHeader(header, values)]);
     return `"method":"DELETE",${target},"headers":${JSON.stringify(Object.fromEntries(headers))}`;
-  }
-
-  /** Throws a RowProblem. */
-  pathOf(key: string, id: string | undefined): string {
-    return fillPath(this.#recordPath, this.#valuesOf(key, id), '');
   }
 
   /** undefined: the answer has no id that fits into a path, or none is needed. */
@@ -85,10 +81,16 @@ export class Requests {
 
   isId(id: string, key: string): boolean {
     if (id.trim() === '' || id.length > maxNameLength || /^(true$|false$|\[|\{\s*["}])/.test(id)) return false;
+    return this.problemOf('update', key, id) === undefined;
+  }
+
+  /** Why the key or the id does not fit into the path, or into the headers of a delete. */
+  problemOf(action: 'update' | 'delete', key: string, id: string | undefined): string | undefined {
     try {
-      return this.pathOf(key, id) !== '';
+      this.membersOf(action, key, id, { path: '', content: '' });
+      return undefined;
     } catch (error) {
-      if (error instanceof RowProblem) return false;
+      if (error instanceof RowProblem) return error.message;
       throw error;
     }
   }

@@ -5,7 +5,7 @@
 import { systemClock } from '../system/clock.ts';
 import type { Change, Journal } from './journal.ts';
 import type { Ledger } from './ledger.ts';
-import { nextStep, type RunFacts, type Situation, type Step } from './next-step.ts';
+import { nextStep, plannedAction, type RunFacts, type Situation, type Step } from './next-step.ts';
 import type { OpenJobs } from './open-jobs.ts';
 import { type Action, callOf, idOf, isUnfinished } from './record.ts';
 import type { Requests } from './requests.ts';
@@ -30,7 +30,7 @@ const actionOrder: readonly Action[] = ['delete', 'update', 'create'];
 export class Rounds {
   /** By key. */
   readonly confirmed = new Map<string, Action>();
-  /** The messages of the service about calls that it has not accepted, by key. */
+  /** Why a call was not accepted, by key. */
   readonly rejections = new Map<string, string>();
   readonly #parts: Parts;
   #run: RunFacts;
@@ -91,7 +91,7 @@ export class Rounds {
   }
 
   #stepOf(key: string): Step {
-    const { source, ledger, jobs } = this.#parts;
+    const { source, ledger, jobs, requests } = this.#parts;
     const record = ledger.records.get(key);
     const row = source.rows.get(key);
     const job = jobs.of(key);
@@ -102,7 +102,11 @@ export class Rounds {
       isIrreplaceable: this.#irreplaceable.has(key),
       run: this.#run,
     });
-    if (step.do !== 'send') return step;
+    const action = plannedAction(step);
+    if (action === undefined) return step;
+    // Only the keys of the file were checked against the present options.
+    const problem = action === 'delete' ? requests.problemOf(action, key, idOf(record)) : undefined;
+    if (problem !== undefined) this.rejections.set(key, problem);
     if (this.rejections.has(key)) return { do: 'report', trouble: 'rejected' };
     return row !== undefined && row.request === undefined ? { do: 'report', trouble: 'unfinished' } : step;
   }

@@ -2,7 +2,7 @@
 import { UsageError } from '../cli/run-client-command.ts';
 import type { Calls } from '../spreadsheet/calls/calls.ts';
 import { digestOf } from '../spreadsheet/calls/digest.ts';
-import { Problems, RowProblem } from '../spreadsheet/calls/problems.ts';
+import { Problems } from '../spreadsheet/calls/problems.ts';
 import { openCalls } from '../spreadsheet/commands/open-calls.ts';
 import { doubtLine } from '../spreadsheet/doubts/doubt.ts';
 import { quoted } from '../system/errors.ts';
@@ -85,11 +85,6 @@ export async function readRows(
 
 function keyProblem(key: string, requests: Requests): string | undefined {
   if (key.length > maxNameLength) return `the key ${quoted(key)} has more than ${maxNameLength} characters`;
-  try {
-    requests.pathOf(key, 'id');
-    return undefined;
-  } catch (error) {
-    if (error instanceof RowProblem) return `its key: ${error.message}`;
-    throw error;
-  }
+  const problem = requests.problemOf('update', key, 'id');
+  return problem && `its key: ${problem}`;
 }

@@ -210,3 +210,11 @@ t.test('a record that always gets a 500 delays no other, also not one that is go
   t.equal((await run(next)).code, 0);
   t.strictSame(shop.list(), ['bad 3', 'cup 4', 'mug 9', 'pan 20', 'pot 31', 'worse 2']);
 });
+
+t.test('a delete whose key does not fit into its request concerns only its record', async (t) => {
+  const { night, synced } = await setup(t, { mug: 8, 茶: 1, cup: 4 });
+  const flags = ['--header', 'X-Sku: {sku}'];
+  const { stderr } = await night({ mug: 8, cup: 4 }, 1, ['PUT mug', 'PUT cup'], { 茶: 'rejected' }, { flags });
+  t.match(stderr, /茶.*x-sku/);
+  await synced({ mug: 8, cup: 4 }, ['PUT mug', 'PUT cup', 'DELETE 茶']);
+});

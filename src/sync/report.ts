@@ -109,7 +109,7 @@ function describeTrouble(
     needs_person: needsPerson,
     status: job?.status ?? null,
     message: rejection ?? job?.message ?? null,
-    step: advice.replace('BATCH', batchArguments(call?.batchId ?? '', options)),
+    step: advice.replace('BATCH', batchArguments(call?.batchId ?? 'BATCH', options)),
     job_id: call?.jobId ?? null,
     batch_id: call?.batchId ?? null,
   };

@@ -4,7 +4,6 @@ import type { Sentence } from '../../system/text-file/sentence.ts';
 import type { Doubt } from '../doubts/doubt.ts';
 import type { ResultInput } from '../result/own-columns.ts';
 import type { CallTable } from './call-table.ts';
-import type { RowItem } from './row-items.ts';
 
 export const emptyModes = ['omit', 'null', 'keep'] as const;
 export type EmptyMode = (typeof emptyModes)[number];
@@ -49,6 +48,24 @@ export interface CallOptions {
 /** Where the calls go, as their keys have it. */
 export function destinationOf({ scope, partitionKey }: CallOptions): string {
   return partitionKey ? JSON.stringify([scope, partitionKey]) : scope;
+}
+
+export interface RowItem {
+  readonly text: string;
+  readonly key: string;
+  /** The cell of the key column. */
+  readonly keyCell: string | undefined;
+  /** Identifies the request without its body. */
+  readonly target: string;
+  /** Whether a member of the body has an empty cell. */
+  readonly hasEmpty: boolean;
+  /** What `text` is made of. The bodies are JSON texts, and empty if the call has none. */
+  readonly parts: {
+    readonly path: string;
+    readonly headers: Readonly<Record<string, string>> | undefined;
+    readonly body: string;
+    readonly canonicalBody: string;
+  };
 }
 
 interface EmptyVariant {

@@ -3,14 +3,14 @@
 import { quoted } from '../../system/errors.ts';
 import { option, type Sentence, sentence, textOf } from '../../system/text-file/sentence.ts';
 import { RowWarnings } from '../doubts/row-warnings.ts';
-import { type CallOptions, type Calls, emptyModes } from './calls.ts';
+import { type CallOptions, type Calls, emptyModes, type RowItem } from './calls.ts';
 import { isExactNumber } from './cell-values.ts';
 import { Digest } from './digest.ts';
 import { FirstIndexes } from './first-indexes.ts';
 import { type DecimalMark, MarkFinder } from './number-cells.ts';
 import { NumberList, TextList } from './packed-lists.ts';
 import { Problems, RowProblem } from './problems.ts';
-import type { RowItem, RowItems } from './row-items.ts';
+import type { RowItems } from './row-items.ts';
 import { withLabel } from './row-label.ts';
 import type { RowSource } from './row-sources.ts';
 import type { Placeholder } from './template.ts';

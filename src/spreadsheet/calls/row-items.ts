@@ -10,7 +10,7 @@ import { option, sentence } from '../../system/text-file/sentence.ts';
 import { jsonLimits } from '../json/json-object.ts';
 import { maxItemBytes } from '../json/split-json.ts';
 import { columnKey } from '../table/table.ts';
-import { type CallOptions, destinationOf, type EmptyMode } from './calls.ts';
+import { type CallOptions, destinationOf, type EmptyMode, type RowItem } from './calls.ts';
 import { cellJson, cellText } from './cell-values.ts';
 import { digestOf } from './digest.ts';
 import type { DecimalMark } from './number-cells.ts';
@@ -33,24 +33,6 @@ import {
 import { type LabelCells, labelCells, labelOf } from './row-label.ts';
 import type { SourceRow } from './row-sources.ts';
 import { type Placeholder, placeholdersOf, type Template } from './template.ts';
-
-export interface RowItem {
-  readonly text: string;
-  readonly key: string;
-  /** The cell of the key column. */
-  readonly keyCell: string | undefined;
-  /** Identifies the request without its body. */
-  readonly target: string;
-  /** Whether a member of the body has an empty cell. */
-  readonly hasEmpty: boolean;
-  /** What `text` is made of. The bodies are JSON texts, and empty if the call has none. */
-  readonly parts: {
-    readonly path: string;
-    readonly headers: Readonly<Record<string, string>> | undefined;
-    readonly body: string;
-    readonly canonicalBody: string;
-  };
-}
 
 /** Hex digits of a digest in a key: 128 bits. */
 const digestLength = 32;

@@ -2,8 +2,9 @@
 
 import { excerpt } from '../../system/text-file/file-error.ts';
 import { option, type Sentence, sentence } from '../../system/text-file/sentence.ts';
+import type { RowItem } from '../calls/calls.ts';
 import { FirstIndexes } from '../calls/first-indexes.ts';
-import type { RowItem, RowItems } from '../calls/row-items.ts';
+import type { RowItems } from '../calls/row-items.ts';
 import type { SourceRow } from '../calls/row-sources.ts';
 import { membersByPath } from '../submission/body-members.ts';
 import { DoubtfulRows, doubtSentence } from './doubt.ts';

@@ -14,6 +14,7 @@ t.test('the help puts the everyday commands first, and each command under a head
     'answers',
     'retry',
     'dismiss',
+    'sync',
     'serve',
     'demo',
   ]);

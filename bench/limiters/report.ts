@@ -13,14 +13,27 @@ export interface Result {
 
 type Side = 'sluice' | 'script';
 
-export const heading = inColumns(['server', 'Sluice uses', 'refused', 'script uses', 'refused', 'criteria']);
+const losses = { cooldowns: 'cooldowns', margin: 'margin', lateStarts: 'late starts' } as const;
+
+export const heading = inColumns([
+  'server',
+  'Sluice uses',
+  'refused',
+  ...Object.values(losses),
+  'script uses',
+  'refused',
+  'criteria',
+]);
 
 export function row(runs: readonly Result[]): string {
   const cellsOf = (side: Side) => [`${(100 * share(runs, side)).toFixed(1)} %`, String(refused(runs, side))];
+  const lost = Object.keys(losses).map(
+    (part) => `${(100 * median(runs, ({ sluice }) => sluice.lost[part as keyof typeof losses])).toFixed(1)} %`,
+  );
   const missed = missedCriteria(runs);
   const verdict = missed.length === 0 ? 'pass' : `MISS: ${missed.join('; ')}`;
   const warning = runs.some(({ script }) => script.isStarved) ? ' (the script was starved)' : '';
-  return inColumns([runs[0]!.server.name, ...cellsOf('sluice'), ...cellsOf('script'), verdict + warning]);
+  return inColumns([runs[0]!.server.name, ...cellsOf('sluice'), ...lost, ...cellsOf('script'), verdict + warning]);
 }
 
 export function missedCriteria(runs: readonly Result[]): string[] {

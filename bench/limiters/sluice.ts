@@ -7,10 +7,12 @@ import { TestClient } from '../../test/support/client.ts';
 import type { Scope } from '../../test/support/scope.ts';
 import type { Stage } from '../stage.ts';
 import { type Counts, countsOf, overtimeMs, type Prepared, sum } from './counts.ts';
+import { type LostQuota, lostQuotaOf } from './lost-quota.ts';
 import type { Server } from './servers.ts';
 
 export interface SluiceCounts extends Counts {
   readonly failedJobs: number;
+  readonly lost: LostQuota;
 }
 
 export interface Fleet {
@@ -59,7 +61,9 @@ export async function startFleet(stage: Stage, scope: Scope, replicas: number, s
           await client.admin.queues.pause(name);
         },
         async collect() {
-          return { ...countsOf(await limiter.stop(), seconds), failedJobs: await countFailed(client, batchIds) };
+          const log = await limiter.stop();
+          const failedJobs = await countFailed(client, batchIds);
+          return { ...countsOf(log, seconds), failedJobs, lost: lostQuotaOf(log, server.quota) };
         },
       };
     },

@@ -36,7 +36,7 @@ interface BuiltApp {
   parts: Parts;
   /** Requests without a response. */
   readonly open: Set<unknown>;
-  isClosed?: boolean;
+  isSpent?: boolean;
 }
 
 /** In the slow tests, the overview gives up on the database after 2 s, which a busy machine can exceed. This clock waits a minute. */
@@ -88,7 +88,7 @@ export async function createTestApp(
   t.teardown(async () => {
     // A request that is still open must not reach the next test.
     const isIdle = built.open.size === 0 && !app.server.listening;
-    if (!isShared || !isIdle || built.isClosed || spares.has(settings)) return app.close();
+    if (!isShared || !isIdle || built.isSpent || spares.has(settings)) return app.close();
     spares.set(settings, built);
   });
   await app.ready();
@@ -145,10 +145,14 @@ function buildShared(parts: Parts): BuiltApp {
   const built = { parts, open: new Set() } as BuiltApp;
   const names = Object.keys(parts).filter((name) => !settingNames.includes(name));
   built.app = build({ ...parts, ...Object.fromEntries(names.map((name) => [name, current(name)])) });
-  built.app.addHook('onRequest', async (request) => void built.open.add(request));
+  built.app.addHook('onRequest', async (request) => {
+    built.open.add(request);
+    // The app keeps this advice by the time of its snapshot, and the counted clock gives the next test the same times and ids.
+    built.isSpent ||= request.url.startsWith('/admin/overview');
+  });
   built.app.addHook('onResponse', async (request) => void built.open.delete(request));
   built.app.addHook('preClose', async () => {
-    built.isClosed = true;
+    built.isSpent = true;
   });
   return built;
 }

@@ -20,8 +20,13 @@ t.test('an alias has the same address, headers and credentials', async (t) => {
     t.equal((await intake.app.app.inject({ method: 'PUT', url: `/admin/upstreams/${name}`, payload })).statusCode, 201);
   }
   const ask = (name: string) => intake.get(`/v1/upstreams/${name}/aliases`);
-  t.same((await ask('api')).body, { aliases: ['slash'] });
-  t.same((await ask('one')).body, { aliases: ['same'] });
-  t.same((await ask('two')).body, { aliases: [] });
+  t.same((await ask('api')).body.aliases, ['slash']);
+  t.same((await ask('one')).body.aliases, ['same']);
+  t.same((await ask('two')).body.aliases, []);
+  const [api, slash, host] = await Promise.all(
+    ['api', 'slash', 'host'].map(async (name) => (await ask(name)).body.address_digest),
+  );
+  t.equal(slash, api, 'a slash at the end is no other address');
+  t.not(host, api);
   t.equal((await ask('deleted')).status, 404);
 });

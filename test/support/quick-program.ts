@@ -39,6 +39,8 @@ async function fill(target: string): Promise<void> {
     entryPoints: [builtFile('main.js')],
     // Optional packages that `pg` only tries to load.
     external: ['pg-native', 'pg-cloudflare'],
+    // Its usual entry loads its own files in a way that no bundler follows.
+    alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
     plugins: [asScript],
     supported: { 'dynamic-import': false },
     write: false,

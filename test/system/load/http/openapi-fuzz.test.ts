@@ -15,8 +15,6 @@ const seed = Number(process.env.FUZZ_SEED ?? 20_261_130);
 const runs = Number(process.env.FUZZ_RUNS ?? 12);
 /** An operation that takes so much has more to try. */
 const moreRuns: Readonly<Record<string, number>> = { submitBatch: 6 };
-/** Longest that one operation is tried, in milliseconds for each request of it; a slow machine makes fewer. */
-const longestMsEach = 40;
 
 const ndjson = 'application/x-ndjson';
 const openApi = readOpenApi();
@@ -234,8 +232,7 @@ t.test('no request makes a 500, and every answer is what the document says', asy
       if (wrong !== null) throw new Error(wrong);
     });
     const numRuns = runs * (moreRuns[route.operation.operationId] ?? 1);
-    const interruptAfterTimeLimit = numRuns * longestMsEach;
-    const result = await fc.check(property, { seed, numRuns, interruptAfterTimeLimit });
+    const result = await fc.check(property, { seed, numRuns });
     if (result.failed && result.counterexample !== null) {
       const [request] = result.counterexample;
       t.fail(`${route.name}: ${String((result.errorInstance as Error)?.message).slice(0, 1000)}`, { seed, request });

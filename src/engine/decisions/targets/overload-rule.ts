@@ -75,13 +75,47 @@ export interface EndedCall extends CallTiming {
 
 export const unwatched: Watching = { is: 'watching', signsInRow: 0, naturalShare: 0 };
 
+// When a limit begins, and when it is cut again.
 /** In a row. An API whose calls time out by nature often shows a few. */
 const enoughSigns = { usual: 4, amongTimeouts: 16 };
-const usualAim = 1 / 2;
-/** Measures that differ by less than this factor may differ by chance. It is also the smallest rise that a round can judge. */
-const noise = 1.25;
+/** A call is a sign only if it exceeds the calls that are long by nature by this factor. */
+const beyondNatural = 1.25;
+/** A cut divides the calls in flight by this. Calls that time out may be far too many. */
+const cutDivisor = { afterSlowerCalls: 4, afterTimeouts: 8 };
+/** These end a round at once. A few calls may hang for reasons of their own. */
+const tooManyTimeouts = { count: 2, ofCalls: 1 / 4 };
+/** In timeouts: how long the API may need to work off the calls of such a round. */
+const drainTime = 2;
+
+// What a round measures.
+const leastCalls = { ofAnyRound: 2, ofLongRound: 6, ifVaried: 20, ifVariedPerLimit: 2 };
+/** In timeouts: from this length, a round is long. */
+const longRoundTime = 1.5;
+/** Calls are equal if the longest exceeds their mean by less than this factor. */
+const equalWithin = 1.1;
+/** A call is quick if the mean exceeds it by this factor. */
+const quickFactor = 2.5;
+/** Two rounds' lengths of calls may differ by this factor by chance. */
+const lengthNoise = 1.25;
+/** The same for the calls in flight. */
+const inFlightNoise = 1.25;
+
+// How a search rises.
+/** A round can hardly judge a smaller rise than `least`. If not even `lastSafe` is safe, the search is over. */
+const rises = { lastSafe: 1.1, least: 1.25, most: 2 };
+/** No rise may take the longest call beyond this share. */
+const maxSafeShare = 0.95;
 /** The least growth of the rate, as a part of the rise: twice the calls in flight must finish 15 or 40 % more. */
 const leastGain = { ofEqualCalls: 0.15, ofVariedCalls: 0.4 };
+/** In timeouts: a limit that holds no call back for this time is needless. */
+const needlessTime = 4;
+
+// How a limit is held.
+const usualAim = 1 / 2;
+/** The limit stays while the mean share is within this factor of its aim. */
+const aimTolerance = 1.25;
+/** If more of a round's calls time out, the limit falls. */
+const toleratedTimeouts = 1 / 10;
 const retryMs = { soon: 60_000, late: 600_000 };
 
 /** The state after one ended call. */
@@ -98,11 +132,11 @@ export function nextOverload(state: Overload, call: EndedCall): Overload {
   const round = withCall(state.round, call);
   // This call left alone, after the queue had drained. So no limit prevents such timeouts. A held limit has proven itself.
   if (call.is === 'timeout' && round.limit === 1 && state.is === 'searching') return end(round);
-  // A few calls may hang for reasons of their own.
-  if (round.timeouts >= Math.max(2, round.calls / 4)) {
+  if (round.timeouts >= Math.max(tooManyTimeouts.count, tooManyTimeouts.ofCalls * round.calls)) {
     if (state.is === 'holding' || state.best === null) return cut(round.inFlight, call);
     // The next round waits until the API has worked off these calls.
-    return hold(state.best, state.leastShare, { ...call, nowMs: call.nowMs + 2 * call.timeoutMs }, retryMs.late);
+    const drainedMs = call.nowMs + drainTime * call.timeoutMs;
+    return hold(state.best, state.leastShare, { ...call, nowMs: drainedMs }, retryMs.late);
   }
   if (!isComplete(round, call)) return { ...state, round };
   return state.is === 'searching' ? search(state, round, call) : follow(state, round, call);
@@ -110,21 +144,21 @@ export function nextOverload(state: Overload, call: EndedCall): Overload {
 
 /** Whether the calls in flight are near the limit, so that it probably holds others back. */
 export function isBinding(limit: number, inFlight: number): boolean {
-  return noise * inFlight >= limit;
+  return inFlightNoise * inFlight >= limit;
 }
 
 /** The mean of varied calls needs more of them. But a long round under a needless limit is expensive. */
 function isComplete(round: Round, call: EndedCall): boolean {
   const { limit, calls, beganMs } = round;
-  if (calls < Math.max(2, limit)) return false;
-  const hasLasted = calls >= 6 && call.nowMs > beganMs + 1.5 * call.timeoutMs;
-  return areEqual(round) || calls >= Math.max(20, 2 * limit) || hasLasted;
+  if (calls < Math.max(leastCalls.ofAnyRound, limit)) return false;
+  const hasLasted = calls >= leastCalls.ofLongRound && call.nowMs > beganMs + longRoundTime * call.timeoutMs;
+  return areEqual(round) || calls >= Math.max(leastCalls.ifVaried, leastCalls.ifVariedPerLimit * limit) || hasLasted;
 }
 
 function watch(state: Watching, call: EndedCall): Overload {
   const { naturalShare } = state;
   const quickestMs = Math.min(state.quickestMs ?? call.tookMs, call.quickestMs ?? call.tookMs);
-  const isSign = call.is === 'timeout' || (isSlower(call, quickestMs) && shareOf(call) > noise * naturalShare);
+  const isSign = call.is === 'timeout' || (isSlower(call, quickestMs) && shareOf(call) > beyondNatural * naturalShare);
   const mayBegin = call.is === 'timeout' || call.isEven;
   if (!isSign || (state.signsInRow === 0 && !mayBegin)) return { ...unwatched, naturalShare };
   const signsInRow = state.signsInRow + 1;
@@ -140,40 +174,41 @@ function search(state: Searching, round: Round, call: EndedCall): Overload {
   const rise = round.inFlight / (best ?? round).inFlight;
   if (round.limit < call.slots && !isBinding(round.limit, round.inFlight)) {
     // Under a pace that is only a little too fast, the queue needs time to grow again.
-    const isNeedless = best !== null && noise * rise > 1 && call.nowMs > round.beganMs + 4 * call.timeoutMs;
+    const isNeedless =
+      best !== null && inFlightNoise * rise > 1 && call.nowMs > round.beganMs + needlessTime * call.timeoutMs;
     if (isNeedless) return end(round);
     return { ...state, leastShare, round: { ...newRound(raisedLimit(round), call), beganMs: round.beganMs } };
   }
   // The means of a few varied calls say less than their extremes.
-  if (best === null || (hasQuickCalls(round) && round.longest < noise * best.longest)) {
-    return riseBy(2, leastShare, round, call);
+  if (best === null || (hasQuickCalls(round) && round.longest < lengthNoise * best.longest)) {
+    return riseBy(rises.most, leastShare, round, call);
   }
   const gain = rateOf(round) / rateOf(best);
   const worthwhile = areEqual(round) ? leastGain.ofEqualCalls : leastGain.ofVariedCalls;
   if (gain - 1 < worthwhile * (rise - 1)) return hold(best, leastShare, call, retryMs.soon);
   // Even if the next rise only lengthens a queue, the longest call must stay within its timeout.
-  const safeRise = showsQueue(round, leastShare) ? 0.95 / round.longest : 2;
-  if (safeRise < 1.1) return hold(areEqual(round) ? round : best, leastShare, call, retryMs.soon);
-  return riseBy(Math.min(2, safeRise, Math.max(noise, gain)), leastShare, round, call);
+  const safeRise = showsQueue(round, leastShare) ? maxSafeShare / round.longest : rises.most;
+  if (safeRise < rises.lastSafe) return hold(areEqual(round) ? round : best, leastShare, call, retryMs.soon);
+  return riseBy(Math.min(rises.most, safeRise, Math.max(rises.least, gain)), leastShare, round, call);
 }
 
 function follow(state: Holding, round: Round, call: EndedCall): Overload {
-  if (round.share > noise * state.aimShare || round.timeouts > round.calls / 10) {
+  if (round.share > aimTolerance * state.aimShare || round.timeouts > toleratedTimeouts * round.calls) {
     if (state.wasLowered) return cut(round.inFlight, call);
     return { ...state, wasLowered: true, aimShare: usualAim, round: newRound(limitFor(round), call) };
   }
   // Calls that wait in a queue will show more room by getting quicker.
   const retryAtMs = state.retryAtMs + (showsQueue(round, state.leastShare) ? retryMs.late : 0);
   if (call.nowMs >= retryAtMs && isBinding(round.limit, round.inFlight))
-    return riseBy(noise, state.leastShare, round, call);
+    return riseBy(rises.least, state.leastShare, round, call);
   const limit = raisedLimit(round);
   return limit > call.slots ? end(round) : { ...state, wasLowered: false, round: newRound(limit, call) };
 }
 
-/** To a quarter. Calls that time out may be far too many, so they are cut to an eighth. */
 function cut(inFlight: number, call: EndedCall): Draining | Searching {
-  if (call.is === 'timeout') return { is: 'draining', round: newRound(Math.ceil(inFlight / 8), call) };
-  return searchFrom(Math.ceil(inFlight / 4), call);
+  if (call.is === 'timeout')
+    return { is: 'draining', round: newRound(Math.ceil(inFlight / cutDivisor.afterTimeouts), call) };
+  return searchFrom(Math.ceil(inFlight / cutDivisor.afterSlowerCalls), call);
 }
 
 function searchFrom(limit: number, call: EndedCall): Searching {
@@ -196,22 +231,22 @@ function end({ longest }: Measure): Watching {
 }
 
 function areEqual({ share, longest }: Measure): boolean {
-  return longest < 1.1 * share;
+  return longest < equalWithin * share;
 }
 
 /** In a queue, no call is much quicker than the others. */
 function hasQuickCalls({ share, shortest }: Measure): boolean {
-  return 2.5 * shortest < share;
+  return quickFactor * shortest < share;
 }
 
 function showsQueue(round: Round, leastShare: number): boolean {
-  return round.share > noise * leastShare && !hasQuickCalls(round);
+  return round.share > lengthNoise * leastShare && !hasQuickCalls(round);
 }
 
 /** Rises only if calls are clearly quicker than they need to be, and at most to the double. */
 function raisedLimit(round: Round): number {
-  if (noise * round.share >= usualAim) return round.limit;
-  return Math.max(round.limit, Math.min(2 * round.limit, limitFor(round)));
+  if (aimTolerance * round.share >= usualAim) return round.limit;
+  return Math.max(round.limit, Math.min(rises.most * round.limit, limitFor(round)));
 }
 
 /** The calls in flight at which calls take half their timeout, if the rate stays the same. */

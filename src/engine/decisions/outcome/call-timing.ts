@@ -16,6 +16,8 @@ export interface CallTiming {
   readonly isEven: boolean;
   /** Of a long call: the length of its worker's quickest recent success, if it has had one. */
   readonly quickestMs?: number | undefined;
+  /** Of a timeout: no recent success took half as long. In a queue, calls grow until they time out. */
+  readonly isSudden?: boolean;
 }
 
 /** The recent successes of one target. */
@@ -65,9 +67,10 @@ export function judgeTiming(call: CallTiming, recent: Successes | undefined, now
     return isLong ? { ...call, is: 'long', quickestMs: recent?.quickest.tookMs } : call;
   }
   if (wasOvertaken) return undefined;
-  if (is === 'timeout') return call;
+  const isSudden = (recent?.longestMs ?? 0) < tookMs / 2;
+  if (is === 'timeout') return { ...call, isSudden };
   return tookMs > Math.max(minGatewayMs, recent?.longestMs ?? 0)
-    ? { ...call, is: 'timeout', timeoutMs: tookMs }
+    ? { ...call, is: 'timeout', timeoutMs: tookMs, isSudden }
     : undefined;
 }
 

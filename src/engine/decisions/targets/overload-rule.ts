@@ -2,7 +2,8 @@
  * Limits the calls in flight at an API that queues what it cannot handle. By Little's law, n calls in flight that each take t
  * show a rate of n / t. At a full API, that rate stays the same if n grows, and only the calls get longer.
  *
- * - `watching`: no limit. After several slower or timed-out calls in a row, the rule cuts the calls in flight sharply.
+ * - `watching`: no limit. After several slower or timed-out calls in a row, the rule cuts the calls in flight sharply. Jobs
+ *   that may hang by themselves do not count.
  * - `draining`: the API still works on calls that have timed out. The first new success ends that.
  * - `searching`: the limit rises each round while clearly more calls finish. If it outgrows the need, the calls are long by
  *   nature, and it ends. It also ends if even a lone call times out.
@@ -67,6 +68,8 @@ interface Round extends Measure {
 export interface EndedCall extends CallTiming {
   readonly admittedMs: number;
   readonly nowMs: number;
+  /** Its job has had an earlier call. */
+  readonly isRetry?: boolean;
   /** The target's calls in flight, including this one. */
   readonly inFlight: number;
   /** How many calls all workers together can have in flight. */
@@ -78,6 +81,8 @@ export const unwatched: Watching = { is: 'watching', signsInRow: 0, naturalShare
 // When a limit begins, and when it is cut again.
 /** In a row. An API whose calls time out by nature often shows a few. */
 const enoughSigns = { usual: 4, amongTimeouts: 16 };
+/** So many calls rarely hang together for reasons of their own. */
+const manyInFlight = 16;
 /** A call is a sign only if it exceeds the calls that are long by nature by this factor. */
 const beyondNatural = 1.25;
 /** A cut divides the calls in flight by this. Calls that time out may be far too many. */
@@ -156,6 +161,7 @@ function isComplete(round: Round, call: EndedCall): boolean {
 }
 
 function watch(state: Watching, call: EndedCall): Overload {
+  if (call.is === 'timeout' && mayHangByItself(call)) return state;
   const { naturalShare } = state;
   const quickestMs = Math.min(state.quickestMs ?? call.tookMs, call.quickestMs ?? call.tookMs);
   const isSign = call.is === 'timeout' || (isSlower(call, quickestMs) && shareOf(call) > beyondNatural * naturalShare);
@@ -166,6 +172,15 @@ function watch(state: Watching, call: EndedCall): Overload {
   // A call that is alone has no queue of ours before it.
   if (signsInRow >= enough && call.inFlight > 1) return cut(call.inFlight, call);
   return { ...state, signsInRow, quickestMs };
+}
+
+/**
+ * Two things suggest a queue: the calls have grown, and many are in flight. A first call needs one of them. A retry needs both,
+ * because the jobs that hang are the last ones left, and no success comes between their timeouts.
+ */
+function mayHangByItself({ isSudden = false, isRetry = false, inFlight }: EndedCall): boolean {
+  const areFew = inFlight < manyInFlight;
+  return isRetry ? isSudden || areFew : isSudden && areFew;
 }
 
 function search(state: Searching, round: Round, call: EndedCall): Overload {

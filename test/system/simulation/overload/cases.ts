@@ -13,6 +13,7 @@ export interface SlowCase extends Scenario {
 
 const oneWorker = { server: () => queue(1, 1), capacity: 1 };
 const fourWorkers = { server: () => queue(4, 2.5), capacity: 1.6 };
+const retried = { hasKeys: true, earlierCalls: 1 };
 const paced = { maxLost: 0.01, leastUsed: 0.9 };
 const disturbed = { maxLost: 0.03, leastUsed: 0.9 };
 /** The first burst leaves before the rule knows anything. */
@@ -75,6 +76,9 @@ export const slowCases: Record<string, SlowCase> = {
     ...flooded,
     maxLost: 0.12,
   },
+  'one worker, no pace, only retries': { ...oneWorker, ...retried, ...flooded },
+  'four workers, 300 a minute, only retries': { ...fourWorkers, perMinute: 300, ...retried, ...paced },
+  'four workers, a gateway of 10 s, only retries': { ...fourWorkers, gatewayS: 10, ...retried, ...flooded },
   // The first burst is up to eight minutes of work.
   'one worker of 5 s, no pace': { server: () => queue(1, 5), capacity: 0.2, ...flooded, fromS: 720, seconds: 1200 },
 };
@@ -116,6 +120,26 @@ export const suddenCases: Record<string, Scenario> = {
   'calls of 8 s that all hang': { server: () => period(120, 240, hangs, () => 8), hasKeys: true },
   'quick calls that all hang': { server: () => period(120, 240, hangs, () => 0.5), perMinute: 300, hasKeys: true },
 };
+
+/** A second batch comes when only the retries of the jobs that hang are left. */
+export function hangingCases(timeoutS: number): Record<string, Scenario> {
+  const after = (count: number, hangsAt: (nth: number) => boolean, callS = 0.02, second = 20): Scenario => {
+    const atS = (callS * count) / 32 + 2.5 * timeoutS;
+    const batches = [
+      { atS: 0, count },
+      { atS, count: second },
+    ];
+    const hangs = (nth: number) => nth < count && hangsAt(nth);
+    return { server: () => () => callS, hasKeys: true, timeoutS, batches, hangsAt: hangs, seconds: atS + timeoutS };
+  };
+  return {
+    '8 of 200': after(200, (nth) => nth % 25 === 10),
+    'the last 4 of 200': after(200, (nth) => nth >= 196),
+    'the last 8 of 200': after(200, (nth) => nth >= 192),
+    'a whole first batch of 6': after(6, () => true),
+    '3 of 30, among calls of over half the timeout': after(30, (nth) => nth % 10 === 5, 0.55 * timeoutS, 12),
+  };
+}
 
 export const neverLimited: Record<string, Scenario['server']> = {
   'quick calls': () => between(0.5, 3),

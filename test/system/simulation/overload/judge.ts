@@ -1,7 +1,7 @@
 /** What each kind of case must show, with either scheduler. */
 import type { Test } from 'tap';
 import type { SlowCase } from './cases.ts';
-import { type Ended, figuresOf } from './run.ts';
+import { type Ended, figuresOf, type Scenario } from './run.ts';
 
 const percent = (share: number) => `${(100 * share).toFixed(1)} %`;
 
@@ -20,6 +20,13 @@ export function judgeRecovery(t: Test, ended: readonly Ended[], maxLost: number,
   t.ok(wasLimited, 'the API was limited');
   t.ok(lostShare <= maxLost, `${percent(lostShare)} of the calls are lost`);
   t.ok(regained >= 0.95, `${fromS - 240} s after its recovery, the API gets ${percent(regained)} of its earlier calls`);
+}
+
+export function judgeSecondBatch(t: Test, { batches }: Scenario, ended: readonly Ended[]): void {
+  const { atS, count } = batches![1]!;
+  t.ok(ended.filter(({ isRetry }) => isRetry).length >= 4, 'retries have timed out');
+  t.notOk(figuresOf(ended).wasLimited, 'there was no limit');
+  t.equal(figuresOf(ended, atS).succeeded, count, 'the second batch is done within one timeout');
 }
 
 export function judgeHealthy(t: Test, ended: readonly Ended[], withoutRule: readonly Ended[]): void {

@@ -1,8 +1,8 @@
 /** The rule for slow APIs against all cases, with a model of the claim. `overload.test.ts` runs some through the SQL. */
 import t from 'tap';
 import { bySize, seedsUpTo } from '../../../support/size.ts';
-import { longByNature, neverLimited, passingCases, slowCases, suddenCases } from './cases.ts';
-import { judgeHealthy, judgeRecovery, judgeSlow } from './judge.ts';
+import { hangingCases, longByNature, neverLimited, passingCases, slowCases, suddenCases } from './cases.ts';
+import { judgeHealthy, judgeRecovery, judgeSecondBatch, judgeSlow } from './judge.ts';
 import { modelScheduler } from './model-scheduler.ts';
 import { figuresOf, type Run, runCalls } from './run.ts';
 import { between, hangs, mixed } from './servers.ts';
@@ -31,6 +31,14 @@ for (const [name, scenario] of Object.entries({ ...passingCases, ...suddenCases 
     const [maxLost, fromS] = name in passingCases ? [0.03, 360] : [0.05, 400];
     for (const fleet of fleets) judgeRecovery(t, await run({ ...scenario, ...fleet }), maxLost, fromS);
   });
+}
+
+for (const timeoutS of [3, 15]) {
+  for (const [name, scenario] of Object.entries(hangingCases(timeoutS))) {
+    t.test(`a few jobs that hang for ${timeoutS} s set no limit: ${name}`, async (t) => {
+      for (const fleet of fleets) judgeSecondBatch(t, scenario, await run({ ...scenario, ...fleet }));
+    });
+  }
 }
 
 for (const [name, server] of Object.entries(neverLimited)) {

@@ -1,8 +1,8 @@
 /** The rule for slow APIs through the real claims and settles, for ten simulated minutes. */
 import t, { type Test } from 'tap';
 import { bySize, sample } from '../../../support/size.ts';
-import { longByNature, passingCases, slowCases } from './cases.ts';
-import { judgeHealthy, judgeRecovery, judgeSlow } from './judge.ts';
+import { hangingCases, longByNature, passingCases, slowCases } from './cases.ts';
+import { judgeHealthy, judgeRecovery, judgeSecondBatch, judgeSlow } from './judge.ts';
 import { realScheduler } from './real-scheduler.ts';
 import { type Run, runCalls } from './run.ts';
 
@@ -22,6 +22,11 @@ for (const replicas of bySize({ small: [1], full: [1, 3] })) {
     t.test(`${name}, replicas: ${replicas}`, async (t) => {
       const slow = { ...slowCases[name]!, ...bySize({ small: { seconds: 240 }, full: {} }) };
       judgeSlow(t, slow, await run(t, { ...slow, ...fleet }));
+    });
+  }
+  for (const [name, scenario] of sample(1, Object.entries(hangingCases(3)))) {
+    t.test(`a few jobs hang: ${name}, replicas: ${replicas}`, async (t) => {
+      judgeSecondBatch(t, scenario, await run(t, { ...scenario, ...fleet }));
     });
   }
   for (const scenario of sample(0, [passingCases['one worker']!])) {

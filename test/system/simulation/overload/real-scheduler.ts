@@ -15,8 +15,6 @@ export async function realScheduler(t: Test, run: Run): Promise<Scheduler> {
   const { database } = store;
   await store.putUpstream('api', definitionOf(run));
   if (perMinute !== undefined) await store.putLimit('quota', { limit: perMinute, per: 60, upstreams: ['api'] });
-  await store.addJobs({ count: 4000 });
-  await database.query(`update sluice.jobs set method = 'POST'`);
   await database.query('delete from sluice.workers');
   const workers = Array.from({ length: replicas }, () => new Worker(crypto.randomUUID(), slots, false));
   for (const { id } of workers)
@@ -28,6 +26,12 @@ export async function realScheduler(t: Test, run: Run): Promise<Scheduler> {
   return {
     get claimsAtMs() {
       return Math.min(...workers.map(({ claimsAtUs }) => claimsAtUs - beginUs)) / 1000;
+    },
+    async add(nowMs, count) {
+      await store.setClock(usOf(nowMs));
+      await store.addJobs({ count: Math.min(count, 4000) });
+      await database.query(`update sluice.jobs set method = 'POST'`);
+      for (const worker of workers) worker.wake();
     },
     async claim(nowMs) {
       const worker = dice.pick(workers.filter(({ claimsAtUs }) => claimsAtUs <= usOf(nowMs)));

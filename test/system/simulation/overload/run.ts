@@ -1,4 +1,4 @@
-/** Replicas send an endless batch to a model of an API, on a stepped clock. Each judges its calls with the worker's real code. */
+/** Replicas send jobs to a model of an API, on a stepped clock. Each judges its calls with the worker's real code. */
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
 import type { SettleRow } from '../../../../src/engine/decisions/outcome/settle-row.ts';
 import { toRow } from '../../../../src/engine/io/attempt/attempt-row.ts';
@@ -8,13 +8,21 @@ import { SeenResponses } from '../../../../src/engine/worker/seen-responses.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { upstream as parseUpstream } from '../../../support/claimed-job.ts';
 import { Dice } from '../dice.ts';
-import type { Server } from './servers.ts';
+import { hangs, type Server } from './servers.ts';
 
 export interface Scenario {
   readonly server: () => Server;
   /** A quota under `"pace": "even"`. Absent: no quota, and `"auto"`. */
   readonly perMinute?: number;
   readonly hasKeys?: boolean;
+  /** Absent: the default of 15 s. */
+  readonly timeoutS?: number;
+  /** Absent: one endless batch. */
+  readonly batches?: readonly { readonly atS: number; readonly count: number }[];
+  /** Whether each call of a job hangs. The jobs are numbered from 0, in the order of their first calls. */
+  readonly hangsAt?: (nth: number) => boolean;
+  /** Each job begins with so many calls behind it. Only the model of the claim reads this. */
+  readonly earlierCalls?: number;
   /** Of each replica. */
   readonly slots?: number;
   /** A gateway answers 504 after this time. */
@@ -35,6 +43,7 @@ export interface Run extends Scenario {
 export interface Scheduler {
   /** The next time at which a claim may find something. */
   readonly claimsAtMs: number;
+  add(nowMs: number, count: number): Promise<void>;
   claim(nowMs: number): Promise<{ replica: number; job: JobAt<'call'>; leavesInMs: number }[]>;
   settle(nowMs: number, replica: number, job: JobAt<'call'>, row: SettleRow): Promise<void>;
   /** null: no limit is in force. */
@@ -45,16 +54,18 @@ export interface Ended {
   readonly atS: number;
   readonly tookS: number;
   readonly hasSucceeded: boolean;
+  readonly isRetry: boolean;
   readonly limit: number | null;
 }
 
-export function definitionOf({ perMinute, hasKeys }: Scenario): Record<string, unknown> {
+export function definitionOf({ perMinute, hasKeys, timeoutS }: Scenario): Record<string, unknown> {
   const pace = perMinute === undefined ? 'auto' : 'even';
-  return { pace, idempotency_header: hasKeys ? 'Idempotency-Key' : null, retry: { for_s: 86_400 } };
+  const timeout = timeoutS && { timeout_ms: 1000 * timeoutS };
+  return { pace, ...timeout, idempotency_header: hasKeys ? 'Idempotency-Key' : null, retry: { for_s: 86_400 } };
 }
 
 export async function runCalls(run: Run, scheduler: Scheduler): Promise<Ended[]> {
-  const { seconds = 600, gatewayS = Infinity, restartAtS = Infinity } = run;
+  const { seconds = 600, gatewayS = Infinity, restartAtS = Infinity, batches = [{ atS: 0, count: Infinity }] } = run;
   const upstream = parseUpstream(definitionOf(run));
   const [server, dice] = [run.server(), new Dice(run.seed)];
   let nowMs = 0;
@@ -68,9 +79,13 @@ export async function runCalls(run: Run, scheduler: Scheduler): Promise<Ended[]>
     agenda.splice(agenda.findLastIndex((each) => each.atMs <= atMs) + 1, 0, { atMs, run });
   };
   plan(restartAtS * 1000, () => (seen = newReplicas()));
+  for (const { atS, count } of batches) plan(atS * 1000, () => scheduler.add(nowMs, count));
+  const numbers = new Map<string, number>();
 
   const send = (replica: number, job: JobAt<'call'>, sentAfterMs: number) => {
-    const takesMs = 1000 * server(nowMs / 1000, dice) + 2 + 3 * dice.next();
+    if (!numbers.has(job.jobId)) numbers.set(job.jobId, numbers.size);
+    const serve = run.hangsAt?.(numbers.get(job.jobId)!) ? hangs : server;
+    const takesMs = 1000 * serve(nowMs / 1000, dice) + 2 + 3 * dice.next();
     const tookMs = Math.min(takesMs, upstream.timeout_ms, 1000 * gatewayS + 2 + 3 * dice.next());
     const status = tookMs === takesMs ? 200 : tookMs < upstream.timeout_ms ? 504 : null;
     plan(tookMs, async () => {
@@ -80,7 +95,13 @@ export async function runCalls(run: Run, scheduler: Scheduler): Promise<Ended[]>
       const row = seen[replica]!.note('api', toRow(job, upstream, settlement, call));
       await scheduler.settle(nowMs, replica, job, run.withoutRule ? { ...row, timing: undefined } : row);
       const limit = await scheduler.limit();
-      ended.push({ atS: nowMs / 1000, tookS: tookMs / 1000, hasSucceeded: status === 200, limit });
+      ended.push({
+        atS: nowMs / 1000,
+        tookS: tookMs / 1000,
+        hasSucceeded: status === 200,
+        isRetry: job.calls > 0,
+        limit,
+      });
     });
   };
 

@@ -45,7 +45,11 @@ t.test('a call that a quick one has overtaken waited in no queue', async (t) => 
 });
 
 t.test('a 504 is a timeout of its own length only if the recent successes were quicker', async (t) => {
-  t.same(judgeTiming(call('504', 5000), earlier, 60_000), { ...call('timeout', 5000), timeoutMs: 5000 });
+  t.same(judgeTiming(call('504', 5000), earlier, 60_000), {
+    ...call('timeout', 5000),
+    timeoutMs: 5000,
+    isSudden: true,
+  });
   t.equal(judgeTiming(call('504', 200), undefined, 60_000), undefined);
   t.equal(judgeTiming(call('504', 900), earlier, 60_000), undefined);
 });

@@ -16,8 +16,10 @@ export interface CallTiming {
   readonly isEven: boolean;
   /** Of a long call: the length of its worker's quickest recent success, if it has had one. */
   readonly quickestMs?: number | undefined;
-  /** Of a timeout: no recent success took half as long. In a queue, calls grow until they time out. */
+  /** Of a timeout: the last successes showed no queue. In a queue, calls grow until they time out, and keep their order. */
   readonly isSudden?: boolean;
+  /** Of a timeout: a gateway has given up, and not Sluice. */
+  readonly isOfGateway?: true;
 }
 
 /** The recent successes of one target. */
@@ -26,10 +28,12 @@ export interface Successes {
   readonly lastToLeave: { readonly tookMs: number; readonly atMs: number };
   /** It fades with each success. */
   readonly longestMs: number;
+  /** When the last success ended that a clearly later call had overtaken. */
+  readonly overtakenAtMs: number;
 }
 
 /** Calls that take a smaller share of their timeout are in no danger. */
-const longShare = 1 / 4;
+export const longShare = 1 / 4;
 /** Healthy calls of one kind rarely differ by this factor. */
 const slowerFactor = 1.5;
 const quickestMemoryMs = 600_000;
@@ -67,20 +71,29 @@ export function judgeTiming(call: CallTiming, recent: Successes | undefined, now
     return isLong ? { ...call, is: 'long', quickestMs: recent?.quickest.tookMs } : call;
   }
   if (wasOvertaken) return undefined;
-  const isSudden = (recent?.longestMs ?? 0) < tookMs / 2;
+  const isSudden = recent === undefined || !hasGrownTo(recent, tookMs);
   if (is === 'timeout') return { ...call, isSudden };
   return tookMs > Math.max(minGatewayMs, recent?.longestMs ?? 0)
-    ? { ...call, is: 'timeout', timeoutMs: tookMs, isSudden }
+    ? { ...call, is: 'timeout', timeoutMs: tookMs, isSudden, isOfGateway: true }
     : undefined;
+}
+
+/** Whether a recent success took half of this time, and the successes kept their order for that long at the end. */
+function hasGrownTo({ longestMs, lastToLeave, overtakenAtMs }: Successes, tookMs: number): boolean {
+  const halfMs = tookMs / 2;
+  return longestMs >= halfMs && overtakenAtMs < lastToLeave.atMs + lastToLeave.tookMs - halfMs;
 }
 
 export function withSuccess(recent: Successes | undefined, tookMs: number, nowMs: number): Successes {
   const call = { tookMs, atMs: nowMs - tookMs };
-  const { quickest = call, lastToLeave = call, longestMs = 0 } = recent ?? {};
+  const { quickest = call, lastToLeave = call, longestMs = 0, overtakenAtMs = -Infinity } = recent ?? {};
+  // Calls that leave together reach a queue in any order.
+  const wasOvertaken = lastToLeave.atMs > call.atMs + tookMs / 4;
   return {
     quickest: tookMs < quickest.tookMs || call.atMs > quickest.atMs + quickestMemoryMs ? call : quickest,
     lastToLeave: call.atMs > lastToLeave.atMs ? call : lastToLeave,
     longestMs: Math.max(tookMs, fade * longestMs),
+    overtakenAtMs: wasOvertaken ? nowMs : overtakenAtMs,
   };
 }
 

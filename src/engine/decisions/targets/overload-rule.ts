@@ -12,7 +12,7 @@
  *
  * A *round* measures one limit, by calls that left under it. A *share* is the length of a call divided by its timeout.
  */
-import { type CallTiming, isSlower } from '../outcome/call-timing.ts';
+import { type CallTiming, isSlower, longShare } from '../outcome/call-timing.ts';
 
 export type Overload = Watching | Draining | Searching | Holding;
 
@@ -152,12 +152,17 @@ export function isBinding(limit: number, inFlight: number): boolean {
   return inFlightNoise * inFlight >= limit;
 }
 
-/** The mean of varied calls needs more of them. But a long round under a needless limit is expensive. */
+/** The mean of varied calls needs more of them, unless all are short. But a long round under a needless limit is expensive. */
 function isComplete(round: Round, call: EndedCall): boolean {
   const { limit, calls, beganMs } = round;
   if (calls < Math.max(leastCalls.ofAnyRound, limit)) return false;
   const hasLasted = calls >= leastCalls.ofLongRound && call.nowMs > beganMs + longRoundTime * call.timeoutMs;
-  return areEqual(round) || calls >= Math.max(leastCalls.ifVaried, leastCalls.ifVariedPerLimit * limit) || hasLasted;
+  return (
+    areEqual(round) ||
+    areShort(round) ||
+    calls >= Math.max(leastCalls.ifVaried, leastCalls.ifVariedPerLimit * limit) ||
+    hasLasted
+  );
 }
 
 function watch(state: Watching, call: EndedCall): Overload {
@@ -195,7 +200,7 @@ function search(state: Searching, round: Round, call: EndedCall): Overload {
     return { ...state, leastShare, round: { ...newRound(raisedLimit(round), call), beganMs: round.beganMs } };
   }
   // The means of a few varied calls say less than their extremes.
-  if (best === null || (hasQuickCalls(round) && round.longest < lengthNoise * best.longest)) {
+  if (best === null || areShort(round) || (hasQuickCalls(round) && round.longest < lengthNoise * best.longest)) {
     return riseBy(rises.most, leastShare, round, call);
   }
   const gain = rateOf(round) / rateOf(best);
@@ -247,6 +252,11 @@ function end({ longest }: Measure): Watching {
 
 function areEqual({ share, longest }: Measure): boolean {
   return longest < equalWithin * share;
+}
+
+/** Even if twice the calls in flight only lengthen a queue, they take under half their timeout. */
+function areShort({ longest }: Measure): boolean {
+  return longest < longShare;
 }
 
 /** In a queue, no call is much quicker than the others. */

@@ -1,5 +1,6 @@
 /** Tells the rule for a slow API (overload-rule.ts) about ended calls, and keeps its state in the target's row. */
-import { isBinding, nextOverload, unwatched } from './overload-rule.ts';
+import type { CallTiming } from '../outcome/call-timing.ts';
+import { isBinding, nextOverload, type Overload, unwatched } from './overload-rule.ts';
 import { lastPacedCallMs } from './pace-stored.ts';
 import type { Call, State, Target } from './state.ts';
 
@@ -17,11 +18,9 @@ export function limitOverload(target: Target, calls: readonly Call[], { nowMs, s
   const inFlight = Math.max(1, Math.min(slots, load?.inFlight ?? calls.length));
   for (const { row, admittedMs, calls: earlierCalls } of calls) {
     if (row.timing === undefined) continue;
-    const { is, tookMs } = row.timing;
+    const { tookMs } = row.timing;
     const { state: before = unwatched, callMs = tookMs, gatewayMs: knownMs = null } = memory ?? {};
-    const isOfGateway = is === 'timeout' && row.status === 504;
-    // A longer call shows that no gateway gives up at that time.
-    const gatewayMs = isOfGateway ? tookMs : tookMs > (knownMs ?? 0) ? null : knownMs;
+    const gatewayMs = gatewayAfter(knownMs, row.timing, before);
     const timeoutMs = Math.min(row.timing.timeoutMs, gatewayMs ?? Infinity);
     // This worker may have had no success yet.
     const quickestMs = row.timing.quickestMs ?? lastPacedCallMs(target);
@@ -36,4 +35,17 @@ export function limitOverload(target: Target, calls: readonly Call[], { nowMs, s
   target.overload_memory = memory;
   target.overload_until = memory && untilMs;
   target.overload_in_flight = memory === null || memory.state.is === 'watching' ? null : memory.state.round.limit;
+}
+
+/** The time at which a gateway gives up. null: none is known. */
+function gatewayAfter(
+  knownMs: number | null,
+  { tookMs, isOfGateway, isSudden }: CallTiming,
+  state: Overload,
+): number | null {
+  // A longer call shows that no gateway gives up at that time.
+  if (!isOfGateway) return tookMs > (knownMs ?? 0) ? null : knownMs;
+  // Measured against the errors of a passing fault, healthy calls would look long.
+  const mayBeFault = isSudden && (state.is === 'watching' || state.is === 'draining');
+  return mayBeFault ? knownMs : tookMs;
 }

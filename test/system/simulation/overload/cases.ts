@@ -121,6 +121,22 @@ export const suddenCases: Record<string, Scenario> = {
   'quick calls that all hang': { server: () => period(120, 240, hangs, () => 0.5), perMinute: 300, hasKeys: true },
 };
 
+/** A healthy API whose calls hang for a time, from its fifth second on. A gateway turns that into 504s. */
+export function faultCases(timeoutS: number): Record<string, Scenario> {
+  const fault = (forS: number): Scenario => ({
+    server: () => period(5, 5 + forS, hangs, between(0.1, 0.7)),
+    hasKeys: true,
+    timeoutS,
+    // The probe that finds the API back can be late.
+    seconds: 25 + 1.5 * forS,
+  });
+  return {
+    'a hang': fault(Math.max(10, 2.5 * timeoutS)),
+    '504s after 1 s, for 3 s': { ...fault(3), gatewayS: 1 },
+    '504s after 2 s, for 3 s': { ...fault(3), gatewayS: 2 },
+  };
+}
+
 /** A second batch comes when only the retries of the jobs that hang are left. */
 export function hangingCases(timeoutS: number): Record<string, Scenario> {
   const after = (count: number, hangsAt: (nth: number) => boolean, callS = 0.02, second = 20): Scenario => {

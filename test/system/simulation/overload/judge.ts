@@ -22,6 +22,15 @@ export function judgeRecovery(t: Test, ended: readonly Ended[], maxLost: number,
   t.ok(regained >= 0.95, `${fromS - 240} s after its recovery, the API gets ${percent(regained)} of its earlier calls`);
 }
 
+export function judgeReturn(t: Test, ended: readonly Ended[], withoutRule: readonly Ended[]): void {
+  const [calls, callsWithout] = [ended, withoutRule].map((each) => {
+    const backS = each[each.findLastIndex(({ hasSucceeded }) => !hasSucceeded) + 1]!.atS;
+    t.ok(each.at(-1)!.atS > backS + 12, 'the run is long enough');
+    return figuresOf(each, backS, backS + 12).succeeded;
+  });
+  t.ok(calls! >= callsWithout! / 2, `the first 12 s have ${calls} calls, and ${callsWithout} without the rule`);
+}
+
 export function judgeSecondBatch(t: Test, { batches }: Scenario, ended: readonly Ended[]): void {
   const { atS, count } = batches![1]!;
   t.ok(ended.filter(({ isRetry }) => isRetry).length >= 4, 'retries have timed out');

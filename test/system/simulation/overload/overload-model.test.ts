@@ -1,8 +1,8 @@
 /** The rule for slow APIs against all cases, with a model of the claim. `overload.test.ts` runs some through the SQL. */
 import t from 'tap';
 import { bySize, seedsUpTo } from '../../../support/size.ts';
-import { hangingCases, longByNature, neverLimited, passingCases, slowCases, suddenCases } from './cases.ts';
-import { judgeHealthy, judgeRecovery, judgeSecondBatch, judgeSlow } from './judge.ts';
+import { faultCases, hangingCases, longByNature, neverLimited, passingCases, slowCases, suddenCases } from './cases.ts';
+import { judgeHealthy, judgeRecovery, judgeReturn, judgeSecondBatch, judgeSlow } from './judge.ts';
 import { modelScheduler } from './model-scheduler.ts';
 import { figuresOf, type Run, runCalls } from './run.ts';
 import { between, hangs, mixed } from './servers.ts';
@@ -37,6 +37,14 @@ for (const timeoutS of [3, 15]) {
   for (const [name, scenario] of Object.entries(hangingCases(timeoutS))) {
     t.test(`a few jobs that hang for ${timeoutS} s set no limit: ${name}`, async (t) => {
       for (const fleet of fleets) judgeSecondBatch(t, scenario, await run({ ...scenario, ...fleet }));
+    });
+  }
+  for (const [name, scenario] of Object.entries(faultCases(timeoutS))) {
+    t.test(`a healthy API soon has its speed back, with a timeout of ${timeoutS} s: ${name}`, async (t) => {
+      for (const fleet of fleets) {
+        const each = { ...scenario, ...fleet };
+        judgeReturn(t, await run(each), await run({ ...each, withoutRule: true }));
+      }
     });
   }
 }

@@ -4,6 +4,7 @@ import {
   type CallTiming,
   judgeTiming,
   mayBeginOverload,
+  type Successes,
   timingOf,
   withSuccess,
 } from '../../../../src/engine/decisions/outcome/call-timing.ts';
@@ -49,7 +50,21 @@ t.test('a 504 is a timeout of its own length only if the recent successes were q
     ...call('timeout', 5000),
     timeoutMs: 5000,
     isSudden: true,
+    isOfGateway: true,
   });
   t.equal(judgeTiming(call('504', 200), undefined, 60_000), undefined);
   t.equal(judgeTiming(call('504', 900), earlier, 60_000), undefined);
+});
+
+t.test('a timeout is sudden unless the successes grew to half its length, and kept their order', async (t) => {
+  const isSudden = (...successes: [leftMs: number, tookMs: number][]) => {
+    let recent: Successes | undefined;
+    for (const [leftMs, tookMs] of successes) recent = withSuccess(recent, tookMs, leftMs + tookMs);
+    return judgeTiming(call('timeout', 16_000), recent, 60_000)?.isSudden;
+  };
+  t.equal(isSudden(), true);
+  t.equal(isSudden([0, 7999]), true);
+  t.equal(isSudden([0, 8000]), false);
+  t.equal(isSudden([5000, 1000], [0, 8000]), true, 'a later call has overtaken the long one');
+  t.equal(isSudden([5, 1000], [0, 8000]), false, 'they left together');
 });

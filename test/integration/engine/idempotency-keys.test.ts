@@ -78,10 +78,14 @@ t.test('the calls of the wait take turns under a small daily limit, and not unde
   t.ok(calls.get(20) < calls.get(20_000), [...calls].join(' '));
 });
 
-for (const supersede of [false, true]) {
-  t.test(`the next value waits for a call behind a 504, with supersede ${supersede}`, async (t) => {
+for (const [status, supersede] of [
+  [504, false],
+  [504, true],
+  [524, true],
+] as const) {
+  t.test(`the next value waits for a call behind a ${status}, with supersede ${supersede}`, async (t) => {
     const { after, add } = await setup(t, {}, [update('a1', { supersede })]);
-    await after(0, response(504));
+    await after(0, response(status));
     await add(update('a2', { supersede }));
     const calls = [await after(1, response(409)), await after(1, response(200)), await after(0, response(200))];
     t.same(calls, [['a1'], ['a1'], ['a2']]);

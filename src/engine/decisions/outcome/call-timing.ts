@@ -8,8 +8,8 @@ import type { CallResult } from '../../model/jobs/outcome.ts';
 import { hasOwnShortTimeout } from './outage.ts';
 
 export interface CallTiming {
-  /** `judgeTiming` finds the successes that are `long`, and decides whether a `504` is a `timeout`. */
-  readonly is: 'usual' | 'long' | 'timeout' | '504';
+  /** `judgeTiming` finds the successes that are `long`, and decides whether the error of a `gateway` is a `timeout`. */
+  readonly is: 'usual' | 'long' | 'timeout' | 'gateway';
   readonly tookMs: number;
   readonly timeoutMs: number;
   /** The pace is `even`, so a limit may begin before any call has timed out. */
@@ -39,7 +39,9 @@ const slowerFactor = 1.5;
 const quickestMemoryMs = 600_000;
 /** One long success counts in `longestMs` for a few dozen calls. */
 const fade = 0.98;
-/** No gateway gives up sooner, so a quicker 504 has another cause. */
+/** With these, a gateway gives up waiting: Heroku with 503, and Cloudflare with 524. */
+const gatewayStatuses: readonly number[] = [503, 504, 524];
+/** No gateway gives up sooner, so a quicker error has another cause. */
 const minGatewayMs = 250;
 
 /** undefined: the call says nothing about the API's load. */
@@ -48,6 +50,7 @@ export function timingOf(
   upstream: Upstream,
   result: CallResult | null,
   endedAfterMs: number | null,
+  isThrottle: boolean,
 ): CallTiming | undefined {
   if (upstream.pace === 'off' || job.step === 'live' || hasOwnShortTimeout(job, upstream)) return undefined;
   if (endedAfterMs === null || (result?.kind !== 'answered' && result?.kind !== 'no_answer')) return undefined;
@@ -56,8 +59,10 @@ export function timingOf(
   const call = { tookMs: endedAfterMs - result.sentAfterMs, timeoutMs, isEven: upstream.pace === 'even' };
   if (result.kind === 'no_answer') return result.reason === 'timeout' ? { is: 'timeout', ...call } : undefined;
   if (result.bodyTimedOut) return { is: 'timeout', ...call };
-  if (result.answer.status === 504) return { is: '504', ...call };
-  return result.answer.status < 300 ? { is: 'usual', ...call } : undefined;
+  const { status } = result.answer;
+  if (status === 503 && isThrottle) return undefined;
+  if (gatewayStatuses.includes(status)) return { is: 'gateway', ...call };
+  return status < 300 ? { is: 'usual', ...call } : undefined;
 }
 
 /** @param recent without this call */

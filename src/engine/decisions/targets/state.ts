@@ -163,7 +163,7 @@ export interface OverloadMemory {
   readonly state: Overload;
   /** A moving average of the calls' lengths. */
   readonly callMs: number;
-  /** The length of the last 504, if a gateway gives up before Sluice does. */
+  /** After what time a gateway last gave up, if it does so before Sluice. */
   readonly gatewayMs: number | null;
 }
 

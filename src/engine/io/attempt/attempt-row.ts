@@ -50,7 +50,7 @@ export function toRow<S extends Step>(
     status: answer?.status ?? null,
     sentAfterMs: result !== null && 'sentAfterMs' in result ? result.sentAfterMs : null,
     endedAfterMs,
-    timing: timingOf(job, upstream, result, endedAfterMs),
+    timing: timingOf(job, upstream, result, endedAfterMs, settlement.throttle !== null),
     excerpt: response?.missing === 'none' ? null : (answer?.excerpt ?? null),
     truncated: answer?.truncated ?? false,
     sha256: answer?.sha256 ?? null,

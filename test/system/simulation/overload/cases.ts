@@ -83,6 +83,18 @@ export const slowCases: Record<string, SlowCase> = {
   'one worker of 5 s, no pace': { server: () => queue(1, 5), capacity: 0.2, ...flooded, fromS: 720, seconds: 1200 },
 };
 
+/** Cloudflare gives up with a 524, and Heroku with a 503. */
+export const gatewayCases: Record<string, SlowCase> = Object.fromEntries(
+  [524, 503].flatMap((gatewayStatus) => {
+    const gateway = { gatewayStatus, ...flooded };
+    const quick = { server: () => queue(4, 0.4), capacity: 10, fromS: 60, seconds: 120 };
+    return [
+      [`${gatewayStatus} after 2 s of 3`, { ...gateway, ...quick, gatewayS: 2, timeoutS: 3 }],
+      [`${gatewayStatus} after 10 s of 15`, { ...gateway, ...fourWorkers, gatewayS: 10, seconds: 300 }],
+    ];
+  }),
+);
+
 /** Each is slow from 120 s to 240 s. */
 export const passingCases: Record<string, Scenario> = {
   'one worker': {

@@ -1,7 +1,16 @@
 /** The rule for slow APIs against all cases, with a model of the claim. `overload.test.ts` runs some through the SQL. */
 import t from 'tap';
 import { bySize, seedsUpTo } from '../../../support/size.ts';
-import { faultCases, hangingCases, longByNature, neverLimited, passingCases, slowCases, suddenCases } from './cases.ts';
+import {
+  faultCases,
+  gatewayCases,
+  hangingCases,
+  longByNature,
+  neverLimited,
+  passingCases,
+  slowCases,
+  suddenCases,
+} from './cases.ts';
 import { judgeHealthy, judgeRecovery, judgeReturn, judgeSecondBatch, judgeSlow } from './judge.ts';
 import { modelScheduler } from './model-scheduler.ts';
 import { figuresOf, type Run, runCalls } from './run.ts';
@@ -19,7 +28,7 @@ t.test('without the rule, a third of the calls to one worker time out', async (t
   t.ok(figuresOf(ended).lostShare > 0.3);
 });
 
-for (const [name, slow] of Object.entries(slowCases)) {
+for (const [name, slow] of Object.entries({ ...slowCases, ...gatewayCases })) {
   t.test(`a slow API gets what it can finish: ${name}`, async (t) => {
     for (const fleet of fleets) judgeSlow(t, slow, await run({ ...slow, ...fleet }));
   });

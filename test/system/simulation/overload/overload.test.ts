@@ -1,7 +1,7 @@
 /** The rule for slow APIs through the real claims and settles, for ten simulated minutes. */
 import t, { type Test } from 'tap';
 import { bySize, sample } from '../../../support/size.ts';
-import { hangingCases, longByNature, passingCases, slowCases } from './cases.ts';
+import { gatewayCases, hangingCases, longByNature, passingCases, slowCases } from './cases.ts';
 import { judgeHealthy, judgeRecovery, judgeSecondBatch, judgeSlow } from './judge.ts';
 import { realScheduler } from './real-scheduler.ts';
 import { type Run, runCalls } from './run.ts';
@@ -22,6 +22,11 @@ for (const replicas of bySize({ small: [1], full: [1, 3] })) {
     t.test(`${name}, replicas: ${replicas}`, async (t) => {
       const slow = { ...slowCases[name]!, ...bySize({ small: { seconds: 240 }, full: {} }) };
       judgeSlow(t, slow, await run(t, { ...slow, ...fleet }));
+    });
+  }
+  for (const name of sample(0, ['524 after 10 s of 15', '503 after 10 s of 15'])) {
+    t.test(`${name}, replicas: ${replicas}`, async (t) => {
+      judgeSlow(t, gatewayCases[name]!, await run(t, { ...gatewayCases[name]!, ...fleet }));
     });
   }
   for (const [name, scenario] of sample(1, Object.entries(hangingCases(3)))) {

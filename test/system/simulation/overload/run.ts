@@ -25,8 +25,10 @@ export interface Scenario {
   readonly earlierCalls?: number;
   /** Of each replica. */
   readonly slots?: number;
-  /** A gateway answers 504 after this time. */
+  /** A gateway gives up after this time. */
   readonly gatewayS?: number;
+  /** Absent: 504. */
+  readonly gatewayStatus?: number;
   /** The replicas then forget what they have seen. */
   readonly restartAtS?: number;
   readonly seconds?: number;
@@ -65,7 +67,13 @@ export function definitionOf({ perMinute, hasKeys, timeoutS }: Scenario): Record
 }
 
 export async function runCalls(run: Run, scheduler: Scheduler): Promise<Ended[]> {
-  const { seconds = 600, gatewayS = Infinity, restartAtS = Infinity, batches = [{ atS: 0, count: Infinity }] } = run;
+  const {
+    seconds = 600,
+    gatewayS = Infinity,
+    gatewayStatus = 504,
+    restartAtS = Infinity,
+    batches = [{ atS: 0, count: Infinity }],
+  } = run;
   const upstream = parseUpstream(definitionOf(run));
   const [server, dice] = [run.server(), new Dice(run.seed)];
   let nowMs = 0;
@@ -87,7 +95,7 @@ export async function runCalls(run: Run, scheduler: Scheduler): Promise<Ended[]>
     const serve = run.hangsAt?.(numbers.get(job.jobId)!) ? hangs : server;
     const takesMs = 1000 * serve(nowMs / 1000, dice) + 2 + 3 * dice.next();
     const tookMs = Math.min(takesMs, upstream.timeout_ms, 1000 * gatewayS + 2 + 3 * dice.next());
-    const status = tookMs === takesMs ? 200 : tookMs < upstream.timeout_ms ? 504 : null;
+    const status = tookMs === takesMs ? 200 : tookMs < upstream.timeout_ms ? gatewayStatus : null;
     plan(tookMs, async () => {
       const result = resultOf(status, sentAfterMs);
       const settlement = decideSettlement(job, upstream, result, { random01: dice.next(), nowWallMs: 0, tookMs });

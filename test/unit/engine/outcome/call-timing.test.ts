@@ -18,20 +18,21 @@ const call = (is: CallTiming['is'], tookMs: number): CallTiming => ({ is, tookMs
 /** One success of a second, long ago. */
 const earlier = withSuccess(undefined, 1000, 1000);
 
-t.test('successes, timeouts and 504s have a timing, from the moment when the call left', async (t) => {
-  const of = (result: CallResult) => timingOf(claimedJob(), upstream(), result, 2100);
+t.test('successes, timeouts and errors of gateways have a timing, from the moment when the call left', async (t) => {
+  const of = (result: CallResult, isThrottle = false) => timingOf(claimedJob(), upstream(), result, 2100, isThrottle);
   t.same(of(answered(201)), { is: 'usual', tookMs: 2000, timeoutMs: 15_000, isEven: false });
   t.equal(of(timedOut)?.is, 'timeout');
   t.equal(of(answered(200, { bodyTimedOut: true }))?.is, 'timeout');
-  t.equal(of(answered(504))?.is, '504');
+  for (const status of [503, 504, 524]) t.equal(of(answered(status))?.is, 'gateway');
+  t.equal(of(answered(503), true), undefined, 'a throttle');
   for (const status of [401, 429, 500]) t.equal(of(answered(status)), undefined);
 });
 
 t.test('live calls, "off" and a very short timeout of one job set no limit', async (t) => {
-  t.equal(timingOf(claimedJob({ step: 'live' }), upstream(), timedOut, 15_100), undefined);
-  t.equal(timingOf(claimedJob(), upstream({ pace: 'off' }), timedOut, 15_100), undefined);
-  t.equal(timingOf(claimedJob({ timeoutMs: 1499 }), upstream(), timedOut, 1600), undefined);
-  t.equal(timingOf(claimedJob({ timeoutMs: 1500 }), upstream(), timedOut, 1600)?.timeoutMs, 1500);
+  t.equal(timingOf(claimedJob({ step: 'live' }), upstream(), timedOut, 15_100, false), undefined);
+  t.equal(timingOf(claimedJob(), upstream({ pace: 'off' }), timedOut, 15_100, false), undefined);
+  t.equal(timingOf(claimedJob({ timeoutMs: 1499 }), upstream(), timedOut, 1600, false), undefined);
+  t.equal(timingOf(claimedJob({ timeoutMs: 1500 }), upstream(), timedOut, 1600, false)?.timeoutMs, 1500);
 });
 
 t.test('a success needs the controller from a quarter of its timeout, unless calls are equally long', async (t) => {
@@ -45,15 +46,15 @@ t.test('a call that a quick one has overtaken waited in no queue', async (t) => 
   t.equal(judgeTiming(call('timeout', 16_000), withSuccess(earlier, 1000, 50_000), 60_000), undefined);
 });
 
-t.test('a 504 is a timeout of its own length only if the recent successes were quicker', async (t) => {
-  t.same(judgeTiming(call('504', 5000), earlier, 60_000), {
+t.test('an error of a gateway is a timeout of its own length only if the recent successes were quicker', async (t) => {
+  t.same(judgeTiming(call('gateway', 5000), earlier, 60_000), {
     ...call('timeout', 5000),
     timeoutMs: 5000,
     isSudden: true,
     isOfGateway: true,
   });
-  t.equal(judgeTiming(call('504', 200), undefined, 60_000), undefined);
-  t.equal(judgeTiming(call('504', 900), earlier, 60_000), undefined);
+  t.equal(judgeTiming(call('gateway', 200), undefined, 60_000), undefined);
+  t.equal(judgeTiming(call('gateway', 900), earlier, 60_000), undefined);
 });
 
 t.test('a timeout is sudden unless the successes grew to half its length, and kept their order', async (t) => {

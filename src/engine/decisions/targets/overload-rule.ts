@@ -180,12 +180,11 @@ function watch(state: Watching, call: EndedCall): Overload {
 }
 
 /**
- * Two things suggest a queue: the calls have grown, and many are in flight. A first call needs one of them. A retry needs both,
- * because the jobs that hang are the last ones left, and no success comes between their timeouts.
+ * Without a sign of a queue, only many first calls speak for an overload. The jobs that hang are the last ones left, so no
+ * success comes between the timeouts of their retries.
  */
 function mayHangByItself({ isSudden = false, isRetry = false, inFlight }: EndedCall): boolean {
-  const areFew = inFlight < manyInFlight;
-  return isRetry ? isSudden || areFew : isSudden && areFew;
+  return isSudden && (isRetry || inFlight < manyInFlight);
 }
 
 function search(state: Searching, round: Round, call: EndedCall): Overload {

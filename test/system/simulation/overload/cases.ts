@@ -79,6 +79,14 @@ export const slowCases: Record<string, SlowCase> = {
   'one worker, no pace, only retries': { ...oneWorker, ...retried, ...flooded },
   'four workers, 300 a minute, only retries': { ...fourWorkers, perMinute: 300, ...retried, ...paced },
   'four workers, a gateway of 10 s, only retries': { ...fourWorkers, gatewayS: 10, ...retried, ...flooded },
+  'one worker, a gateway of 5 s, only retries': { ...oneWorker, perMinute: 100, gatewayS: 5, ...retried, ...flooded },
+  'one worker of 5 s, 30 a minute, only retries': {
+    server: () => queue(1, 5),
+    capacity: 0.2,
+    perMinute: 30,
+    ...retried,
+    ...flooded,
+  },
   // The first burst is up to eight minutes of work.
   'one worker of 5 s, no pace': { server: () => queue(1, 5), capacity: 0.2, ...flooded, fromS: 720, seconds: 1200 },
 };
@@ -151,11 +159,11 @@ export function faultCases(timeoutS: number): Record<string, Scenario> {
 
 /** A second batch comes when only the retries of the jobs that hang are left. */
 export function hangingCases(timeoutS: number): Record<string, Scenario> {
-  const after = (count: number, hangsAt: (nth: number) => boolean, callS = 0.02, second = 20): Scenario => {
+  const after = (count: number, hangsAt: (nth: number) => boolean, callS = 0.02): Scenario => {
     const atS = (callS * count) / 32 + 2.5 * timeoutS;
     const batches = [
       { atS: 0, count },
-      { atS, count: second },
+      { atS, count: 20 },
     ];
     const hangs = (nth: number) => nth < count && hangsAt(nth);
     return { server: () => () => callS, hasKeys: true, timeoutS, batches, hangsAt: hangs, seconds: atS + timeoutS };
@@ -165,7 +173,7 @@ export function hangingCases(timeoutS: number): Record<string, Scenario> {
     'the last 4 of 200': after(200, (nth) => nth >= 196),
     'the last 8 of 200': after(200, (nth) => nth >= 192),
     'a whole first batch of 6': after(6, () => true),
-    '3 of 30, among calls of over half the timeout': after(30, (nth) => nth % 10 === 5, 0.55 * timeoutS, 12),
+    '3 of 30, among calls of 0.4 of the timeout': after(30, (nth) => nth % 10 === 5, 0.4 * timeoutS),
   };
 }
 

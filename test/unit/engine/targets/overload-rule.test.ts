@@ -29,7 +29,6 @@ t.test('timeouts begin a limit only if they look like a queue', async (t) => {
   t.ok(begins({ inFlight: 16, isSudden: true, isRetry: false }));
   t.notOk(begins({ inFlight: 15, isSudden: true, isRetry: false }));
   t.ok(begins({ inFlight: 4, isSudden: false, isRetry: false }));
-  t.ok(begins({ inFlight: 16, isSudden: false, isRetry: true }));
-  t.notOk(begins({ inFlight: 15, isSudden: false, isRetry: true }));
+  t.ok(begins({ inFlight: 4, isSudden: false, isRetry: true }));
   t.notOk(begins({ inFlight: 32, isSudden: true, isRetry: true }));
 });

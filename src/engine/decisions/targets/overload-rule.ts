@@ -106,8 +106,8 @@ const lengthNoise = 1.25;
 const inFlightNoise = 1.25;
 
 // How a search rises.
-/** A round can hardly judge a smaller rise than `least`. If not even `lastSafe` is safe, the search is over. */
-const rises = { lastSafe: 1.1, least: 1.25, most: 2 };
+/** A round can hardly judge a smaller rise than `min`. If not even `lastSafe` is safe, the search is over. */
+const rises = { lastSafe: 1.1, min: 1.25, max: 2 };
 /** No rise may take the longest call beyond this share. */
 const maxSafeShare = 0.95;
 /** The least growth of the rate, as a part of the rise: twice the calls in flight must finish 15 or 40 % more. */
@@ -200,15 +200,15 @@ function search(state: Searching, round: Round, call: EndedCall): Overload {
   }
   // The means of a few varied calls say less than their extremes.
   if (best === null || areShort(round) || (hasQuickCalls(round) && round.longest < lengthNoise * best.longest)) {
-    return riseBy(rises.most, leastShare, round, call);
+    return riseBy(rises.max, leastShare, round, call);
   }
   const gain = rateOf(round) / rateOf(best);
   const worthwhile = areEqual(round) ? leastGain.ofEqualCalls : leastGain.ofVariedCalls;
   if (gain - 1 < worthwhile * (rise - 1)) return hold(best, leastShare, call, retryMs.soon);
   // Even if the next rise only lengthens a queue, the longest call must stay within its timeout.
-  const safeRise = showsQueue(round, leastShare) ? maxSafeShare / round.longest : rises.most;
+  const safeRise = showsQueue(round, leastShare) ? maxSafeShare / round.longest : rises.max;
   if (safeRise < rises.lastSafe) return hold(areEqual(round) ? round : best, leastShare, call, retryMs.soon);
-  return riseBy(Math.min(rises.most, safeRise, Math.max(rises.least, gain)), leastShare, round, call);
+  return riseBy(Math.min(rises.max, safeRise, Math.max(rises.min, gain)), leastShare, round, call);
 }
 
 function follow(state: Holding, round: Round, call: EndedCall): Overload {
@@ -219,7 +219,7 @@ function follow(state: Holding, round: Round, call: EndedCall): Overload {
   // Calls that wait in a queue will show more room by getting quicker.
   const retryAtMs = state.retryAtMs + (showsQueue(round, state.leastShare) ? retryMs.late : 0);
   if (call.nowMs >= retryAtMs && isBinding(round.limit, round.inFlight))
-    return riseBy(rises.least, state.leastShare, round, call);
+    return riseBy(rises.min, state.leastShare, round, call);
   const limit = raisedLimit(round);
   return limit > call.slots ? end(round) : { ...state, wasLowered: false, round: newRound(limit, call) };
 }
@@ -270,7 +270,7 @@ function showsQueue(round: Round, leastShare: number): boolean {
 /** Rises only if calls are clearly quicker than they need to be, and at most to the double. */
 function raisedLimit(round: Round): number {
   if (aimTolerance * round.share >= usualAim) return round.limit;
-  return Math.max(round.limit, Math.min(rises.most * round.limit, limitFor(round)));
+  return Math.max(round.limit, Math.min(rises.max * round.limit, limitFor(round)));
 }
 
 /** The calls in flight at which calls take half their timeout, if the rate stays the same. */

@@ -46,6 +46,6 @@ function gatewayAfter(
   // A longer call shows that no gateway gives up at that time.
   if (!isOfGateway) return tookMs > (knownMs ?? 0) ? null : knownMs;
   // Measured against the errors of a passing fault, healthy calls would look long.
-  const mayBeFault = isSudden && (state.is === 'watching' || state.is === 'draining');
-  return mayBeFault ? knownMs : tookMs;
+  const mayBePassing = isSudden && (state.is === 'watching' || state.is === 'draining');
+  return mayBePassing ? knownMs : tookMs;
 }

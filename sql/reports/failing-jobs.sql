@@ -35,8 +35,25 @@ declare
 begin
   if p_calls >= fn.many_calls() or p_due_at - p_since >= fn.long_failure() then return false; end if;
   if least(v_now, p_admitted_at) - p_due_at < k_long_wait then return false; end if;
+  if fn.stands_at_failed_job(p_lane, v_now) then return false; end if;
   return not exists (select from fn.targets_over(array[p_lane]) t
                       where t.outage_since is not null or t.failed_job = p_job or t.status = 503 and t.until > v_now);
+end $$;
+
+-- Whether the first job of a lane has failed, and waits for the end of a pause, a stop, a cooldown or a used quota, and
+-- so for no backlog. In a lane that flows, such a job is only a probe whose turn has come.
+create function fn.stands_at_failed_job(p_lane bigint, p_now timestamptz) returns boolean language plpgsql stable as $$
+declare
+  k_flowing constant interval := '2 seconds';  -- as `flowingMs` (src/engine/decisions/reports/condition.ts)
+begin
+  if not fn.has_stop(p_lane) and not exists (
+    select from fn.lanes_by_id(array[p_lane]) l join sluice.lane_groups g on g.id = any (array[l.group_id])
+     cross join lateral (values (l.closed_by, l.opens_at), (g.closed_by, g.opens_at)) x (closed_by, opens_at)
+     where x.opens_at > p_now + k_flowing and x.closed_by not in ('empty', 'rest') and not fn.is_spacing(x.closed_by))
+  then
+    return false;
+  end if;
+  return exists (select from fn.first_jobs(p_lane, 1) r where r.failing_since is not null);
 end $$;
 
 -- All jobs that have had a failed call, and that Sluice still tries. `awaits_turn` costs a query only if it is read.

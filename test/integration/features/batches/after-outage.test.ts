@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap';
 import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { unavailable, useClaims } from '../../../support/claims.ts';
+import { type Claims, stoppedLane, throttledFor, unavailable, useClaims } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { element, entry } from '../../../support/packed-jobs.ts';
 
@@ -120,3 +120,60 @@ t.test('a slow retry is no wait for a turn', async (t) => {
   t.equal(failing[0]?.job_id, bad!.jobId);
   t.equal(problems[0]?.job_id, bad!.jobId);
 });
+
+t.test('a probe that has reached the front of a flowing lane makes no job failing', async (t) => {
+  const { store, pass, call, reports } = await inOutage(t, variants['one lane']);
+  await pass(120);
+  for (let round = 0; round < 12; round += 1) {
+    await call(4, {});
+    await pass(30);
+  }
+  const [{ ahead }] = (await store.database.query(`select count(*)::int as ahead from sluice.ready_jobs
+    where seq < (select min(seq) from sluice.ready_jobs where failing_since is not null)`)) as [{ ahead: number }];
+  await store.putQueue('default', { paused: true });
+  t.ok(ahead > 0);
+  t.strictSame((await reports()).failing, [], 'nor does a pause, while the probes are behind the backlog');
+  await store.putQueue('default', { paused: false });
+  for (let left = ahead; left > 0; await pass(1)) left -= (await call(Math.min(left, 32), {})).length;
+  t.strictSame((await reports()).failing, []);
+});
+
+const standstills: Record<string, (store: Claims) => Promise<unknown>> = {
+  'a pause': (store) => store.putUpstream('api', { paused: true }),
+  'a cooldown': async (store) => store.settle((await store.claim(8)).jobs, throttledFor(3_600_000)),
+  'a used quota': (store) => store.putLimit('calls', { limit: 20, per: 3_600, upstreams: ['api'] }),
+  async 'a stop'(store) {
+    for (let round = 0; round < 4; round += 1) await store.settle((await store.claim(8)).jobs, stoppedLane);
+  },
+};
+
+for (const [name, begin] of Object.entries(standstills)) {
+  t.test(`jobs that keep failing stay listed during ${name}`, async (t) => {
+    const store = await useClaims(t);
+    await store.putUpstream('api');
+    await store.putLimit('calls', { limit: 1_000, per: 3_600, upstreams: ['api'] });
+    const { app } = await createTestApp(t, store.database);
+    const items = Array.from({ length: 20 }, (_, n) => element(`${n}`));
+    const payload = { defaults: { upstream: 'api' }, items };
+    const { batch_id } = (await app.inject({ method: 'POST', url: '/v1/batches', payload })).json();
+    const { jobs } = await store.claim(20);
+    await store.settle(jobs.slice(5, 19));
+    await store.settle(jobs.slice(0, 5), {
+      ...unavailable,
+      status: 500,
+      next: { ...unavailable.next, delayMs: 10_000 },
+    });
+    await store.settle(jobs.slice(19));
+    await store.addJobs({ count: 20 });
+    await begin(store);
+    await passTime(store, 60_000);
+    // The retries become due. Only a stop lets one of them try.
+    await store.settle((await store.claim(8)).jobs, stoppedLane);
+    await passTime(store, 120_000);
+    const { failing } = (await app.inject(`/v1/batches/${batch_id}/failures`)).json();
+    t.equal(
+      failing.reduce((sum: number, { jobs }: { jobs: number }) => sum + jobs, 0),
+      5,
+    );
+  });
+}

@@ -35,6 +35,7 @@ declare
   v_upstreams text[];
   v_partitions text[];
   v_groups int[];
+  v_next bigint[];
 begin
   select array_agg(distinct n) filter (where n is not null), array_agg(distinct g.upstream::text),
          array_agg(distinct l.partition_key::text)
@@ -43,14 +44,36 @@ begin
     join sluice.lane_groups g on g.id = any (array[l.group_id])
     left join lateral unnest(g.shared_limits || g.partition_limits) n on true;
   if v_limits is not null then v_groups := fn.groups_under(v_limits); end if;
-  perform fn.wake_lanes(p_lanes || array_agg(l.id) filter (where l.id is not null), array_agg(distinct rival.id))
-     from (select unnest(v_groups)
-           union
-           select g.id from sluice.lane_groups g where g.upstream = any (v_upstreams)) rival (id)
+  v_groups := array(select unnest(v_groups)
+                    union
+                    select g.id from sluice.lane_groups g where g.upstream = any (v_upstreams));
+  v_next := fn.next_at_shared_target(p_lanes, v_groups);
+  perform fn.wake_lanes(p_lanes || v_next || array_agg(l.id) filter (where l.id is not null), v_groups)
+     from unnest(v_groups) rival (id)
     cross join unnest(v_partitions) p (key)
      left join lateral (select x.id, x.closed_by from sluice.lanes x
                          where x.group_id = rival.id and x.partition_key = p.key offset 0) l
        on l.closed_by = any (fn.waits_for_room() || array['probing']);
+end $$;
+
+-- If p_lanes share a target with other accounts, the lanes of each group that have waited longest for a call. Without
+-- them, the account whose call has ended would take each free call again.
+create function fn.next_at_shared_target(p_lanes bigint[], p_groups int[]) returns bigint[] language plpgsql
+set sluice.plan = 'no_sorts' as $$
+declare
+  k_max_read constant int := 16;  -- skips a few lanes that wait for other reasons
+  k_max_woken constant int := 2;  -- one may be among p_lanes; the next claim judges each
+  v_soon timestamptz := fn.recheck_at(fn.at_us(fn.clock_us()));
+  lanes bigint[] := array(
+    select next.id from unnest(p_groups) g (id) cross join lateral (
+      select due.id
+        from (select l.id, l.closed_by from sluice.lanes l
+               where l.group_id = g.id and l.closed_by <> 'empty' and l.opens_at <= v_soon
+               order by l.opens_at limit k_max_read) due
+       where due.closed_by = 'probing' limit k_max_woken) next);
+begin
+  if lanes <@ p_lanes then return '{}'; end if;
+  return case when exists (select from unnest(p_lanes) u (id) where fn.shares_probes(u.id)) then lanes else '{}' end;
 end $$;
 
 -- Wakes these groups and all their lanes that have jobs, whatever has closed them. Paused groups stay closed.
@@ -100,10 +123,19 @@ begin
              where l.closed_by is not null group by 1, 2) f)
   update sluice.lanes x
      set virtual_time = case when x.closed_by = 'empty' then f.back when fn.is_spacing(x.closed_by) then x.virtual_time
-                             else greatest(x.virtual_time, coalesce(f.front, f.back)) end,
+                             else greatest(x.virtual_time, fn.front_for(x.id, x.closed_by, coalesce(f.front, f.back)))
+                        end,
          opens_at = least(x.opens_at, v_now), closed_by = null, closed_name = null
     from flow f where x.id = any (f.lanes);
 end $$;
+
+-- Lanes that wait for the few calls of a target reach the front together, where the lowest id would always win. So a
+-- hash breaks their tie, differently for each front.
+create function fn.front_for(p_lane bigint, p_closed_by text, p_front float8) returns float8
+language sql immutable as $$
+  select case when p_closed_by <> 'probing' then p_front
+              else p_front - 1e-6::float8 * (1 + (hashfloat8extended(p_front, p_lane) & 1023)) end
+$$;
 
 -- A lane gets back the turns of calls that have missed their permits, so it goes next while its connections are open.
 -- After a second miss in a row, it steps just behind instead. Otherwise, a job that always misses takes every turn.

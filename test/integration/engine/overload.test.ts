@@ -6,7 +6,7 @@ import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { postTickets } from '../../../src/engine/io/live/ticket-store.ts';
 import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { newWorker } from '../../support/claims.ts';
-import { useSteppedClaims } from '../../support/stepped-claims.ts';
+import { countOf, useSteppedClaims } from '../../support/stepped-claims.ts';
 
 const timeout: CallTiming = { is: 'timeout', tookMs: 15_000, timeoutMs: 15_000, isEven: false };
 const slower: CallTiming = { is: 'long', tookMs: 5000, timeoutMs: 15_000, quickestMs: 1000, isEven: false };
@@ -114,4 +114,34 @@ for (const [name, end] of Object.entries(ends)) {
     await s.settle(jobs);
     t.same(await s.database.query('select from sluice.targets where overload_until is not null'), []);
   });
+}
+
+for (const accounts of [['a', 'b'], [...'abcdef']]) {
+  for (const ownJobs of [0, 200]) {
+    t.test(`${accounts.length} accounts take turns, beside one with its own host and ${ownJobs} jobs`, async (t) => {
+      const s = await setup(t);
+      await s.database.query(
+        `insert into sluice.accounts (upstream, partition_key, base_url) values ('api', 'own', 'https://own.example.test')`,
+      );
+      await s.database.query(
+        `insert into sluice.targets (kind, name, overload_in_flight, overload_until, overload_memory)
+         values ('upstream', 'api', 1, ${fn}.at_us(${fn}.clock_us()) + interval '10 minutes', $1)`,
+        [{ state: { is: 'holding', round: { limit: 1 } }, callMs: 30 }],
+      );
+      for (const partitionKey of accounts) await s.addJobs({ count: 60, partitionKey });
+      if (ownJobs > 0) await s.addJobs({ count: ownJobs, partitionKey: 'own' });
+      const shared: ClaimedJob[] = [];
+      for (let round = 0; round < 60; round += 1) {
+        const { jobs } = await s.claim(3);
+        shared.push(...jobs.filter(({ partitionKey }) => partitionKey !== 'own'));
+        await s.wait(0.03);
+        await s.settle(jobs);
+      }
+      t.ok(shared.length >= 50, `${shared.length} calls`);
+      for (const partitionKey of accounts) {
+        const calls = countOf(shared, { partitionKey });
+        t.ok(calls >= shared.length / accounts.length / 2, `${partitionKey} has ${calls} of ${shared.length} calls`);
+      }
+    });
+  }
 }

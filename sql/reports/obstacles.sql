@@ -278,7 +278,9 @@ $$;
 -- from before it had that scope.
 create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding language sql stable as $$
   with asked as materialized (
-    select r.name, case when r.by_partition then l.partition_key end as account, count(l.id) > 0 as has_lanes,
+    select r.name, case when r.by_partition then l.partition_key end as account,
+           -- For stored lanes, and for a shared limit that is asked about by itself.
+           bool_or(l.id is not null or l.upstream is null and not r.by_partition) as counts_calls,
            coalesce(min(case when l.id is not null then fn.next_cost(l.id, r, l.partition_key) end), 1) as cost,
            bool_or((select bool_or(x.is_saved) from fn.awaited_limits(l.id, p_now) x where x.name = r.name)) as is_saved
       from unnest(p_lanes) l join sluice.rate_limits r on r.name = any (l.limits) group by 1, 2)
@@ -294,7 +296,7 @@ create function fn.find_in_windows(p_lanes fn.lane_ref[], p_now timestamptz) ret
             case when w.limit_name is null then fn.at_us(fn.window_starts_us(own.rule, fn.us_of(p_now)))
                  when (own.rule)."limit" > 0
                  then fn.opens_at(rolled.state, own.rule, fn.us_of(p_now), a.cost) end as opens_at,
-            case when a.has_lanes and r.max_in_flight is not null then fn.in_flight(a.name, a.account) end as calls offset 0) x
+            case when a.counts_calls and r.max_in_flight is not null then fn.in_flight(a.name, a.account) end as calls offset 0) x
    cross join lateral (
      select * from fn.pause_finding('limit', a.name, case when r."limit" is distinct from 0 then a.account end, r.updated_at,
                                     coalesce((own.rule)."limit" = 0, false))

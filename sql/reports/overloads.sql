@@ -19,6 +19,7 @@ language sql stable as $$
    cross join lateral fn.new_finding(
      'overload', 'upstream', o.upstream, case when s.scope <> '' then btrim(s.scope) end,
      jsonb_build_object('max_in_flight', o.max_in_flight, 'call_ms', o.call_ms,
+                        'is_searching', (o.target).overload_memory #>> '{state,is}' <> 'holding',
                         'room', least(o.max_in_flight, fn.calls_left(o.target))),
      rank => o.max_in_flight) f
 $$;

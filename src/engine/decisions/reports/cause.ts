@@ -69,12 +69,15 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
     }
     case 'overload': {
       const seconds = (obstacle.call_ms / 1000).toLocaleString('en-US', { maximumSignificantDigits: 2 });
-      return `Calls to ${name}${ofSlowest} are limited to ${obstacle.max_in_flight} at a time, because the API becomes slow with more (a call takes about ${seconds} s).`;
+      const why = obstacle.is_searching
+        ? 'while Sluice tests how many the API can handle'
+        : 'because the API becomes slow with more';
+      return `Calls to ${name}${ofSlowest} are limited to ${obstacle.max_in_flight} at a time, ${why} (a call takes about ${seconds} s).`;
     }
     case 'full':
       return `The quota of ${name} is used up${words}${untilThen}.`;
     case 'in_flight':
-      return `${obstacle.calls} calls are in flight${words}, as many as max_in_flight of the rate limit ${name}.`;
+      return `${obstacle.calls} ${obstacle.calls === 1 ? 'call is' : 'calls are'} in flight${words}, as many as max_in_flight of the rate limit ${name}.`;
     case 'saved':
       return `The rate limit ${name} saves its room for a job whose turn is earlier.`;
     case 'order': {

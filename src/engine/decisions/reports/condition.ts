@@ -41,6 +41,8 @@ export interface CoveringLimit {
 
 /** A window that opens sooner lets its calls flow. */
 const flowingMs = 2_000;
+/** A pace that allows the next call this soon does so before most running calls end. */
+const shortGapMs = 100;
 
 /** null: calls flow as usual. `open`: they flow, and the cause says what limits them. */
 export function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
@@ -148,7 +150,7 @@ export function limitCondition(
     .sort(compare)
     .at(-1);
   const shown = [gravest(own, now) ?? open, mildest ?? open].sort(compare)[0]!;
-  return backlogAt === null ? shown : orEvenPace(shown, ofUpstreams.flat(), backlogAt);
+  return backlogAt === null ? shown : orEvenPace(shown, [...own, ...ofUpstreams.flat()], backlogAt);
 }
 
 /** A limit is closed by its own obstacles, and by its upstreams if none of these is open. */
@@ -239,17 +241,20 @@ export function sampledCondition(
 }
 
 /**
- * Gives a backlog without another cause the slowest even pace. If a pace has long allowed the next call, the jobs wait
- * for something else, such as `max_in_flight`.
+ * Gives a backlog without another cause the slowest even pace, or a `max_in_flight` that outlasts its gaps. If a pace has
+ * long allowed the next call, the jobs wait for something else.
  */
 function orEvenPace(shown: Condition, obstacles: readonly Obstacle[], now: Date): Condition {
   if (shown.cause !== null) return shown;
-  const [pace] = obstacles
+  const paces = obstacles
     .filter((each) => each.is === 'pace')
     .filter(({ status, busy }) => status === null && busy)
-    .filter(({ until }) => until !== null && Date.parse(until) > now.getTime() - flowingMs)
     .sort((a, b) => a.per_second - b.per_second);
-  return pace === undefined ? shown : { ...shown, cause: causeOf(pace, now) };
+  if (paces.length === 0) return shown;
+  const inFlight = obstacles.find(({ is }) => is === 'in_flight');
+  const fromMs = now.getTime() + (inFlight === undefined ? -flowingMs : shortGapMs);
+  const bound = paces.find(({ until }) => until !== null && Date.parse(until) > fromMs) ?? inFlight;
+  return bound === undefined ? shown : { ...shown, cause: causeOf(bound, now) };
 }
 
 /** No job of the batch is due, because some wait behind a job of their ordering key that will move by itself. */

@@ -132,7 +132,13 @@ interface Details {
   /** The pace limits the calls in flight instead of spacing them. `room`: the calls that may start now. */
   concurrency: Paced & { readonly max_in_flight: number; readonly room: number };
   /** The API becomes slow with more calls in flight. `call_ms`: of its recent calls. `room`: the calls that may start now. */
-  overload: { readonly max_in_flight: number; readonly call_ms: number; readonly room: number };
+  overload: {
+    readonly max_in_flight: number;
+    readonly call_ms: number;
+    readonly room: number;
+    /** The limit is still a test of that. A snapshot of an earlier release lacks it. */
+    readonly is_searching?: boolean;
+  };
   /** A window has no room for the next job. `until`: when the first such window opens. */
   full: unknown;
   in_flight: { readonly calls: number };

@@ -158,7 +158,7 @@ export interface Wave {
   readonly isOfPack?: true;
 }
 
-/** sql/targets/overload.sql reads `callMs`. */
+/** sql/targets/overload.sql reads `callMs`, and sql/reports/overloads.sql `state.is`. */
 export interface OverloadMemory {
   readonly state: Overload;
   /** A moving average of the calls' lengths. */

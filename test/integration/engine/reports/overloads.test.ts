@@ -70,6 +70,20 @@ t.test('the poll, explain and the upstream show the limit in one sentence, and k
   t.equal(put.statusCode, 200, 'a PUT accepts what the GET returned');
 });
 
+t.test('the cause calls the API slow only after the search has ended', async (t) => {
+  const s = await setup(t);
+  const id = await s.submit();
+  await s.overload();
+  const causeWhile = async (is: string) => {
+    await s.database.query('update sluice.targets set overload_memory = overload_memory || $1', [{ state: { is } }]);
+    return (await s.poll(id)).condition.cause;
+  };
+  const testing =
+    'Calls to api are limited to 4 at a time, while Sluice tests how many the API can handle (a call takes about 7.5 s).';
+  for (const is of ['draining', 'searching']) t.equal(await causeWhile(is), testing);
+  t.equal(await causeWhile('holding'), sentence('api'));
+});
+
 t.test('a row without a limit, an expired limit and "pace": "off" show nothing', async (t) => {
   const s = await setup(t);
   const id = await s.submit();

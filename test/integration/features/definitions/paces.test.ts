@@ -182,6 +182,21 @@ t.test('a batch and its window name the even pace that their backlog waits for',
   );
 });
 
+for (const [limit, cause] of [
+  [30, '1 call is in flight, as many as max_in_flight of the rate limit all.'],
+  [1, 'Calls to api are spread evenly at 58 per minute.'],
+] as const) {
+  t.test(`under max_in_flight and an even pace of ${limit} a second, the cause names the tighter bound`, async (t) => {
+    const { read, post, putLimit, putUpstream, database, clock } = await setup(t);
+    await putUpstream('api', { pace: 'even' });
+    await putLimit('all', { limit, per: 1, max_in_flight: 1, upstreams: ['api'] });
+    const batch = `/v1/batches/${(await post({ defaults, items: itemsOf(208) })).body.batch_id}`;
+    await claimJobs(database, { workerId: await newWorker(database), slots: 8 });
+    await clock.pass(200);
+    for (const path of [batch, '/admin/rate-windows/all']) t.equal((await read(path)).condition.cause, cause, path);
+  });
+}
+
 t.test('the overview has a notice for a pace after a refusal, and none for an even pace', async (t) => {
   const { read, pace, submit } = await setup(t);
   await submit(itemsOf(2));

@@ -19,6 +19,8 @@ export interface ResponseToStore {
   readonly headers?: string | null;
   /** The result of `packBody`, which replaces the excerpt. null: the excerpt has the whole body. */
   readonly packed: Buffer | null;
+  /** A body that is not yet `packed`. No attempt returns one. */
+  readonly unpacked?: Buffer | undefined;
   /** The text has another charset or a byte order mark. The excerpt is then stored too, because receipts keep no content type. */
   readonly isConverted?: boolean;
   /** What the upstream says about a call that did not succeed. */

@@ -16,7 +16,7 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
 import type { ClaimedJob, JobAt, Step } from '../../model/jobs/job.ts';
 import type { CallResult, UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { packBody } from '../jobs/packed-body.ts';
+import { fitsExcerpt } from '../jobs/packed-body.ts';
 
 export interface EndedCall {
   /** null: no call was made. */
@@ -82,25 +82,27 @@ export function toRow<S extends Step>(
  * The part of a response to store, as the upstream's definition demands. If the response does not end or hold the job, this is at
  * most its start.
  */
-export async function responseToStore(
+export function responseToStore(
   answer: UpstreamAnswer,
   { answers }: Upstream,
   { next, outcome, rule, unmet, code }: Settlement,
   { job, accept }: { readonly job: ClaimedJob; readonly accept: string | undefined },
-): Promise<ResponseToStore> {
+): ResponseToStore {
   const headers = headersToKeep(answer, answers);
   if (answers.keep === 'none') return { contentType: null, headers, packed: null, missing: 'none' };
   const type = contentTypeOf(answer).slice(0, longestContentType);
   // The response that holds a job can be judged again, and a corrected `get` reads an acceptance again.
   const isLast = next.kind === 'done' || next.kind === 'held' || code === 'accepted';
   const isConverted = !isReadAsIs(answer.body, type);
+  const body = isLast ? answer.body : upToCharacter(answer.body, excerptBytes);
   return {
     contentType: type === 'application/json' ? null : type,
     headers,
     isConverted,
     message: outcome === 'success' ? null : (unmet ?? messageOfAnswer(answer, rule, outcome)),
     suspect: outcome === 'success' && rule === null && !isCallback(job) ? findSuspect(answer, accept) : null,
-    packed: await packBody(isLast ? answer.body : upToCharacter(answer.body, excerptBytes), isConverted),
+    packed: null,
+    unpacked: fitsExcerpt(body, isConverted) ? undefined : body,
     missing: answer.complete ? null : 'incomplete',
   };
 }

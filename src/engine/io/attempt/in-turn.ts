@@ -1,26 +1,32 @@
 /**
  * Long responses are judged one after the other, and other work runs in between. Each can block the event loop for some
- * tenths of a second, and many can end together. A short response waits for none of them.
+ * tenths of a second, and many can end together. Upstreams take turns, and a short response waits for none of them.
  */
 import { endOfTurn, systemClock } from '../../../system/clock.ts';
+import { FairTurns } from '../../../system/fair-turns.ts';
 import type { CallResult } from '../../model/jobs/outcome.ts';
 
 /** Judged within a few milliseconds. */
 const maxShortBytes = 64 * 1024;
+/** Other work can bear such a delay in each turn of the event loop. */
+const harmlessMs = 50;
 
-let lastJudged: Promise<unknown> = Promise.resolve();
+const turns = new FairTurns(1);
 
-export function inTurn<T>(result: CallResult, judge: () => Promise<T>): Promise<T> {
+export async function inTurn<T>(upstream: string, result: CallResult, judge: () => Promise<T>): Promise<T> {
   if (result.kind !== 'answered' || (result.answer.uncut ?? result.answer.body).length <= maxShortBytes) return judge();
-  const began = lastJudged.then(() => systemClock.monotonicMs());
-  const judged = began.then(judge);
-  const rest = () => began.then(restAfter);
-  lastJudged = judged.then(rest, rest);
-  return judged;
+  await turns.take(upstream);
+  const beganMs = systemClock.monotonicMs();
+  try {
+    return await judge();
+  } finally {
+    const excessMs = Math.max(0, systemClock.monotonicMs() - beganMs - harmlessMs);
+    void restAfter(excessMs).then(() => turns.give(upstream));
+  }
 }
 
 /** Other work gets a third of the time. One turn is too little for several round trips, as in the renewal of the lease. */
-async function restAfter(beganMs: number): Promise<void> {
-  await systemClock.sleep((systemClock.monotonicMs() - beganMs) / 2);
+async function restAfter(excessMs: number): Promise<void> {
+  await systemClock.sleep(excessMs / 2);
   await endOfTurn();
 }

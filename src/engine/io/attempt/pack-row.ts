@@ -9,31 +9,30 @@ import { responseToStore, toRow } from './attempt-row.ts';
 import type { EndedRequest } from './step.ts';
 
 /** The row of the call, with the rows of its jobs. */
-export async function packRow(
+export function packRow(
   leader: ClaimedJob,
   upstream: Upstream,
   ended: EndedRequest,
   decision: PackDecision,
-): Promise<SettleRow> {
+): SettleRow {
   const { result, accept } = ended;
   const jobs = jobsOfCall(leader);
   const whole = result.kind === 'answered' ? sharedAnswer(result.answer, jobs.length, upstream) : undefined;
   // Jobs without an element mostly store the same.
-  const shared = new Map<string, Promise<ResponseToStore>>();
-  const responseOf = async (job: ClaimedJob, decided: JobDecision): Promise<ResponseToStore | null> => {
+  const shared = new Map<string, ResponseToStore>();
+  const responseOf = (job: ClaimedJob, decided: JobDecision): ResponseToStore | null => {
     const { element, outcome, next, unmet, isExplained } = decided;
     if (whole === undefined) return null;
     const kind = `${outcome} ${next.kind} ${unmet}`;
-    const stored =
+    const response =
       (element === undefined && shared.get(kind)) ||
       responseToStore(element ?? whole, upstream, decided, { job, accept });
-    if (element === undefined) shared.set(kind, stored);
-    const response = await stored;
+    if (element === undefined) shared.set(kind, response);
     // Such a job has no answer, so its answer is not incomplete.
     const lacksAnswer = element === undefined && outcome === 'success' && response.missing === 'incomplete';
     return { ...response, ...(isExplained && { suspect: null }), ...(lacksAnswer && { missing: null }) };
   };
-  const responses = await Promise.all(jobs.map((job, at) => responseOf(job, decision.jobs[at]!)));
+  const responses = jobs.map((job, at) => responseOf(job, decision.jobs[at]!));
   const throttled = decision.jobs.findIndex(({ throttle }) => throttle !== null);
   const call = toRow(leader, upstream, decision.call, { ...ended, response: responses[Math.max(0, throttled)]! });
   const costs = call.costs ?? (result.kind === 'answered' ? costsInLongAnswer(leader.settleFrom, result.answer) : null);

@@ -24,6 +24,7 @@ import type { SecretWatch } from '../credentials/secret-watch.ts';
 import type { Sender, SendOptions } from '../outbound/send-request.ts';
 import { noCall, toRow } from './attempt-row.ts';
 import { inTurn } from './in-turn.ts';
+import { withPackedBodies } from './packed-bodies.ts';
 import type { OpenStep } from './step.ts';
 import { openCall } from './steps/call.ts';
 import { type LiveCaller, openLive } from './steps/live.ts';
@@ -112,11 +113,12 @@ function decide(
   const endedAfterMs = clock.monotonicMs() - terms.startedAtMs;
   const callMs = endedAfterMs - (terms.booking?.waitMs ?? 0);
   const context = { random01: Math.random(), nowWallMs: clock.wallMs(), tookMs: callMs };
-  return inTurn(sent, async () => {
+  const judged = inTurn(step.job.upstream, sent, async () => {
     const result = step.readEvents?.(sent) ?? (isStream(sent) ? await readStream(sent, step.job, upstream) : sent);
-    const row = await step.read({ result, endedAfterMs, callMs, accept }, context);
+    const row = step.read({ result, endedAfterMs, callMs, accept }, context);
     return result.kind === 'answered' ? withQuota(row, step.job, upstream, result.answer, clock, callMs) : row;
   });
+  return judged.then(withPackedBodies);
 }
 
 export interface RunAttemptDependencies extends RequestSources {

@@ -17,7 +17,7 @@ export interface OpenStep {
   build(upstream: Upstream, sources: RequestSources, traceparent: string): OutboundRequest | NotSent;
   /** Adds what the events of a stream say. Default: `withEvents`. */
   readEvents?(sent: CallResult): CallResult;
-  read(ended: EndedRequest, context: SettleContext): Promise<SettleRow>;
+  read(ended: EndedRequest, context: SettleContext): SettleRow;
 }
 
 export interface EndedRequest {

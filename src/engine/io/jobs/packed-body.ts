@@ -13,10 +13,14 @@ const maxInRow = 2_000;
 const deflate = promisify<Buffer, ZlibOptions, Buffer>(deflateRaw);
 const inflate = promisify<Buffer, Buffer>(inflateRaw);
 
-/** Returns null if the excerpt has the whole body. @param isConverted the excerpt has other bytes than the body */
+/** Whether the excerpt has the whole body. @param isConverted the excerpt has other bytes than the body */
+export function fitsExcerpt(body: Buffer, isConverted: boolean): boolean {
+  return !isConverted && body.length <= maxInRow && isUtf8(body) && !body.includes(0);
+}
+
+/** Returns null if the body fits its excerpt. */
 export async function packBody(body: Buffer, isConverted = false): Promise<Buffer | null> {
-  if (!isConverted && body.length <= maxInRow && isUtf8(body) && !body.includes(0)) return null;
-  return deflate(body, { level: constants.Z_BEST_SPEED });
+  return fitsExcerpt(body, isConverted) ? null : deflate(body, { level: constants.Z_BEST_SPEED });
 }
 
 /** Up to this size, it is faster to unpack it at once. A longer one could hold up the event loop for 50 ms. */

@@ -1,11 +1,12 @@
 /** Long responses that end together are parsed in different turns of the event loop, and each only once. */
+import { inflateRawSync } from 'node:zlib';
 import t, { type Test } from 'tap';
 import { answerOf, judge } from '../../../support/long-responses.ts';
 
 const long = JSON.stringify({ error: 'busy', used: 5, rows: 'x'.repeat(100_000) });
 
 /** Returns the turn in which each long body was parsed. */
-function watchParser(t: Test): number[] {
+function watchParser(t: Test, body = long): number[] {
   const turns: number[] = [];
   let turn = 0;
   let timer = setImmediate(function count() {
@@ -14,7 +15,7 @@ function watchParser(t: Test): number[] {
   });
   const { parse } = JSON;
   JSON.parse = (text, reviver) => {
-    if (text === long) turns.push(turn);
+    if (text === body) turns.push(turn);
     return parse(text, reviver);
   };
   t.teardown(() => {
@@ -46,4 +47,29 @@ t.test('a short response does not wait for long ones', async (t) => {
   await judge(answerOf('{}'));
   t.ok(turns.length <= 1, `${turns.length} long ones came first`);
   await Promise.all(longOnes);
+});
+
+t.test('a long response waits for no more than two of another upstream', async (t) => {
+  const own = long.replace('busy', 'late');
+  const order = t.capture(JSON, 'parse', JSON.parse);
+  const others = Array.from({ length: 8 }, () => judge(answerOf(long)));
+  await Promise.all([...others, judge(answerOf(own), {}, { upstream: 'other' })]);
+  const bodies = order.args().flatMap(([text]) => (text === long || text === own ? text : []));
+  t.ok([0, 1, 2].includes(bodies.indexOf(own)), `${bodies.indexOf(own)} came first`);
+});
+
+t.test('after a quick verdict, the next response waits neither for a timer nor for the compression', async (t) => {
+  const turns = watchParser(t);
+  await Promise.all(Array.from({ length: 12 }, () => judge(answerOf(long))));
+  const gaps = turns.slice(1).map((turn, at) => turn - turns[at]);
+  // A stall of the process can make a verdict slow.
+  t.ok(gaps.filter((gap) => gap === 1).length >= 8, `turns between two responses: ${gaps}`);
+});
+
+t.test('responses that do not fit into the memory together are parsed once, and stored whole', async (t) => {
+  const body = JSON.stringify({ error: 'busy', used: 5, rows: 'x'.repeat(3_000_000) });
+  const turns = watchParser(t, body);
+  const rows = await Promise.all(Array.from({ length: 4 }, () => judge(answerOf(body), {}, costs)));
+  t.equal(turns.length, 4);
+  for (const { response } of rows) t.ok(inflateRawSync(response.packed).toString() === body);
 });

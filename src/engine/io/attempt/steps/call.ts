@@ -26,7 +26,7 @@ export function openCall(job: JobAt<'call'>, upstream: Upstream): OpenStep {
       // The lists are read, whatever the upstream stores.
       return { ...request, keepBytes: Math.max(request.keepBytes, maxParsedBytes) };
     },
-    async read({ result, endedAfterMs, callMs, accept }, context) {
+    read({ result, endedAfterMs, callMs, accept }, context) {
       const accepted = decideAcceptance(job, upstream, result, context);
       const refusal = accepted ? null : element && decideAlone(job, upstream, element, result, context);
       const settlement = accepted ?? refusal?.settlement ?? decideSettlement(job, upstream, result, context);
@@ -34,7 +34,7 @@ export function openCall(job: JobAt<'call'>, upstream: Upstream): OpenStep {
         return toRow(job, upstream, settlement, { result, response: null, endedAfterMs, callMs });
       }
       const kept = element === null ? result : { ...result, answer: sharedAnswer(result.answer, 1, upstream) };
-      const stored = await responseToStore(kept.answer, upstream, settlement, { job, accept });
+      const stored = responseToStore(kept.answer, upstream, settlement, { job, accept });
       const response = refusal && stored.missing !== 'none' ? { ...stored, message: refusal.message } : stored;
       return toRow(job, upstream, settlement, { result: kept, response, endedAfterMs, callMs });
     },

@@ -27,7 +27,7 @@ export function openLive(job: ClaimedJob, upstream: Upstream, caller: LiveCaller
     ...caller,
     job,
     refuse: () => refuseUnknownAccount(job, upstream),
-    read: async (ended, context) =>
+    read: (ended, context) =>
       toRow(job, terms, decideSettlement(job, terms, ended.result, context), { ...ended, response: null }),
   };
 }

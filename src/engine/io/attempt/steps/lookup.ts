@@ -40,7 +40,7 @@ export function openLookup(job: JobAt<'lookup'>, upstream: Upstream): OpenStep {
         `the key ${job.idempotencyKey} as a part of the path of reconcile would lead to another path; put {key} into its query`,
       );
     },
-    async read(ended, context) {
+    read(ended, context) {
       const { result, accept } = ended;
       const { record, ...settlement } = decideLookup(job, upstream, result, context, isBlind);
       if (record === undefined || result.kind !== 'answered')
@@ -49,7 +49,7 @@ export function openLookup(job: JobAt<'lookup'>, upstream: Upstream): OpenStep {
       // The record is stored as the response to a call would be. A success that no rule has decided can be suspect.
       const outcome = settlement.verdict === 'applied' ? 'success' : 'rejected';
       const asResponse = { ...settlement, outcome, rule: lookup?.entry.rules ? 0 : null } as const;
-      const response = await responseToStore(answer, upstream, asResponse, { job, accept });
+      const response = responseToStore(answer, upstream, asResponse, { job, accept });
       return toRow(job, upstream, settlement, { ...ended, result: { ...result, answer }, response });
     },
   };

@@ -25,7 +25,7 @@ export function openPoll(job: JobAt<'poll'>, upstream: Upstream): OpenStep {
       buildQuestion({ path: operation.path }, job, ofAccount, sources, traceparent),
     // An event named `error` may be about the operation, and not about the poll.
     readEvents: (sent) => sent,
-    async read(ended, context) {
+    read(ended, context) {
       const { result, accept } = ended;
       const ending = findEnding(operation, upstream, result, accept);
       if (ending === null || result.kind !== 'answered') {
@@ -34,16 +34,11 @@ export function openPoll(job: JobAt<'poll'>, upstream: Upstream): OpenStep {
       }
       const { status } = result.answer;
       if (pack) {
-        const call = await packRow(
-          job,
-          upstream,
-          ended,
-          decidePackEnding(job, pack, upstream, { ending, result }, context),
-        );
+        const call = packRow(job, upstream, ended, decidePackEnding(job, pack, upstream, { ending, result }, context));
         return { ...asEnding(call, status), jobRows: call.jobRows!.map((row) => asEnding(row, status)) };
       }
       const settlement = decideEnding(job, upstream, { ending, result }, context);
-      const response = await responseToStore(result.answer, upstream, settlement, { job, accept });
+      const response = responseToStore(result.answer, upstream, settlement, { job, accept });
       return asEnding(toRow(job, upstream, settlement, { ...ended, response }), status);
     },
   };

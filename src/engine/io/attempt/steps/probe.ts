@@ -16,7 +16,7 @@ export function openProbe(job: JobAt<'probe'>, upstream: Upstream): OpenStep {
       if (path == null) return invalidPath('the upstream has no probe_path any more');
       return buildQuestion({ path }, job, ofAccount, sources, traceparent);
     },
-    read: async (ended, context) =>
+    read: (ended, context) =>
       toRow(job, upstream, decidePathProbe(job, upstream, ended.result, context), { ...ended, response: null }),
   };
 }

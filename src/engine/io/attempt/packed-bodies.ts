@@ -1,0 +1,18 @@
+/** Compresses the bodies that a judged call stores. That runs outside the event loop, so it needs no turn (`in-turn.ts`). */
+import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
+import { packBody } from '../jobs/packed-body.ts';
+
+export async function withPackedBodies(call: SettleRow): Promise<SettleRow> {
+  // The jobs of a pack can share a body.
+  const packedOnes = new Map<Buffer, Promise<Buffer | null>>();
+  const pack = async (row: SettleRow): Promise<SettleRow> => {
+    const { response } = row;
+    if (response?.unpacked === undefined) return row;
+    const { unpacked, isConverted } = response;
+    if (!packedOnes.has(unpacked)) packedOnes.set(unpacked, packBody(unpacked, isConverted));
+    return { ...row, response: { ...response, packed: await packedOnes.get(unpacked)!, unpacked: undefined } };
+  };
+  if (call.jobRows === undefined) return pack(call);
+  const [row, ...jobRows] = await Promise.all([call, ...call.jobRows].map(pack));
+  return { ...row!, jobRows };
+}

@@ -12,6 +12,7 @@ const maxShortBytes = 64 * 1024;
 const harmlessMs = 50;
 
 const turns = new FairTurns(1);
+let allExcessMs = 0;
 
 export async function inTurn<T>(upstream: string, result: CallResult, judge: () => Promise<T>): Promise<T> {
   if (result.kind !== 'answered' || (result.answer.uncut ?? result.answer.body).length <= maxShortBytes) return judge();
@@ -21,6 +22,7 @@ export async function inTurn<T>(upstream: string, result: CallResult, judge: () 
     return await judge();
   } finally {
     const excessMs = Math.max(0, systemClock.monotonicMs() - beganMs - harmlessMs);
+    allExcessMs += excessMs;
     void restAfter(excessMs).then(() => turns.give(upstream));
   }
 }
@@ -29,4 +31,10 @@ export async function inTurn<T>(upstream: string, result: CallResult, judge: () 
 async function restAfter(excessMs: number): Promise<void> {
   await systemClock.sleep(excessMs / 2);
   await endOfTurn();
+}
+
+/** Measures, from now on, how long slow verdicts keep the process from its sockets. That is at most two thirds of the time. */
+export function watchBlockedMs(): () => number {
+  const beforeMs = allExcessMs;
+  return () => allExcessMs - beforeMs;
 }

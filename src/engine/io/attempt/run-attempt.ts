@@ -23,7 +23,7 @@ import type { CallResult, UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import type { SecretWatch } from '../credentials/secret-watch.ts';
 import type { Sender, SendOptions } from '../outbound/send-request.ts';
 import { noCall, toRow } from './attempt-row.ts';
-import { inTurn } from './in-turn.ts';
+import { inTurn, watchBlockedMs } from './in-turn.ts';
 import { withPackedBodies } from './packed-bodies.ts';
 import type { OpenStep } from './step.ts';
 import { openCall } from './steps/call.ts';
@@ -168,7 +168,7 @@ async function send(
 ): Promise<CallResult> {
   if (terms.booking !== undefined && !(await terms.booking.untilStart())) return { kind: 'permit_expired' };
   await faultPoints.pass('send.before');
-  const result = await sender.send(request, terms);
+  const result = await sender.send(request, { ...terms, blockedMs: watchBlockedMs() });
   if (result.kind === 'answered') await faultPoints.pass('answer.read');
   return result;
 }

@@ -39,6 +39,8 @@ export interface SendOptions {
   readonly signal: { readonly aborted: boolean };
   /** Asked after each piece of a long answer. False: nothing more is read until `readOn` is called. Default: all is read. */
   readonly mayGrow?: (bytes: number, readOn: () => void) => boolean;
+  /** How long other work has kept the process from reading. A body may have arrived meanwhile, so it gets this time back. */
+  readonly blockedMs?: () => number;
   /** The response is passed on instead of kept, so it can have any length. */
   readonly passOn?: {
     /** Called with the headers, which are redacted. The body is not. */
@@ -195,7 +197,7 @@ export class Call implements PooledCall, WatchedCall, ReadCall {
     const { idleTimeoutMs, connectTimeoutMs } = this.request;
     if (this.#options.signal.aborted || this.#context.closing.aborted) {
       this.#giveUp('aborted', givenUpText, cancelledCode);
-    } else if (nowMs >= this.#beganAtMs + this.#timeoutMs + (this.#options.passOn?.pausedMs() ?? 0)) {
+    } else if (nowMs >= this.#beganAtMs + this.#timeoutMs + this.#unreadMs()) {
       this.#options.passOn?.onTimeout('deadline');
       const isUploadSlow = this.#reader === null && (this.#isUploadSlow ?? this.#connection?.isUploading);
       const cause = isUploadSlow ? slowUploadText : '';
@@ -208,6 +210,12 @@ export class Call implements PooledCall, WatchedCall, ReadCall {
     } else if (this.#mustGiveWay(nowMs)) {
       this.#end({ kind: 'permit_expired' });
     }
+  }
+
+  /** The time in which this side has not read the response. One turn of the event loop reads a head, but not a long body. */
+  #unreadMs(): number {
+    const { passOn, blockedMs } = this.#options;
+    return this.#reader === null ? 0 : (passOn?.pausedMs() ?? 0) + (blockedMs?.() ?? 0);
   }
 
   /** Whether it waits for a name in a slot that other hosts need. Its job then goes back, and spends no attempt. */

@@ -1,7 +1,14 @@
 /** Long responses that end together are parsed in different turns of the event loop, and each only once. */
 import { inflateRawSync } from 'node:zlib';
 import t, { type Test } from 'tap';
+import { runAttempt } from '../../../../src/engine/io/attempt/run-attempt.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
+import { claimedJob, upstream } from '../../../support/claimed-job.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { testLogger } from '../../../support/log.ts';
 import { answerOf, judge } from '../../../support/long-responses.ts';
+import { rawUpstream } from '../../../support/raw-upstream.ts';
+import { setupSender } from '../../../support/setup-sender.ts';
 
 const long = JSON.stringify({ error: 'busy', used: 5, rows: 'x'.repeat(100_000) });
 
@@ -73,3 +80,38 @@ t.test('responses that do not fit into the memory together are parsed once, and 
   t.equal(turns.length, 4);
   for (const { response } of rows) t.ok(inflateRawSync(response.packed).toString() === body);
 });
+
+/** Judges a response that blocks the event loop for 400 ms. */
+async function judgeSlowly(t: Test): Promise<void> {
+  const { parse } = JSON;
+  const parser = t.capture(JSON, 'parse', (text, reviver) => {
+    if (text === long) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400);
+    return parse(text, reviver);
+  });
+  await judge(answerOf(long)).finally(parser.restore);
+}
+
+const begun = 'HTTP/1.1 200 X\r\ncontent-length: 4\r\n\r\nab';
+
+for (const [name, start, slowVerdict, passedMs, timing] of [
+  ['a body is read to its end if a slow verdict has delayed it', begun, 'during', 400, 'usual'],
+  ['a slow verdict before the call gives its body no more time', begun, 'before', 400, 'timeout'],
+  ['a body that stalls beside a slow verdict still times out', begun, 'during', 600_000, 'timeout'],
+  ['a slow verdict gives a call without a response no more time', '', 'during', 400, 'timeout'],
+] as const) {
+  t.test(name, async (t) => {
+    if (slowVerdict === 'before') await judgeSlowly(t);
+    const api = await rawUpstream(t, ({ socket }) => socket.setNoDelay().write(start));
+    const { sender, clock } = setupSender(t);
+    const definition = upstream({ base_url: api.url().origin, allow_private_addresses: true, timeout_ms: 200 });
+    const terms = { startedAtMs: clock.monotonicMs(), mayStillSend: () => true, signal: { aborted: false } };
+    const deps = { sender, clock, logger: testLogger(), readSecret: () => undefined };
+    const attempt = runAttempt(claimedJob(), definition, terms, deps);
+    await eventually('the request', () => api.received() !== '');
+    if (slowVerdict === 'during') await judgeSlowly(t);
+    await clock.pass(passedMs);
+    for (let checks = 0; checks < 10; checks += 1) await systemClock.sleep(1);
+    if (timing === 'usual') api.connections[0].socket.write('cd');
+    t.equal((await attempt).timing.is, timing);
+  });
+}

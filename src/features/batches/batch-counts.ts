@@ -12,6 +12,8 @@ import { ProblemError } from '../../system/errors.ts';
 import { FairTurns } from '../../system/fair-turns.ts';
 import { type BatchProgress, pollBatch } from './get-batch.ts';
 import { type Poll, PollMemory } from './poll-memory.ts';
+import type { WaitingLane } from './read-eta.ts';
+import { RecentRivals } from './recent-rivals.ts';
 
 /**
  * Counts that run at once in this process, so that the database has time for other work. Tenants take turns. With fewer, a
@@ -54,6 +56,7 @@ export class BatchCounts {
   readonly #turns = new FairTurns(maxAtOnce);
   readonly #lines = new Map<string, Line>();
   readonly #memory = new PollMemory();
+  readonly #rivals = new RecentRivals<WaitingLane>();
   /** How long a poll takes that only counts a small batch. */
   #countMs = { quickest: Number.POSITIVE_INFINITY, mean: 0 };
   #fittedMs = 0;
@@ -118,7 +121,8 @@ export class BatchCounts {
       const startMs = this.#clock.monotonicMs();
       this.#lastBeginMs = startMs;
       const last = planned.mayReuse ? this.#memory.recall(key, startMs, startMs - askedMs) : undefined;
-      const result = pollBatch(this.#database, tenant, batchId, { withAdvice: true, last }).then((poll) => {
+      const rivals = planned.mayReuse ? this.#rivals : undefined;
+      const result = pollBatch(this.#database, tenant, batchId, { withAdvice: true, last, rivals }).then((poll) => {
         const nowMs = this.#clock.monotonicMs();
         this.#memory.remember(key, poll, nowMs, (nowMs - startMs) / this.#turns.running);
         if (poll.count === last?.poll.count) this.#fitTurns(poll, nowMs - startMs);

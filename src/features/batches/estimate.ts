@@ -12,7 +12,7 @@ import { groupBy } from '../../system/group-by.ts';
 import { type EtaFacts, projectEnd } from './eta.ts';
 import { packedWork, partOf } from './eta-packs.ts';
 import type { Work } from './eta-turns.ts';
-import { type AddedWork, readEtaFacts } from './read-eta.ts';
+import { type AddedWork, type EtaQuestion, type ReadFacts, readEtaFacts } from './read-eta.ts';
 
 export interface Eta {
   readonly at: Date;
@@ -20,13 +20,20 @@ export interface Eta {
   readonly limitedBy: string | null;
 }
 
-/** Returns null if the end is unknown. @param items the number of items in the batch */
+interface EstimatedBatch extends Pick<EtaQuestion, 'tenant' | 'rivals'> {
+  readonly batchId: string;
+  /** The number of its items. */
+  readonly items: number;
+}
+
+/** The `eta` is null if the end is unknown. */
 export async function estimateBatch(
   database: Database,
-  { tenant, ...jobs }: { readonly tenant: string; readonly batchId: string; readonly items: number },
+  { tenant, rivals, ...jobs }: EstimatedBatch,
   obstacles: readonly Obstacle[],
-): Promise<Eta | null> {
-  return etaOf({ ...(await readEtaFacts(database, { tenant, jobs, added: [], totals: [] })), obstacles });
+): Promise<{ readonly eta: Eta | null } & Pick<ReadFacts, 'sharedAt'>> {
+  const facts = await readEtaFacts(database, { tenant, jobs, added: [], totals: [], rivals });
+  return { eta: etaOf({ ...facts, obstacles }), sharedAt: facts.sharedAt };
 }
 
 /** A batch that is not stored. */

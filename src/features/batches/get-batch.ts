@@ -33,6 +33,7 @@ import { mayNeedJobAdvice, readAdvice } from './read-advice.ts';
 import { readBatch, readBatches, type StoredBatch } from './read-batches.ts';
 import { readCallbacks } from './read-callbacks.ts';
 import { type Details, readDetails } from './read-details.ts';
+import type { EtaQuestion } from './read-eta.ts';
 
 /** Reuses nothing. Throws a ProblemError `not_found`, also for a batch of another tenant. */
 export async function getBatch(
@@ -44,7 +45,7 @@ export async function getBatch(
   return (await pollBatch(database, tenant, batchId, { withAdvice })).progress;
 }
 
-interface PollOptions {
+interface PollOptions extends Pick<EtaQuestion, 'rivals'> {
   readonly withAdvice: boolean;
   readonly last?: Recalled | undefined;
 }
@@ -79,7 +80,7 @@ async function readProgress(
   database: Database,
   tenant: string,
   count: Count,
-  { withAdvice, last }: PollOptions,
+  { withAdvice, ...reusable }: PollOptions,
 ): Promise<Poll> {
   const { counts } = count;
   const counted = withCounts(count.batch, counts);
@@ -96,7 +97,7 @@ async function readProgress(
     repeated: details.repeated,
     ...(withAdvice && (await readAdvice(database, tenant, { ...counted, ...waits }, counts, details.warnings))),
   };
-  const { eta, estimatedAt } = await readEta(database, tenant, batch, details, last);
+  const { eta, estimatedAt } = await readEta(database, tenant, batch, details, reusable);
   return { count, progress: { ...batch, eta }, watchedLanes: details.watchedLanes, stamp: details.stamp, estimatedAt };
 }
 
@@ -139,16 +140,18 @@ async function readEta(
   tenant: string,
   batch: Omit<BatchProgress, 'eta'>,
   { stamp, now }: Details,
-  last: Recalled | undefined,
+  reusable: Omit<PollOptions, 'withAdvice'>,
 ): Promise<{ readonly eta: Eta | null; readonly estimatedAt: Date }> {
   const { batchId, jobs, counts, following, obstacles } = batch;
   // A held job waits for a person, and a following one for the API, so the end is unknown.
   if (jobs.held + following > 0 || countActive(batch) === 0 || !hasEta(obstacles))
     return { eta: null, estimatedAt: now };
-  if (last !== undefined && goesOnByItself(batch) && isEtaStillTrue(last, stamp, now)) {
+  const { last, rivals } = goesOnByItself(batch) ? reusable : {};
+  if (last !== undefined && isEtaStillTrue(last, stamp, now)) {
     return { eta: last.poll.progress.eta, estimatedAt: last.poll.estimatedAt };
   }
-  return { eta: await estimateBatch(database, { tenant, batchId, items: counts.total }, obstacles), estimatedAt: now };
+  const { eta, sharedAt } = await estimateBatch(database, { tenant, batchId, items: counts.total, rivals }, obstacles);
+  return { eta, estimatedAt: sharedAt ?? now };
 }
 
 /** By id, with two statements. Deleted batches are left out. */

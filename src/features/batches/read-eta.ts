@@ -13,6 +13,7 @@ import type { CostFactors } from '../../engine/model/definitions/costs.ts';
 import type { BatchLane, BusyLane, EtaFacts, EtaLimit, ScheduledWork } from './eta.ts';
 import { estimateCalls, type LaneSample, packedWork, partOf } from './eta-packs.ts';
 import { sumOf, type Work } from './eta-turns.ts';
+import type { Moment, RecentRivals } from './recent-rivals.ts';
 
 /** The items of a batch that are read, and its lanes. */
 const maxItems = 200;
@@ -27,6 +28,8 @@ const maxLanes = 1_000;
  * lanes of each tenant, queue and upstream stand for the others. To read 1,000 lanes takes a third of a second.
  */
 const maxAlikeLanes = 12;
+/** Shared lanes may count the batch's own lanes a second time, so these must be few among many. */
+const sharing = { maxOwnLanes: 4, minLanes: 100 };
 /** The number of recent calls whose duration is read. */
 const recentCalls = 200;
 
@@ -38,18 +41,30 @@ export interface EtaQuestion {
   readonly added: readonly AddedWork[];
   /** The added jobs by queue and upstream. If there are many such pairs, only some of them. */
   readonly totals: readonly AddedWork[];
+  /** undefined: everything is read anew. */
+  readonly rivals?: RecentRivals<WaitingLane> | undefined;
+}
+
+export interface ReadFacts extends Omit<EtaFacts, 'obstacles'> {
+  /** When an earlier estimate has read the other lanes. undefined: this one has read them. */
+  readonly sharedAt: Date | undefined;
 }
 
 /** New jobs in one lane. */
 export type AddedWork = Work &
   Pick<BatchLane, 'queue' | 'upstream' | 'partitionKey' | 'costFactors' | 'jobsPerCall' | 'scheduled'>;
 
-export async function readEtaFacts(database: Database, question: EtaQuestion): Promise<Omit<EtaFacts, 'obstacles'>> {
+export async function readEtaFacts(database: Database, question: EtaQuestion): Promise<ReadFacts> {
   const { tenant, added } = question;
   const jobsLeft = await readLeft(database, question);
-  const maxAlike = 'items' in question.jobs && question.jobs.items <= maxItems ? maxAlikeLanes : maxLanes;
-  const read = await readLanes(database, tenant, jobsLeft.lanes, added, maxAlike);
-  const { left, waiting } = inCalls(jobsLeft, read);
+  const isSmall = 'items' in question.jobs && question.jobs.items <= maxItems;
+  const rivals = isSmall && jobsLeft.lanes.length <= sharing.maxOwnLanes ? question.rivals : undefined;
+  const shared = rivals?.recall(tenant, jobsLeft);
+  const others = { max: shared === undefined ? maxLanes : 0, maxAlike: isSmall ? maxAlikeLanes : maxLanes };
+  const { left, waiting } = inCalls(jobsLeft, await readLanes(database, tenant, jobsLeft.lanes, added, others));
+  if (shared === undefined && waiting.reduce((sum, lane) => sum + lane.standsFor, 0) >= sharing.minLanes) {
+    rivals?.remember(tenant, { at: left.at, version: left.version, lanes: waiting });
+  }
   const own = ownLanes(tenant, waiting, left, added);
   const { limits, rules, ...state } = await readRules(database, own);
   const withLimits = <Lane extends Pick<BusyLane, 'queue' | 'upstream'>>(lane: Lane) => ({
@@ -61,7 +76,8 @@ export async function readEtaFacts(database: Database, question: EtaQuestion): P
   return {
     ...state,
     lanes: own.map((lane, at) => withLimits({ ...lane, ...rules[at]! })),
-    busy: waiting
+    sharedAt: shared?.at,
+    busy: withSharedLanes(waiting, shared?.lanes ?? [])
       .filter(({ isClosed }) => !isClosed)
       .map(withLimits)
       .flatMap(withAlikeLanes),
@@ -73,6 +89,15 @@ export async function readEtaFacts(database: Database, question: EtaQuestion): P
   };
 }
 
+/** A shared lane that is also one of `own` still stands for those like it, under an id that no lane has. */
+function withSharedLanes(own: readonly WaitingLane[], shared: readonly WaitingLane[]): WaitingLane[] {
+  const withoutOwn = (lane: WaitingLane): WaitingLane =>
+    own.some(({ id }) => id === lane.id)
+      ? { ...lane, id: -lane.id, partitionKey: `0 ${lane.partitionKey}`, standsFor: lane.standsFor - 1 }
+      : lane;
+  return [...own, ...shared.map(withoutOwn)];
+}
+
 function withAlikeLanes(lane: BusyLane & Pick<WaitingLane, 'standsFor'>): BusyLane[] {
   const alike = (nth: number) => ({
     ...lane,
@@ -82,7 +107,7 @@ function withAlikeLanes(lane: BusyLane & Pick<WaitingLane, 'standsFor'>): BusyLa
   return Array.from({ length: lane.standsFor }, (_, nth) => (nth === 0 ? lane : alike(nth)));
 }
 
-interface Left extends Pick<EtaFacts, 'orders' | 'running' | 'observed'> {
+interface Left extends Moment, Pick<EtaFacts, 'orders' | 'running' | 'observed'> {
   readonly lanes: readonly LeftRow[];
 }
 
@@ -100,7 +125,8 @@ async function readLeft(database: Database, { jobs }: EtaQuestion): Promise<Left
   const [left] = await database.query<Left>(
     `with s as materialized (select case when $1::uuid is null then $2::uuid[] else ${fn}.sample_jobs($1, $3) end as ids),
      l as materialized (select x.* from s cross join lateral ${fn}.jobs_left(s.ids) x where x.lane_id is not null)
-     select to_json(array(
+     select ${fn}.at_us(${fn}.clock_us()) as at, (select v.version from sluice.definition_version v) as version,
+            to_json(array(
               select json_build_object('lane_id', l.lane_id, 'ready', l.ready * $5, 'last_rank', l.last_rank, 'last_seq', l.last_seq,
                        'scheduled', case when l.scheduled > 0 then json_build_object('count', l.scheduled * $5, 'cost', l.scheduled_cost * $5,
                                            'firstUs', ${fn}.us_of(l.first_due), 'lastUs', ${fn}.us_of(l.last_due)) end)
@@ -130,7 +156,7 @@ const assumedCalls = 20;
 const fewestEnded = 3;
 
 /** A lane in which jobs wait. */
-interface WaitingLane extends Omit<BusyLane, 'limits'> {
+export interface WaitingLane extends Omit<BusyLane, 'limits'> {
   /** The last claim found that it stays closed until something changes, so it takes no turns. */
   readonly isClosed: boolean;
   /** This lane, and those like it that were not read. */
@@ -167,7 +193,7 @@ function readLanes(
   tenant: string,
   left: readonly LeftRow[],
   added: readonly AddedWork[],
-  maxAlike: number,
+  others: { readonly max: number; readonly maxAlike: number },
 ): Promise<WaitingLane[]> {
   return database.query<WaitingLane>(
     `with own as materialized (
@@ -217,10 +243,10 @@ function readLanes(
       added.map((work) => work.upstream),
       added.map((work) => work.partitionKey),
       tenant,
-      maxLanes,
+      others.max,
       maxRows,
       maxSampled,
-      maxAlike,
+      others.maxAlike,
     ],
     'busy-lanes',
   );

@@ -11,10 +11,11 @@ import type { Poll } from '../../../../src/features/batches/poll-memory.ts';
 import { showProgress } from '../../../../src/features/batches/show-batch.ts';
 import { systemClock as clock } from '../../../../src/system/clock.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { heldUnknown, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
+import { heldUnknown, newWorker, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
 import { databaseNowMs, passTime } from '../../../support/counted-clock.ts';
 import { picker } from '../../../support/picker.ts';
 import { countStatements } from '../../../support/statement-counts.ts';
+import { stopClock } from '../../../support/stopped-clock.ts';
 import { stopLaneOf } from '../../../support/stops.ts';
 
 async function setup(t, limit = { limit: 1_000, per: 1 }) {
@@ -388,4 +389,65 @@ t.test('a changed definition renews the eta, and a pause or a stop needs a perso
   await s.send('POST', '/admin/upstreams/api/resume');
   await stopLaneOf(s.database, { jobId: batch.items[0].job_id });
   t.equal((await s.poll(batch)).waits_for_person, true);
+});
+
+/** 300 accounts have two jobs each. `lanesRead` polls a batch, and says how many lanes its estimate has read. */
+async function setupRivals(t) {
+  const s = await setup(t);
+  await s.putLimit('all', { limit: 1, per: 10, upstreams: ['api'] });
+  await s.submit(plain(600).map((_, at) => ({ partition_key: `p${at % 300}` })));
+  let lanes = 0;
+  const query = async (text, values, name) => {
+    const rows = await s.database.query(text, values, name);
+    if (name === 'busy-lanes') lanes += rows.length;
+    return rows;
+  };
+  const counts = new BatchCounts({ database: { ...s.database, query }, clock });
+  const batches = [];
+  for (const partition_key of 'abcdefg') batches.push(await s.submit(plain(2), { partition_key }));
+  // Only the test lets the lanes grow old.
+  const stopped = await stopClock(s.database);
+  await newWorker(s.database);
+  const read = ({ batch_id }, tenant = 'default', options = {}) => counts.read(tenant, batch_id, undefined, options);
+  const lanesRead = async (...asked) => {
+    lanes = 0;
+    await read(...asked);
+    return lanes;
+  };
+  return { ...s, batches, read, lanesRead, stopped };
+}
+
+t.test('beside many lanes, the polls of a tenant read those lanes once, and get the same eta', async (t) => {
+  const { batches, lanesRead, read, fresh } = await setupRivals(t);
+  t.equal(await lanesRead(batches[0]), 13);
+  for (const batch of batches.slice(1)) {
+    t.equal(await lanesRead(batch), 1);
+    const offMs = (await read(batch)).eta.at - Date.parse((await fresh(batch)).eta.at);
+    t.ok(Math.abs(offMs) < 60_000, `${offMs} ms of 100 minutes`);
+  }
+});
+
+t.test('lanes are not shared with another tenant, a strict read, or a batch of many lanes', async (t) => {
+  const { batches, lanesRead, send, submit } = await setupRivals(t);
+  const items = [{ idempotency_key: 'k', upstream: 'api', path: '/charges' }];
+  const foreign = await send('POST', '/v1/batches', { items }, { 'sluice-tenant': 'another' });
+  const wide = await submit(plain(10).map((_, at) => ({ partition_key: `w${at}` })));
+  await lanesRead(batches[0]);
+  t.equal(await lanesRead(foreign, 'another'), 13);
+  t.equal(await lanesRead(batches[1], 'default', { mayReuse: false }), 14);
+  t.equal(await lanesRead(wide), 23);
+  t.equal(await lanesRead(batches[2]), 1);
+});
+
+t.test('shared lanes end with a changed definition, and make no eta older than 5 s', async (t) => {
+  const { batches, lanesRead, putQueue, stopped } = await setupRivals(t);
+  await lanesRead(batches[0]);
+  await putQueue('third', {});
+  t.equal(await lanesRead(batches[1]), 13);
+  await stopped.pass(900);
+  t.equal(await lanesRead(batches[2]), 1);
+  await stopped.pass(3_000);
+  t.equal(await lanesRead(batches[2]), 0);
+  await stopped.pass(1_100);
+  t.equal(await lanesRead(batches[2]), 13, 'its lanes are 5 s old, although its own read is not');
 });

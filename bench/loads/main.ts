@@ -15,6 +15,7 @@ import { distantDatabase } from './distant-database.ts';
 import { idle } from './idle.ts';
 import { liveLatency } from './live-latency.ts';
 import { longCalls } from './long-calls.ts';
+import { longResponses } from './long-responses.ts';
 import { oneAtATime } from './one-at-a-time.ts';
 import { openSnapshot } from './open-snapshot.ts';
 import { polls } from './polls.ts';
@@ -33,6 +34,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   'open-snapshot': [openSnapshot, 'blocks of a single event beside an open snapshot, and without one'],
   disk: [disk, 'bytes of tables and indexes for each ended job'],
   'long-calls': [longCalls, 'use of 1,024 slots, and memory, with calls of 20 s'],
+  'long-responses': [longResponses, 'table: jobs a second with long responses, and live calls beside them'],
   'live-latency': [liveLatency, 'the time that the gateway adds to a call'],
   sync: [sync, 'calls, time and memory of a sync of 100 changed rows, beside submit --dry-run'],
 };

@@ -35,6 +35,7 @@ const cases: Readonly<Record<string, Case>> = {
   'clients-20': { ...usual, pollsWorker: true },
   'clients-300': { ...usual, pollsWorker: true, clients: 300 },
   'clients-1000': { ...usual, pollsWorker: true, clients: 1000 },
+  'busy-1000': { ...usual, pollsWorker: true, clients: 1000, perMinute: 3600 },
   'partitions-300': { ...usual, pollsWorker: true, clients: 300, isPartitioned: true, perMinute: 3600 },
   'partitions-1000': { ...usual, pollsWorker: true, clients: 1000, isPartitioned: true, perMinute: 3600 },
   distant: { ...usual, pollsWorker: true, clients: 100, roundTripMs: 10 },

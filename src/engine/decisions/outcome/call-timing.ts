@@ -83,10 +83,14 @@ export function judgeTiming(call: CallTiming, recent: Successes | undefined, now
     : undefined;
 }
 
-/** Whether a recent success took half of this time, and the successes kept their order for that long at the end. */
-function hasGrownTo({ longestMs, lastToLeave, overtakenAtMs }: Successes, tookMs: number): boolean {
+/** Whether recent successes came near this time, and kept their order for half of it at the end. */
+function hasGrownTo({ quickest, longestMs, lastToLeave, overtakenAtMs }: Successes, tookMs: number): boolean {
   const halfMs = tookMs / 2;
-  return longestMs >= halfMs && overtakenAtMs < lastToLeave.atMs + lastToLeave.tookMs - halfMs;
+  // After an outage, the calls in flight can quadruple between two successes, and so can the length of a call.
+  const isGrowing =
+    lastToLeave.atMs >= quickest.atMs + quickest.tookMs &&
+    lastToLeave.tookMs >= Math.max(longShare * tookMs, slowerFactor * quickest.tookMs);
+  return (longestMs >= halfMs || isGrowing) && overtakenAtMs < lastToLeave.atMs + lastToLeave.tookMs - halfMs;
 }
 
 export function withSuccess(recent: Successes | undefined, tookMs: number, nowMs: number): Successes {

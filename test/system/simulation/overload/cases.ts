@@ -1,6 +1,6 @@
 /** Slow and healthy APIs, each with what it must get in ten minutes under the default timeout of 15 s. */
 import type { Scenario } from './run.ts';
-import { batching, between, exponential, hangs, mixed, period, queue } from './servers.ts';
+import { batching, between, exponential, hangs, mixed, period, queue, sharing } from './servers.ts';
 
 export interface SlowCase extends Scenario {
   /** The calls that the API can finish each second. */
@@ -18,6 +18,8 @@ const paced = { maxLost: 0.01, leastUsed: 0.9 };
 const disturbed = { maxLost: 0.03, leastUsed: 0.9 };
 /** The first burst leaves before the rule knows anything. */
 const flooded = { fromS: 120, maxLost: 0.02, leastUsed: 0.8 };
+/** Only the ramps after outages have successes, and three replicas need several ramps to see them grow. */
+const oneProcessor = { server: () => sharing(2), capacity: 0.5, ...flooded, fromS: 240 };
 
 export const slowCases: Record<string, SlowCase> = {
   'one worker, 100 a minute': { ...oneWorker, perMinute: 100, ...paced },
@@ -87,6 +89,8 @@ export const slowCases: Record<string, SlowCase> = {
     ...retried,
     ...flooded,
   },
+  'one shared processor, 4 slots': { ...oneProcessor, slots: 4 },
+  'one shared processor, only retries': { ...oneProcessor, ...retried },
   // The first burst is up to eight minutes of work.
   'one worker of 5 s, no pace': { server: () => queue(1, 5), capacity: 0.2, ...flooded, fromS: 720, seconds: 1200 },
 };

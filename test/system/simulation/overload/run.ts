@@ -89,11 +89,12 @@ export async function runCalls(run: Run, scheduler: Scheduler): Promise<Ended[]>
   plan(restartAtS * 1000, () => (seen = newReplicas()));
   for (const { atS, count } of batches) plan(atS * 1000, () => scheduler.add(nowMs, count));
   const numbers = new Map<string, number>();
+  let claimed = 0;
 
   const send = (replica: number, job: JobAt<'call'>, sentAfterMs: number) => {
     if (!numbers.has(job.jobId)) numbers.set(job.jobId, numbers.size);
     const serve = run.hangsAt?.(numbers.get(job.jobId)!) ? hangs : server;
-    const takesMs = 1000 * serve(nowMs / 1000, dice) + 2 + 3 * dice.next();
+    const takesMs = 1000 * serve(nowMs / 1000, dice, claimed - ended.length) + 2 + 3 * dice.next();
     const tookMs = Math.min(takesMs, upstream.timeout_ms, 1000 * gatewayS + 2 + 3 * dice.next());
     const status = tookMs === takesMs ? 200 : tookMs < upstream.timeout_ms ? gatewayStatus : null;
     plan(tookMs, async () => {
@@ -116,8 +117,10 @@ export async function runCalls(run: Run, scheduler: Scheduler): Promise<Ended[]>
   while (nowMs < seconds * 1000) {
     while (agenda[0]!.atMs <= nowMs) await agenda.shift()!.run();
     if (scheduler.claimsAtMs <= nowMs) {
-      for (const { replica, job, leavesInMs } of await scheduler.claim(nowMs))
+      for (const { replica, job, leavesInMs } of await scheduler.claim(nowMs)) {
+        claimed += 1;
         plan(leavesInMs, () => send(replica, job, leavesInMs));
+      }
     }
     nowMs = Math.max(nowMs, Math.min(agenda[0]!.atMs, scheduler.claimsAtMs));
   }

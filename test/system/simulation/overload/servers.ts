@@ -1,8 +1,8 @@
 /** Models of APIs whose calls are long. None refuses a call, and each finishes a call whose caller has left. */
 import type { Dice } from '../dice.ts';
 
-/** Returns how many seconds a call takes that arrives at this time. */
-export type Server = (atS: number, dice: Dice) => number;
+/** Returns how many seconds a call takes that arrives at this time. @param open the calls in flight, including this one */
+export type Server = (atS: number, dice: Dice, open?: number) => number;
 type Length = number | Server;
 
 /** Calls wait in order for one of a few workers. */
@@ -24,6 +24,11 @@ export function batching(baseS: number, perCallS: number): Server {
     endsS.push(atS + takesS);
     return takesS;
   };
+}
+
+/** All open calls share one processor, so they end together. */
+export function sharing(aloneS: number): Server {
+  return (_, __, open = 1) => aloneS * open;
 }
 
 export function between(leastS: number, mostS: number): Server {

@@ -10,6 +10,8 @@ import type { CallResult } from '../../model/jobs/outcome.ts';
 const maxShortBytes = 64 * 1024;
 /** Other work can bear such a delay in each turn of the event loop. */
 const harmlessMs = 50;
+/** An ordering key waits for a running call only until a minute after its timeout (sql/order/heads.sql). */
+const maxBlockedMs = 30_000;
 
 const turns = new FairTurns(1);
 let allExcessMs = 0;
@@ -36,5 +38,5 @@ async function restAfter(excessMs: number): Promise<void> {
 /** Measures, from now on, how long slow verdicts keep the process from its sockets. That is at most two thirds of the time. */
 export function watchBlockedMs(): () => number {
   const beforeMs = allExcessMs;
-  return () => allExcessMs - beforeMs;
+  return () => Math.min(maxBlockedMs, allExcessMs - beforeMs);
 }

@@ -83,7 +83,7 @@ export function judgeTiming(call: CallTiming, recent: Successes | undefined, now
     : undefined;
 }
 
-/** Whether recent successes came near this time, and kept their order for half of it at the end. */
+/** Whether recent successes came near this time, and have kept their order during the last half of this time. */
 function hasGrownTo({ quickest, longestMs, lastToLeave, overtakenAtMs }: Successes, tookMs: number): boolean {
   const halfMs = tookMs / 2;
   // After an outage, the calls in flight can quadruple between two successes, and so can the length of a call.

@@ -177,7 +177,9 @@ t.test(
     const submit = (...more: string[]) => run('submit', path, '--upstream', 'api', ...more).ended;
     const first = await submit();
     t.match(first, strictly({ code: 1, stdout: /accepted 1, duplicate 0, conflict 0, rejected 3\n/ }));
-    t.match(first.stderr, /^line 2 \(k-1\) rejected: unknown_upstream: upstream: .*\n… and 2 more lines alike\n/);
+    // After two seconds, a line of progress can come in between.
+    const notes = first.stderr.replace(/^ {2}\d+\/\d+ .*\n/gm, '');
+    t.match(notes, /^line 2 \(k-1\) rejected: unknown_upstream: upstream: .*\n… and 2 more lines alike\n/);
     t.notMatch(first.stderr, /first submission/);
     await intake.putUpstream('later');
     const again = await submit();

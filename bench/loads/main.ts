@@ -10,6 +10,7 @@ import { wholeNumber } from '../plan.ts';
 import { load } from '../results.ts';
 import { onStage } from '../stage.ts';
 import { statementLibrary } from '../statement-costs.ts';
+import { besideBacklog } from './beside-backlog.ts';
 import { disk } from './disk.ts';
 import { distantDatabase } from './distant-database.ts';
 import { idle } from './idle.ts';
@@ -32,6 +33,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   'distant-database': [distantDatabase, 'quota used with a round trip of 100 ms to PostgreSQL'],
   'small-batches': [smallBatches, 'costs, callbacks and retention with 200,000 one-item batches'],
   'open-snapshot': [openSnapshot, 'blocks of a single event beside an open snapshot, and without one'],
+  'beside-backlog': [besideBacklog, 'table: calls a second of two replicas, alone and beside 50,000 waiting jobs'],
   disk: [disk, 'bytes of tables and indexes for each ended job'],
   'long-calls': [longCalls, 'use of 1,024 slots, and memory, with calls of 20 s'],
   'long-responses': [longResponses, 'table: jobs a second with long responses, and live calls beside them'],

@@ -4,5 +4,5 @@ export function describeHoldRule(
   status: number,
 ): string {
   const rule = JSON.stringify({ ...(status !== 504 && { method }), status, then: 'hold' });
-  return `${status === 504 ? 'To stop the repeats' : 'If there are several'}, put ${rule} first in the rules of ${upstream}.`;
+  return `${status === 504 ? 'To stop the repeats' : 'If it has taken effect more than once'}, put ${rule} first in the rules of ${upstream}.`;
 }

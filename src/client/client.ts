@@ -82,6 +82,7 @@ export interface GetBatchOptions extends CallOptions {
 
 /** The response of an upstream. */
 export interface StoredResponse {
+  /** 0: the body is from a receipt without a status. */
   readonly status: number;
   /** Whether `body` is complete. */
   readonly complete: boolean;

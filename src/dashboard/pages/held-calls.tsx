@@ -19,7 +19,7 @@ export function MayRepeat({ jobs, state = 'held' }: { readonly jobs: number; rea
   );
 }
 
-/** @param body JSON text. undefined: the job gets no answer. The routes of answers find only a job that has a status. */
+/** @param body JSON text. undefined: the job gets no answer. A job shows its `response` only if that has a status. */
 export function putReceipt({ idempotency_key: key }: JobSummary, body: string | undefined): Promise<unknown> {
   const answer = body === undefined ? {} : { status: 200, body };
   return call('PUT', '/v1/receipts', { query: { key }, body: { ...answer, note: 'Recorded in the dashboard' } });

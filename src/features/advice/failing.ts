@@ -2,7 +2,7 @@
 import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { describeHoldRule } from './doubles.ts';
-import { askAboutCalls, type ReplacedCall } from './question.ts';
+import { askAboutCalls, describeReceiptBody, type ReplacedCall } from './question.ts';
 import { receipt } from './requests.ts';
 import { say, type Words } from './say.ts';
 
@@ -63,6 +63,7 @@ function afterSearch(job: FailingFacts): Words {
     `If the call had no effect,${job.repeated_status === null ? '' : ' and the error stays for five minutes,'}`,
     replace(job),
     job.holds_replacement && 'The new job is held until you retry it, as the advice of its batch says.',
+    describeReceiptBody(job.method),
     'If the call has taken effect, end the job:',
     receipt(job),
   );

@@ -8,6 +8,13 @@ export interface ReplacedCall {
   readonly method: string | null;
 }
 
+export function describeReceiptBody(method: string | null): string | false {
+  return (
+    method === 'POST' &&
+    `The "body" of a receipt becomes the job's answer, and a program may need the record's id there, as in {"body":{"id":7}}.`
+  );
+}
+
 /** @param method of the job's own call. null: only the replaced calls are in doubt */
 export function askAboutCalls(method: string | null, replaced: readonly ReplacedCall[] = []): Words {
   const keys = replaced.flatMap(({ key }) => (key === null ? [] : JSON.stringify(key)));

@@ -9,7 +9,7 @@ import { isSlowUpload, slowUploadAdvice } from '../../engine/model/jobs/slow-upl
 import { describeHoldRule } from './doubles.ts';
 import type { Closed, JobFacts } from './job-facts.ts';
 import type { Send, Step } from './next-step.ts';
-import { askAboutCalls } from './question.ts';
+import { askAboutCalls, describeReceiptBody } from './question.ts';
 import { post, type Requests, requestsOf, type Scope, wasRetriedInVain } from './requests.ts';
 import { say, type Words } from './say.ts';
 
@@ -106,7 +106,7 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
         describeLookup(job, scope, requests),
       );
     case 'search':
-      return describeSearch(step.ifAbsent, job, scope, requests);
+      return describeSearch(step, job, scope, requests);
     case 'retry_pack':
       return say(
         `Job ${jobId} is held with its whole pack.`,
@@ -154,7 +154,8 @@ function describePoll(job: JobFacts, scope: Scope, { act, ifFound }: Requests): 
       say(
         'The API may have forgotten the operation.',
         askAboutCalls(job.method, job.replacedCalls),
-        'If it has taken effect:',
+        describeReceiptBody(job.method),
+        'If the call has taken effect:',
         ifFound,
         `If not, even after ${job.searchAfter}:`,
         newItem(job, 'the item'),
@@ -181,7 +182,12 @@ function describeLookup(job: JobFacts, { jobs, inDoubt }: Scope, { act, isActUnl
   );
 }
 
-function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: Requests): Words {
+function describeSearch(
+  { ifFound, ifAbsent }: Extract<Step, { is: 'search' }>,
+  job: JobFacts,
+  scope: Scope,
+  requests: Requests,
+): Words {
   const isCorrection = job.reason === 'replaced_outcome_unknown' || job.isUnappliedCorrection === true;
   const { status } = job;
   const isRedirect = mayFollowEffect(status ?? 0);
@@ -198,6 +204,7 @@ function describeSearch(ifAbsent: Send, job: JobFacts, scope: Scope, requests: R
     job.hasStoredError && 'The API replays a stored error for its key.',
     job.state === 'held' && status !== null && status < 300 && `Its ${status} does not prove that nothing was stored.`,
     askAboutCalls(job.isUnappliedCorrection ? null : job.method, job.replacedCalls),
+    ifFound === 'receipt' && describeReceiptBody(job.method),
     `The effect may appear as late as ${job.searchAfter}.`,
     isCorrection || job.replacedCalls?.length
       ? 'A receipt does not send the correction. Afterwards, submit missing changes as a new item. If either call has taken effect:'

@@ -45,7 +45,7 @@ function jobAnswerRoute(app: FastifyInstance, deps: AnswerDependencies): void {
         operationId: 'getAnswer',
         summary: 'Read the answer to a job',
         description:
-          'The body of the response that ended the job, byte for byte, with its content type. `Sluice-Answer-Status` has the status. `Sluice-Answer-Complete` is `false` if only the start of the body is stored. A job of a pack gets its element of the response, or `null`.',
+          'The body of the response that ended the job, byte for byte, with its content type. `Sluice-Answer-Status` has the status, unless the body is from a receipt without one. `Sluice-Answer-Complete` is `false` if only the start of the body is stored. A job of a pack gets its element of the response, or `null`.',
         tags: ['answers'],
         params: jobParameter,
         response: { 200: { description: 'The body', content: { '*/*': { schema: z.string() } } } },
@@ -55,7 +55,7 @@ function jobAnswerRoute(app: FastifyInstance, deps: AnswerDependencies): void {
       const answer = await getAnswer(deps, request.principal.tenant, request.params.job_id);
       reply.headers({
         'content-type': answer.contentType === '' ? 'application/octet-stream' : answer.contentType,
-        'sluice-answer-status': String(answer.status),
+        ...(answer.status !== null && { 'sluice-answer-status': String(answer.status) }),
         'sluice-answer-complete': String(answer.complete),
         ...harmlessDownload,
       });

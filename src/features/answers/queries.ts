@@ -139,12 +139,12 @@ async function* readBodies(database: Database, rows: readonly Row[]): AsyncGener
   }
 }
 
-/** The response that ended one job of the tenant, or null. */
+/** The response or the receipt's body that ended one job of the tenant, or null. */
 export async function readAnswer(database: Database, tenant: string, jobId: string): Promise<StoredAnswer | null> {
   const rows = await database.query<Row>(
     `select 0 as index, job.idempotency_key as key, job.id as "jobId", ${columns}
        from (select $1::uuid as id) asked ${jobRows('asked.id')} ${answerRows}
-      where job.tenant = $2 and done.status is not null`,
+      where job.tenant = $2 and (done.status is not null or receipt.excerpt is not null)`,
     [jobId, tenant],
     'read-answer',
   );

@@ -197,3 +197,31 @@ t.test('followed answers come as jobs end, each once, and go on after a cursor',
   }
   t.same(await lines(`${path}&cursor=${followed.at(-1)!.cursor}`), []);
 });
+
+t.test('the body of a receipt without a status is the answer on each route, as the advice says', async (t) => {
+  const { app, get, lines, post, putUpstream, upstream } = await setup(t, () => answer(500, 'oops', [plain]));
+  await putUpstream('keyless', {
+    base_url: upstream.url().href,
+    allow_private_addresses: true,
+    idempotency_header: null,
+  });
+  const held = async (key: string) => {
+    const { body } = await post({ items: [{ idempotency_key: key, upstream: 'keyless', method: 'POST', path: '/x' }] });
+    const poll = async () => (await get<{ advice?: string; conclusion: string }>(`/v1/batches/${body.batch_id}`)).body;
+    await eventually('the job is held', async () => (await poll()).conclusion === 'action_required');
+    return { batchId: body.batch_id, jobId: body.items[0]!.job_id, advice: (await poll()).advice };
+  };
+  const confirm = (key: string, payload: object) =>
+    app.app.inject({ method: 'PUT', url: `/v1/receipts?key=${key}`, payload });
+
+  const { batchId, jobId, advice } = await held('found');
+  t.match(advice, /"body" of a receipt becomes the job's answer.*record's id/);
+  await confirm('found', { body: { id: 7 } });
+  const one = await app.app.inject(`/v1/jobs/${jobId}/answer`);
+  t.same([one.statusCode, one.json(), one.headers['sluice-answer-status']], [200, { id: 7 }, undefined]);
+  t.match(await lines(`/v1/batches/${batchId}/answers`), strictly([{ body: { id: 7 } }]));
+
+  const bare = await held('bare');
+  await confirm('bare', {});
+  t.equal((await app.app.inject(`/v1/jobs/${bare.jobId}/answer`)).statusCode, 404, 'without a body, there is none');
+});

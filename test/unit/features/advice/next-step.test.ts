@@ -2,6 +2,7 @@
 import t from 'tap';
 import type { JobFacts } from '../../../../src/features/advice/job-facts.ts';
 import { nextStep } from '../../../../src/features/advice/next-step.ts';
+import { describeReceiptBody } from '../../../../src/features/advice/question.ts';
 import { describeStep } from '../../../../src/features/advice/words.ts';
 import { askForEffect } from '../../../../src/system/effect-question.ts';
 
@@ -91,7 +92,8 @@ for (const [name, facts, jobs, expected, words] of cases) {
     t.equal(step.is, expected);
     const { text } = describeStep(step, job, { batchId: 'B', jobs, inDoubt: job.isInDoubt ? jobs : 0 });
     t.ok(words.test(text), text);
-    t.ok(text.replace(askForEffect(job.method), '').split(' ').length <= 50, text);
+    const own = text.replace(askForEffect(job.method), '').replace(`${describeReceiptBody('POST')} `, '');
+    t.ok(own.split(' ').length <= 50, text);
   });
 }
 

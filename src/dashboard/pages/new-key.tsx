@@ -1,8 +1,8 @@
 /** The two ways to send a job's call under another idempotency key: unchanged, or as a corrected item. */
 
 import { useRef } from 'preact/hooks';
-import { type Advised, advisedRetry } from '../../client/advice/advised-retry.ts';
-import type { BatchAnswer, Job } from '../../client/api-types.ts';
+import { advisedRetry } from '../../client/advice/advised-retry.ts';
+import type { BatchAnswer, Explanation, Job } from '../../client/api-types.ts';
 import { systemClock } from '../../system/clock.ts';
 import { signsOfEffect } from '../../system/effect-question.ts';
 import { Action } from '../action.tsx';
@@ -11,10 +11,10 @@ import { asksIfWanted } from '../next-step.tsx';
 import { requireOwnKey } from './held-calls.tsx';
 import { buildReplacement, draftReplacement } from './replacement.ts';
 
-export function NewKeyActions({ job, advised }: { readonly job: Job; readonly advised: Advised }) {
+export function NewKeyActions({ job, advised }: { readonly job: Job; readonly advised: Explanation }) {
   const needsCorrection = advised.step === 'correct';
-  // The service names a fresh key for a refusal once the API may have stored it, and so never at an API without keys.
-  const mayNeedKey = !needsCorrection || advised.advised_requests?.some(({ body }) => body.fresh_key);
+  // The service names a fresh key for a refusal once the API may have stored it.
+  const mayNeedKey = needsCorrection ? advised.advised_requests?.some(({ body }) => body.fresh_key) : !advised.keyless;
   return (
     <>
       {job.last_call?.status != null && !job.retry_polls && mayNeedKey && <FreshKey job={job} />}

@@ -1,7 +1,7 @@
 /** Explains why a job has not run. Reads the job, its windows, cooldowns and definitions for `src/features/jobs/explain.ts`. */
 import { validate as isUuid } from 'uuid';
 import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
-import { readDefinitionsOfJob } from '../../engine/io/definitions/stored-definitions.ts';
+import { type JobDefinitions, readDefinitionsOfJob } from '../../engine/io/definitions/stored-definitions.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import { isEnded } from '../../engine/model/jobs/state-machine.ts';
 import { type Advice, adviseOnJob } from '../advice/advise.ts';
@@ -17,6 +17,7 @@ export interface JobExplanation extends Explanation {
   readonly advice: Advice | null;
   readonly pack: string | null;
   readonly isCancelledInDoubt: boolean;
+  readonly isKeyless: boolean;
 }
 
 /** Only reads. Throws a ProblemError `not_found`, also for a job of another tenant. */
@@ -25,17 +26,20 @@ export async function explainJob(
   tenant: string,
   jobId: string,
 ): Promise<JobExplanation> {
-  const read = async (id: string): Promise<WaitFacts | null> => {
-    const facts = await readWait(database, { tenant, jobId: id }, await readDefinitionsOfJob(database, id));
+  const read = async (id: string, definitions: JobDefinitions): Promise<WaitFacts | null> => {
+    const facts = await readWait(database, { tenant, jobId: id }, definitions);
     if (facts !== null && (facts.state === 'held' || isEnded(facts.state)))
       return { ...facts, advice: await adviseOnJob(database, id) };
     if (facts?.partitionKey == null || !facts.obstacles.some(({ is }) => is === 'stop')) return facts;
     const [account] = await readAccounts(database, facts.upstream, [facts.partitionKey]);
     return { ...facts, writtenBy: account?.writtenBy };
   };
-  const facts = isUuid(jobId) ? await read(jobId) : null;
+  if (!isUuid(jobId)) throw unknownJob(jobId);
+  const definitions = await readDefinitionsOfJob(database, jobId);
+  const facts = await read(jobId, definitions);
   if (facts === null) throw unknownJob(jobId);
-  const ahead = facts.blocker && (await read(facts.blocker.jobId));
+  const aheadId = facts.blocker?.jobId;
+  const ahead = aheadId === undefined ? null : await read(aheadId, await readDefinitionsOfJob(database, aheadId));
   // If the blocker has moved on between the two reads, its waits say nothing about this job.
   const waitingOn = ahead && ahead.state === facts.blocker?.state ? explainWait(ahead).waitingOn : [];
   const blocker = facts.blocker && { ...facts.blocker, waitingOn };
@@ -50,5 +54,6 @@ export async function explainJob(
     pack,
     advice: facts.advice ?? null,
     isCancelledInDoubt,
+    isKeyless: definitions.upstream?.idempotency_header === null,
   };
 }

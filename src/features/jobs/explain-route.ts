@@ -38,6 +38,7 @@ function showExplanation({
   pack,
   advice,
   isCancelledInDoubt,
+  isKeyless,
 }: JobExplanation): z.output<typeof explanationSchema> {
   return {
     job_id: jobId,
@@ -48,6 +49,7 @@ function showExplanation({
     pack,
     ...(advice && { step: advice.step.is, step_job_id: advice.stepJobId, ...showAdvice(advice) }),
     ...(isCancelledInDoubt && { cancelled_in_doubt: true }),
+    ...(isKeyless && advice && { keyless: true }),
     waiting_on: waitingOn.map(({ kind, name, partitionKey, untilUs, detail }) => ({
       kind,
       name,

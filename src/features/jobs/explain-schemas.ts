@@ -39,6 +39,12 @@ export const explanationSchema = z
       .describe(
         'The job was cancelled after a call that may have taken effect, and a retry can apply it twice. Absent: false',
       ),
+    keyless: z
+      .boolean()
+      .optional()
+      .describe(
+        'Only beside `advice`: the upstream has no idempotency keys, so `fresh_key` changes nothing. Absent: false',
+      ),
     waiting_on: z
       .array(
         z.object({

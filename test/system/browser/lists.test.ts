@@ -30,6 +30,7 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
       { path: '/geocode', answer: { body: JSON.stringify({ results: [], status: 'ERROR', message: hostile }) } },
       { path: '/notes', answer: { body: '{"id":1,"errors":["The note was shortened"]}' } },
       { path: '/invalid', answer: { status: 400 } },
+      { path: '/crash', answer: { status: 500 } },
       { path: '/away', answer: { status: 503 } },
       { path: '/evasive', answer: { status: 403 } },
       { path: '/reset', times: 1, answer: { reset: 'after_effect' } },
@@ -220,6 +221,17 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
     t.equal(await page.getByRole('button', { name: 'Use a fresh key' }).count(), 0);
     t.match(await page.locator('.lead summary').textContent(), /Replace/);
     await client.call('POST', `/v1/jobs/${items[0]!.job_id}/dismiss`);
+  });
+
+  await t.test('the page of a job that is held after a 5xx offers no key at an API without keys', async (t) => {
+    const { items } = await client.submit('keyless', [{ idempotency_key: 'crash', path: '/crash' }]);
+    const id = items[0]!.job_id!;
+    await eventually('the job is held', async () => (await client.getJob(id)).state === 'held');
+    await page.goto(`${url}/#/jobs/${id}`);
+    await page.getByText(id, { exact: true }).waitFor();
+    await page.getByRole('button', { name: 'Replace' }).waitFor();
+    t.equal(await page.getByRole('button', { name: 'Use a fresh key' }).count(), 0);
+    await client.call('POST', `/v1/jobs/${id}/cancel`);
   });
 
   await t.test('a batch with rejected items shows them with its progress, and has no tick', async (t) => {

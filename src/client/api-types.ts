@@ -9,7 +9,7 @@ export interface Account {
   /** The partition key of its items */
   partition_key: string;
   /**
-   * The only tenant whose items may name the account
+   * The only tenant whose items may name the account. Default: `default`, or the tenant of an application's key
    * @default "default"
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
@@ -66,8 +66,7 @@ export interface Account {
 /** What differs for the jobs with one partition key at an upstream */
 export interface AccountDefinitionInput {
   /**
-   * The only tenant whose items may name the account
-   * @default "default"
+   * The only tenant whose items may name the account. Default: `default`, or the tenant of an application's key
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
   tenant?: string;
@@ -112,7 +111,7 @@ export interface AccountDefinitionInput {
 /** The members to change. Objects merge by member, and null removes a member or restores its default */
 export interface AccountPatchInput {
   /**
-   * The only tenant whose items may name the account. 1 to 63 characters: lower case letters, digits, dot, underscore, hyphen; starts with a letter or digit
+   * The only tenant whose items may name the account. Default: `default`, or the tenant of an application's key. 1 to 63 characters: lower case letters, digits, dot, underscore, hyphen; starts with a letter or digit
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
   tenant?: string | null;
@@ -1432,11 +1431,8 @@ export type CredentialsInput =
        * @default "form"
        */
       token_request?: "form" | "json";
-      /**
-       * More parameters of the token request, such as `audience`
-       * @default {}
-       */
-      params?: Partial<Record<string, string>>;
+      /** More parameters of the token request, such as `audience` */
+      params?: TokenParamsInput;
       /**
        * The header that carries the access token
        * @minLength 1
@@ -1486,11 +1482,8 @@ export type CredentialsInput =
        * @default "form"
        */
       token_request?: "form" | "json";
-      /**
-       * More parameters of the token request, such as `audience`
-       * @default {}
-       */
-      params?: Partial<Record<string, string>>;
+      /** More parameters of the token request, such as `audience` */
+      params?: TokenParamsInput;
       /**
        * The header that carries the access token
        * @minLength 1
@@ -1545,11 +1538,8 @@ export type CredentialsInput =
        * @default "form"
        */
       token_request?: "form" | "json";
-      /**
-       * More parameters of the token request, such as `audience`
-       * @default {}
-       */
-      params?: Partial<Record<string, string>>;
+      /** More parameters of the token request, such as `audience` */
+      params?: TokenParamsInput;
       /**
        * The header that carries the access token
        * @minLength 1
@@ -2345,6 +2335,8 @@ export interface Explanation {
   advised_requests?: AdvisedRequest[];
   /** The job was cancelled after a call that may have taken effect, and a retry can apply it twice. Absent: false */
   cancelled_in_doubt?: boolean;
+  /** Only beside `advice`: the upstream has no idempotency keys, so `fresh_key` changes nothing. Absent: false */
+  keyless?: boolean;
   /** Everything that blocks the job, starting with causes that block its whole lane; empty: the next claim takes the job */
   waiting_on: {
     /** `window`: a rate limit has no room for it and those before it, is paused, or has as many calls in flight as it may. `stopped`: an answer such as 401 said that no call of its lane would succeed; `detail` has that answer, or says that the OAuth credentials were refused. `token`: an OAuth access token has yet to be fetched; `detail` says why the last request for it failed. `cooldown`: the upstream said 429 or 503, or the rate is coming back after that. `pace`: calls to the upstream are spread or limited to a number in flight, and its turn has not come. `scheduled`: its `run_at`, the backoff of a retry, or the pause before a lookup. `fifo`: a job before it in its lane is unfinished. `order`: an earlier job of its ordering key is unfinished; if that job is in another queue, the waits of its lane follow. `slot`: all worker slots are taken. `lease`: it runs, under the lease of a worker. `held`: a person decides. `ended`: there is nothing to wait for */
@@ -3576,7 +3568,7 @@ export interface ListedAccount {
   /** The partition key of its items */
   partition_key: string;
   /**
-   * The only tenant whose items may name the account
+   * The only tenant whose items may name the account. Default: `default`, or the tenant of an application's key
    * @default "default"
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
@@ -4462,7 +4454,6 @@ export interface RateLimitDefinitionInput {
    * Period in seconds. If it is omitted, a stored limit keeps its period and a new limit gets 1
    * @min 1
    * @max 2678400
-   * @default 1
    */
   per?: number;
   /**
@@ -5656,6 +5647,9 @@ export interface Tenant {
   name: string;
 }
 
+/** More parameters of the token request, such as `audience` */
+export type TokenParamsInput = Partial<Record<string, string>>;
+
 /** A stored upstream with its cooldowns and paces */
 export interface Upstream {
   /**
@@ -6020,10 +6014,7 @@ export interface Upstream {
    * @default null
    */
   on_unknown: "resend" | "hold" | null;
-  /**
-   * Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection
-   * @default {"failures":10,"within_s":30,"max_s":86400}
-   */
+  /** Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: {"failures":10,"within_s":30,"max_s":86400} */
   outage: {
     /**
      * Jobs whose calls fail, with no success in between. The jobs of one ordering key count as one
@@ -6396,7 +6387,6 @@ export interface UpstreamDefinitionInput {
   headers?: Partial<Record<string, string>>;
   /**
    * Header that carries the key; null: the API does not support idempotency keys. If it is omitted, Sluice assumes that the API honours `Idempotency-Key`, and logs a warning
-   * @default "Idempotency-Key"
    * @pattern ^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$
    */
   idempotency_header?: string | null;
@@ -6744,10 +6734,7 @@ export interface UpstreamDefinitionInput {
    * @default null
    */
   on_unknown?: "resend" | "hold" | null;
-  /**
-   * Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection
-   * @default {"failures":10,"within_s":30,"max_s":86400}
-   */
+  /** Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: {"failures":10,"within_s":30,"max_s":86400} */
   outage?: {
     /**
      * Jobs whose calls fail, with no success in between. The jobs of one ordering key count as one
@@ -7414,7 +7401,7 @@ export interface UpstreamPatchInput {
     | null;
   /** What to do when a call was sent and its answer never seen; null: hold for POST and PATCH without an idempotency header, else resend */
   on_unknown?: "resend" | "hold" | null;
-  /** Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection */
+  /** Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: {"failures":10,"within_s":30,"max_s":86400} */
   outage?: {
     /**
      * Jobs whose calls fail, with no success in between. The jobs of one ordering key count as one

@@ -11,6 +11,7 @@ import { absentIfNull, mapFields } from '../../system/request/absent-members.ts'
 import { version } from '../../system/version.ts';
 import { problemMediaType, problemSchema } from '../problem-details.ts';
 import { tenantHeader, tenantHeaderSchema } from '../tenant-header.ts';
+import { suitGenerators } from './for-generators.ts';
 import { openResponse } from './open-response.ts';
 import { problemResponses } from './problem-responses.ts';
 import { withTypeLists } from './type-lists.ts';
@@ -71,6 +72,7 @@ export function describeRoutes(app: FastifyInstance, extra: { paths: object; web
     transform: describeRoute,
     transformObject: (document) => {
       const described: Converted = jsonSchemaTransformObject(document);
+      suitGenerators(described.components.schemas);
       const paths = { ...withPathParametersFirst(withTenantHeader(described.paths)), ...extra.paths };
       const tidied = withoutNoise(withoutUnused({ ...described, ...extra, paths }));
       return withTypeLists(withOpenResponses(withAbsentNulls(withOptionalBodies(withPlainSlashes(tidied)))));

@@ -215,3 +215,25 @@ t.test('each kind of definition has its paths', async (t) => {
     for (const action of ['pause', 'resume']) t.ok(paths.has(`POST /admin/${kind}/{name}/${action}`));
   }
 });
+
+t.test('no member has a default that a generated client must not send by itself', async (t) => {
+  const { schemas } = JSON.parse(text).components;
+  for (const [schema, member, named] of [
+    ['Upstream', 'outage', '"failures":10'],
+    ['UpstreamDefinitionInput', 'outage', '"failures":10'],
+    ['UpstreamDefinitionInput', 'idempotency_header', 'Idempotency-Key'],
+    ['RateLimitDefinitionInput', 'per', 'gets 1'],
+    ['AccountDefinitionInput', 'tenant', '`default`'],
+  ] as const) {
+    const property = schemas[schema].properties[member];
+    t.notOk('default' in property, `${schema}.${member}`);
+    t.ok(property.description.includes(named), 'its description names the default');
+  }
+});
+
+t.test('the kinds of OAuth credentials share one named schema for their parameters', async (t) => {
+  const { schemas } = JSON.parse(text).components;
+  const params = schemas.CredentialsInput.oneOf.flatMap(({ properties }) => properties.params ?? []);
+  t.strictSame(params, Array(3).fill({ $ref: '#/components/schemas/TokenParamsInput' }));
+  t.equal(schemas.TokenParamsInput.additionalProperties.type, 'string');
+});

@@ -7,7 +7,11 @@ const size = z.number().int().min(0).max(int32Max).optional();
 
 /** Without `credentials`, which are never stored beside these fields. */
 export const accountSchema = z.strictObject({
-  tenant: definitionName.default(defaultTenant).describe('The only tenant whose items may name the account'),
+  tenant: definitionName
+    .default(defaultTenant)
+    .describe(
+      "The only tenant whose items may name the account. Default: `default`, or the tenant of an application's key",
+    ),
   base_url: baseUrlSchema.nullable().default(null).describe("Replaces the upstream's; null: that of the upstream"),
   headers: headersSchema.describe(
     "Sent with every call, and replace the upstream's headers of the same names. Stored and shown as written",

@@ -265,7 +265,7 @@ export const upstreamSchema = z.strictObject({
     .nullable()
     .default(() => outageSchema.parse({}))
     .describe(
-      'Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection',
+      `Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: ${JSON.stringify(outageSchema.parse({}))}`,
     ),
   lookups: lookupsSchema
     .overwrite(unlessUnused)

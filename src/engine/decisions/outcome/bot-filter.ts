@@ -2,7 +2,7 @@
  * Recognises a bot filter or a firewall that responds with a 2xx in place of the API. Each sign is also the rule to propose.
  * Filters add other headers and scripts to the pages that they let through, so those are no signs.
  */
-// cspell:ignore sgcaptcha Imunify Incapsula Imperva sucuri cloudproxy
+// cspell:ignore sgcaptcha Imunify Incapsula Imperva sucuri cloudproxy SWJIYLWA
 import type { Rule } from '../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson } from './answer-json.ts';
@@ -37,6 +37,14 @@ const filters: readonly BotFilter[] = [
   { name: 'Imunify360', rule: holdPage('Please wait while your request is being verified...') },
   { name: 'F5', rule: holdPage('The requested URL was rejected. Please consult with your administrator.') },
   { name: 'Imperva', rule: holdPage('Request unsuccessful. Incapsula incident ID') },
+  // The pages that Imperva lets through have this parameter too, with another value.
+  { name: 'Imperva', rule: holdPage('SWJIYLWA=5074a744e2e3d891814e9a2dace20bd4') },
+  // An ordinary page can have either sentence alone.
+  ...['<br/>', '<br>', ' '].map((gap) => ({
+    name: 'F5',
+    rule: holdPage(`Please enable JavaScript to view the page content.${gap}Your support ID is`),
+  })),
+  { name: 'Akamai', rule: holdPage('sec-if-cpt-container') },
   { name: 'Sucuri', rule: holdPage('sucuri_cloudproxy_js') },
 ];
 

@@ -1,5 +1,5 @@
 /** Bot filters and firewalls that respond with a 2xx in place of the API. */
-// cspell:ignore sgcaptcha Imunify Incapsula sucuri cloudproxy Iinfo
+// cspell:ignore sgcaptcha Imunify Incapsula sucuri cloudproxy Iinfo SWJIYLWA
 import t from 'tap';
 import { headersToKeep } from '../../../../src/engine/decisions/outcome/answer-headers.ts';
 import { findVerdict } from '../../../../src/engine/decisions/outcome/reconcile-verdict.ts';
@@ -17,6 +17,8 @@ const json = (body: object) => answer(200, JSON.stringify(body), { 'content-type
 const captcha = '<html><meta http-equiv="refresh" content="0;/.well-known/sgcaptcha/?r=1"></html>';
 const denial = 'Access denied by Imunify360 bot-protection. IPs used for automation should be whitelisted';
 const rejection = 'The requested URL was rejected. Please consult with your administrator.';
+const noScript = 'Please enable JavaScript to view the page content.';
+const imperva = (value: string) => `<script src="/_Incapsula_Resource?SWJIYLWA=${value}"></script>`;
 
 const filtered: ReadonlyArray<readonly [name: string, then: string, given: UpstreamAnswer]> = [
   ['SiteGround', 'stop', answer(202, captcha, { 'sg-captcha': 'challenge' })],
@@ -26,6 +28,10 @@ const filtered: ReadonlyArray<readonly [name: string, then: string, given: Upstr
   ['Imunify360', 'hold', page('<h1>Please wait while your request is being verified...</h1>')],
   ['F5', 'hold', page(`<title>Request Rejected</title>${rejection} Your support ID is: 17`)],
   ['Imperva', 'hold', page('<iframe>Request unsuccessful. Incapsula incident ID: 1-7</iframe>')],
+  ['Imperva', 'hold', page(imperva('5074a744e2e3d891814e9a2dace20bd4,719d34d31c8e3a6e6fffd425f7e032f3'))],
+  ['F5', 'hold', page(`<noscript>${noScript}<br/>Your support ID is: 17.</noscript>`)],
+  ['F5', 'hold', page(`${noScript} Your support ID is: 17.`)],
+  ['Akamai', 'hold', page('<div id="sec-if-cpt-container" role="main"></div>')],
   ['Sucuri', 'hold', page("<script>var s={},sucuri_cloudproxy_js='',S=''</script>")],
 ];
 
@@ -37,6 +43,9 @@ const ordinary = [
   page('<title>Request rejected</title>We have told the applicant.'),
   page('Saved<script src="/_Incapsula_Resource?a=1"></script>', { 'x-iinfo': '1-2' }),
   page('Saved<script src="/cdn-cgi/challenge-platform/scripts/jsd/main.js"></script>', { server: 'cloudflare' }),
+  page(`Saved${imperva('719d34d31c8e3a6e6fffd425f7e032f3')}`),
+  page(`<noscript>${noScript}</noscript>We have your ticket. Your support ID is: 17.`),
+  page('Saved<div id="sec-overlay"><div id="sec-container"></div></div>'),
   page('Saved', { 'x-sucuri-id': '1' }),
   json({ challenge: 'abc' }),
   json({ id: 7, subject: denial, text: captcha + rejection }),

@@ -216,7 +216,8 @@ $$;
 create function fn.plain_refusal(p_job uuid) returns jsonb language plpgsql stable as $$
 begin
   return (
-    select jsonb_build_object('status', a.status, 'excerpt', a.excerpt, 'has_retry_after', a.retry_after_ms is not null)
+    select jsonb_build_object('status', a.status, 'excerpt', a.excerpt, 'has_retry_after', a.retry_after_ms is not null,
+                              'headers', a.headers)
       from sluice.attempts a
      where a.job_id = p_job and a.number = (select max(x.number) from sluice.attempts x where x.job_id = p_job)
        and a.status / 100 = 4 and a.outcome in ('rejected', 'error') and a.rule is null and a.pack_list is null

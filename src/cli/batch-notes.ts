@@ -10,10 +10,10 @@ import { signsOfEffect } from '../system/effect-question.ts';
 import { isRedirected, labelNote, shortMessage } from './failure-lines.ts';
 import {
   type AdviceContext,
+  failureRuleAdvice,
   longerRetryAdvice,
   lookupAdvice,
   suspectAdvice,
-  throttleAdvice,
   uploadAdvice,
 } from './rule-advice.ts';
 
@@ -38,7 +38,7 @@ export async function notesOf(client: SluiceClient, batch: BatchProgress, option
   const failures = jobs.failed + jobs.held + jobs.cancelled > 0 ? await client.batchFailures(batchId, { signal }) : [];
   return [
     ...(suspects > 0 ? await suspectLines(client, context, options) : []),
-    ...new Set(failures.flatMap((group) => throttleAdvice(group, context))),
+    ...new Set(failures.flatMap((group) => failureRuleAdvice(group, context))),
     ...new Set(failures.flatMap((group) => longerRetryAdvice(group, context))),
     ...(failures.some(isRedirected) ? [redirectNote] : []),
     ...(failures.some((group) => group.cancelled_in_doubt) ? [`${cancelledInDoubtNote} ${signsOfEffect()}`] : []),

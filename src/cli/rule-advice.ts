@@ -1,7 +1,7 @@
 /** A proposed rule as text to copy: an option for a run without a service, or else JSON for the definition of the upstream. Pure. */
 
 import { harmless, type Rule } from '../client/advice/harmless-rule.ts';
-import { ruleEffect, throttleSign } from '../client/advice/rule-effect.ts';
+import { proposalReason, ruleEffect } from '../client/advice/rule-effect.ts';
 import type { FailureGroup, Job, SuspectGroup } from '../client/index.ts';
 import { isUnsafeMethod } from '../engine/decisions/outcome/effect.ts';
 import { isSlowUpload, slowUploadAdvice } from '../engine/model/jobs/slow-upload.ts';
@@ -56,18 +56,19 @@ export function suspectAdvice(
   ];
 }
 
-/** For failures that may be refusals in disguise. Empty: the group proposes no rule. */
-export function throttleAdvice(
+/** For failures that may be refusals in disguise, or come from a bot filter. Empty: the group proposes no rule. */
+export function failureRuleAdvice(
   { rule, jobs, status, state, upstream }: FailureGroup,
   { isLocal }: AdviceContext,
 ): string[] {
   // A service of release 1.0.0 also proposes rules for calls that may have taken effect.
   if (rule == null || state === 'held' || (status ?? 0) >= 500) return [];
+  const [lead, aim] = rule.then === 'stop' ? ['Until then', 'to stop at its first refusal'] : ['If so', 'to slow down'];
   return [
-    `${counted(jobs, 'call')} got the status ${status} ${throttleSign(rule)}. That may be how the API refuses calls that come too soon.`,
+    `${counted(jobs, 'call')} got the status ${status} ${proposalReason(rule)}`,
     isLocal
-      ? `  If so, run the command again with ${ruleOption(rule)} to slow down, and --retry to send the failed rows.`
-      : `  If so, add to the rules of ${upstream}: ${JSON.stringify(rule)}`,
+      ? `  ${lead}, run the command again with ${ruleOption(rule)} ${aim}, and --retry to send the failed rows.`
+      : `  ${lead}, add to the rules of ${upstream}: ${JSON.stringify(rule)}`,
   ];
 }
 

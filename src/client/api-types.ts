@@ -2478,7 +2478,7 @@ export interface FailureGroup {
   operation_ended?: boolean;
   /** Some of the jobs were cancelled after a call that may have taken effect, and a retry can apply them twice. Absent: false */
   cancelled_in_doubt?: boolean;
-  /** The response states a rate limit or has a Retry-After. Or many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. null: nothing suggests that */
+  /** The response states a rate limit or has a Retry-After. Or many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. For the challenge of a bot filter, it is a `stop` rule. null: nothing suggests a rule */
   rule: {
     /** The method of the request, or a list of methods. A lookup, a poll and `probe_path` use GET */
     method?:

@@ -18,8 +18,14 @@ export function ruleEffect({ then }: Rule): string {
   return effects[then];
 }
 
-/** Why the service proposes this `throttle`. Only a guess from the successes of other calls has no condition besides the status. */
-export function throttleSign({ header, body, contains }: Rule): string {
+/** Why a group of failures or a stopped lane proposes this rule. Continues the sentence "Calls got the status 403". */
+export function proposalReason(rule: Rule): string {
+  if (rule.then === 'stop') return "from a bot filter. Ask the API's owner to let them through.";
+  return `${throttleSign(rule)}. That may be how the API refuses calls that come too soon.`;
+}
+
+/** Only a guess from the successes of other calls has no condition besides the status. */
+function throttleSign({ header, body, contains }: Rule): string {
   if (header !== undefined) return 'with a Retry-After';
   return body === undefined && contains === undefined ? 'while others succeeded' : 'with a message about a limit';
 }

@@ -22,7 +22,7 @@ import { Callbacks } from './callbacks.tsx';
 import { FailureGroups } from './failure-groups.tsx';
 import { nameOf } from './label.tsx';
 import { Cure, useAllProblems } from './problems.tsx';
-import { JudgeAgain, ProposedThrottle } from './proposed-rule.tsx';
+import { JudgeAgain, ProposedRule } from './proposed-rule.tsx';
 import { isSingleCall } from './single-call.ts';
 
 const Job = onDemand(async () => (await import('./job.tsx')).Job);
@@ -253,7 +253,7 @@ function Stopped({ path, batch, stop: { upstream, partition_key, job_id, at, rul
         <Sentence text={cause.slice(title.length) || advice} /> <a href={link('jobs', job_id)}>This job</a> met the stop
         at <At time={at} />.
       </p>
-      {rule && <ProposedThrottle upstream={upstream} rule={rule} next="Resume to continue the jobs." />}
+      {rule && <ProposedRule upstream={upstream} rule={rule} next="Resume to continue the jobs." />}
     </Problem>
   );
 }

@@ -18,7 +18,7 @@ import { FailingJobs } from './failing-group.tsx';
 import { GroupAction } from './group-action.tsx';
 import { Example } from './label.tsx';
 import { ProposedRetry } from './proposed-retry.tsx';
-import { ProposedThrottle } from './proposed-rule.tsx';
+import { ProposedRule } from './proposed-rule.tsx';
 import { RefusedItems } from './refused-group.tsx';
 import { SuspectGroup } from './suspect-group.tsx';
 
@@ -125,9 +125,7 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
         </p>
       )}
       {retry != null && <ProposedRetry upstream={upstream} retry={retry} next={thenRetry} />}
-      {rule != null && (
-        <ProposedThrottle upstream={upstream} rule={rule} next={`It applies to new calls.${thenRetry}`} />
-      )}
+      {rule != null && <ProposedRule upstream={upstream} rule={rule} next={`It applies to new calls.${thenRetry}`} />}
     </Problem>
   );
 }

@@ -3,7 +3,7 @@
  * button that applies it to stored answers. All else in the definition stays as it is.
  */
 import type { Rule } from '../../client/advice/harmless-rule.ts';
-import { ruleEffect, throttleSign } from '../../client/advice/rule-effect.ts';
+import { proposalReason, ruleEffect } from '../../client/advice/rule-effect.ts';
 import type { Upstream } from '../../client/api-types.ts';
 import { valueAt } from '../../system/json/json-pointer.ts';
 import { may } from '../access.ts';
@@ -63,12 +63,12 @@ export function AddRule({ next, children, ...proposal }: AddRuleProps) {
   );
 }
 
-export function ProposedThrottle({ upstream, rule, next }: Omit<AddRuleProps, 'children'>) {
+export function ProposedRule({ upstream, rule, next }: Omit<AddRuleProps, 'children'>) {
   return (
     <div class="proposal">
       <p>
-        Calls got the status {rule.status} {throttleSign(rule)}. That may be how the API refuses calls that come too
-        soon. With this rule, Sluice slows down and repeats them.
+        Calls got the status {rule.status} {proposalReason(rule)} With this rule, Sluice{' '}
+        {rule.then === 'stop' ? 'stops the lane, so its jobs wait' : 'slows down and repeats them'}.
       </p>
       <RuleText rule={rule} />
       <div class="buttons">

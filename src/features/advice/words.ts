@@ -3,7 +3,12 @@
 import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
 import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
-import { statedLimitAdvice, statedLimitRule } from '../../engine/decisions/reports/stated-limit.ts';
+import {
+  challengeAdvice,
+  challengeRule,
+  statedLimitAdvice,
+  statedLimitRule,
+} from '../../engine/decisions/reports/stated-limit.ts';
 import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { isSlowUpload, slowUploadAdvice } from '../../engine/model/jobs/slow-upload.ts';
 import { describeHoldRule } from './doubles.ts';
@@ -275,6 +280,8 @@ function warnOfDoubles(job: JobFacts): Words | null {
 function preparationFor({ isDefined, isUnreached, reason, message, refusal, upstream }: JobFacts): string | undefined {
   if (!isDefined) return 'Define the deleted upstream or queue again before any retry.';
   if (isSlowUpload(message)) return slowUploadAdvice;
+  const stop = challengeRule(refusal);
+  if (stop !== null) return challengeAdvice(upstream, stop);
   const rule = statedLimitRule(refusal);
   if (rule !== null) return statedLimitAdvice(upstream, rule);
   const toReach = adviceOnUnsent(message ?? '') ?? 'No call has arrived, so base_url may be wrong.';

@@ -1,6 +1,7 @@
 /** Failures: grouped by cause, and what is selected to be retried or dismissed. */
 
 import { z } from 'zod';
+import { challengeRule } from '../../engine/decisions/reports/stated-limit.ts';
 import { ruleSchema } from '../../engine/model/definitions/rule.ts';
 import { instant, sample, suspectSchema } from '../../http/schemas.ts';
 import { retryNotes } from '../actions/schemas.ts';
@@ -102,7 +103,7 @@ const failureGroupSchema = z
     rule: ruleSchema
       .nullable()
       .describe(
-        'The response states a rate limit or has a Retry-After. Or many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. null: nothing suggests that',
+        'The response states a rate limit or has a Retry-After. Or many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. For the challenge of a bot filter, it is a `stop` rule. null: nothing suggests a rule',
       ),
     retry: z
       .object({ for_s: z.number().int().describe('How long Sluice would try, in seconds') })
@@ -180,7 +181,7 @@ export function showGroups({ failures, suspects, refused, failing }: Groups): z.
       ...(group.isCancelledInDoubt && { cancelled_in_doubt: true }),
       ...(group.retryPolls && { retry_polls: true }),
       ...(group.operationEnded && { operation_ended: true }),
-      rule: throttleRuleFor(group),
+      rule: challengeRule(group.response) ?? throttleRuleFor(group),
       retry: longerRetryFor(group),
     })),
     suspects: suspects.map(({ batchId: _, hasRule: __, ...group }) => ({

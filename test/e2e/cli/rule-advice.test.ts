@@ -1,7 +1,7 @@
 /** The options that `run` proposes survive a shell, and never advise a plain retry of a call that may have taken effect. */
 import { execFileSync } from 'node:child_process';
 import t from 'tap';
-import { suspectAdvice, throttleAdvice } from '../../../src/cli/rule-advice.ts';
+import { failureRuleAdvice, suspectAdvice } from '../../../src/cli/rule-advice.ts';
 import type { FailureGroup, SuspectGroup } from '../../../src/client/index.ts';
 import { containing } from '../../support/patterns.ts';
 
@@ -30,10 +30,10 @@ t.test('rows with a POST or PATCH are said to become held', async (t) => {
 
 t.test('a failure group shows its proposed rule, if it has one', async (t) => {
   const failures = { upstream: 'api', jobs: 92, status: 403, rule: { status: 403, then: 'throttle' } } as FailureGroup;
-  t.match(throttleAdvice(failures, local)[1], containing(`--rule '{"status":403,"then":"throttle"}'`));
+  t.match(failureRuleAdvice(failures, local)[1], containing(`--rule '{"status":403,"then":"throttle"}'`));
   t.match(
-    throttleAdvice(failures, { ...local, isLocal: false })[1],
+    failureRuleAdvice(failures, { ...local, isLocal: false })[1],
     containing('rules of api: {"status":403,"then":"throttle"}'),
   );
-  t.same(throttleAdvice({ ...failures, rule: null }, local), []);
+  t.same(failureRuleAdvice({ ...failures, rule: null }, local), []);
 });

@@ -6,14 +6,10 @@
 import type { Rule } from '../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson } from './answer-json.ts';
+import { type BotFilter, challengeHeaders } from './bot-challenge.ts';
 import { matchesBody, matchesHeaders, matchesStatus } from './conditions.ts';
 import { excerptBytes } from './excerpt.ts';
 import { anyPageRule } from './suspect-page.ts';
-
-export interface BotFilter {
-  readonly name: string;
-  readonly rule: Rule;
-}
 
 /** The call has not reached the API, and neither will the next one. */
 const stop = (sign: Omit<Rule, 'then'>): Rule => ({ status: '2xx', ...sign, then: 'stop' });
@@ -48,9 +44,10 @@ const filters: readonly BotFilter[] = [
   { name: 'Sucuri', rule: holdPage('sucuri_cloudproxy_js') },
 ];
 
-export const botFilterHeaders: readonly string[] = filters.flatMap(({ rule }) =>
-  rule.contains === undefined ? Object.keys(rule.header ?? {}) : [],
-);
+export const botFilterHeaders: readonly string[] = [
+  ...challengeHeaders,
+  ...filters.flatMap(({ rule }) => (rule.contains === undefined ? Object.keys(rule.header ?? {}) : [])),
+];
 
 export function findBotFilter(answer: Pick<UpstreamAnswer, 'status' | 'headers' | 'body'>): BotFilter | undefined {
   // Each success comes here, so its bytes are searched before anything is decoded or parsed.

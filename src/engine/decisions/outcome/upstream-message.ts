@@ -1,6 +1,7 @@
 /** What an upstream says about a call, in its own words: for people, next to the status. */
 import { parseJson } from '../../../system/json/json-pointer.ts';
 import type { OutcomeClass, UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { filterMessage, findChallenge } from './bot-challenge.ts';
 import { excerptBytes } from './excerpt.ts';
 import { explained, jsonMessage } from './json-message.ts';
 import { locationOf, mayFollowEffect, unknownRedirectMessage } from './redirect.ts';
@@ -20,6 +21,8 @@ export function messageOfAnswer(
   if (outcome === 'unknown' && rule === null && mayFollowEffect(status)) {
     return firstCharacters(unknownRedirectMessage(answer), longestMessage);
   }
+  const filter = findChallenge(answer);
+  if (filter !== undefined) return filterMessage(filter);
   const location = locationOf(answer);
   if (location !== null) return firstCharacters(`Redirected to ${location}`, longestMessage);
   const data = (rule === null ? undefined : events?.dataByRule.get(rule)) ?? events?.errorData ?? null;

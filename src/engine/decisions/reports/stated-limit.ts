@@ -1,5 +1,6 @@
-/** The rule for a 4xx that has failed a job or stopped a lane, although it states a rate limit or asks for a wait. Pure. */
+/** The rule for a 4xx that has failed a job or stopped a lane, although it states a rate limit, asks for a wait or is a bot filter's. Pure. */
 import type { Rule } from '../../model/definitions/rule.ts';
+import { findChallenge } from '../outcome/bot-challenge.ts';
 import { findRateLimit } from '../outcome/says-rate-limit.ts';
 
 /** A 4xx that no rule has decided, and that was no throttle (`fn.plain_refusal`). */
@@ -7,6 +8,8 @@ export interface PlainRefusal {
   readonly status: number;
   readonly excerpt: string | null;
   readonly has_retry_after: boolean;
+  /** JSON text of the headers that an answer keeps. */
+  readonly headers?: string | null;
 }
 
 /**
@@ -22,6 +25,12 @@ export function statedLimitRule(refusal: PlainRefusal | null | undefined): Rule 
   return sign && { status: refusal.status, ...sign, then: 'throttle' };
 }
 
+/** null: no bot filter has refused the call. */
+export function challengeRule(refusal: PlainRefusal | null | undefined): Rule | null {
+  if (refusal?.headers == null || mayHaveWorked.has(refusal.status)) return null;
+  return findChallenge({ status: refusal.status, headers: JSON.parse(refusal.headers) })?.rule ?? null;
+}
+
 /** The text around the words may change with each call. A pointer is safer than `contains`, because a body can repeat the job's data. */
 function wordsIn(excerpt: string): Pick<Rule, 'body' | 'contains'> | null {
   const found = findRateLimit(excerpt);
@@ -34,4 +43,8 @@ function wordsIn(excerpt: string): Pick<Rule, 'body' | 'contains'> | null {
 /** Comes before the advice to resume or retry. */
 export function statedLimitAdvice(upstream: string, rule: object): string {
   return `The response looks like a rate limit. If it is one, add ${JSON.stringify(rule)} to the rules of ${upstream}.`;
+}
+
+export function challengeAdvice(upstream: string, rule: object): string {
+  return `Ask the API's owner to let these calls through. So that jobs wait for that instead of failing, add ${JSON.stringify(rule)} to the rules of ${upstream}.`;
 }

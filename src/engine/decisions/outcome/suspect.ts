@@ -2,7 +2,7 @@
  * Finds a suspect success: a 2xx whose JSON body has a common form of an error, or that is a page in place of JSON. It knows
  * forms, not providers, and it changes no outcome. Most responses are only scanned, and never parsed.
  * `suspect-forms.ts` has the forms, `suspect-signs.ts` tells errors from data, and `suspect-rule.ts` proposes the rule.
- * `suspect-page.ts` does all three for pages. Only `bot-filter.ts` knows products.
+ * `suspect-page.ts` does all three for pages. Only `bot-filter.ts` and `empty-answer.ts` know products.
  */
 
 import { jsonPointer } from '../../../system/json/schema-issues.ts';
@@ -10,7 +10,9 @@ import type { Rule } from '../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson, maxParsedBytes } from './answer-json.ts';
 import { answerText, contentTypeOf } from './answer-text.ts';
+import { filterMessage } from './bot-challenge.ts';
 import { findBotFilter } from './bot-filter.ts';
+import { findEmptyAnswer, mayEndAtLimit } from './empty-answer.ts';
 import { hasErrorForm, textOf } from './suspect-forms.ts';
 import { anyPageRule, asksOnlyForJson, findPage } from './suspect-page.ts';
 import { proposeRule, wordsOfError } from './suspect-rule.ts';
@@ -35,13 +37,17 @@ const longestMessage = 300;
 const longestPointer = 512;
 /** A page or a picture is not decoded further than this. */
 const leadingBytes = 256;
+const emptyMessage = 'the model has reached its limit of tokens without any text or tool call; raise that limit';
 
 /** The caller checks that no rule has matched. @param accept that header of the call */
 export function findSuspect(answer: Judged, accept?: string): Suspect | null {
   if (!mayBeSuspect(answer)) return findSuspectPage(answer, accept);
   const signs = findSigns(answerJson(answer));
   const [sign] = signs;
-  if (sign === undefined) return findSuspectPage(answer, accept);
+  if (sign === undefined) {
+    const empty = findEmptyAnswer(answerJson(answer));
+    return empty === null ? findSuspectPage(answer, accept) : { ...empty, message: emptyMessage };
+  }
   const message = wordsOfError(signs) ?? `${sign.path.at(-1)} is ${textOf(sign.value) || 'not empty'}`;
   return {
     pointer: firstCharacters(jsonPointer(sign.path), longestPointer),
@@ -52,10 +58,8 @@ export function findSuspect(answer: Judged, accept?: string): Suspect | null {
 
 export function findSuspectPage(answer: Judged, accept: string | undefined): Suspect | null {
   const filter = findBotFilter(answer);
-  if (filter !== undefined) {
-    const message = `a bot filter or firewall (${filter.name}) has responded in place of the API`;
-    return { pointer: '', message, rule: anyPageRule, pageRule: filter.rule };
-  }
+  if (filter !== undefined)
+    return { pointer: '', message: filterMessage(filter), rule: anyPageRule, pageRule: filter.rule };
   const page = answer.status >= 200 && answer.status <= 299 ? findPage(answer) : null;
   if (page === null || (page.trouble === null && !asksOnlyForJson(accept))) return null;
   const message = firstCharacters(page.title || 'an HTML page in place of JSON', longestMessage);
@@ -68,7 +72,11 @@ export function mayBeSuspect(answer: Judged): boolean {
   // If no byte of the body is kept, its words must not be stored either.
   if (status < 200 || status > 299 || body.length === 0 || uncut.length > maxParsedBytes) return false;
   // The forms are ASCII, and Latin-1 is the fastest to decode. In UTF-16, the second byte is 0.
-  if ((uncut[0] === 0x7b || uncut[0] === 0x5b) && uncut[1] !== 0) return hasErrorForm(uncut.toString('latin1'));
+  if ((uncut[0] === 0x7b || uncut[0] === 0x5b) && uncut[1] !== 0) return hasForm(uncut.toString('latin1'));
   const type = contentTypeOf(answer);
-  return /^\s*[[{]/.test(answerText(uncut.subarray(0, leadingBytes), type)) && hasErrorForm(answerText(uncut, type));
+  return /^\s*[[{]/.test(answerText(uncut.subarray(0, leadingBytes), type)) && hasForm(answerText(uncut, type));
+}
+
+function hasForm(text: string): boolean {
+  return hasErrorForm(text) || mayEndAtLimit(text);
 }

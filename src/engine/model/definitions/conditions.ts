@@ -4,7 +4,7 @@ import { jsonPointerOrRootSchema } from '../../../system/json/pointer-schemas.ts
 import { storableTextSchema } from '../../../system/storable-text.ts';
 
 /** More than any known API needs. */
-const maxConditions = 20;
+export const maxConditions = 20;
 
 const status = z.union(
   [z.number().int().min(100).max(599), z.string().regex(/^[1-5]xx$/)],

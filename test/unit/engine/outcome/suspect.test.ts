@@ -152,7 +152,7 @@ const apis: Record<string, { healthy: string[]; errors: [string, string, string,
     ],
   },
   'a language model': {
-    healthy: ['{"id":"a","created":1,"choices":[{"finish_reason":"length"}]}'],
+    healthy: ['{"id":"a","created":1,"choices":[{"text":"Hi","finish_reason":"length"}]}'],
     errors: [['{"type":"message","stop_reason":"refusal"}', '/stop_reason', 'refusal', 'fail']],
   },
   'other envelopes': {

@@ -33,7 +33,9 @@ for (const [name, status, header] of [
 
     const [group, own] = (await stage.get<FailureGroups>(`${path}/failures`)).body.items;
     const rule = { status, header, then: 'stop' };
-    t.match(group, { jobs: 3, message: containing(name), advice: containing(JSON.stringify(rule)) });
+    t.equal(group!.jobs, 3);
+    t.match(group!.message, containing(name));
+    t.match(group!.advice, containing(JSON.stringify(rule)));
     t.strictSame(group!.rule, rule);
     t.has(own, { jobs: 1, message: 'Wait', rule: null }, "the API's own refusal");
     const printed = failureRuleAdvice(group!, { batchId, isLocal: true }).join('\n');
@@ -46,7 +48,7 @@ for (const [name, status, header] of [
     t.equal((await post('retry', { filter: { like_job: group!.job_id } })).json().retried, 3);
     const heldBy = async () => (await stage.get<BatchProgress>(path)).body.held_by;
     await eventually('the stop', async () => (await heldBy()) !== null);
-    t.match(await heldBy(), { message: containing(name) });
+    t.match((await heldBy())?.message, containing(name));
 
     isBlocked = false;
     await post('resume');

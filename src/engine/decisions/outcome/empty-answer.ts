@@ -2,6 +2,7 @@
  * Recognises the answer of a language model that has ended at its limit of tokens without any text or tool call, as when reasoning
  * has used them all. A rule cannot say "no part has text", so the proposed one describes each part, and where each list ends.
  */
+// cspell:ignore Ollama
 import { valueAt } from '../../../system/json/json-pointer.ts';
 import { type BodyConditions, maxConditions } from '../../model/definitions/conditions.ts';
 import type { Rule } from '../../model/definitions/rule.ts';
@@ -39,13 +40,15 @@ const forms: readonly Form[] = [
 
 const limits = 'length|max_tokens|MAX_TOKENS|max_output_tokens|model_context_window_exceeded|incomplete';
 const limit = new RegExp(`^(?:${limits})$`);
-const limitInText = new RegExp(`(?:[Rr]eason|"status)"\\s*:\\s*"(?:${limits})"`);
+const limitInText = new RegExp(`(?:reason|Reason|"status)"\\s*:\\s*"(?:${limits})"`);
 const silentType = /^(?:(?:redacted_)?thinking|reasoning|thought|user_input)$/;
 /** A model can fill its whole limit with white space. */
 const longestBlank = 200;
 /** Bounds the work for one list. */
 const maxParts = 128;
 const missing = { empty: true };
+
+export const emptyMessage = 'the model has reached its limit of tokens without any text or tool call; raise that limit';
 
 /** The scan that spares most responses the parser. */
 export function mayEndAtLimit(text: string): boolean {

@@ -12,7 +12,7 @@ import { answerJson, maxParsedBytes } from './answer-json.ts';
 import { answerText, contentTypeOf } from './answer-text.ts';
 import { filterMessage } from './bot-challenge.ts';
 import { findBotFilter } from './bot-filter.ts';
-import { findEmptyAnswer, mayEndAtLimit } from './empty-answer.ts';
+import { emptyMessage, findEmptyAnswer, mayEndAtLimit } from './empty-answer.ts';
 import { hasErrorForm, textOf } from './suspect-forms.ts';
 import { anyPageRule, asksOnlyForJson, findPage } from './suspect-page.ts';
 import { proposeRule, wordsOfError } from './suspect-rule.ts';
@@ -37,7 +37,6 @@ const longestMessage = 300;
 const longestPointer = 512;
 /** A page or a picture is not decoded further than this. */
 const leadingBytes = 256;
-const emptyMessage = 'the model has reached its limit of tokens without any text or tool call; raise that limit';
 
 /** The caller checks that no rule has matched. @param accept that header of the call */
 export function findSuspect(answer: Judged, accept?: string): Suspect | null {

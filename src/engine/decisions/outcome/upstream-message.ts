@@ -1,7 +1,9 @@
 /** What an upstream says about a call, in its own words: for people, next to the status. */
 import { parseJson } from '../../../system/json/json-pointer.ts';
 import type { OutcomeClass, UpstreamAnswer } from '../../model/jobs/outcome.ts';
+import { answerJson } from './answer-json.ts';
 import { filterMessage, findChallenge } from './bot-challenge.ts';
+import { emptyMessage, findEmptyAnswer } from './empty-answer.ts';
 import { excerptBytes } from './excerpt.ts';
 import { explained, jsonMessage } from './json-message.ts';
 import { locationOf, mayFollowEffect, unknownRedirectMessage } from './redirect.ts';
@@ -23,6 +25,7 @@ export function messageOfAnswer(
   }
   const filter = findChallenge(answer);
   if (filter !== undefined) return filterMessage(filter);
+  if (status <= 299 && events === undefined && findEmptyAnswer(answerJson(answer)) !== null) return emptyMessage;
   const location = locationOf(answer);
   if (location !== null) return firstCharacters(`Redirected to ${location}`, longestMessage);
   const data = (rule === null ? undefined : events?.dataByRule.get(rule)) ?? events?.errorData ?? null;

@@ -3,6 +3,7 @@ import t from 'tap';
 import { searchEvents } from '../../../../src/engine/decisions/outcome/event-stream.ts';
 import { findRuling } from '../../../../src/engine/decisions/outcome/rules.ts';
 import { findSuspect } from '../../../../src/engine/decisions/outcome/suspect.ts';
+import { messageOfAnswer } from '../../../../src/engine/decisions/outcome/upstream-message.ts';
 import { type Rule, ruleSchema } from '../../../../src/engine/model/definitions/rule.ts';
 import { answerOf, type PresetCase, presetCases } from '../../../support/preset-cases.ts';
 
@@ -91,6 +92,7 @@ for (const body of empty) {
       plain.filter((other) => findRuling([rule], answer(other)) !== null),
       [],
     );
+    t.equal(messageOfAnswer(answer(body), 0), suspect?.message, 'the failed job says why');
     t.notOk(matchesStream(rule));
   });
 }

@@ -14,6 +14,8 @@ export interface CallOptions {
   /** Also part of these keys, because an account can have a host and data of its own. */
   readonly partitionKey?: string | undefined;
   readonly method?: string | undefined;
+  /** Whether the POSTs update records. */
+  readonly updates?: boolean | undefined;
   /** For rows, a template. For batch lines, it replaces their `url`. */
   readonly path?: string | undefined;
   /** Like `path`, but it never replaces a `url`. */
@@ -87,6 +89,8 @@ export interface Calls {
   /** For a table: what made calls of its rows. */
   readonly options?: CallOptions;
   readonly doubts: readonly Doubt[];
+  /** Those of `doubts` that compare whole bodies, and so depend on which columns are sent. */
+  readonly conflicts?: readonly Doubt[];
   readonly warnings?: readonly Sentence[];
   /** For POSTs with empty cells: the keys that their rows have with another `--empty`. */
   readonly emptyVariants?: () => AsyncIterable<EmptyVariant>;

@@ -2,6 +2,7 @@
 
 import { quoted } from '../../system/errors.ts';
 import { option, type Sentence, sentence, textOf } from '../../system/text-file/sentence.ts';
+import { ConflictingRows } from '../doubts/conflicting-rows.ts';
 import { RowWarnings } from '../doubts/row-warnings.ts';
 import { type CallOptions, type Calls, emptyModes, type RowItem } from './calls.ts';
 import { isExactNumber } from './cell-values.ts';
@@ -30,6 +31,7 @@ export async function planRows(
   const [problems, numbers, digest] = [new Problems(), new NumberList(), new Digest()];
   const [keys, keyCells] = [new FirstIndexes(), new FirstIndexes()];
   const warnings = new RowWarnings(maker);
+  const conflicting = new ConflictingRows(maker, options.updates);
   const shortKeys = new TextList();
   const unfiltered = new Set<number>();
   let hasEmpty = false;
@@ -56,6 +58,7 @@ export async function planRows(
       digest.add(`${item.text}\n`);
       if (item.keyCell !== undefined) shortKeys.push(item.keyCell.slice(0, shortKeyLength));
       warnings.look(row, item);
+      conflicting.look(item);
       const gaps = options.emptyQuery === undefined ? maker.emptyFilterCells(row) : [];
       if (gaps.length === maker.filter?.cells.length) unfiltered.add(numbers.length - 1);
       else for (const column of new Set(gaps.map((gap) => gap.column))) warnings.addFilterGap(row, column);
@@ -91,13 +94,15 @@ export async function planRows(
       index += 1;
     }
   }
+  const conflicts = await conflicting.doubts(numberedItems());
   return {
     total: numbers.length,
     distinct: keys.size,
     defaults: {},
-    doubts: [],
+    doubts: conflicts,
+    conflicts,
     // In JSON, an empty value is written on purpose.
-    warnings: await warnings.warnings(numberedItems(), options.empty !== undefined || unit === 'line'),
+    warnings: warnings.warnings(options.empty !== undefined || unit === 'line'),
     ...(hasEmpty && maker.method === 'POST' && { emptyVariants }),
     ...(unfiltered.size > 0 && { lostFilters: { indexes: unfiltered, isWithheld: maker.filter!.isWholeDelete } }),
     ...(options.keyColumn !== undefined && { keyCells: readKeyCells, shortKeyOf: (index) => shortKeys.at(index) }),

@@ -46,7 +46,8 @@ export async function planCallTable(
     const which = options.rows === 'visible' ? 'visible rows' : 'rows';
     throw new FileError(`it has no ${which} below its header in row ${table.headerRow}`);
   }
-  const calls: Calls = { kind: 'table', table, options, ...rows, doubts: doubts.doubts(options.rows !== undefined) };
+  const all = [...doubts.doubts(options.rows !== undefined), ...rows.doubts];
+  const calls: Calls = { kind: 'table', table, options, ...rows, doubts: all };
   if (own === undefined) return calls;
   const shownState = (index: number) => shownStates[states.at(index)] || undefined;
   return { ...calls, shownState, result: resultInput(own, maker.method, own.hasStates ? 'unknown' : 'same') };

@@ -25,7 +25,10 @@ export interface FileOptions extends Omit<TableOptions, 'wanted'> {
 }
 
 export type OpenOptions = FileOptions &
-  Pick<CallOptions, 'scope' | 'partitionKey' | 'method' | 'path' | 'defaultPath' | 'format' | 'add' | 'hasAllColumns'>;
+  Pick<
+    CallOptions,
+    'scope' | 'partitionKey' | 'method' | 'updates' | 'path' | 'defaultPath' | 'format' | 'add' | 'hasAllColumns'
+  >;
 
 const decimalMarks: Readonly<Record<string, CallOptions['decimal']>> = { point: '.', comma: ',', '.': '.', ',': ',' };
 

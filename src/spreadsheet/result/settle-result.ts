@@ -95,7 +95,11 @@ export async function settleResult(calls: Calls, search: ResultSearch): Promise<
     ...rest,
     ...(result.isUpdated ? shownState && { shownState } : dispute && { shownState: asHeld }),
     result: { ...result, notes },
-    doubts: [...calls.doubts.filter(stands), ...(own.hasStates ? doubtful.map((at) => columnDoubt(table, at)) : [])],
+    doubts: [
+      ...calls.doubts.filter((doubt) => stands(doubt) && !calls.conflicts?.includes(doubt)),
+      ...(settled.conflicts ?? []),
+      ...(own.hasStates ? doubtful.map((at) => columnDoubt(table, at)) : []),
+    ],
   };
 }
 

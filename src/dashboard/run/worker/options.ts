@@ -25,6 +25,7 @@ export function planOptions(settings: Settings): PlanOptions {
     scope: upstream.trim(),
     partitionKey: account || undefined,
     method,
+    updates: settings.updates,
     path: path.trim(),
     body: body.trim() || undefined,
     headers: linesOf(headers),

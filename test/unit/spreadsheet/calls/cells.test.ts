@@ -79,7 +79,24 @@ function staysBelow(path: string, prefix: string): boolean {
   return new URL(path, scope).href.startsWith(scope + prefix) && (next === path || staysBelow(next, prefix));
 }
 
-t.test('empty cells, two values for one record and odd ids are warnings, and no doubts', async (t) => {
+t.test('two values for one member of a URL are a doubt, and no warning', async (t) => {
+  const doubted = async (rows: string, options: Parameters<typeof plan>[1] = {}) => {
+    const { calls } = await plan(`id,a,b\n${rows}\n`, { method: 'PATCH', path: '/c/{id}', ...options });
+    t.same(calls.warnings, []);
+    return calls.doubts.map((doubt) => doubt.rows);
+  };
+  const rows = '1,x,x\n2,x,x\n1,x,y';
+  for (const options of [{}, { method: 'PUT' }, { method: 'POST', updates: true }]) {
+    t.same(await doubted(rows, options), [[2, 4]]);
+  }
+  t.same(await doubted(rows, { method: 'POST' }), [], 'each POST can make a record');
+  t.same(await doubted(rows, { path: '/c' }), [], 'the URL names no record');
+  t.same(await doubted('1,x,\n1,,y\n1,x,y\n1,x,y', { empty: 'omit' }), [], 'other members, or the same values');
+  const { calls } = await plan('{"id":1,"a":10}\n{"id":1,"a":12}\n', { method: 'PUT', path: '/c/{id}' });
+  t.same(calls.doubts[0]?.rows, [1, 2]);
+});
+
+t.test('empty cells and odd ids are warnings, and no doubts', async (t) => {
   const warnings = async (rows: string, options: Parameters<typeof plan>[1] = {}) => {
     const { calls } = await plan(`id,a,b\n${rows}\n`, { method: 'PATCH', path: '/c/{id}', ...options });
     t.same(calls.doubts, []);
@@ -88,8 +105,6 @@ t.test('empty cells, two values for one record and odd ids are warnings, and no 
   t.match(await warnings('1,,x'), /^Warning: row 2: an empty cell .*--empty/);
   t.equal(await warnings('1,,x', { empty: 'keep' }), '');
   t.equal(await warnings('1,,x\n1,y,y', { method: 'POST' }), '');
-  t.match(await warnings('1,x,x\n2,x,x\n1,x,y'), /^Warning: rows 2, 4: the same URL/);
-  t.equal(await warnings('1,x,\n1,,y\n1,x,y\n1,x,y', { empty: 'omit' }), '');
   t.match(await warnings('101.0,x,x\n102 ,x,x\n1.05,x,x'), /^Warning: rows 2, 3: an id .*"101.0"/);
   t.equal(await warnings('1,52.0,x', { path: '/c/{id}?lat={a}' }), '');
 

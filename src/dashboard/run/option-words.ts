@@ -19,6 +19,7 @@ export const labels = {
   keyColumn: 'Key column',
   mergeEqual: 'Merge equal rows',
   updates: 'POSTs update records',
+  undone: 'Rows that a later call has undone',
   first: 'Only the first calls',
   rows: 'Hidden rows',
   columns: 'Rows with other columns',
@@ -28,6 +29,10 @@ export const labels = {
 
 /** The values of the options that settle a doubt. */
 export const choices = {
+  undone: [
+    ['send', 'Send them again'],
+    ['keep', 'Do not send them'],
+  ],
   rows: [
     ['visible', 'Send only the visible rows'],
     ['all', 'Send all rows'],

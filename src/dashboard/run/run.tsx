@@ -118,6 +118,7 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
         <Folded
           title="More settings"
           names={[
+            'undone',
             'keyColumn',
             'decimal',
             'account',
@@ -157,6 +158,9 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
             )}
             <Text name="first" example="all" hint="How many to send now. The other rows wait for a later run." />
           </div>
+          {(method === 'POST' || method === 'DELETE') && (
+            <Choice name="undone" among={[['', 'Ask'], ...choices.undone]} />
+          )}
           <Tick name="mergeEqual" hint="one call for rows with the same POST" />
           {method === 'POST' && <Tick name="updates" hint="send a changed row again, as with PATCH" />}
           <Text

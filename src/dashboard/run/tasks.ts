@@ -27,6 +27,7 @@ export interface Settings {
   readonly keyColumn: string;
   readonly mergeEqual: boolean;
   readonly updates: boolean;
+  readonly undone: '' | 'send' | 'keep';
   readonly first: string;
   readonly rows: '' | 'visible' | 'all';
   readonly columns: '' | 'same' | 'new';

@@ -10,6 +10,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'updates',
     'columns',
     'spelling',
+    'undone',
     'retry',
     'held-done',
     'retry-held',

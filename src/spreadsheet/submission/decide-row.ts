@@ -2,7 +2,8 @@
  * What happens to one row, from the newest call that is known for it. This is the whole rule of a second run; the other files of
  * this folder only gather its facts and carry out its decision. Items and batch lines follow it too, and their call is always `same`.
  *
- * Invariant: if the call of a POST may have taken effect, only `again`, `held: 'retry'` or `columns: 'new'` sends the row.
+ * Invariant: if the call of a POST may have taken effect, only `again`, `held: 'retry'`, `columns: 'new'` or `undone: 'send'`
+ * sends the row.
  */
 
 export interface KnownCall {
@@ -40,6 +41,8 @@ export interface RowFacts {
   readonly mayBeEdited?: boolean;
   /** No call with its key cell has had an effect, but a known POST has that cell in another spelling. */
   readonly isRespelled?: boolean;
+  /** Its call has succeeded, but a later DELETE or POST has probably undone that. */
+  readonly isUndone?: boolean;
   /** It is a DELETE whose URL has no value of the row. */
   readonly isUnfiltered?: boolean;
 }
@@ -47,6 +50,7 @@ export interface RowFacts {
 /** What the user has asked for this row. */
 export interface Wishes {
   readonly again?: boolean | undefined;
+  readonly undone?: 'send' | 'keep' | undefined;
   readonly retry?: boolean | undefined;
   readonly held?: 'retry' | 'done' | undefined;
   readonly columns?: 'same' | 'new' | undefined;
@@ -113,6 +117,7 @@ function compareRow(row: RowFacts, wishes: Wishes): Decision {
     return { kind, action: kind === 'changed' && !mayHaveActed(call) ? 'replace' : 'send' };
   }
   if (kind === 'changed') return withNewCall(row, call, wishes, kind);
+  if (row.isUndone && wishes.undone === 'send') return { kind, action: 'send' };
   if (isDue(row, call, wishes)) {
     if (!isReusable) return withNewCall(row, call, wishes, kind);
     return { kind, action: call.state === 'waiting' ? 'continue' : 'retry', call };

@@ -41,6 +41,11 @@ export class LaterWrites {
     return this.#isShared[this.heads[index]!] === 1;
   }
 
+  /** 0: no write is known. */
+  newestMs(index: number): number {
+    return this.#writtenMs[this.heads[index]!]!;
+  }
+
   isWrittenSince(index: number, { startedMs, batch }: StoredCall): boolean {
     const head = this.heads[index]!;
     return this.#writtenMs[head]! > startedMs && this.#writtenBy[head] !== batch;

@@ -28,10 +28,12 @@ import {
   planNotes,
   rowWords,
 } from './plan-summary.ts';
-import { type OwnItem, type OwnKeys, type PlannedSubmission, submissionKey } from './submission.ts';
+import { hasRows, type OwnItem, type OwnKeys, type PlannedSubmission, submissionKey } from './submission.ts';
+import { findUndoneRows, undoneDoubts } from './undone-rows.ts';
 
 export interface PlanOptions extends GatherOptions, HeldChoices {
   readonly again?: boolean | undefined;
+  readonly undone?: Wishes['undone'];
   readonly retry?: boolean | undefined;
   readonly spelling?: Wishes['spelling'];
   /** Whether the notes name the cells that changed. */
@@ -83,14 +85,19 @@ export async function planSubmission(
   own: OwnKeys,
   options: PlanOptions,
 ): Promise<FilePlan> {
-  const { calls, defaults } = submission;
+  const { client, calls, defaults } = submission;
   const historyOf = numbersIn(options.heldDone, options.retryHeld);
   const known = await KnownCalls.gather(submission, own, { ...options, historyOf });
   const listDoubts = await heldListDoubts(submission, known, options);
   const { count, first } = known.rows;
+  const seeksUndone = client !== undefined && hasRows(calls) && !options.again && options.undone !== 'keep';
+  const undone = seeksUndone
+    ? await findUndoneRows({ ...submission, client }, own, known, options.path ?? '/')
+    : new Set<number>();
   const wantedAt = decider(
     calls,
     known,
+    undone,
     listDoubts.length > 0 ? { ...options, heldDone: false, retryHeld: false } : options,
   );
   const rowAt = options.first === undefined ? wantedAt : limited(wantedAt, first, options.first);
@@ -137,6 +144,11 @@ export async function planSubmission(
     leavesAgain: options.unfinishedAgain !== undefined && summary.notSent.later !== undefined,
     doubts: [
       ...listDoubts,
+      ...undoneDoubts(
+        calls,
+        known.rows.method,
+        (index) => undone.has(first[index]!) && rowAt(index).decision.action === 'answer',
+      ),
       ...lostFilterDoubts(calls, (index) => fateOf(rowAt(index).decision)),
       ...oldAnswers.doubts(),
       ...known.respelled.doubts(calls, (index) => rowAt(index).decision),
@@ -157,7 +169,12 @@ export async function planSubmission(
 }
 
 /** Equal rows share one decision, so what the table shows or the user asks for one of them applies to all. */
-function decider(calls: Calls, known: KnownCalls, options: PlanOptions): (index: number) => PlannedRow {
+function decider(
+  calls: Calls,
+  known: KnownCalls,
+  undone: ReadonlySet<number>,
+  options: PlanOptions,
+): (index: number) => PlannedRow {
   const { count, first, comparedAs: method } = known.rows;
   const { retry, columns, spelling, retryHeld, heldDone, unfinishedAgain } = options;
   const shown = new Uint8Array(count);
@@ -182,10 +199,11 @@ function decider(calls: Calls, known: KnownCalls, options: PlanOptions): (index:
         call,
         shown: shownStates[shown[index]!],
         mayBeEdited: known.hasStrayPosts,
+        isUndone: undone.has(index),
         isRespelled: known.respelled.has(index),
         isUnfiltered: calls.lostFilters?.isWithheld === true && calls.lostFilters.indexes.has(index),
       },
-      { again, retry, columns, spelling, held: listed.get(index) ?? otherHeld },
+      { again, undone: options.undone, retry, columns, spelling, held: listed.get(index) ?? otherHeld },
     );
     const isNew = decision.action === 'send' || decision.action === 'replace';
     return { call, decision, repeat: isNew ? lastRepeat + 1 : call?.hasOwnKey ? call.repeat : 0 };

@@ -7,7 +7,11 @@ import { inLookups, receiptsOf } from './receipts.ts';
 import type { Submission } from './submission.ts';
 
 export interface CallReader {
-  readonly filter: { readonly path_prefix: string; readonly method?: 'GET' | 'POST'; readonly batch_name?: string };
+  readonly filter: {
+    readonly path_prefix: string;
+    readonly method?: 'GET' | 'POST' | 'DELETE';
+    readonly batch_name?: string;
+  };
   /** Whether `take` would read the body. */
   needsBody(call: ListedCall): boolean;
   take(call: ListedCall): void;

@@ -18,7 +18,7 @@ import { keyCellHash } from './item-keys.ts';
 import { notSentWords } from './not-sent.ts';
 
 /** A text or a number of JSON. The group is the colon after the name of a member. */
-const jsonValue = /"[^"\\]*(?:\\.[^"\\]*)*"(\s*:)?|-?\d[-+.\de]*/gi;
+export const jsonValue = /"[^"\\]*(?:\\.[^"\\]*)*"(\s*:)?|-?\d[-+.\de]*/gi;
 /** Each value of a request costs a digest. */
 const maxValuesTried = 200;
 /** A key is not sought in the rest of a longer text. */
@@ -119,7 +119,7 @@ function partsOf(value: string): string[] {
   return [...(value.match(/\d+(?:\.\d+)?/g) ?? []), ...addresses].filter((part) => part !== value);
 }
 
-function decoded(text: string): string {
+export function decoded(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {

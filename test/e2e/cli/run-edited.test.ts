@@ -11,6 +11,7 @@ import { planTable } from '../../../src/spreadsheet/calls/plan-table.ts';
 import { keyedItems } from '../../../src/spreadsheet/commands/run/keyed-items.ts';
 import type { RunOptions } from '../../../src/spreadsheet/commands/run/options.ts';
 import { runFile } from '../../../src/spreadsheet/commands/run.ts';
+import { addedColumn } from '../../../src/spreadsheet/result/added-cells.ts';
 import { planSubmission } from '../../../src/spreadsheet/submission/plan-submission.ts';
 import type { Row, Table } from '../../../src/spreadsheet/table/table.ts';
 import { useIntake } from '../../support/intake.ts';
@@ -70,6 +71,61 @@ async function setup(t: Test, common: RunOptions = {}) {
 }
 
 const patch = { method: 'PATCH', path: '/c/{id}' } as const;
+
+const remove = { method: 'DELETE', path: '/c/{id}' } as const;
+const strict = { strict: true } as const;
+
+t.test('two values for one record stop a strict run, but the columns of an earlier --add are no values', async (t) => {
+  const { run } = await setup(t, { path: '/c/{id}', ...strict });
+  await t.rejects(run('id,price\n1,10\n1,12\n', { updates: true }), /rows 2, 3: the same URL gets different values/);
+  const options = { ...patch, empty: 'omit' } as const;
+  const first = await run('id,a,b\n1,x,\n1,,y\n', { ...options, add: [addedColumn('n=/number', [])] });
+  t.same((await run(first.output, options, 'result.csv')).sent, []);
+});
+
+t.test('a DELETE is a doubt after a POST has made its record again', async (t) => {
+  const { run, newUpstream } = await setup(t);
+  const table = 'id\n70\n80\na@b.example\n';
+  await run(table, remove);
+  await run('id,name\n80,bad\n');
+  await run('id\n80\n', { path: '/cars' });
+  await run('id\n80\n', { partitionKey: 'other' });
+  await run('id\n80\n', { upstream: await newUpstream() });
+  await run('id,quantity,customer_id\n90,80,80\n', {}, 'orders.csv');
+  t.same((await run(table, { ...remove, ...strict })).sent, [], 'none of these has made record 80');
+  await run('id,contact\n70,x\n9,a@b.example\n', {}, 'new.csv');
+  await t.rejects(run(table, { ...remove, ...strict }), /rows 2, 4: .*a later POST .*--undone send/);
+  t.match((await run(table, { ...remove, dryRun: true })).said.join(), /rows 2, 4: .*a later POST/);
+  t.same((await run(table, { ...remove, ...strict, undone: 'keep' })).sent, []);
+  const options = { ...remove, ...strict, undone: 'send' } as const;
+  t.same((await run(table, options)).sent, ['DELETE /c/70 ', 'DELETE /c/a%40b.example ']);
+  t.same((await run(table, options)).sent, []);
+  t.same((await run(table, { ...remove, ...strict })).sent, []);
+});
+
+t.test('a POST is a doubt after a DELETE of the record that its answer names', async (t) => {
+  const { run } = await setup(t);
+  await run('name,quantity\nAda,2\n');
+  const table = 'name,quantity\nAda,2\nBo,1\n';
+  const first = await run(table);
+  await run('id\n1\n', { ...remove, body: '"bad"' });
+  await run('id\n2\n', remove);
+  await t.rejects(run(table, strict), /row 3: .*a later DELETE .*--undone send/);
+  t.same((await run(table)).sent, [], 'the doubt alone sends nothing');
+  const again = await run(first.output, { undone: 'send' }, 'result.csv');
+  t.same([again.exitCode, again.sent], [0, ['POST /c {"name":"Bo","quantity":"1"}']]);
+  for (const more of [strict, { undone: 'send' } as const]) t.same((await run(table, more)).sent, []);
+});
+
+t.test('a POST is not undone if it only refers to the record, or if the record was made again', async (t) => {
+  const { run } = await setup(t);
+  const table = 'email,boss\nann,\nbo,ann\ncy,eve\ndi,eve\n';
+  await run(table);
+  await run('id\nann\neve\n', remove);
+  await t.rejects(run(table, strict), /row 2: .*a later DELETE/);
+  await run('email,city\nann,Rome\n', {}, 'other.csv');
+  t.same((await run(table, { undone: 'send' })).sent, []);
+});
 
 t.test('a new column sends only the corrected POSTs, until --columns says what the other rows are', async (t) => {
   const { run } = await setup(t);

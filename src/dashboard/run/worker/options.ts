@@ -39,8 +39,9 @@ export function planOptions(settings: Settings): PlanOptions {
   };
 }
 
-export function compareOptions({ method, columns, spelling, updates, first }: Settings) {
+export function compareOptions({ method, undone, columns, spelling, updates, first }: Settings) {
   return {
+    undone: undone || undefined,
     columns: columns || undefined,
     spelling: spelling || undefined,
     updates: updates && method === 'POST',

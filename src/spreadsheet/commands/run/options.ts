@@ -14,6 +14,7 @@ export interface RunOptions extends LineOptions, FileOptions, LocalFlags, Servic
   readonly out?: string;
   readonly add?: readonly AddedColumn[];
   readonly format?: 'sluice' | 'openai';
+  readonly undone?: 'send' | 'keep';
   readonly retry?: boolean;
   readonly retryHeld?: RowChoice;
   readonly heldDone?: RowChoice;
@@ -41,6 +42,7 @@ export function runOptions(command: Command): Command {
       ]),
     )
     .addOption(new Option('--spelling <rows>', 'send a row with the key 007 although 7 was sent').choices(['new']))
+    .addOption(new Option('--undone <what>', 'a DELETE or POST that a later call has undone').choices(['send', 'keep']))
     .option('--updates', 'the POSTs update records: send a changed row again, as with PATCH')
     .option('--first <calls>', 'send at most this many calls, and leave the other rows to a later run', wholeNumber)
     .option('--retry', 'send the failed rows again, although they are unchanged')
@@ -103,7 +105,7 @@ export function checkOptions(options: RunOptions): void {
         (name) => `${flagOf(name)} needs --to or --preset. ${withoutService[name]}`,
       );
   if (options.again) {
-    for (const name of given(['retry', 'retryHeld', 'heldDone', 'columns', 'spelling', 'key'])) {
+    for (const name of given(['undone', 'retry', 'retryHeld', 'heldDone', 'columns', 'spelling', 'key'])) {
       issues.push(`--again sends everything anew, so leave out ${flagOf(name)}`);
     }
   }

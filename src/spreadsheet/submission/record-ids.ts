@@ -1,0 +1,55 @@
+/** Which record a DELETE names, and which values of a POST can name the record that it has made. */
+import { decoded, jsonValue } from './respelled-keys.ts';
+
+/** Such a number is also a usual quantity, price, or id of another kind of record. */
+const smallNumber = /^-?\d{1,7}(\.\d+)?$/;
+const idName = /^(|(external)?id|uu?id|pk|key|number|no|nr|code|sku|ref|slug|login|e?mail|(user)?name)$/;
+const wrapper = /^(data|results?|response|items?|records?|fields|properties|attributes)$/;
+const maxDepth = 5;
+
+/** The URL without a slash at the end of its path. */
+export function collectionOf(url: string): string {
+  return url.replace(/^([^?]*?)\/?(\?|$)/, '$1$2');
+}
+
+/** Splits off the last segment: `/c/7?v=2` is the record `7` of `/c?v=2`. */
+export function recordOf(url: string): { readonly collection: string; readonly id: string } {
+  const [path = '', query = ''] = collectionOf(url).split(/(\?.*)/);
+  const at = path.lastIndexOf('/');
+  return { collection: path.slice(0, at) + query, id: decoded(path.slice(at + 1)) };
+}
+
+/** Numbers become strings, so that a long id keeps its digits. */
+export function parseAsTexts(json: string): unknown {
+  return JSON.parse(json.replace(jsonValue, (value) => (value[0] === '"' ? value : `"${value}"`)));
+}
+
+/**
+ * Yields each value of a body, and whether its member is named like the record's own id. At `/orders`, that holds for `id`,
+ * `data.id` and `order_no`, but not for `quantity`, `customer_id` or `customer.id`.
+ */
+export function* valuesIn(body: unknown, collection: string): Generator<readonly [string, boolean]> {
+  const plural = plainName(recordOf(collection).id);
+  const kinds = [plural, plural.replace(/s$/, ''), plural.replace(/es$/, ''), plural.replace(/ies$/, 'y')];
+  const isId = (name: string) =>
+    idName.test(name) || kinds.some((kind) => name.startsWith(kind) && idName.test(name.slice(kind.length)));
+  function* walk(value: unknown, name: string, isOwn: boolean, depth: number): Generator<readonly [string, boolean]> {
+    if (typeof value === 'string') yield [value, isOwn && isId(plainName(name))];
+    if (typeof value !== 'object' || value === null || depth === maxDepth) return;
+    const isRecord = isOwn && (depth === 0 || wrapper.test(plainName(name)) || kinds.includes(plainName(name)));
+    const isList = Array.isArray(value);
+    for (const [member, each] of Object.entries(value)) {
+      yield* walk(each, isList ? name || 'items' : member, isRecord, depth + 1);
+    }
+  }
+  yield* walk(body, '', true, 0);
+}
+
+/** Whether the value can equal an id by chance. */
+export function isCommon(value: string): boolean {
+  return smallNumber.test(value);
+}
+
+function plainName(name: string): string {
+  return name.toLowerCase().replace(/[-_. ]/g, '');
+}

@@ -89,7 +89,7 @@ export interface Calls {
   /** For a table: what made calls of its rows. */
   readonly options?: CallOptions;
   readonly doubts: readonly Doubt[];
-  /** Those of `doubts` that compare whole bodies, and so depend on which columns are sent. */
+  /** The doubts that compare bodies, and so depend on which columns are sent. They are also among `doubts`. */
   readonly conflicts?: readonly Doubt[];
   readonly warnings?: readonly Sentence[];
   /** For POSTs with empty cells: the keys that their rows have with another `--empty`. */

@@ -1,8 +1,10 @@
 /** The checks that stop a run before it sends anything. Each throws a UsageError that names the way on. */
+
 import { batchArguments } from '../cli/batch-arguments.ts';
 import { UsageError } from '../cli/run-client-command.ts';
 import type { JobSummary } from '../client/index.ts';
 import { normalForms, quotedSpelling } from '../spreadsheet/calls/normal-forms.ts';
+import { errorsOfOrderedSample } from '../spreadsheet/calls/ordered-sample.ts';
 import { counted } from '../system/counted.ts';
 import { quoted } from '../system/errors.ts';
 import type { Entry, Service } from './journal.ts';
@@ -28,18 +30,9 @@ export function refuseWrongStart(hasFile: boolean, { state, new: isNew, adopt }:
 
 /** The service would reject every call, for example in a FIFO queue. A key that cannot submit is refused here too. */
 export async function refuseUnfitLane({ client, signal }: Service, options: SyncOptions): Promise<void> {
-  const { upstream, queue, partitionKey: partition_key } = options;
-  const sample = {
-    idempotency_key: 'sync-sample',
-    ordering_key: 'sync-sample',
-    path: '/',
-    upstream,
-    queue,
-    partition_key,
-  };
-  const { items } = await client.dryRun(JSON.stringify({ items: [sample] }), { signal });
-  const errors = items[0]!.errors?.filter(({ pointer }) => /\/(queue|ordering_key|partition_key)$/.test(pointer ?? ''));
-  if (!errors?.length) return;
+  const all = await errorsOfOrderedSample(client, { ...options, partition_key: options.partitionKey }, signal);
+  const errors = all.filter(({ pointer }) => /\/(queue|ordering_key|partition_key)$/.test(pointer ?? ''));
+  if (errors.length === 0) return;
   throw new UsageError([
     ...errors.map(({ pointer, message }) => `Sluice would reject each call: ${pointer!.split('/').at(-1)}: ${message}`),
     'Nothing was sent. Check --partition-key, and name a --queue that is not fifo.',

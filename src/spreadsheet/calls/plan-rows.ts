@@ -31,7 +31,7 @@ export async function planRows(
   const [problems, numbers, digest] = [new Problems(), new NumberList(), new Digest()];
   const [keys, keyCells] = [new FirstIndexes(), new FirstIndexes()];
   const warnings = new RowWarnings(maker);
-  const conflicting = new ConflictingRows(maker, options.updates);
+  const conflicting = new ConflictingRows(maker, options);
   const shortKeys = new TextList();
   const unfiltered = new Set<number>();
   let hasEmpty = false;

@@ -2,6 +2,7 @@
 import type { LineDefaults, SluiceClient } from '../../client/index.ts';
 import { type ResultSearch, settleResult } from '../result/settle-result.ts';
 import type { Calls } from './calls.ts';
+import { errorsOfOrderedSample } from './ordered-sample.ts';
 
 export interface Preparation {
   /** undefined: no calls are known, and none will be sent. */
@@ -13,11 +14,21 @@ export interface Preparation {
 
 /** Stores nothing. The keys and `sha256` do not depend on labels. */
 export async function prepareCalls(
-  { client, calls, defaults: { upstream }, signal }: Preparation,
+  { client, calls, defaults, signal }: Preparation,
   { name, again, updates }: Pick<ResultSearch, 'name' | 'again' | 'updates'> = {},
 ): Promise<Calls> {
-  const settled = await settleResult(calls, { client, upstream, name, again, updates, signal });
+  const read = await settleResult(calls, { client, upstream: defaults.upstream, name, again, updates, signal });
+  const settled = await withoutOrderedConflicts({ client, calls: read, defaults, signal });
   const { labelledItems } = settled;
   if (labelledItems === undefined || !(await client?.knowsLabels({ signal }))) return settled;
   return { ...settled, lines: labelledItems, items: labelledItems };
+}
+
+/** A FIFO queue sends the rows in their order, so the last of two values for one record stays. */
+async function withoutOrderedConflicts({ client, calls, defaults, signal }: Preparation): Promise<Calls> {
+  const { conflicts = [] } = calls;
+  if (client === undefined || conflicts.length === 0) return calls;
+  const errors = await errorsOfOrderedSample(client, defaults, signal);
+  if (!errors.some(({ pointer, message }) => pointer?.endsWith('/ordering_key') && /fifo/i.test(message))) return calls;
+  return { ...calls, conflicts: [], doubts: calls.doubts.filter((doubt) => !conflicts.includes(doubt)) };
 }

@@ -1,6 +1,6 @@
 /** Finds rows that write different values to one member of a URL. Their calls have no order, so either value can stay. */
 
-import type { RowItem } from '../calls/calls.ts';
+import type { CallOptions, RowItem } from '../calls/calls.ts';
 import { FirstIndexes } from '../calls/first-indexes.ts';
 import type { RowItems } from '../calls/row-items.ts';
 import { membersByPath } from '../submission/body-members.ts';
@@ -8,13 +8,15 @@ import { comparedMethod } from '../submission/decide-row.ts';
 import { type Doubt, DoubtfulRows } from './doubt.ts';
 
 export class ConflictingRows {
-  /** undefined: the URL has no placeholder, so it names no record. */
+  /** undefined: the URL names no record. */
   readonly #method: string | undefined;
   readonly #targets = new FirstIndexes();
   readonly #sharedTargets = new FirstIndexes();
 
-  constructor({ method, inUrl }: RowItems, updates: boolean | undefined) {
-    this.#method = inUrl.length > 0 ? comparedMethod(method, updates) : undefined;
+  constructor({ method, inUrl }: RowItems, { updates, keyColumn, path = '' }: CallOptions) {
+    // In `POST /lists/{list}/members`, the URL names a collection, and the key column names the record.
+    const isCollection = method === 'POST' && keyColumn !== undefined && /^[^?]*\/[^/{?]+\/?(\?|$)/.test(path);
+    this.#method = inUrl.length > 0 && !isCollection ? comparedMethod(method, updates) : undefined;
   }
 
   look({ target }: RowItem): void {

@@ -83,6 +83,21 @@ t.test('two values for one record stop a strict run, but the columns of an earli
   t.same((await run(first.output, options, 'result.csv')).sent, []);
 });
 
+t.test(
+  'two values are no doubt in a FIFO queue, or if the key column tells the records of one list apart',
+  async (t) => {
+    const { run } = await setup(t, strict);
+    await intake.putQueue('in-order', { ordering: 'fifo' });
+    await intake.putQueue('any-order', {});
+    const prices = 'id,price\n1,10\n1,12\n';
+    await t.rejects(run(prices, { ...patch, queue: 'any-order' }), /the same URL gets different values/);
+    t.equal((await run(prices, { ...patch, queue: 'in-order' })).sent.length, 2);
+    const [members, upserts] = ['list,email\n1,ann\n1,bo\n', { updates: true, keyColumn: 'email' }];
+    await t.rejects(run(members, { ...upserts, path: '/lists/{list}' }), /the same URL gets different values/);
+    t.equal((await run(members, { ...upserts, path: '/lists/{list}/members' })).sent.length, 2);
+  },
+);
+
 t.test('a DELETE is a doubt after a POST has made its record again', async (t) => {
   const { run, newUpstream } = await setup(t);
   const table = 'id\n70\n80\na@b.example\n';

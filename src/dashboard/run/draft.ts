@@ -13,7 +13,15 @@ type Task = 'glance' | 'preview' | 'send';
 /** These belong to one file, and decide how it is read. */
 const reading = { delimiter: '', sheet: '', encoding: '', headerRow: '' } as const;
 /** These answer questions about one version of a file. The next version gets the questions again. */
-const answers = { undone: '', rows: '', columns: '', spelling: '', emptyQuery: '' } as const;
+const answers = {
+  undone: '',
+  rows: '',
+  columns: '',
+  spelling: '',
+  emptyQuery: '',
+  nulls: '',
+  mergedCells: '',
+} as const;
 
 export const file = signal<File | undefined>(undefined);
 export const settings = signal<Settings>({

@@ -25,6 +25,8 @@ export const labels = {
   columns: 'Rows with other columns',
   spelling: 'Keys with another spelling',
   emptyQuery: 'Rows with an empty query',
+  nulls: 'Cells with \\N or NULL',
+  mergedCells: 'Merged cells',
 } satisfies Record<keyof Settings, string>;
 
 /** The values of the options that settle a doubt. */
@@ -43,6 +45,14 @@ export const choices = {
   ],
   spelling: [['new', 'They are new rows']],
   emptyQuery: [['send', 'Send them with an empty query']],
+  nulls: [
+    ['empty', 'They are empty cells'],
+    ['text', 'They are text'],
+  ],
+  mergedCells: [
+    ['repeat', 'Repeat the value in each cell'],
+    ['empty', 'Only the first cell has the value'],
+  ],
 } as const;
 
 const controls: Readonly<Record<FormOption, keyof Settings>> = {
@@ -64,6 +74,8 @@ const controls: Readonly<Record<FormOption, keyof Settings>> = {
   '--columns': 'columns',
   '--upstream': 'upstream',
   '--partition-key': 'account',
+  '--nulls': 'nulls',
+  '--merged-cells': 'mergedCells',
 };
 
 export interface Worded {

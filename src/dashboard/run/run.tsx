@@ -131,6 +131,8 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
             'emptyQuery',
             'first',
             'updates',
+            'nulls',
+            'mergedCells',
           ]}
         >
           <div class="row">
@@ -161,6 +163,10 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
           {(method === 'POST' || method === 'DELETE') && (
             <Choice name="undone" among={[['', 'Ask'], ...choices.undone]} />
           )}
+          <div class="row">
+            <Choice name="nulls" among={[['', 'Ask'], ...choices.nulls]} hint="As a database writes a missing value" />
+            <Choice name="mergedCells" among={[['', 'Ask'], ...choices.mergedCells]} hint="In a workbook" />
+          </div>
           <Tick name="mergeEqual" hint="one call for rows with the same POST" />
           {method === 'POST' && <Tick name="updates" hint="send a changed row again, as with PATCH" />}
           <Text

@@ -33,6 +33,8 @@ export interface Settings {
   readonly columns: '' | 'same' | 'new';
   readonly spelling: '' | 'new';
   readonly emptyQuery: '' | 'send';
+  readonly nulls: '' | 'empty' | 'text';
+  readonly mergedCells: '' | 'repeat' | 'empty';
 }
 
 export interface Upload {

@@ -4,11 +4,12 @@ import type { Sentence } from '../../system/text-file/sentence.ts';
 import type { Doubt } from '../doubts/doubt.ts';
 import type { ResultInput } from '../result/own-columns.ts';
 import type { CallTable } from './call-table.ts';
+import type { Reading } from './cell-readings.ts';
 
 export const emptyModes = ['omit', 'null', 'keep'] as const;
 export type EmptyMode = (typeof emptyModes)[number];
 
-export interface CallOptions {
+export interface CallOptions extends Reading {
   /** The origin or the name of the upstream. It is part of each key that is made from a row or a batch line. */
   readonly scope: string;
   /** Also part of these keys, because an account can have a host and data of its own. */
@@ -92,7 +93,7 @@ export interface Calls {
   /** The doubts that compare bodies, and so depend on which columns are sent. They are also among `doubts`. */
   readonly conflicts?: readonly Doubt[];
   readonly warnings?: readonly Sentence[];
-  /** For POSTs with empty cells: the keys that their rows have with another `--empty`. */
+  /** For POSTs: the keys that their rows have with another `--empty`, `--nulls` or `--merged-cells`. */
   readonly emptyVariants?: () => AsyncIterable<EmptyVariant>;
   /** The writes whose query has only empty cells, unless an option says that they are meant. */
   readonly lostFilters?: { readonly indexes: ReadonlySet<number>; readonly isWithheld: boolean };

@@ -34,7 +34,7 @@ export async function planRows(
   const conflicting = new ConflictingRows(maker, options);
   const shortKeys = new TextList();
   const unfiltered = new Set<number>();
-  let hasEmpty = false;
+  let hasVariants = false;
 
   /** Why the row cannot be sent beside an earlier one; null: it can. */
   const clashOf = ({ key, keyCell }: RowItem, number: number): Sentence | null => {
@@ -62,7 +62,7 @@ export async function planRows(
       const gaps = options.emptyQuery === undefined ? maker.emptyFilterCells(row) : [];
       if (gaps.length === maker.filter?.cells.length) unfiltered.add(numbers.length - 1);
       else for (const column of new Set(gaps.map((gap) => gap.column))) warnings.addFilterGap(row, column);
-      hasEmpty ||= item.hasEmpty;
+      hasVariants ||= maker.method === 'POST' && (item.hasEmpty || Boolean(row.otherReadings?.().length));
       const clash = clashOf(item, row.number);
       if (clash !== null) problems.add(clash);
     } catch (error) {
@@ -83,13 +83,20 @@ export async function planRows(
     for await (const row of source.rows()) yield maker.keyCellOf(row)!;
   }
   async function* emptyVariants() {
-    const others = emptyModes.filter((mode) => mode !== (options.empty ?? 'keep'));
+    const { empty = 'keep' } = options;
+    const others = emptyModes.filter((mode) => mode !== empty);
     let index = 0;
     for await (const row of source.rows()) {
-      for (const mode of others) {
-        const item = maker.itemOf(row, marks, mode);
-        if (!item.hasEmpty) break;
-        yield { index, key: item.key, mayBeReshaped: mode === 'omit' && options.empty === undefined && unit === 'row' };
+      for (const read of [row, ...(row.otherReadings?.() ?? [])]) {
+        for (const mode of read === row ? others : [empty, ...others]) {
+          const item = possibleItem(() => maker.itemOf(read, marks, mode));
+          if (item === undefined || (mode !== empty && !item.hasEmpty)) break;
+          yield {
+            index,
+            key: item.key,
+            mayBeReshaped: mode === 'omit' && options.empty === undefined && unit === 'row',
+          };
+        }
       }
       index += 1;
     }
@@ -103,7 +110,7 @@ export async function planRows(
     conflicts,
     // In JSON, an empty value is written on purpose.
     warnings: warnings.warnings(options.empty !== undefined || unit === 'line'),
-    ...(hasEmpty && maker.method === 'POST' && { emptyVariants }),
+    ...(hasVariants && { emptyVariants }),
     ...(unfiltered.size > 0 && { lostFilters: { indexes: unfiltered, isWithheld: maker.filter!.isWholeDelete } }),
     ...(options.keyColumn !== undefined && { keyCells: readKeyCells, shortKeyOf: (index) => shortKeys.at(index) }),
     sha256: digest.hex(),
@@ -117,6 +124,16 @@ export async function planRows(
     numberOf: (index) => numbers.at(index),
     customIdOf: () => undefined,
   };
+}
+
+/** undefined: the row makes no call in this form, so it cannot have been sent so. */
+function possibleItem(make: () => RowItem): RowItem | undefined {
+  try {
+    return make();
+  } catch (error) {
+    if (error instanceof RowProblem) return undefined;
+    throw error;
+  }
 }
 
 /** Reads the rows once more, if there is a `:number` and no option has decided. */

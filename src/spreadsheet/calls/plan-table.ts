@@ -1,6 +1,7 @@
 /** The calls of a table, and the doubts about its rows. If the table is a result, `prepareCalls` finds out which run wrote it. */
 
 import { FileError } from '../../system/text-file/file-error.ts';
+import { doubtSentence } from '../doubts/doubt.ts';
 import { RowDoubts } from '../doubts/row-doubts.ts';
 import { findOwnColumns, type OwnColumns, type ResultInput, shownStates, stateIn } from '../result/own-columns.ts';
 import { columnKey, type Table } from '../table/table.ts';
@@ -40,14 +41,17 @@ export async function planCallTable(
     }
   }
   const watched = { ...table, rows: () => (readings++ === 0 ? firstReading() : table.rows()) };
-  const source = tableRows(watched, maker.placeholders, options.hasAllColumns ? [] : maker.inUrl);
-  const rows = await planRows(source, maker, options, signal);
+  const source = tableRows(watched, maker.placeholders, options.hasAllColumns ? [] : maker.inUrl, options);
+  const rows = await planRows(source, maker, options, signal).catch((cause: unknown) => {
+    if (!(cause instanceof FileError)) throw cause;
+    // They can be why a row is refused, and deleting that row would hide them.
+    throw new FileError([...cause.sentences, ...doubts.readingDoubts(options).map(doubtSentence)], { cause });
+  });
   if (rows.total === 0) {
     const which = options.rows === 'visible' ? 'visible rows' : 'rows';
     throw new FileError(`it has no ${which} below its header in row ${table.headerRow}`);
   }
-  const all = [...doubts.doubts(options.rows !== undefined), ...rows.doubts];
-  const calls: Calls = { kind: 'table', table, options, ...rows, doubts: all };
+  const calls: Calls = { kind: 'table', table, options, ...rows, doubts: [...doubts.doubts(options), ...rows.doubts] };
   if (own === undefined) return calls;
   const shownState = (index: number) => shownStates[states.at(index)] || undefined;
   return { ...calls, shownState, result: resultInput(own, maker.method, own.hasStates ? 'unknown' : 'same') };

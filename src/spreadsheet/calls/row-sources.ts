@@ -2,19 +2,23 @@
 import { quoted } from '../../system/errors.ts';
 import { didYouMean } from '../../system/near-name.ts';
 import { FileError } from '../../system/text-file/file-error.ts';
+import { maxRowCharacters } from '../../system/text-file/size-limits.ts';
 import { type Members, membersOf, objectProblem, objectText } from '../json/json-object.ts';
 import type { JsonFile } from '../json/open-json.ts';
-import { columnKey } from '../table/table.ts';
+import { columnKey, type Row } from '../table/table.ts';
 import { type CallTable, plainCell } from './call-table.ts';
+import { otherReadings, type Reading, readAs } from './cell-readings.ts';
 import type { Cell } from './cell-values.ts';
 import { RowProblem } from './problems.ts';
 import type { Placeholder } from './template.ts';
 
-/** Both methods can throw a RowProblem. */
+/** `cell` and `wholeBody` can throw a RowProblem. */
 export interface SourceRow {
   readonly number: number;
   cell(placeholder: Placeholder): Cell;
   wholeBody(): string;
+  /** The same row with another `--nulls` or `--merged-cells`, if that can change its cells. */
+  otherReadings?(): SourceRow[];
 }
 
 export interface RowSource {
@@ -29,7 +33,12 @@ const maxNames = 20;
  * Throws a FileError for a placeholder without a column.
  * @param inUrl the placeholders whose columns are left out of the whole body
  */
-export function tableRows(table: CallTable, all: readonly Placeholder[], inUrl: readonly Placeholder[]): RowSource {
+export function tableRows(
+  table: CallTable,
+  all: readonly Placeholder[],
+  inUrl: readonly Placeholder[],
+  reading: Reading = {},
+): RowSource {
   const { plain } = table;
   const keys = table.columns.map(columnKey);
   const positions = new Map(all.map((placeholder) => [placeholder, keys.indexOf(columnKey(placeholder.column))]));
@@ -42,25 +51,31 @@ export function tableRows(table: CallTable, all: readonly Placeholder[], inUrl: 
   const whole = [...table.columns.entries()].filter(([position]) => !used.has(position));
   const rest = whole.filter(([, name]) => !table.unsent?.has(name));
   const inBody = (number: number) => (table.sentWhole?.has(number) ? whole : rest);
+  function sourceRow(row: Row, chosen: Reading): SourceRow {
+    const { number, cells: read, numeric } = readAs(row, chosen);
+    const cells = plain ? read.map((cell, at) => (plain.includes(at) ? plainCell(table, cell) : cell)) : read;
+    return {
+      number,
+      cell(placeholder) {
+        const position = positions.get(placeholder)!;
+        const text = cells[position]!;
+        return {
+          text,
+          json: numeric?.[position] && /^-?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i.test(text) ? text : undefined,
+        };
+      },
+      wholeBody() {
+        if (row.merged && cells.reduce((sum, cell) => sum + cell.length, 0) > maxRowCharacters)
+          throw new RowProblem('it is too long if each of its merged cells repeats their value');
+        return objectText(inBody(number).map(([position, name]) => [name, JSON.stringify(cells[position])]));
+      },
+      otherReadings: () => otherReadings(row, chosen).map((other) => sourceRow(row, other)),
+    };
+  }
   return {
     unit: 'row',
     async *rows() {
-      for await (const { number, cells: read, numeric } of table.rows()) {
-        const cells = plain ? read.map((cell, at) => (plain.includes(at) ? plainCell(table, cell) : cell)) : read;
-        yield {
-          number,
-          cell(placeholder) {
-            const position = positions.get(placeholder)!;
-            const text = cells[position]!;
-            return {
-              text,
-              json: numeric?.[position] && /^-?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i.test(text) ? text : undefined,
-            };
-          },
-          wholeBody: () =>
-            objectText(inBody(number).map(([position, name]) => [name, JSON.stringify(cells[position])])),
-        };
-      }
+      for await (const row of table.rows()) yield sourceRow(row, reading);
     },
   };
 }

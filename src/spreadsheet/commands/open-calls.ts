@@ -5,13 +5,14 @@ import type { Bytes } from '../../system/text-file/bytes.ts';
 import { FileError } from '../../system/text-file/file-error.ts';
 import { openText } from '../../system/text-file/text.ts';
 import { type CallOptions, type Calls, emptyModes } from '../calls/calls.ts';
+import { mergedModes, nullModes, type Reading } from '../calls/cell-readings.ts';
 import { kindOf, type PlanOptions, planCalls } from '../calls/plan-calls.ts';
 import type { TableOptions } from '../table/table.ts';
 import { fileBytes } from './file-bytes.ts';
 import { type ItemPipe, openPipe, pipeOf } from './item-pipe.ts';
 import { spool } from './spool.ts';
 
-export interface FileOptions extends Omit<TableOptions, 'wanted'> {
+export interface FileOptions extends Omit<TableOptions, 'wanted'>, Reading {
   readonly body?: string | undefined;
   readonly empty?: CallOptions['empty'];
   readonly emptyQuery?: CallOptions['emptyQuery'];
@@ -59,6 +60,8 @@ export function fileOptions(command: Command): Command {
     )
     .option('--encoding <name>', 'encoding of the file, such as windows-1250 (default: from the content)')
     .option('--header-row <number>', 'the row with the names of the columns (default: from the content)', wholeNumber)
+    .addOption(new Option('--nulls <what>', 'what a cell with \\N or NULL is').choices(nullModes))
+    .addOption(new Option('--merged-cells <what>', 'whether merged cells repeat their value').choices(mergedModes))
     .option('--dry-run', 'print the first requests, the number of calls and the expected time; send nothing');
 }
 

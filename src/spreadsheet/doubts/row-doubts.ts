@@ -1,9 +1,12 @@
-/** Finds what has happened to rows without their user's notice: they are hidden or joined, or a cell has lost its value. */
+/** Finds what has happened to rows without their user's notice: they are hidden, joined or a header, or a cell has lost its value. */
 
 import { excerpt } from '../../system/text-file/file-error.ts';
 import { option, sentence, wording } from '../../system/text-file/sentence.ts';
-import { plainCell } from '../calls/call-table.ts';
-import type { Row, Table } from '../table/table.ts';
+import { type CallTable, plainCell } from '../calls/call-table.ts';
+import type { CallOptions } from '../calls/calls.ts';
+import { isNullWord, mergedModes, nullModes, type Reading } from '../calls/cell-readings.ts';
+import { headerTest } from '../table/named-columns.ts';
+import type { Row } from '../table/table.ts';
 import { type Doubt, DoubtfulRows } from './doubt.ts';
 
 // cspell:ignore wert bezug zahl überlauf kalk valeur nombre epars nulo desbordamiento calcul fehler
@@ -40,51 +43,58 @@ export function hasRoundedIdAt({ cells, numeric }: Row, at: number): boolean {
 }
 
 export class RowDoubts {
-  readonly #table: Table;
+  readonly #table: CallTable;
   readonly #used: readonly number[];
   readonly #hidden = new DoubtfulRows();
   readonly #joined = new DoubtfulRows();
   readonly #marked: ReadonlyArray<{ readonly column: number; readonly rows: DoubtfulRows; example: string }>;
   readonly #errors = { rows: new DoubtfulRows(), example: '' };
   readonly #rounded = { rows: new DoubtfulRows(), example: '' };
+  readonly #merged = { rows: new DoubtfulRows(), example: '' };
+  readonly #nulls = { rows: new DoubtfulRows(), example: '' };
+  readonly #headers = new DoubtfulRows();
+  readonly #isHeader: (row: Row) => boolean;
 
   /**
    * @param used the indexes of the columns that the calls use
    * @param written the indexes of the columns in which an apostrophe of Sluice is a doubt
    */
-  constructor(table: Table, used: readonly number[], written: readonly number[] = []) {
+  constructor(table: CallTable, used: readonly number[], written: readonly number[] = []) {
     this.#table = table;
     this.#marked = written
       .filter((at) => used.includes(at))
       .map((column) => ({ column, rows: new DoubtfulRows(), example: '' }));
     this.#used = used;
+    this.#isHeader = headerTest(table.columns, table.unsent);
   }
 
   look(row: Row): void {
-    const { number, cells, hidden } = row;
+    const { number, cells, hidden, merged } = row;
     if (hidden) this.#hidden.add(number);
     if (row.joinsRows) this.#joined.add(number);
+    if (this.#isHeader(row)) this.#headers.add(number);
     const note = (found: { rows: DoubtfulRows; example: string }, test: (at: number) => boolean) => {
       const at = this.#used.find(test);
       if (at === undefined) return;
       found.rows.add(number);
-      found.example ||= `${excerpt(cells[at]!)} in column ${excerpt(this.#table.columns[at]!)}`;
+      found.example ||= `${excerpt(merged?.[at]?.text ?? cells[at]!)} in column ${excerpt(this.#table.columns[at]!)}`;
     };
     note(this.#errors, (at) => hasErrorAt(row, at));
     note(this.#rounded, (at) => hasRoundedIdAt(row, at));
+    if (merged) note(this.#merged, (at) => merged[at] !== undefined);
+    note(this.#nulls, (at) => isNullWord(cells[at]));
     for (const found of this.#marked)
       note(found, (at) => at === found.column && plainCell(this.#table, cells[at]!) !== cells[at]);
   }
 
-  /** @param isHiddenSettled an option has said which rows count */
-  doubts(isHiddenSettled: boolean): Doubt[] {
+  doubts(options: CallOptions): Doubt[] {
     const hidden = this.#hidden.doubts({
       cause: 'hidden, for example by a filter, but sent like the other rows',
       remedy: sentence`Say which rows you mean, with ${option('--rows')} visible or ${option('--rows')} all`,
       option: { name: 'rows', values: ['visible', 'all'] },
     });
     return [
-      ...(isHiddenSettled ? [] : hidden),
+      ...(options.rows ? [] : hidden),
       ...this.#joined.doubts({
         cause: 'a quote joins several lines into one call, but each line looks like a row',
         remedy: sentence`If they are rows, ${wording('add --quotes text. If they are one row, add --quotes csv', 'put each cell with a quote in quotes, and double the quote within it')}`,
@@ -103,6 +113,33 @@ export class RowDoubts {
       ...this.#rounded.rows.doubts({
         cause: `a call uses an id that a spreadsheet has probably rounded, such as ${this.#rounded.example}`,
         remedy: 'Format the column as text, and enter all digits again from their source',
+      }),
+      ...this.readingDoubts(options),
+    ];
+  }
+
+  /** The doubts that a cell is not the value of its column. */
+  readingDoubts({ mergedCells, nulls }: Reading): Doubt[] {
+    const { columns, unsent, headerRow } = this.#table;
+    const merged = this.#merged.rows.doubts({
+      cause: `a call uses an empty cell in merged cells that show a value, such as ${this.#merged.example}`,
+      remedy: sentence`Say what such a cell holds, with ${option('--merged-cells')} repeat or ${option('--merged-cells')} empty`,
+      option: { name: 'mergedCells', values: [...mergedModes] },
+    });
+    const missing = this.#nulls.rows.doubts({
+      cause: `a call uses the text that a database writes for a missing value, such as ${this.#nulls.example}`,
+      remedy: sentence`Say what such a cell is, with ${option('--nulls')} empty or ${option('--nulls')} text`,
+      option: { name: 'nulls', values: [...nullModes] },
+    });
+    const hasOrder = columns.length - (unsent?.size ?? 0) > 1;
+    return [
+      ...(mergedCells ? [] : merged),
+      ...(nulls ? [] : missing),
+      ...this.#headers.doubts({
+        cause: 'only names of columns, as where exports were joined, but read like the other rows',
+        remedy: hasOrder
+          ? `If it is a header, put the columns below it into the order of row ${headerRow}, and then delete it. Or send each export as a file of its own`
+          : 'If it is a header, delete it',
       }),
     ];
   }

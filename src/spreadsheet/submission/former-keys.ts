@@ -29,7 +29,8 @@ async function* keysOf(
       if (cells !== undefined) yield { ...row, cells };
     }
   }
-  const source = tableRows({ ...table, rows }, maker.placeholders, maker.inUrl);
+  // Those releases sent each cell as it is stored. Such a POST is the same row, but another write is to be corrected.
+  const source = tableRows({ ...table, rows }, maker.placeholders, maker.inUrl, maker.method === 'POST' ? {} : options);
   for await (const [index, row] of indexedRows(calls, source.rows())) {
     try {
       yield [index, maker.itemOf(row, marks).key];

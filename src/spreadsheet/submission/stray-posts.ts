@@ -5,6 +5,7 @@
  */
 import type { ListedCall } from '../../client/index.ts';
 import type { Calls } from '../calls/calls.ts';
+import { isNullWord } from '../calls/cell-readings.ts';
 import { membersByPath } from './body-members.ts';
 import { CallList, type StoredCall } from './call-list.ts';
 import { mayHaveActed } from './decide-row.ts';
@@ -113,8 +114,9 @@ export class StrayPosts {
 }
 
 function cellsHash(keyCell: number, path: unknown, common: readonly string[], members: Map<string, unknown>): number {
-  // An empty cell is '', null or absent, depending on `--empty`.
-  return hashOf(JSON.stringify([keyCell, path, common, common.map((member) => members.get(member) ?? '')]));
+  // An empty cell is '', null or absent, depending on `--empty`. With `--nulls`, so is a word for a missing value.
+  const values = common.map((member) => members.get(member) ?? '').map((value) => (isNullWord(value) ? '' : value));
+  return hashOf(JSON.stringify([keyCell, path, common, values]));
 }
 
 /** A call that may have taken effect counts more than a newer one that has not. */

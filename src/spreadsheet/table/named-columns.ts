@@ -29,8 +29,7 @@ export function namedColumns(
         sentence`row ${number} has a cell in column ${columnLetters(index)}, ${excerpt(cell)}, but the header in row ${header.number} has no name there. Name the column, or choose another header with ${option('--header-row')}.${advice}`,
       );
     }
-    // Where two files were joined, the second byte order mark keeps the quotes of its cell from being read as quotes.
-    const isName = (index: number) => columnKey(cells[index]?.replace(/^\ufeff"(.*)"$/, '$1') ?? '') === keys[index];
+    const isName = (index: number) => keyAsName(cells[index] ?? '') === keys[index];
     if ((indexes.length > 1 || cells[0]!.startsWith('\ufeff')) && indexes.every(isName)) {
       throw new FileError(`row ${number} repeats the header. Delete that row.`);
     }
@@ -46,7 +45,7 @@ export function namedColumns(
         check(row);
         if (last === undefined) checkFirstRow(row);
         last = row;
-        const { number, cells, numeric, hidden, joinsRows, errors, formerCells } = row;
+        const { number, cells, numeric, hidden, joinsRows, errors, merged, formerCells } = row;
         yield {
           number,
           cells: named(cells, ''),
@@ -54,11 +53,31 @@ export function namedColumns(
           ...(hidden && { hidden }),
           ...(joinsRows && { joinsRows }),
           ...(errors && { errors: named(errors, false) }),
+          ...(merged && { merged: named(merged, undefined) }),
           ...(formerCells && { formerCells: named(formerCells, '') }),
         };
       }
       if (last !== undefined) checkLastRow(last);
     },
+  };
+}
+
+/** Where two files were joined, the second byte order mark keeps the quotes of its cell from being read as quotes. */
+function keyAsName(cell: string): string {
+  return columnKey(cell.replace(/^\ufeff"(.*)"$/, '$1'));
+}
+
+/**
+ * Returns a test for a row that has only names of columns, in any order. One name is chance, unless the table has one column.
+ * @param ignored the names of the columns that a run has added
+ */
+export function headerTest(columns: readonly string[], ignored?: ReadonlySet<string>): (row: Row) => boolean {
+  const indexes = [...columns.keys()].filter((at) => !ignored?.has(columns[at]!));
+  const keys = new Set(columns.map(columnKey));
+  return ({ cells }) => {
+    if (!indexes.every((at) => isBlank(cells[at]!) || keys.has(keyAsName(cells[at]!)))) return false;
+    const names = indexes.map((at) => keyAsName(cells[at]!)).filter((key) => keys.has(key));
+    return new Set(names).size >= (indexes.length > 1 ? 2 : 1);
   };
 }
 

@@ -26,8 +26,15 @@ export interface Row {
   readonly joinsRows?: true;
   /** In a workbook: which cells are error values, such as `#N/A`. Absent if none is. */
   readonly errors?: readonly boolean[];
+  /** In a workbook: for each empty cell in merged cells, the value that they show. Absent if the row has no such cell. */
+  readonly merged?: ReadonlyArray<ShownValue | undefined>;
   /** All cells as earlier releases read them, whose calls still count. Absent if they read the same texts. */
   readonly formerCells?: readonly string[];
+}
+
+export interface ShownValue {
+  readonly text: string;
+  readonly isNumber: boolean;
 }
 
 export type Dialect =

@@ -22,7 +22,9 @@ export type FormOption =
   | '--updates'
   | '--first'
   | '--rows'
-  | '--columns';
+  | '--columns'
+  | '--nulls'
+  | '--merged-cells';
 
 type TerminalOption = '--again' | '--retry' | '--retry-held' | '--held-done';
 

@@ -17,6 +17,7 @@ import type { Row, Table } from '../../../src/spreadsheet/table/table.ts';
 import { useIntake } from '../../support/intake.ts';
 import { listen } from '../../support/listen.ts';
 import { startProgram } from '../../support/program.ts';
+import { textRow, workbook } from '../../support/table-samples.ts';
 import { thisFile } from '../../support/this-file.ts';
 import { startWorker } from '../../support/worker.ts';
 
@@ -46,7 +47,7 @@ async function setup(t: Test, common: RunOptions = {}) {
   const upstream = await newUpstream();
   const folder = t.testdir();
   const out = join(folder, 'out.csv');
-  async function run(content: string, more: RunOptions = {}, name = 'in.csv') {
+  async function run(content: string | Buffer, more: RunOptions = {}, name = 'in.csv') {
     await writeFile(join(folder, name), content);
     const [said, before] = [[] as string[], calls.length];
     const view = { show: () => worker.wake(), end() {}, say: (line: string) => void said.push(line) };
@@ -220,6 +221,38 @@ t.test('a refused POST does not withhold its corrected spelling, but a held one 
   const corrected = await run('id,say\n101,fine\n102,fine\n');
   t.same([corrected.sent, corrected.states], [['POST /c {"id":"101","say":"fine"}'], ['succeeded', 'rejected']]);
   t.same((await run('id,say\n101.0,fine\n')).sent, [], 'the refused spelling now repeats a success');
+});
+
+t.test('a POST that differs only by --nulls or --merged-cells is the same row', async (t) => {
+  const rows = [textRow('id', 'region', 'phone'), textRow('1', 'North', '\\N'), textRow('2', '', 'NULL')];
+  const file = await workbook({ Data: rows.join('') }, { after: '<mergeCells><mergeCell ref="B2:B3"/></mergeCells>' });
+  const readings: RunOptions[] = [
+    {},
+    { nulls: 'empty', mergedCells: 'repeat', empty: 'null' },
+    { nulls: 'empty', empty: 'omit' },
+    { nulls: 'text', mergedCells: 'repeat' },
+  ];
+  for (const [at, first] of readings.entries()) {
+    await t.test(`after ${JSON.stringify(first)}`, async (t) => {
+      const out = join(t.testdirName, 'out.xlsx');
+      const { run } = await setup(t, { out, ...(at % 2 === 1 && { keyColumn: 'id' }) });
+      t.equal((await run(file, first, 'in.xlsx')).sent.length, 2);
+      for (const later of readings) {
+        const { sent, exitCode } = await run(file, { empty: 'keep', ...later }, 'in.xlsx');
+        t.same([sent, exitCode], [[], 0], JSON.stringify(later));
+      }
+    });
+  }
+});
+
+t.test('--nulls empty sends a refused POST and a PATCH anew, and no POST that has also gained a column', async (t) => {
+  const { run } = await setup(t);
+  const table = 'id,phone\n1,NULL\nbad,NULL\n';
+  await run(table);
+  t.same((await run(table, { nulls: 'empty' })).sent, ['POST /c {"id":"bad","phone":""}']);
+  t.same((await run('id,phone,note\n1,NULL,x\n', { nulls: 'empty' })).sent, []);
+  await run('id,phone\n1,NULL\n', patch);
+  t.same((await run('id,phone\n1,NULL\n', { ...patch, nulls: 'empty' })).sent, ['PATCH /c/1 {"phone":""}']);
 });
 
 t.test('a DELETE whose URL has no value of its row is sent only with --empty-query', async (t) => {

@@ -35,6 +35,8 @@ export function planOptions(settings: Settings): PlanOptions {
     emptyQuery: settings.emptyQuery || undefined,
     decimal: decimal || undefined,
     rows: settings.rows || undefined,
+    nulls: settings.nulls || undefined,
+    mergedCells: settings.mergedCells || undefined,
     add: addedColumns(linesOf(settings.add)),
   };
 }

@@ -9,7 +9,9 @@ import type { Table, TableOptions } from '../table.ts';
 import { openArchive } from './archive.ts';
 import { copyWorkbook } from './copy-workbook.ts';
 import { type ExcelTable, layoutOf, readExcelTables } from './excel-tables.ts';
+import { mergeMarker, readMerges } from './merged-cells.ts';
 import { refuseWrongSheet } from './other-sheets.ts';
+import type { Range } from './ranges.ts';
 import { checkCalculated, type SheetRow, sheetRows } from './sheet-rows.ts';
 import { Survey } from './survey.ts';
 import { openSheet, type Sheet, sheetAdvice } from './workbook.ts';
@@ -22,17 +24,20 @@ export async function openXlsx(bytes: Bytes, options: TableOptions): Promise<Tab
   const layout = await layoutOf(tables, header, options);
   /** Known after one whole reading. */
   let surveyed: Survey | undefined;
+  let merges: readonly Range[] | undefined;
   const copyWarnings = new Set<string>();
 
   async function* rows() {
     const survey = new Survey(layout.own);
+    merges ??= await readMerges(sheet.part, header);
+    const withMerged = mergeMarker(merges, header);
     for await (const read of sheetRows(sheet, header)) {
       const row = layout.dataOf(read);
       if (row.number === 0 || row.number >= header.number) {
         checkCalculated(row);
         survey.look(row);
       }
-      yield row;
+      yield withMerged(row);
     }
     surveyed = survey;
   }

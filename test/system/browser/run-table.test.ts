@@ -294,6 +294,15 @@ t.test('a person without a terminal runs a table', async (t) => {
     await page.getByRole('button', { name: 'They are the same rows' }).click();
     await sees('2 rows: 1 unchanged, 0 changed, 1 new; 1 call');
 
+    const regions = textRow('id', 'tier', 'note') + textRow('8', 'tin', 'NULL') + textRow('9', '', 'x');
+    await upload(await workbook({ Tiers: regions }, { after: '<mergeCells><mergeCell ref="B2:B3"/></mergeCells>' }));
+    await click('Preview the calls');
+    await page.getByRole('button', { name: 'Repeat the value in each cell' }).click();
+    await sees('"id":"9","tier":"tin"');
+    await page.getByRole('button', { name: 'They are empty cells' }).click();
+    await sees('"id":"8","tier":"tin","note":""');
+    t.ok(await page.getByText('Send 2 calls').isEnabled(), 'both doubts are settled');
+
     await upload('repo,tier,note\na/b,tin,\nc/d,tin,\n');
     await field('Path').fill('/repos/{repo:path}');
     if (!(await field('Empty cells').isVisible())) await page.getByText('More settings').click();

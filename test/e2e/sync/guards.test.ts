@@ -28,6 +28,13 @@ t.test('a doubt about the file needs --yes', async (t) => {
   t.match((await night(file, 0, ['PUT mug'], {}, { flags: ['--yes'] })).stderr, /#N\/A/);
 });
 
+t.test('an option that settles a doubt needs no --yes', async (t) => {
+  const { write, refused, night } = await setup(t, { mug: 8 });
+  const file = write('sku,price,note\nmug,9,NULL\n');
+  await refused(file, /--nulls empty.*--yes/s);
+  await night(file, 0, ['PUT mug'], {}, { flags: ['--nulls', 'empty', '--merged-cells', 'repeat'] });
+});
+
 t.test('another spelling of a known key is refused, unless the file has both or --spelling is new', async (t) => {
   const { refused, synced } = await setup(t, { 101: 8, 'ann@example.com': 30 });
   await refused({ '101.0': 8, 'ann@example.com': 30 }, /101\.0.*101.*restore the spelling.*--spelling new/s);

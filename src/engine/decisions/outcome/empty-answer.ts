@@ -28,12 +28,12 @@ const forms: readonly Form[] = [
   // OpenAI's chat completions, completions and responses, which many other providers copy.
   { list: '/choices', ending: '/finish_reason', outputs: chatOutputs, needs: '/message' },
   { list: '/choices', ending: '/finish_reason', outputs: ['/text', '/message', '/delta'], isLikeEvent: true },
-  { ending: '/incomplete_details/reason', outputs: ['/output'] },
+  { ending: '/incomplete_details/reason', outputs: ['/output', '/content'] },
   // Anthropic
-  { ending: '/stop_reason', outputs: ['/content'], needs: '/type' },
+  { ending: '/stop_reason', outputs: ['/content', '/completion'], needs: '/type' },
   // Gemini's generateContent and interactions
   { list: '/candidates', ending: '/finishReason', outputs: ['/content/parts'], isLikeEvent: true },
-  { ending: '/status', outputs: ['/steps', '/outputs'], needs: '/usage/total_tokens' },
+  { ending: '/status', outputs: ['/steps', '/outputs'], needs: '/usage/total_input_tokens' },
   // Ollama
   { ending: '/done_reason', outputs: ['/response', '/message/content', '/message/tool_calls'] },
 ];

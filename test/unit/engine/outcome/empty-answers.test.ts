@@ -18,10 +18,11 @@ const response = (...output: object[]) => ({
   status: 'incomplete',
   incomplete_details: { reason: 'max_output_tokens' },
   output,
+  usage: { total_tokens: 9 },
 });
 const claude = (...content: object[]) => ({ type: 'message', content, stop_reason: 'max_tokens' });
 const gemini = (...parts: object[]) => ({ candidates: [{ content: { parts }, finishReason: 'MAX_TOKENS' }] });
-const interaction = (...steps: object[]) => ({ usage: { total_tokens: 9 }, status: 'incomplete', steps });
+const interaction = (...steps: object[]) => ({ usage: { total_input_tokens: 9 }, status: 'incomplete', steps });
 const text = (text: string) => ({ type: 'text', text });
 const thinking = { type: 'thinking', thinking: 'Hm' };
 const thought = { text: 'Hm', thought: true };
@@ -67,6 +68,8 @@ const plain = [
   interaction({ type: 'thought' }, { type: 'model_output', content: [text('Hello')] }),
   { response: 'Hello', done_reason: 'length' },
   { message: { content: '', tool_calls: [{}] }, done_reason: 'length' },
+  { type: 'completion', completion: 'Hello', stop_reason: 'max_tokens' },
+  { object: 'thread.message', incomplete_details: { reason: 'max_tokens' }, content: [text('Hello')] },
   { id: 'sub_1', status: 'incomplete', steps: [] },
   { id: 'car_1', model: 'T', status: 'incomplete' },
 ];

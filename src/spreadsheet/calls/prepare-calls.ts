@@ -1,5 +1,6 @@
 /** The step between reading a file and planning its submission. It adds to the calls what depends on the service. */
 import type { LineDefaults, SluiceClient } from '../../client/index.ts';
+import { unlessUnreadable } from '../expected-errors.ts';
 import { type ResultSearch, settleResult } from '../result/settle-result.ts';
 import type { Calls } from './calls.ts';
 import { errorsOfOrderedSample } from './ordered-sample.ts';
@@ -28,7 +29,8 @@ export async function prepareCalls(
 async function withoutOrderedConflicts({ client, calls, defaults, signal }: Preparation): Promise<Calls> {
   const { conflicts = [] } = calls;
   if (client === undefined || conflicts.length === 0) return calls;
-  const errors = await errorsOfOrderedSample(client, defaults, signal);
-  if (!errors.some(({ pointer, message }) => pointer?.endsWith('/ordering_key') && /fifo/i.test(message))) return calls;
+  const errors = await errorsOfOrderedSample(client, defaults, signal).catch(unlessUnreadable);
+  if (!errors?.some(({ pointer, message }) => pointer?.endsWith('/ordering_key') && /fifo/i.test(message)))
+    return calls;
   return { ...calls, conflicts: [], doubts: calls.doubts.filter((doubt) => !conflicts.includes(doubt)) };
 }

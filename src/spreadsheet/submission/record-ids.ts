@@ -7,6 +7,9 @@ const idName = /^(|(external)?id|uu?id|pk|key|number|no|nr|code|sku|ref|slug|log
 const wrapper = /^(data|results?|response|items?|records?|fields|properties|attributes)$/;
 const maxDepth = 5;
 
+/** How surely a value of a POST names the record that it has made. */
+export const Claim = { otherMember: 0, likeId: 1, id: 2, idInAnswer: 3 } as const;
+
 /** The URL without a slash at the end of its path. */
 export function collectionOf(url: string): string {
   return url.replace(/^([^?]*?)\/?(\?|$)/, '$1$2');
@@ -25,16 +28,17 @@ export function parseAsTexts(json: string): unknown {
 }
 
 /**
- * Yields each value of a body, and whether its member is named like the record's own id. At `/orders`, that holds for `id`,
- * `data.id` and `order_no`, but not for `quantity`, `customer_id` or `customer.id`.
+ * Yields each value of a body, and the `Claim` of its member. At `/orders`, `id` and `data.id` are the id, and `order_no` is
+ * like one, but `quantity`, `customer_id` and `customer.id` are other members.
  */
-export function* valuesIn(body: unknown, collection: string): Generator<readonly [string, boolean]> {
+export function* valuesIn(body: unknown, collection: string): Generator<readonly [string, number]> {
   const plural = plainName(recordOf(collection).id);
   const kinds = [plural, plural.replace(/s$/, ''), plural.replace(/es$/, ''), plural.replace(/ies$/, 'y')];
   const isId = (name: string) =>
     idName.test(name) || kinds.some((kind) => name.startsWith(kind) && idName.test(name.slice(kind.length)));
-  function* walk(value: unknown, name: string, isOwn: boolean, depth: number): Generator<readonly [string, boolean]> {
-    if (typeof value === 'string') yield [value, isOwn && isId(plainName(name))];
+  const claimOf = (name: string) => (name === 'id' ? Claim.id : isId(name) ? Claim.likeId : Claim.otherMember);
+  function* walk(value: unknown, name: string, isOwn: boolean, depth: number): Generator<readonly [string, number]> {
+    if (typeof value === 'string') yield [value, isOwn ? claimOf(plainName(name)) : Claim.otherMember];
     if (typeof value !== 'object' || value === null || depth === maxDepth) return;
     const isRecord = isOwn && (depth === 0 || wrapper.test(plainName(name)) || kinds.includes(plainName(name)));
     const isList = Array.isArray(value);

@@ -11,17 +11,21 @@ import { unlessGone } from '../expected-errors.ts';
 import { keyCellHash, rowKeyOf } from './item-keys.ts';
 import type { KnownCalls } from './known-calls.ts';
 import { readCalls } from './read-calls.ts';
-import { collectionOf, isCommon, parseAsTexts, recordOf, valuesIn } from './record-ids.ts';
+import { Claim, collectionOf, isCommon, parseAsTexts, recordOf, valuesIn } from './record-ids.ts';
 import type { OwnKeys, Submission } from './submission.ts';
 
 /** The answers of each batch cost a request. Of older batches, only the bodies count. */
 const maxBatches = 500;
+
+/** Relative to the oldest success of a row. */
+type Period = 'since' | 'before';
 
 interface Post {
   readonly collection: string;
   readonly calledMs: number;
   /** The row that it answers. */
   readonly row: number | undefined;
+  hasIdInAnswer?: boolean;
 }
 
 /** The newest DELETE of a record, and the POSTs that have its id. */
@@ -30,10 +34,10 @@ interface Deletion {
   /** In a table of DELETEs. */
   readonly rows?: readonly number[];
   isMadeAgain?: boolean;
-  /** Whether an earlier POST has the id as its own. A POST that has it in another member then only refers to the record. */
-  isClaimed?: boolean;
-  /** The row's POST that has made the record. null: several have the value, so it is no id of theirs. */
-  maker?: Post | null | undefined;
+  /** The best `Claim` of an earlier POST. A POST with a weaker one only refers to the record, or has the value by chance. */
+  claim?: number;
+  /** The POST that has made the record. null: several have the value, so it is no id of theirs. */
+  maker?: Post | null;
 }
 
 /** Returns the first row with each such key. */
@@ -97,19 +101,23 @@ class Search {
   }
 
   readDeletes(): Promise<void> {
-    return this.#read('DELETE', ({ path }, calledMs) => this.#addDeletion(path!, calledMs));
+    return this.#read('DELETE', 'since', ({ path }, calledMs) => this.#addDeletion(path!, calledMs));
   }
 
   async readPosts(): Promise<void> {
-    if (this.#deletions.size === 0) return;
+    if (this.#deletions.size > 0) await this.#readPosts('since');
+    if (this.#hasWeakClaim()) await this.#readPosts('before');
+  }
+
+  async #readPosts(period: Period): Promise<void> {
     const { client, signal } = this.#submission;
     const batches = new Map<string, Map<string, Post>>();
-    await this.#read('POST', (call, calledMs) => {
+    await this.#read('POST', period, (call, calledMs) => {
       const collection = collectionOf(call.path!);
       if (!this.#deletions.has(collection)) return;
       const post = { collection, calledMs, row: this.#rowOf(call) };
       if (call.body_json !== null)
-        this.#look(post, parseAsTexts(call.body_json), rowKeyOf(call.idempotency_key)?.keyCell);
+        this.#look(post, parseAsTexts(call.body_json), { keyCell: rowKeyOf(call.idempotency_key)?.keyCell ?? 0 });
       if (call.batch_id === null) return;
       batches.set(call.batch_id, (batches.get(call.batch_id) ?? new Map()).set(call.job_id, post));
     });
@@ -117,8 +125,8 @@ class Search {
       for await (const { answer, text } of client.answerLines(batchId, { state: 'succeeded', signal })) {
         const post = batches.get(batchId)!.get(answer.job_id);
         if (post === undefined) continue;
-        this.#look(post, (parseAsTexts(text) as { body?: unknown }).body);
-        if (answer.headers.location) this.#look(post, recordOf(answer.headers.location).id);
+        this.#look(post, (parseAsTexts(text) as { body?: unknown }).body, { isAnswer: true });
+        if (answer.headers.location) this.#look(post, { id: recordOf(answer.headers.location).id }, { isAnswer: true });
       }
     };
     // Ids begin with their time.
@@ -127,9 +135,11 @@ class Search {
 
   *undoneRows(): Generator<number> {
     for (const deletions of this.#deletions.values()) {
-      for (const { rows = [], isMadeAgain, maker } of deletions.values()) {
+      for (const { rows = [], isMadeAgain, maker, claim } of deletions.values()) {
+        // The API has given the record another id than the one in the body.
+        const isOverruled = claim === Claim.id && maker?.hasIdInAnswer;
         if (isMadeAgain) yield* rows;
-        else if (maker?.row !== undefined) yield maker.row;
+        else if (maker?.row !== undefined && !isOverruled) yield maker.row;
       }
     }
   }
@@ -145,16 +155,21 @@ class Search {
     return row !== undefined && this.#successOf(row)?.startedMs === Date.parse(started_at) ? row : undefined;
   }
 
-  async #read(method: 'POST' | 'DELETE', take: (call: ListedCall, calledMs: number) => void): Promise<void> {
+  async #read(
+    method: 'POST' | 'DELETE',
+    period: Period,
+    take: (call: ListedCall, calledMs: number) => void,
+  ): Promise<void> {
     if (this.#sinceMs === Infinity) return;
     await readCalls(this.#submission, {
       filter: { path_prefix: this.#prefix, method },
       needsBody: () => false,
       take: (call) => {
         const calledMs = Date.parse(call.called_at ?? call.started_at);
-        if (call.method === method && call.state === 'succeeded' && calledMs >= this.#sinceMs) take(call, calledMs);
+        const isInPeriod = period === (calledMs < this.#sinceMs ? 'before' : 'since');
+        if (call.method === method && call.state === 'succeeded' && isInPeriod) take(call, calledMs);
       },
-      othersSinceMs: () => this.#sinceMs,
+      othersSinceMs: () => (period === 'since' ? this.#sinceMs : undefined),
     });
   }
 
@@ -167,25 +182,35 @@ class Search {
     this.#deletions.set(collection, deletions);
   }
 
-  /** @param keyCell the hash of the POST's cell of `--key-column`, which counts as its own id */
-  #look(post: Post, body: unknown, keyCell = 0): void {
+  /** @param keyCell the hash of the POST's cell of `--key-column`, which is like an id */
+  #look(post: Post, body: unknown, { isAnswer = false, keyCell = 0 }): void {
     const deletions = this.#deletions.get(post.collection)!;
-    for (const [value, isNamedAsId] of valuesIn(body, post.collection)) {
+    for (const [value, byName] of valuesIn(body, post.collection)) {
+      const isGivenId = isAnswer && byName === Claim.id;
+      post.hasIdInAnswer ||= isGivenId;
       const deletion = deletions.get(value);
       if (deletion === undefined) continue;
-      const isOwnId = isNamedAsId || (keyCell !== 0 && keyCellHash(value) === keyCell);
-      if (isOwnId || !isCommon(value)) addPost(deletion, post, isOwnId);
+      const isKey = keyCell !== 0 && keyCellHash(value) === keyCell;
+      const claim = isGivenId ? Claim.idInAnswer : Math.max(byName, isKey ? Claim.likeId : Claim.otherMember);
+      if (claim !== Claim.otherMember || !isCommon(value)) addPost(deletion, post, claim);
     }
+  }
+
+  /** Whether a row has an id only in a way that the POST of an earlier file could outdo. */
+  #hasWeakClaim(): boolean {
+    const isWeak = ([id, { maker, claim, isMadeAgain }]: [string, Deletion]) =>
+      maker?.row !== undefined && !isMadeAgain && claim === (isCommon(id) ? Claim.likeId : Claim.otherMember);
+    return [...this.#deletions.values()].some((deletions) => [...deletions].some(isWeak));
   }
 }
 
 /** One DELETE removes one record, so it undoes at most one POST. */
-function addPost(deletion: Deletion, post: Post, isOwnId: boolean): void {
+function addPost(deletion: Deletion, post: Post, claim: number): void {
+  const { maker, claim: best = -1 } = deletion;
   if (post.calledMs > deletion.calledMs) deletion.isMadeAgain = true;
-  else if (isOwnId) {
-    const other = deletion.isClaimed ? deletion.maker : undefined;
-    deletion.maker = post.row !== undefined && post.calledMs > (other?.calledMs ?? 0) ? post : other;
-    deletion.isClaimed = true;
-  } else if (!deletion.isClaimed)
-    deletion.maker = deletion.maker === undefined || deletion.maker === post ? post : null;
+  else if (claim > best) Object.assign(deletion, { maker: post, claim });
+  else if (claim < best || maker === post) return;
+  else if (claim === Claim.otherMember) deletion.maker = null;
+  else if (post.row !== undefined && (maker!.row === undefined || post.calledMs > maker!.calledMs))
+    deletion.maker = post;
 }

@@ -36,6 +36,7 @@ async function setup(t: Test, common: RunOptions = {}) {
     const number = calls.push(`${request.method} ${request.url} ${body}`);
     const isMissed = body.includes('missed once') && calls.indexOf(calls.at(-1)!) === number - 1;
     if (body.includes('lost') || isMissed) request.socket.destroy();
+    else if (body.includes('own id')) response.end(`{"id":${number}}`);
     else response.writeHead(body.includes('bad') ? 422 : 200).end(`{"number":${number}}`);
   });
   const base_url = `http://127.0.0.1:${await listen(t, server)}`;
@@ -140,6 +141,16 @@ t.test('a POST is not undone if it only refers to the record, or if the record w
   await run('id\nann\neve\n', remove);
   await t.rejects(run(table, strict), /row 2: .*a later DELETE/);
   await run('email,city\nann,Rome\n', {}, 'other.csv');
+  t.same((await run(table, { undone: 'send' })).sent, []);
+});
+
+t.test('a POST is not undone by the DELETE of a record that another POST has made', async (t) => {
+  const { run } = await setup(t);
+  await run('email\nann\n', {}, 'first.csv');
+  await run('say,number\nown id,\n', {}, 'second.csv');
+  const table = 'say,id,number,boss\nown id,90,,\nown id,,2,\nhello,,,ann\n';
+  await run(table);
+  await run('id\n90\n2\nann\n', remove);
   t.same((await run(table, { undone: 'send' })).sent, []);
 });
 

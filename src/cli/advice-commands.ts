@@ -18,6 +18,8 @@ const conditions: Readonly<Record<NonNullable<AdvisedRequest['when']>, string>> 
   not_wanted: 'If no longer wanted',
 };
 
+const receiptBody = `    If a program needs the record's id, add --answer '{"id":7}' to the receipt. You cannot add it later.`;
+
 /** Indented. A service of an earlier release gives no requests, or no advice at all. */
 export function adviceLines({ advice, advised_requests = [] }: Advised, caller: Caller): string[] {
   if (!advice) return [];
@@ -25,7 +27,8 @@ export function adviceLines({ advice, advised_requests = [] }: Advised, caller: 
     const condition = request.when === null ? 'Now' : conditions[request.when];
     return condition === undefined ? [] : `    ${condition}: ${toCommand(request, caller)}`;
   });
-  return [`  ${advice}`, ...commands];
+  const hasReceipt = commands.some((line) => line.includes(': sluice job receipt '));
+  return [`  ${advice}`, ...commands, ...(hasReceipt ? [receiptBody] : [])];
 }
 
 /** A request stays a request unless a command does exactly the same. */

@@ -42,6 +42,7 @@ t.test('an advised request becomes a command if its condition is known, and a co
     '    If no longer wanted: sluice dismiss B --in-doubt false --tenant acme',
     '    Now: POST /v1/batches/B/retry {"filter":{"status":500}}',
     '    Now: POST /v1/jobs/J/retry {"future":true}',
+    `    If a program needs the record's id, add --answer '{"id":7}' to the receipt. You cannot add it later.`,
   ]);
 });
 
@@ -54,6 +55,7 @@ t.test('a command and a request keep the tenant of their headers', async (t) => 
   t.same((await linesOf('Decide.', requests)).slice(1), [
     '    If the call has taken effect: sluice job receipt a --tenant shop',
     '    Now: (with "Sluice-Tenant: shop") POST /admin/dead-letter/redrive',
+    `    If a program needs the record's id, add --answer '{"id":7}' to the receipt. You cannot add it later.`,
   ]);
 });
 

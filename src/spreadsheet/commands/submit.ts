@@ -22,6 +22,7 @@ import {
 } from '../../cli/run-client-command.ts';
 import type { BatchProgress, LineDefaults, LineSubmission, LineVerdict, SluiceClient } from '../../client/index.ts';
 import { print, printData } from '../../system/terminal.ts';
+import { sentence } from '../../system/text-file/sentence.ts';
 import type { Calls } from '../calls/calls.ts';
 import { prepareCalls } from '../calls/prepare-calls.ts';
 import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
@@ -145,7 +146,18 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
 }
 
 function doubtsOf(calls: Calls): Doubt[] {
-  return [...calls.doubts, ...lostFilterDoubts(calls), ...repeatedPosts(calls)];
+  const isPost = (calls.options?.method ?? 'POST') === 'POST';
+  const doubts = isPost ? calls.doubts.map(warnOfSecondPost) : calls.doubts;
+  return [...doubts, ...lostFilterDoubts(calls), ...repeatedPosts(calls)];
+}
+
+/** These options change the keys of rows, and only `run` finds their earlier calls. */
+function warnOfSecondPost(doubt: Doubt): Doubt {
+  if (doubt.option?.name !== 'nulls' && doubt.option?.name !== 'mergedCells') return doubt;
+  return {
+    ...doubt,
+    remedy: sentence`${doubt.remedy}. Once these rows are submitted, that option would POST them again`,
+  };
 }
 
 /** Only `run` obeys the states of a result. */

@@ -127,7 +127,7 @@ export class RowDoubts {
       option: { name: 'mergedCells', values: [...mergedModes] },
     });
     const missing = this.#nulls.rows.doubts({
-      cause: `a call uses the text that a database writes for a missing value, such as ${this.#nulls.example}`,
+      cause: `a call uses the text that a database writes for a missing value, such as ${this.#nulls.example.replace('\\\\N', '\\N')}`,
       remedy: sentence`Say what such a cell is, with ${option('--nulls')} empty or ${option('--nulls')} text`,
       option: { name: 'nulls', values: [...nullModes] },
     });
@@ -136,7 +136,7 @@ export class RowDoubts {
       ...(mergedCells ? [] : merged),
       ...(nulls ? [] : missing),
       ...this.#headers.doubts({
-        cause: 'only names of columns, as where exports were joined, but read like the other rows',
+        cause: 'only names of columns, like the header of a second export, but sent like the other rows',
         remedy: hasOrder
           ? `If it is a header, put the columns below it into the order of row ${headerRow}, and then delete it. Or send each export as a file of its own`
           : 'If it is a header, delete it',

@@ -49,6 +49,8 @@ export class KnownCalls {
   readonly batchIds = new Map<number, string>();
   /** By the first row with a key: all its calls, also the older and the replaced ones. */
   readonly history = new Map<number, StoredCall[]>();
+  /** The rows with a POST that may have taken effect, and whose cells were read with other options. */
+  readonly readOtherwise = new Set<number>();
   readonly #options: GatherOptions;
   readonly #calls: CallList;
   readonly #byFormerKey = new HashIndex();
@@ -201,6 +203,7 @@ export class KnownCalls {
     if (reshaped !== undefined) this.#offer(reshaped, { ...call, match: 'reshaped', hasKeyCell: rows.hasKeyColumn });
     const variant = this.#byEmptyVariant.get(key.hash);
     if (variant !== undefined) {
+      if (mayHaveActed(call)) this.readOtherwise.add(variant);
       // A POST that has had no effect gets the new body, because the API may have refused its empty values.
       this.#offer(variant, { ...call, match: mayHaveActed(call) ? 'same' : 'edited' });
       return;

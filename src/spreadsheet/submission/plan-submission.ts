@@ -8,7 +8,7 @@ import { quoted } from '../../system/errors.ts';
 import { FileError } from '../../system/text-file/file-error.ts';
 import { addOption, option, type Sentence, sentence, terminalOption } from '../../system/text-file/sentence.ts';
 import type { Calls } from '../calls/calls.ts';
-import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
+import { type Doubt, DoubtfulRows, doubtSentence } from '../doubts/doubt.ts';
 import { lostFilterDoubts } from '../doubts/lost-filters.ts';
 import type { StoredCall } from './call-list.ts';
 import { noSteps, type Steps } from './carry-out.ts';
@@ -137,6 +137,7 @@ export async function planSubmission(
     notes: [
       ...otherNotes(known, options, conflicts),
       ...(await oldAnswers.notes(options.name)),
+      ...earlierValues(calls, known, rowAt),
       ...planNotes(summary),
       ...(holdsUnsentRows(summary) ? heldNote(calls, summary) : []),
       ...(options.dryRun ? await changedCells(submission, own, known, summary.kinds.changed.rows) : []),
@@ -281,6 +282,17 @@ function otherNotes(known: KnownCalls, { unfinishedAgain }: PlanOptions, conflic
       sentence`The earlier ${option('--header')} shows their answers. ${terminalOption('--retry')} sends the failed ones with this one.`,
   ];
   return notes.filter((note) => note !== false);
+}
+
+/** Such a row counts as unchanged, because a second POST would be a second record. */
+function earlierValues(calls: Calls, known: KnownCalls, rowAt: (index: number) => PlannedRow): Sentence[] {
+  const rows = new DoubtfulRows();
+  for (const index of Uint32Array.from(known.readOtherwise).sort()) {
+    const { call, decision } = rowAt(index);
+    if (!call?.hasOwnKey && !isSent(decision)) rows.add(calls.numberOf(index));
+  }
+  const cause = sentence`sent with another ${option('--empty')}, ${option('--nulls')} or ${option('--merged-cells')}, so the API still has the earlier values`;
+  return rows.doubts({ cause, remedy: 'Correct these records with a PUT or PATCH' }).map(doubtSentence);
 }
 
 function heldNote(calls: Calls, { unit, held }: PlanSummary): string[] {

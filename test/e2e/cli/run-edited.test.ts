@@ -260,7 +260,10 @@ t.test('--nulls empty sends a refused POST and a PATCH anew, and no POST that ha
   const { run } = await setup(t);
   const table = 'id,phone\n1,NULL\nbad,NULL\n';
   await run(table);
-  t.same((await run(table, { nulls: 'empty' })).sent, ['POST /c {"id":"bad","phone":""}']);
+  const corrected = await run(table, { nulls: 'empty' });
+  t.same(corrected.sent, ['POST /c {"id":"bad","phone":""}']);
+  t.match(corrected.said.join('\n'), /row 2: sent with another .*--nulls.*the API still has the earlier values/);
+  t.notMatch((await run('id,phone\n1,NULL\n')).said.join(), /earlier values/);
   t.same((await run('id,phone,note\n1,NULL,x\n', { nulls: 'empty' })).sent, []);
   await run('id,phone\n1,NULL\n', patch);
   t.same((await run('id,phone\n1,NULL\n', { ...patch, nulls: 'empty' })).sent, ['PATCH /c/1 {"phone":""}']);
@@ -291,6 +294,18 @@ t.test('submit does not send such a DELETE either', async (t) => {
   t.match(stdout, /accepted 1, duplicate 0, conflict 0, rejected 1/);
   t.match(stderr, /row 3 is not sent, because all cells/);
   t.match((await submit('--empty-query', 'send')).stdout, /accepted 1, duplicate 1, conflict 0, rejected 0/);
+});
+
+t.test('submit warns that --nulls would repeat its POSTs, but no PUT', async (t) => {
+  const { upstream } = await setup(t);
+  const file = join(t.testdirName, 'members.csv');
+  await writeFile(file, 'id,phone\n1,\\N\n');
+  const submit = async (method: string) => {
+    const request = ['--url', url, '--upstream', upstream, '--method', method, '--path', '/c/{id}'];
+    return (await startProgram(t, ['submit', file, ...request]).ended).stderr;
+  };
+  t.match(await submit('POST'), /such as "\\N" .*--nulls.*would POST them again/);
+  t.match(await submit('PUT'), /--nulls text\.\n/);
 });
 
 t.test('another write that may have lost its filter is sent after a warning', async (t) => {

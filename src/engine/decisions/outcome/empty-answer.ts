@@ -48,7 +48,7 @@ const longestBlank = 200;
 const maxParts = 128;
 const missing = { empty: true };
 
-export const emptyMessage = 'the model has reached its limit of tokens without any text or tool call; raise that limit';
+export const emptyMessage = 'the model has reached its limit of tokens without any text or tool call';
 
 /** The scan that spares most responses the parser. */
 export function mayEndAtLimit(text: string): boolean {

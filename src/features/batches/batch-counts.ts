@@ -125,7 +125,7 @@ export class BatchCounts {
       const result = pollBatch(this.#database, tenant, batchId, { withAdvice: true, last, rivals }).then((poll) => {
         const nowMs = this.#clock.monotonicMs();
         this.#memory.remember(key, poll, nowMs, (nowMs - startMs) / this.#turns.running);
-        if (poll.count === last?.poll.count) this.#fitTurns(poll, nowMs - startMs);
+        if (poll.reused === 'all') this.#fitTurns(poll, nowMs - startMs);
         return poll.progress;
       });
       line.free = this.#settle(tenant, result, startMs).then(() => {

@@ -97,8 +97,8 @@ async function readProgress(
     repeated: details.repeated,
     ...(withAdvice && (await readAdvice(database, tenant, { ...counted, ...waits }, counts, details.warnings))),
   };
-  const { eta, estimatedAt } = await readEta(database, tenant, batch, details, reusable);
-  return { count, progress: { ...batch, eta }, watchedLanes: details.watchedLanes, stamp: details.stamp, estimatedAt };
+  const { eta, ...estimate } = await readEta(database, tenant, batch, details, reusable);
+  return { count, progress: { ...batch, eta }, watchedLanes: details.watchedLanes, stamp: details.stamp, ...estimate };
 }
 
 export interface BatchDependencies extends WorkHints {
@@ -141,17 +141,17 @@ async function readEta(
   batch: Omit<BatchProgress, 'eta'>,
   { stamp, now }: Details,
   reusable: Omit<PollOptions, 'withAdvice'>,
-): Promise<{ readonly eta: Eta | null; readonly estimatedAt: Date }> {
+): Promise<{ readonly eta: Eta | null } & Pick<Poll, 'estimatedAt' | 'reused'>> {
   const { batchId, jobs, counts, following, obstacles } = batch;
   // A held job waits for a person, and a following one for the API, so the end is unknown.
   if (jobs.held + following > 0 || countActive(batch) === 0 || !hasEta(obstacles))
-    return { eta: null, estimatedAt: now };
+    return { eta: null, estimatedAt: now, reused: 'nothing' };
   const { last, rivals } = goesOnByItself(batch) ? reusable : {};
   if (last !== undefined && isEtaStillTrue(last, stamp, now)) {
-    return { eta: last.poll.progress.eta, estimatedAt: last.poll.estimatedAt };
+    return { eta: last.poll.progress.eta, estimatedAt: last.poll.estimatedAt, reused: 'eta' };
   }
   const { eta, sharedAt } = await estimateBatch(database, { tenant, batchId, items: counts.total, rivals }, obstacles);
-  return { eta, estimatedAt: sharedAt ?? now };
+  return { eta, estimatedAt: sharedAt ?? now, reused: 'nothing' };
 }
 
 /** By id, with two statements. Deleted batches are left out. */

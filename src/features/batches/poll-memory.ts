@@ -33,6 +33,8 @@ export interface Poll {
   readonly watchedLanes: readonly number[];
   readonly stamp: string | null;
   readonly estimatedAt: Date;
+  /** What it has taken from the last poll. `all`: it has only counted the jobs. */
+  readonly reused: 'nothing' | 'eta' | 'all';
 }
 
 export interface Recalled {
@@ -63,7 +65,7 @@ export class PollMemory {
   /** @param tookMs the poll's share of the time for which it ran beside others */
   remember(key: string, poll: Poll, nowMs: number, tookMs: number): void {
     const last = this.#polls.get(key);
-    const isRenewed = poll.estimatedAt !== last?.poll.estimatedAt;
+    const isRenewed = poll.reused === 'nothing' || last === undefined;
     if (isRenewed) {
       // A session's first statements are very slow, so one poll may raise the mean only a little.
       this.#renewalMs += (Math.min(tookMs, 2 * this.#renewalMs + 10) - this.#renewalMs) / 16;
@@ -110,7 +112,7 @@ export function reuse(last: Recalled, count: Count): Poll | null {
   const progress = { ...poll.progress, ...withCounts(batch, counts) };
   const mayReuse =
     isDeepStrictEqual(counts, poll.count.counts) || (isBehind && hasOnlyMovedOn(poll.progress, progress));
-  return mayReuse ? { ...poll, progress } : null;
+  return mayReuse ? { ...poll, progress, reused: 'all' } : null;
 }
 
 /** An estimate outlasts the moves of jobs, because it has foreseen them. */

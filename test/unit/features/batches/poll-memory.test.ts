@@ -2,7 +2,8 @@
 import t from 'tap';
 import { type Poll, PollMemory } from '../../../../src/features/batches/poll-memory.ts';
 
-const newPoll = (nowMs: number) => ({ estimatedAt: new Date(nowMs), progress: { status: 'processing' } }) as Poll;
+const newPoll = (nowMs: number) =>
+  ({ estimatedAt: new Date(nowMs), reused: 'nothing', progress: { status: 'processing' } }) as Poll;
 
 /** Clients poll a second after each response. One poll runs at a time, and takes 2 ms, or 20 ms if it must read all. */
 function serve(memory: PollMemory, clients: number, fromMs: number, untilMs: number) {
@@ -19,7 +20,7 @@ function serve(memory: PollMemory, clients: number, fromMs: number, untilMs: num
     const isRenewal = last === undefined || (ageMs >= 4800 && !last.isBehind);
     const tookMs = isRenewal ? 20 : 2;
     nowMs += tookMs;
-    memory.remember(key, isRenewal ? newPoll(nowMs) : last.poll, nowMs, tookMs);
+    memory.remember(key, isRenewal ? newPoll(nowMs) : { ...last.poll, reused: 'all' }, nowMs, tookMs);
     polls.push({ atMs: nowMs, ageMs: isRenewal ? 0 : ageMs, isRenewal });
     waiting.push({ key, asksMs: nowMs + 1000 });
   }

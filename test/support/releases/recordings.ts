@@ -16,6 +16,7 @@ export const releases = [
   '71c7e469',
   'd3f6f944',
   '0a3d8e64',
+  'f31a1f56',
 ] as const;
 
 /** Whether the release has accounts, paces, and names and files of batches. */

@@ -1,6 +1,6 @@
 /**
- * An API with one worker gets bursts of jobs, so its calls grow long until this version limits them. Release 1.8.0 ignores that limit
- * and may delete it. So the limit need only be in force at some moment, and the API has idempotency keys.
+ * An API with one worker gets bursts of jobs, so its calls grow long until Sluice limits them. A new worker may lift that limit
+ * again. So the limit need only be in force at some moment, and the API has idempotency keys.
  */
 import type { Test } from 'tap';
 import { systemClock } from '../../../src/system/clock.ts';

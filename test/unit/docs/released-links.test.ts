@@ -16,6 +16,7 @@ const releasedPages = [
   'docs/guides/deployment.md',
   'docs/guides/live-calls.md',
   'docs/guides/scaling.md',
+  'docs/guides/scaling.md#sizes',
   'docs/reference/batches.md',
   'docs/reference/configuration.md',
   'docs/reference/encryption.md',

@@ -1,18 +1,21 @@
-/** The rules of docs/guides/following.md, on responses that have the shapes which their providers document. */
+/** The rules of examples/following and of its guide, on responses that have the shapes which their providers document. */
+import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { decideAcceptance } from '../../../src/engine/decisions/operations/accept.ts';
 import { decidePackEnding } from '../../../src/engine/decisions/operations/ending.ts';
 import { findEnding } from '../../../src/engine/decisions/operations/poll.ts';
 import { readAnswer, requestedDelayMs } from '../../../src/engine/decisions/outcome/meaning.ts';
+import { readSetup } from '../../../src/testing/read-setup.ts';
 import { claimedJob, upstream } from '../../support/claimed-job.ts';
-import { fences, readDocument, section } from '../../support/documents.ts';
+import { readDocument, section } from '../../support/documents.ts';
 import { response } from '../../support/packed-jobs.ts';
 
 const page = readDocument('docs/guides/following.md');
 const context = { random01: 0, nowWallMs: 0 };
 
 function setup(provider, accepting) {
-  return setupWith(JSON.parse(fences(section(page, `### ${provider}`))[0].text), accepting);
+  const { upstreams } = JSON.parse(readDocument(`examples/following/${provider}.json`));
+  return setupWith(upstreams[provider], accepting);
 }
 
 function setupWith(definition, accepting) {
@@ -32,13 +35,20 @@ function setupWith(definition, accepting) {
   };
 }
 
+t.test('a service in strict mode accepts each file', async (t) => {
+  for (const provider of ['azure', 'google', 'replicate', 'zendesk']) {
+    const definitions = fileURLToPath(new URL(`../../../examples/following/${provider}.json`, import.meta.url));
+    await t.resolves(readSetup({ definitions, env: { SLUICE_STRICT: 'true' }, secrets: {} }), provider);
+  }
+});
+
 const azure = 'https://management.azure.com/subscriptions/s1/providers/Microsoft.Storage';
 const location = `${azure}/operationResults/7?monitor=true&api-version=2024-01-01`;
 
 t.test('Azure: the body at Azure-AsyncOperation decides, also if there is a Location', async (t) => {
   const url = `${azure}/operations/7?api-version=2024-01-01`;
   for (const accepting of [201, 202]) {
-    const { address, poll } = setup('Azure', response(accepting, '', { location, 'azure-asyncoperation': url }));
+    const { address, poll } = setup('azure', response(accepting, '', { location, 'azure-asyncoperation': url }));
     t.equal(address, url);
     t.strictSame(
       ['InProgress', 'Succeeded', 'succeeded', 'Failed', 'Canceled'].map((status) => poll(200, { status })),
@@ -49,7 +59,7 @@ t.test('Azure: the body at Azure-AsyncOperation decides, also if there is a Loca
 });
 
 t.test('Azure: the status at Location decides', async (t) => {
-  const { address, call, poll } = setup('Azure', response(202, '', { location }));
+  const { address, call, poll } = setup('azure', response(202, '', { location }));
   t.equal(address, location);
   t.strictSame([poll(202, ''), poll(200, { name: 'store' }), poll(204, '')], [null, 'success', 'success']);
   t.strictSame(
@@ -63,7 +73,7 @@ const resource = (provisioningState) => ({ name: 'store', properties: { provisio
 const noBody = { 'content-length': '0' };
 
 t.test('Azure: a 200 or 201 at Location succeeds only if its body reports no failure or progress', async (t) => {
-  const { poll } = setup('Azure', response(202, '', { location }));
+  const { poll } = setup('azure', response(202, '', { location }));
   for (const [state, ending] of Object.entries({
     Succeeded: 'success',
     Failed: 'fail',
@@ -84,7 +94,7 @@ t.test('Azure: a 200 or 201 at Location succeeds only if its body reports no fai
 });
 
 t.test('Azure: without an address, unfinished work holds the job', async (t) => {
-  const { api, call } = setup('Azure', response(202, '', { location }));
+  const { api, call } = setup('azure', response(202, '', { location }));
   for (const status of [200, 201]) {
     t.strictSame(
       ['Succeeded', 'Failed', 'Canceled', 'Creating', 'Migrating'].map((state) =>
@@ -103,7 +113,7 @@ t.test('Azure: without an address, unfinished work holds the job', async (t) => 
 
 t.test('Google: done and error decide, in a poll or in the first response', async (t) => {
   const name = 'projects/shop/locations/us-east1/operations/7';
-  const { address, call, poll } = setup('Google', response(200, { name }));
+  const { address, call, poll } = setup('google', response(200, { name }));
   t.equal(address, `https://run.googleapis.com/v2/${name}`);
   for (const [fields, ending] of [
     [{}, null],
@@ -121,7 +131,7 @@ t.test('Google: done and error decide, in a poll or in the first response', asyn
 t.test('Replicate: each final status ends the prediction', async (t) => {
   const get = 'https://api.replicate.com/v1/predictions/p7';
   const prediction = (status) => ({ id: 'p7', status, error: null, urls: { get, cancel: `${get}/cancel` } });
-  const { api, address, call, poll } = setup('Replicate', response(201, prediction('starting')));
+  const { api, address, call, poll } = setup('replicate', response(201, prediction('starting')));
   t.equal(address, get);
   t.strictSame(
     ['starting', 'processing', 'succeeded', 'failed', 'canceled', 'aborted'].map((each) => poll(200, prediction(each))),
@@ -136,7 +146,7 @@ t.test('Replicate: each final status ends the prediction', async (t) => {
 t.test('Zendesk: each ticket gets the result with its index, and a failed operation holds its pack', async (t) => {
   const url = 'https://example.zendesk.com/api/v2/job_statuses/7.json';
   const report = (status, results = null) => ({ job_status: { id: '7', url, status, results } });
-  const { api, operation, address, call, poll } = setup('Zendesk', response(200, report('queued')));
+  const { api, operation, address, call, poll } = setup('zendesk', response(200, report('queued')));
   t.equal(address, url);
   t.strictSame([poll(200, report('queued')), poll(200, report('working'))], [null, null]);
   t.equal(call(response(201, { ticket: { id: 1 } })), 'success');

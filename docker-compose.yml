@@ -7,6 +7,7 @@
 # Everything listens on this machine only: Sluice on the ports 3000 to 3002, Prometheus on 9090, Grafana on 3003.
 services:
   postgres:
+    # PostgreSQL 18 needs another volume and path: see "Move that database to PostgreSQL 18" in docs/guides/deployment.md.
     image: postgres:17
     environment:
       POSTGRES_USER: sluice

@@ -131,7 +131,8 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          # The Dockerfile's Node.
+          node-version: 24
       - name: The tag names the version of the package
         run: test "$GITHUB_REF_NAME" = "v$(node --print 'require("./package.json").version')"
       - run: npm ci --no-audit --no-fund

@@ -1,7 +1,12 @@
-/** What a user of the package writes: starts the service as a program and for a test, and sends a batch. `check.js` runs it. */
+/** What a user of the package writes: starts the service as a program and for a test, sends a batch, and syncs a file. `check.js` runs it. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { createInterface } from 'node:readline';
+import { promisify } from 'node:util';
 import { type BatchProgress, SluiceClient } from 'sluice/client';
 import { startSluice } from 'sluice/testing';
 
@@ -16,6 +21,7 @@ const service = spawn(process.execPath, ['node_modules/.bin/sluice', 'serve'], {
 try {
   const baseUrl = await addressOf(service);
   await sendBatch(new SluiceClient({ baseUrl }), baseUrl);
+  await syncTwoNights(new SluiceClient({ baseUrl }), baseUrl);
 } finally {
   service.kill();
 }
@@ -48,6 +54,27 @@ async function sendBatch(sluice: SluiceClient, baseUrl: string): Promise<void> {
   assert.deepEqual({ state, used, remaining }, { state: 'exhausted', used: 2, remaining: 0 });
   await allow(100);
   await expectSuccesses(3);
+}
+
+async function syncTwoNights(sluice: SluiceClient, baseUrl: string): Promise<void> {
+  const calls: string[] = [];
+  const api = createServer(({ method, url }, response) => {
+    calls.push(`${method} ${url}`);
+    response.setHeader('content-type', 'application/json').end('{"id":7}');
+  });
+  await once(api.listen(0, '127.0.0.1').unref(), 'listening');
+  const base_url = `http://127.0.0.1:${(api.address() as AddressInfo).port}`;
+  await sluice.admin.upstreams.put('shop', { base_url, allow_private_addresses: true, idempotency_header: null });
+  const file = `products-${process.version}.csv`;
+  const options = `--url ${baseUrl} --upstream shop --path /products --key-column sku --state ${file}.sync`;
+  async function night(price: number, ...flags: string[]): Promise<void> {
+    writeFileSync(file, `sku,price\nmug,${price}\n`);
+    const args = ['node_modules/.bin/sluice', 'sync', file, ...options.split(' '), ...flags];
+    await promisify(execFile)(process.execPath, args, { env: { ...process.env, no_proxy: '*' } });
+  }
+  await night(8, '--new');
+  await night(9);
+  assert.deepEqual(calls, ['POST /products', 'PUT /products/7']);
 }
 
 async function addressOf({ stdout }: ChildProcess): Promise<string> {

@@ -28,25 +28,26 @@ export function parseAsTexts(json: string): unknown {
 }
 
 /**
- * Yields each value of a body, and the `Claim` of its member. At `/orders`, `id` and `data.id` are the id, and `order_no` is
+ * Returns each value of a body, and the `Claim` of its member. At `/orders`, `id` and `data.id` are the id, and `order_no` is
  * like one, but `quantity`, `customer_id` and `customer.id` are other members.
  */
-export function* valuesIn(body: unknown, collection: string): Generator<readonly [string, number]> {
+export function valuesIn(body: unknown, collection: string): Array<readonly [string, number]> {
   const plural = plainName(recordOf(collection).id);
   const kinds = [plural, plural.replace(/s$/, ''), plural.replace(/es$/, ''), plural.replace(/ies$/, 'y')];
   const isId = (name: string) =>
     idName.test(name) || kinds.some((kind) => name.startsWith(kind) && idName.test(name.slice(kind.length)));
   const claimOf = (name: string) => (name === 'id' ? Claim.id : isId(name) ? Claim.likeId : Claim.otherMember);
-  function* walk(value: unknown, name: string, isOwn: boolean, depth: number): Generator<readonly [string, number]> {
-    if (typeof value === 'string') yield [value, isOwn ? claimOf(plainName(name)) : Claim.otherMember];
+  const values: Array<readonly [string, number]> = [];
+  function walk(value: unknown, name: string, isOwn: boolean, depth: number): void {
+    if (typeof value === 'string' || typeof value === 'number')
+      values.push([String(value), isOwn ? claimOf(plainName(name)) : Claim.otherMember]);
     if (typeof value !== 'object' || value === null || depth === maxDepth) return;
     const isRecord = isOwn && (depth === 0 || wrapper.test(plainName(name)) || kinds.includes(plainName(name)));
-    const isList = Array.isArray(value);
-    for (const [member, each] of Object.entries(value)) {
-      yield* walk(each, isList ? name || 'items' : member, isRecord, depth + 1);
-    }
+    if (Array.isArray(value)) for (const each of value) walk(each, name || 'items', isRecord, depth + 1);
+    else for (const [member, each] of Object.entries(value)) walk(each, member, isRecord, depth + 1);
   }
-  yield* walk(body, '', true, 0);
+  walk(body, '', true, 0);
+  return values;
 }
 
 /** Whether the value can equal an id by chance. */

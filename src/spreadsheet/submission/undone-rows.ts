@@ -125,7 +125,9 @@ class Search {
       for await (const { answer, text } of client.answerLines(batchId, { state: 'succeeded', signal })) {
         const post = batches.get(batchId)!.get(answer.job_id);
         if (post === undefined) continue;
-        this.#look(post, (parseAsTexts(text) as { body?: unknown }).body, { isAnswer: true });
+        // The client has parsed the answer, but may have rounded a long id.
+        const { body } = /\d{16}/.test(text) ? (parseAsTexts(text) as { body?: unknown }) : answer;
+        this.#look(post, body, { isAnswer: true });
         if (answer.headers.location) this.#look(post, { id: recordOf(answer.headers.location).id }, { isAnswer: true });
       }
     };

@@ -17,7 +17,8 @@ t.test('only a member that is named like the id of the record is its own id', as
   t.same(ids, ['9007199254740993', '2']);
 });
 
-t.test('the answers of a run take one request, and none without a DELETE', async (t) => {
+t.test('the answers take one request, none without a DELETE, and a second parse only for a long id', async (t) => {
+  const idOf = (n: number) => (n === 1 ? '9007199254740993' : `${n}`);
   const numbers = Array.from({ length: 500 }, (_, at) => at);
   const { calls, items } = await plan(`n,quantity\n${numbers.map((n) => `x${n},1\n`).join('')}`, { path: '/c' });
   const listed = (method: string, path: string, n: number, time: string) => ({
@@ -29,7 +30,7 @@ t.test('the answers of a run take one request, and none without a DELETE', async
     ...{ idempotency_key, body_json: JSON.stringify(body) },
   }));
   for (const deleted of [[], numbers.filter((n) => n % 2 === 1)]) {
-    const deletes = deleted.map((n) => listed('DELETE', `/c/${n}`, n, '2026-01-02'));
+    const deletes = deleted.map((n) => listed('DELETE', `/c/${idOf(n)}`, n, '2026-01-02'));
     let exports = 0;
     const client = {
       getBatch: async () => ({}),
@@ -37,16 +38,20 @@ t.test('the answers of a run take one request, and none without a DELETE', async
         filter.others_since ? [] : filter.method === 'POST' ? posts : deletes,
       async *answerLines() {
         exports += 1;
-        for (const [id, { job_id }] of posts.entries()) {
-          yield { answer: { job_id, headers: {} }, text: JSON.stringify({ body: { id } }) };
+        for (const [n, { job_id }] of posts.entries()) {
+          const text = `{"body":{"id":${idOf(n)}}}`;
+          yield { answer: { job_id, headers: {}, ...JSON.parse(text) }, text };
         }
       },
     } as unknown as SluiceClient;
+    const parses = t.capture(JSON, 'parse', JSON.parse);
     const { doubts } = await planSubmission(
       { client, calls, defaults: { upstream: 'api' }, signal: new AbortController().signal },
       { items: () => keyedItems(calls.items(), {}), changed: 'none' },
       { path: '/c' },
     );
-    t.same([doubts[0]?.count ?? 0, exports], [deleted.length, Math.sign(deleted.length)]);
+    const again = parses.args().filter(([text]) => text.startsWith('{"body":{"id":"')).length;
+    parses.restore();
+    t.same([doubts[0]?.count ?? 0, exports, again], [deleted.length, ...Array(2).fill(Math.sign(deleted.length))]);
   }
 });

@@ -8,8 +8,8 @@ import type { CallResult } from '../../model/jobs/outcome.ts';
 import { hasOwnShortTimeout } from './outage.ts';
 
 export interface CallTiming {
-  /** `judgeTiming` finds the successes that are `long`, and decides whether the error of a `gateway` is a `timeout`. */
-  readonly is: 'usual' | 'long' | 'timeout' | 'gateway';
+  /** `judgeTiming` finds the successes that are `long`, and decides whether a `gateway` or `unavailable` is a `timeout`. */
+  readonly is: 'usual' | 'long' | 'timeout' | 'gateway' | 'unavailable';
   readonly tookMs: number;
   readonly timeoutMs: number;
   /** The pace is `even`, so a limit may begin before any call has timed out. */
@@ -39,8 +39,10 @@ const slowerFactor = 1.5;
 const quickestMemoryMs = 600_000;
 /** One long success counts in `longestMs` for a few dozen calls. */
 const fade = 0.98;
-/** With these, a gateway gives up waiting: Heroku with 503, and Cloudflare with 524. */
-const gatewayStatuses: readonly number[] = [503, 504, 524];
+/** With these, a gateway gives up waiting. The second is Cloudflare's. */
+const gatewayStatuses: readonly number[] = [504, 524];
+/** Successes that take this many times as long as the quickest one have probably waited in a queue. */
+const queuedFactor = 2;
 /** No gateway gives up sooner, so a quicker error has another cause. */
 const minGatewayMs = 250;
 
@@ -60,7 +62,7 @@ export function timingOf(
   if (result.kind === 'no_answer') return result.reason === 'timeout' ? { is: 'timeout', ...call } : undefined;
   if (result.bodyTimedOut) return { is: 'timeout', ...call };
   const { status } = result.answer;
-  if (status === 503 && isThrottle) return undefined;
+  if (status === 503) return isThrottle ? undefined : { is: 'unavailable', ...call };
   if (gatewayStatuses.includes(status)) return { is: 'gateway', ...call };
   return status < 300 ? { is: 'usual', ...call } : undefined;
 }
@@ -78,6 +80,9 @@ export function judgeTiming(call: CallTiming, recent: Successes | undefined, now
   if (wasOvertaken) return undefined;
   const isSudden = recent === undefined || !hasGrownTo(recent, tookMs);
   if (is === 'timeout') return { ...call, isSudden };
+  // Heroku gives up with a 503. But other APIs refuse some calls with a slow 503, and fewer calls in flight would not prevent that.
+  const hasQueue = !isSudden && recent.longestMs >= queuedFactor * recent.quickest.tookMs;
+  if (is === 'unavailable' && tookMs < longShare * timeoutMs && !hasQueue) return undefined;
   return tookMs > Math.max(minGatewayMs, recent?.longestMs ?? 0)
     ? { ...call, is: 'timeout', timeoutMs: tookMs, isSudden, isOfGateway: true }
     : undefined;

@@ -23,7 +23,8 @@ t.test('successes, timeouts and errors of gateways have a timing, from the momen
   t.same(of(answered(201)), { is: 'usual', tookMs: 2000, timeoutMs: 15_000, isEven: false });
   t.equal(of(timedOut)?.is, 'timeout');
   t.equal(of(answered(200, { bodyTimedOut: true }))?.is, 'timeout');
-  for (const status of [503, 504, 524]) t.equal(of(answered(status))?.is, 'gateway');
+  for (const status of [504, 524]) t.equal(of(answered(status))?.is, 'gateway');
+  t.equal(of(answered(503))?.is, 'unavailable');
   t.equal(of(answered(503), true), undefined, 'a throttle');
   for (const status of [401, 429, 500]) t.equal(of(answered(status)), undefined);
 });
@@ -55,6 +56,16 @@ t.test('an error of a gateway is a timeout of its own length only if the recent 
   });
   t.equal(judgeTiming(call('gateway', 200), undefined, 60_000), undefined);
   t.equal(judgeTiming(call('gateway', 900), earlier, 60_000), undefined);
+});
+
+t.test('a 503 is a timeout only if it was long, or if the successes had grown towards it', async (t) => {
+  const judge = (tookMs: number, recent: Successes) => {
+    const timing = timingOf(claimedJob(), upstream(), answered(503), tookMs + 100, false)!;
+    return judgeTiming(timing, recent, 60_000)?.is;
+  };
+  t.equal(judge(1500, earlier), undefined, 'a refusal that is a little slower than the successes');
+  t.equal(judge(10_000, earlier), 'timeout');
+  t.equal(judge(3000, withSuccess(earlier, 2800, 10_000)), 'timeout');
 });
 
 t.test('a timeout is sudden unless the successes grew to half its length, and kept their order', async (t) => {

@@ -26,6 +26,7 @@ t.test('the name leads to what is built from the client, with its types, and bot
     'dist',
     'docs',
     'drizzle',
+    'examples/following',
     'openapi',
     'presets',
     'sluice.schema.json',

@@ -68,3 +68,8 @@ export function anchors(text: string): Set<string> {
   );
   return new Set([...ofHeadings, ...findAll(/<a id="([\w-]+)">/g)]);
 }
+
+/** Replaces only whole ports of the manual, because a real port such as 40005 begins like the practice API's. */
+export function withRealAddresses(text: string, serviceUrl: string, upstreamUrl: string): string {
+  return text.replace(/http:\/\/127\.0\.0\.1:([34])000\b/g, (_, digit) => (digit === '3' ? serviceUrl : upstreamUrl));
+}

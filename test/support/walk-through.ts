@@ -19,7 +19,7 @@ import type { Test } from 'tap';
 import type { UpstreamOptions } from '../../src/simulator/upstream.ts';
 import { builtFile } from './built.ts';
 import { waitFor } from './client.ts';
-import type { Fence } from './documents.ts';
+import { type Fence, withRealAddresses } from './documents.ts';
 import { hangMs } from './eventually.ts';
 import { startNode } from './program.ts';
 import { programFile } from './quick-program.ts';
@@ -100,9 +100,7 @@ export class WalkThrough {
 
   /** Replaces the documented addresses by those of this test. */
   #here(text: string): string {
-    return text
-      .replaceAll('http://127.0.0.1:3000', this.#service.url)
-      .replaceAll('http://127.0.0.1:4000', this.#upstreamUrl);
+    return withRealAddresses(text, this.#service.url, this.#upstreamUrl);
   }
 
   async #startUpstream(json: string): Promise<void> {

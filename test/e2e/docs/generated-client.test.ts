@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
-import { fences, readDocument, section } from '../../support/documents.ts';
+import { fences, readDocument, section, withRealAddresses } from '../../support/documents.ts';
 import { inherited } from '../../support/program.ts';
 import { startService } from '../../support/service.ts';
 import { thisFile } from '../../support/this-file.ts';
@@ -36,9 +36,7 @@ async function compileAndRun(t: Test, generate: string, program: string): Promis
 t.test("the manual's example compiles without a cast, and makes the five requests", async (t) => {
   const [command, example, printed] = fences(
     section(readDocument('docs/reference/client.md'), '## Generate your own client'),
-  ).map(({ text }) =>
-    text.replace('http://127.0.0.1:3000', service.url).replace('http://127.0.0.1:4000', upstream.url),
-  );
+  ).map(({ text }) => withRealAddresses(text, service.url, upstream.url));
   t.notMatch(example, /\bas\b|\bany\b|[\w)\]]!|@ts-/, 'nothing overrules the compiler');
   const generate = command!.match(/^npx (openapi-typescript .*)$/m)![1]!;
   t.equal(await compileAndRun(t, generate, example!), printed);

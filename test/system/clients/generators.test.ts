@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
-import { fences, readDocument, section } from '../../support/documents.ts';
+import { fences, readDocument, section, withRealAddresses } from '../../support/documents.ts';
 import { inherited } from '../../support/program.ts';
 import { startService } from '../../support/service.ts';
 import { thisFile } from '../../support/this-file.ts';
@@ -25,8 +25,7 @@ const upstream = await useUpstream(thisFile);
 const { connectionString } = await createTestDatabase(thisFile);
 const service = await startService(thisFile, { databaseUrl: connectionString });
 
-const withAddresses = (text: string) =>
-  text.replace('http://127.0.0.1:3000', service.url).replace('http://127.0.0.1:4000', upstream.url);
+const withAddresses = (text: string) => withRealAddresses(text, service.url, upstream.url);
 const manual = section(readDocument('docs/guides/other-languages.md'), '## Generate a client');
 
 for (const generator of ['openapi-ts', 'orval', 'swagger-typescript-api']) {

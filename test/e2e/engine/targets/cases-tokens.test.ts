@@ -75,14 +75,14 @@ for (const { concurrency, refusalMs } of [
     // Two bad tries in a row rightly stop the lane. Tries skip the jobs that the worker is still returning, so the jobs 45 and 35 can
     // follow each other, or a new job can follow a refused one. So every tenth new job is bad, but none that follows a refusal.
     const [seen, bad] = [new Set<number>(), new Set<number>()];
-    let wasRefused = false;
+    const refusals: boolean[] = [];
     const { stage, issued } = await setup(t, {
       async reply({ job }) {
         const isDue = bad.size < count / 10 && seen.size >= 10 * bad.size + 5;
-        if (isDue && !seen.has(job) && !wasRefused) bad.add(job);
+        if (isDue && !seen.has(job) && !refusals.at(-1)) bad.add(job);
         seen.add(job);
-        wasRefused = bad.has(job);
-        if (!wasRefused) return {};
+        refusals.push(bad.has(job));
+        if (!bad.has(job)) return {};
         await clock.sleep(refusalMs);
         return { status: 401 };
       },
@@ -91,8 +91,14 @@ for (const { concurrency, refusalMs } of [
     const more = 4 * concurrency;
     const id = await stage.addJobs('job', count + more);
     await stage.work({ concurrency });
+    // With many slots, both tries can still be jobs that were refused before. A resume then fetches a token, which can be replaced once.
+    const hasStopped = concurrency > 1 && (await stage.atRest(id)).held_by !== null;
+    if (hasStopped) {
+      t.strictSame(refusals.slice(-2), [true, true], 'the lane has stopped only after two refusals in a row');
+      await stage.resume(id);
+    }
     t.has(await stage.atRest(id), { jobs: { succeeded: count * 0.9 + more, failed: count * 0.1 }, held_by: null });
-    t.ok(issued() <= 3, `${issued()} token requests`);
+    t.ok(issued() <= (hasStopped ? 5 : 3), `${issued()} token requests`);
   });
 }
 

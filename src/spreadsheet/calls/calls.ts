@@ -5,6 +5,8 @@ import type { Doubt } from '../doubts/doubt.ts';
 import type { ResultInput } from '../result/own-columns.ts';
 import type { CallTable } from './call-table.ts';
 import type { Reading } from './cell-readings.ts';
+import type { Values } from './request-template.ts';
+import type { Template } from './template.ts';
 
 export const emptyModes = ['omit', 'null', 'keep'] as const;
 export type EmptyMode = (typeof emptyModes)[number];
@@ -25,6 +27,8 @@ export interface CallOptions extends Reading {
   readonly headers?: readonly string[] | undefined;
   /** A JSON template. */
   readonly body?: string | undefined;
+  /** The caller fills these itself, from a row's `values`. Their cells are found and checked like the others. */
+  readonly otherTemplates?: readonly Template[] | undefined;
   /** Without `body`, the body also has the columns that the URL uses. */
   readonly hasAllColumns?: boolean | undefined;
   /** What an empty cell becomes where it is the whole value of a member. Default: `keep`. */
@@ -68,6 +72,7 @@ export interface RowItem {
     readonly headers: Readonly<Record<string, string>> | undefined;
     readonly body: string;
     readonly canonicalBody: string;
+    readonly values: Values;
   };
 }
 

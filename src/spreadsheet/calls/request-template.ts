@@ -10,7 +10,7 @@ import { JsonReader } from '../../system/json/json-reader.ts';
 import { hasParentSegment } from '../../system/request/path-segments.ts';
 import { headerIssue, maxFieldLength, pathProblem, secretPattern } from '../../system/request/request-rules.ts';
 import { FileError } from '../../system/text-file/file-error.ts';
-import { option, sentence, wording } from '../../system/text-file/sentence.ts';
+import { option, type Sentence, sentence, wording } from '../../system/text-file/sentence.ts';
 import { jsonProblem, type Members, membersOf, objectText } from '../json/json-object.ts';
 import { columnKey } from '../table/table.ts';
 import type { EmptyMode } from './calls.ts';
@@ -160,34 +160,35 @@ export function fillHeader({ name, value }: HeaderTemplate, values: Values): str
 /** JSON text, and in the place of each string with placeholders, the template of its content. The content stays escaped. */
 export type BodyTemplate = ReadonlyArray<string | Template>;
 
-export function parseBody(body: string): BodyTemplate {
+/** @param where the option that has the text, for errors */
+export function parseBody(body: string, where: Sentence = option('--body')): BodyTemplate {
   const problem = jsonProblem(body);
   if (problem !== null) {
     throw new FileError(
-      sentence`${option('--body')} ${problem}. A placeholder needs quotes, also with a type: {"amount": "{amount:number}"}`,
+      sentence`${where} ${problem}. A placeholder needs quotes, also with a type: {"amount": "{amount:number}"}`,
     );
   }
   // The odd pieces are the contents of strings.
   const pieces = new JsonReader(body).written().text.split(/"((?:[^"\\]+|\\.)*)"/);
   return pieces.map((piece, at) => {
     if (at % 2 === 0) return piece;
-    const template = parseTemplate(piece, option('--body')).map((part) =>
+    const template = parseTemplate(piece, where).map((part) =>
       typeof part === 'string' ? part : { ...part, column: unescaped(part.column) },
     );
     const [first] = placeholdersOf(template);
     if (first !== undefined && pieces[at + 1]!.startsWith(':')) {
-      throw new FileError(
-        sentence`${option('--body')} has {${first.column}} in the name of a member. A cell can only be a value`,
-      );
+      throw new FileError(sentence`${where} has {${first.column}} in the name of a member. A cell can only be a value`);
     }
     // With the content type of a form, a string is sent as it is, and a cell could add a field.
     if (first !== undefined && pieces[0] === '' && template.length > 1) {
-      throw new FileError(
-        sentence`${option('--body')} is a single text with placeholders. Write an object, also for a form`,
-      );
+      throw new FileError(sentence`${where} is a single text with placeholders. Write an object, also for a form`);
     }
     return template;
   });
+}
+
+export function templatesIn(body: BodyTemplate = []): Template[] {
+  return body.filter((piece) => typeof piece !== 'string');
 }
 
 function unescaped(content: string): string {

@@ -28,6 +28,7 @@ import {
   parseBody,
   parseHeaders,
   parsePath,
+  templatesIn,
   type Values,
 } from './request-template.ts';
 import { type LabelCells, labelCells, labelOf } from './row-label.ts';
@@ -54,6 +55,7 @@ export class RowItems {
   readonly #headers: readonly HeaderTemplate[];
   readonly #inHeaders: readonly Placeholder[];
   readonly #body: BodyTemplate | undefined;
+  readonly #bodyTemplates: readonly Template[];
   readonly #keyColumn: Placeholder | undefined;
   readonly #labelCells: LabelCells;
 
@@ -76,7 +78,8 @@ export class RowItems {
       keyColumn === undefined ? undefined : { column: keyColumn.trim(), type: 'text', followsDollar: false };
     this.inUrl = placeholdersOf(this.#path);
     this.#inHeaders = this.#headers.flatMap(({ value }) => placeholdersOf(value));
-    const inBody = (this.#body ?? []).flatMap((piece) => (typeof piece === 'string' ? [] : placeholdersOf(piece)));
+    this.#bodyTemplates = [...templatesIn(this.#body), ...(options.otherTemplates ?? [])];
+    const inBody = this.#bodyTemplates.flatMap(placeholdersOf);
     this.placeholders = [...this.inUrl, ...this.#inHeaders, ...inBody, ...(this.#keyColumn ? [this.#keyColumn] : [])];
     this.#labelCells = labelCells({
       path: this.#path,
@@ -102,8 +105,8 @@ export class RowItems {
 
   /** Throws a FileError for `{{column}}`, which other tools read as a placeholder. */
   refuseDoubleBraces(columns: readonly string[]): void {
-    const parts = [this.#path, ...this.#headers.map(({ value }) => value), ...(this.#body ?? []).filter(Array.isArray)];
-    const literals = (parts as Template[]).flat().filter((part) => typeof part === 'string');
+    const parts = [this.#path, ...this.#headers.map(({ value }) => value), ...this.#bodyTemplates];
+    const literals = parts.flat().filter((part) => typeof part === 'string');
     for (const [, name] of literals.flatMap((literal) => [...literal.matchAll(/\{([^{}]+)\}/g)])) {
       if (!columns.some((column) => columnKey(column) === columnKey(name!))) continue;
       throw new FileError(
@@ -140,7 +143,7 @@ export class RowItems {
     const canonicalBody = body === undefined ? '' : exactCanonicalJson(body);
     const digest = digestOf(target + canonicalBody).slice(0, digestLength);
     const key = keyCell === undefined ? `row-${digest}` : `row-${digestOf(keyCell).slice(0, digestLength)}#${digest}`;
-    const parts = { path, headers: headersByName, body: body ?? '', canonicalBody };
+    const parts = { path, headers: headersByName, body: body ?? '', canonicalBody, values };
     return { key, keyCell, target, hasEmpty, parts, text: `{"idempotency_key":"${key}",${rest}` };
   }
 }

@@ -29,7 +29,8 @@ export type OpenOptions = FileOptions &
   Pick<
     CallOptions,
     'scope' | 'partitionKey' | 'method' | 'updates' | 'path' | 'defaultPath' | 'format' | 'add' | 'hasAllColumns'
-  >;
+  > &
+  Pick<CallOptions, 'otherTemplates'>;
 
 const decimalMarks: Readonly<Record<string, CallOptions['decimal']>> = { point: '.', comma: ',', '.': '.', ',': ',' };
 
@@ -92,7 +93,7 @@ async function open(
     ...options,
     fileName: file,
     headers: options.header,
-    body: await usage('--body', () => bodyOf(options.body)),
+    body: await readBodyOption('--body', options.body),
     decimal: decimalMarks[options.decimal ?? ''],
   };
   const stream = await pipeOf(file);
@@ -106,11 +107,14 @@ async function open(
   return usage(`${name} was not sent`, () => planCalls(bytes, plan, signal));
 }
 
-async function bodyOf(body: string | undefined): Promise<string | undefined> {
+/** The template itself, or the content of its `@file`. Throws a UsageError. */
+export async function readBodyOption(name: string, body: string | undefined): Promise<string | undefined> {
   if (!body?.startsWith('@')) return body;
-  let text = '';
-  for await (const chunk of (await openText(await fileBytes(body.slice(1)))).chunks()) text += chunk;
-  return text;
+  return usage(name, async () => {
+    let text = '';
+    for await (const chunk of (await openText(await fileBytes(body.slice(1)))).chunks()) text += chunk;
+    return text;
+  });
 }
 
 /** Turns a FileError into a UsageError. @param title what comes before the problems */

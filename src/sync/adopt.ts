@@ -10,16 +10,21 @@ import { statOf } from '../spreadsheet/commands/run/replace-file.ts';
 import { hasErrorAt, hasRoundedIdAt } from '../spreadsheet/doubts/row-doubts.ts';
 import { openFile } from '../spreadsheet/open-file.ts';
 import { quoted } from '../system/errors.ts';
+import { groupBy } from '../system/group-by.ts';
 import { FileError } from '../system/text-file/file-error.ts';
-import { idColumn } from './requests.ts';
+import type { SyncOptions } from './options.ts';
+import { callOf, type Identity, identityOf, idOf } from './record.ts';
 import type { Parts } from './rounds.ts';
 import type { State } from './state-file.ts';
+import { idColumn } from './templates.ts';
 
 export interface Adoption {
   /** The entries that count, by key. An empty id: the API lacks the record. */
   readonly ids: ReadonlyMap<string, string>;
-  /** The keys of the other entries. */
-  readonly otherKeys: readonly string[];
+  /** The ids of the keys that neither the file nor the state has. */
+  readonly keptIds: ReadonlyMap<string, string>;
+  /** The keys of all entries. */
+  readonly keys: readonly string[];
   /** Changes when the file is saved again. */
   readonly mark: string;
   /** An earlier run has taken this file, so its entries may be older than the calls of their records. */
@@ -40,41 +45,45 @@ const formattedNumber = /^\d+[.,]0{1,2}$|^\d{1,3}(,\d{3})+$/;
 /** Changes nothing. Throws a UsageError. */
 export async function readAdoption(
   file: string,
-  keyColumn: string,
+  options: SyncOptions,
   state: State,
   parts: Parts,
   signal: AbortSignal,
 ): Promise<Adoption> {
-  const [ids, otherKeys] = [new Map<string, string>(), [] as string[]];
+  const ids = new Map<string, string>();
   const keysById = new Map<string, string>();
   const problems = new Problems();
   try {
     const entries: AdoptEntry[] = [];
-    for await (const entry of readEntries(file, keyColumn, signal)) entries.push(entry);
+    for await (const entry of readEntries(file, options.keyColumn, signal)) entries.push(entry);
     const mark = digestOf(JSON.stringify([(await statOf(file))?.mtimeMs, entries]));
     const isRepeated = mark === state.adopted;
+    const isForeign = ({ key }: AdoptEntry): boolean =>
+      !parts.source.rows.has(key) && (state.records.get(key)?.is ?? 'kept') === 'kept';
+    // Its record would be created again under its true key.
+    for (const { place, key, damaged } of entries.filter(isForeign))
+      if (damaged.key && !state.records.has(key)) problems.add(`${place}: ${changedCell('key', key)}`);
+    const own = entries.filter((entry) => !isForeign(entry));
     // A key whose id another entry takes is in trouble too.
     const takenFrom = new Set(
-      entries.flatMap((entry) => (counts(entry, parts) && parts.ledger.ownerOf(entry.id)?.key) || []),
+      own.flatMap((entry) => (counts(entry, parts) && parts.ledger.ownerOf(entry.id)?.key) || []),
     );
-    for (const entry of entries) {
+    for (const entry of own) {
       const { place, key, id } = entry;
       const isOutdated = isRepeated && state.records.has(key);
       const isCounted = !isOutdated && (takenFrom.has(key) || counts(entry, parts));
       const sharer = keysById.get(id) ?? key;
-      const problem =
-        sharer !== key ? sharedId(id, sharer) : isCounted ? problemOf(entry, ids.get(key), parts) : undefined;
+      let problem: string | undefined;
+      if (sharer !== key) problem = sharedId(id, sharer);
+      else if (isCounted) problem = problemOf(entry, ids.get(key), options, parts);
+      else if (!isRepeated) problem = contradictionOf(entry, parts);
       if (problem !== undefined) problems.add(`${place}, key ${quoted(key)}: ${problem}`);
-      // Its record would be created again under its true key.
-      if (entry.damaged.key && !parts.source.rows.has(key) && !state.records.has(key))
-        problems.add(`${place}: ${changedCell('key', key)}`);
       if (id !== '' && parts.requests.needsIds) keysById.set(id, key);
       if (isCounted) ids.set(key, id);
-      else otherKeys.push(key);
     }
     for (const [key, id] of ids) {
       const owner = parts.ledger.ownerOf(id)?.key;
-      if (owner === undefined || ids.has(owner)) continue;
+      if (owner === undefined || ids.has(owner) || state.records.get(owner)!.is === 'kept') continue;
       problems.add(
         `key ${quoted(key)}: in the state, ${sharedId(id, owner)}. If the API has reused the id, add a row for that key too`,
       );
@@ -84,7 +93,8 @@ export async function readAdoption(
         'it has no key of the file. Check its keys. If the API has none of these records, use --new instead',
       );
     problems.throwIfAny();
-    return { ids, otherKeys, mark, isRepeated };
+    const foreign = entries.filter((entry) => isForeign(entry) && !(isRepeated && state.records.has(entry.key)));
+    return { ids, keptIds: soundIdsOf(foreign, entries, parts), keys: entries.map(({ key }) => key), mark, isRepeated };
   } catch (cause) {
     if (!(cause instanceof FileError || cause instanceof RowProblem)) throw cause;
     throw new UsageError([
@@ -104,19 +114,43 @@ export async function closeAdoptedJobs({ ids }: Adoption, { jobs }: Parts): Prom
   }
 }
 
-export function adopt({ ids }: Adoption, { ledger, requests }: Parts): void {
+export function adopt({ ids, keptIds }: Adoption, { ledger, requests }: Parts): void {
+  const identity = (id: string): Identity => (requests.needsIds ? { id, idIs: 'adopted' } : {});
   // First all, because two keys may swap their ids.
-  for (const key of ids.keys()) ledger.store(key, undefined);
-  for (const [key, id] of ids)
-    if (id !== '') ledger.store(key, { is: 'stale', id: requests.needsIds ? id : undefined });
+  for (const key of [...ids.keys(), ...keptIds.keys()]) ledger.store(key, undefined);
+  for (const [key, id] of ids) if (id !== '') ledger.store(key, { is: 'stale', ...identity(id) });
+  for (const [key, id] of keptIds) ledger.store(key, { is: 'kept', ...identity(id) });
 }
 
-export function describeAdoption({ ids, otherKeys, isRepeated }: Adoption, { ledger }: Parts): string {
-  const unknown = otherKeys.filter((key) => !ledger.records.has(key)).length;
-  const skipped = `. Skipped ${unknown} whose key is not in the file; if such a key comes, adopt it then, or it is created again`;
-  const repeated =
-    '. An earlier run has taken this file, so it counts only for new keys. Leave --adopt out, or check the file and save it again';
-  return `Took ${ids.size} of the entries of --adopt${unknown > 0 ? skipped : ''}${isRepeated ? repeated : ''}.`;
+export function describeAdoption({ ids, keptIds, keys, isRepeated }: Adoption, { ledger }: Parts): string {
+  const unknown = keys.filter((key) => !ledger.records.has(key) && !ids.has(key)).length;
+  const sentences = [`Took ${ids.size} of the entries of --adopt.`];
+  if (keptIds.size > 0) sentences.push(`Kept the ids of ${keptIds.size} whose key is not in the file.`);
+  if (unknown > 0)
+    sentences.push(
+      `Skipped ${unknown} whose key is not in the file, and whose id is empty, damaged or repeated; if such a key comes, adopt it then, or it is created again.`,
+    );
+  if (isRepeated)
+    sentences.push(
+      'An earlier run has taken this file, so it counts only for new keys. Leave --adopt out, or check the file and save it again.',
+    );
+  return sentences.join(' ');
+}
+
+/** The flaws of a record that the file lacks must not stop the run, so its entry is skipped. */
+function soundIdsOf(
+  foreign: readonly AdoptEntry[],
+  all: readonly AdoptEntry[],
+  { ledger, requests }: Parts,
+): Map<string, string> {
+  const [byId, byKey] = [groupBy(all, ({ id }) => id), groupBy(foreign, ({ key }) => key)];
+  const isRepeated = ({ key, id }: AdoptEntry): boolean =>
+    byId.get(id)!.some((other) => other.key !== key) ||
+    byKey.get(key)!.some((other) => other.id !== id) ||
+    (ledger.ownerOf(id)?.key ?? key) !== key;
+  const isSound = (entry: AdoptEntry): boolean =>
+    !entry.damaged.id && requests.isId(entry.id, entry.key) && !(requests.needsIds && isRepeated(entry));
+  return new Map(foreign.filter(isSound).map(({ key, id }) => [key, id]));
 }
 
 async function* readEntries(file: string, keyColumn: string, signal: AbortSignal): AsyncGenerator<AdoptEntry> {
@@ -138,25 +172,38 @@ async function* readEntries(file: string, keyColumn: string, signal: AbortSignal
   }
 }
 
-/** An entry counts if the state lacks a key of the file, or shows the key in trouble. */
-function counts({ key, id }: AdoptEntry, { source, ledger, jobs, requests }: Parts): boolean {
+/** An entry counts if the state lacks its key, shows it in trouble, or only keeps its id. */
+function counts({ key, id }: AdoptEntry, { ledger, jobs, requests }: Parts): boolean {
   const record = ledger.records.get(key);
-  if (record === undefined) return source.rows.has(key);
+  if (record === undefined || record.is === 'kept') return true;
+  const known = identityOf(record);
+  if (known.idIs !== undefined && id !== '' && id !== known.id) return true;
   if (record.is === 'confirmed' || record.is === 'stale') return requests.needsIds && record.id === undefined;
   const isHealthy = jobs.of(key)?.is === 'going';
   // A create that only awaits its turn would double the record.
   return !isHealthy || (record.is === 'creating' && id !== '');
 }
 
+/** If the API has given its records other ids, an update would overwrite another record. */
+function contradictionOf({ key, id, damaged }: AdoptEntry, { ledger }: Parts): string | undefined {
+  const known = idOf(ledger.records.get(key));
+  if (known === undefined || id === '' || id === known || damaged.id) return undefined;
+  return `the API has confirmed the id ${quoted(known)}, not ${quoted(id)}. If this row is outdated, delete it. If the API has given its records other ids, start a new --state with --adopt`;
+}
+
 function problemOf(
   { key, id, damaged }: AdoptEntry,
   earlierId: string | undefined,
+  { yes }: SyncOptions,
   { ledger, jobs, requests }: Parts,
 ): string | undefined {
   if (earlierId !== undefined && earlierId !== id)
     return `it also has the id ${quoted(earlierId)}. Keep one record for each key`;
   if (jobs.of(key)?.state === 'running') return 'its call is in flight. When it has ended, check the record again';
   if (id === '') {
+    const status = callOf(ledger.records.get(key))?.action === 'update' ? jobs.of(key)!.status : undefined;
+    if ((status === 409 || status === 422) && !yes)
+      return `its ${idColumn} is empty, but the API has answered its update with ${status}, so the record probably exists. Correct its row. If the API lacks the record, add --yes`;
     if (ledger.records.has(key)) return undefined;
     return `its ${idColumn} is empty, as for a held row of sluice run. Enter its id, or delete this row if the API lacks the record`;
   }

@@ -1,4 +1,4 @@
-/** `sluice sync FILE`: makes the records of an API equal to the rows of a file. */
+/** `sluice sync FILE`: sends an API the changes of a file. */
 import { Command } from 'commander';
 import { openProgressView } from '../cli/progress-view.ts';
 import { clientHelp, exitCodes, openClient, runClientCommand, tell } from '../cli/run-client-command.ts';

@@ -1,19 +1,14 @@
 /** The checks that stop a run before it sends anything. Each throws a UsageError that names the way on. */
-
-import { batchArguments } from '../cli/batch-arguments.ts';
 import { UsageError } from '../cli/run-client-command.ts';
-import type { JobSummary } from '../client/index.ts';
 import { normalForms, quotedSpelling } from '../spreadsheet/calls/normal-forms.ts';
 import { errorsOfOrderedSample } from '../spreadsheet/calls/ordered-sample.ts';
 import { counted } from '../system/counted.ts';
 import { quoted } from '../system/errors.ts';
-import type { Entry, Service } from './journal.ts';
-import { findJob } from './open-jobs.ts';
+import type { Service } from './journal.ts';
 import type { SyncOptions } from './options.ts';
 import { callOf } from './record.ts';
 import type { Parts } from './rounds.ts';
-import type { Source } from './source.ts';
-import { correlationIdOf, type Target } from './target.ts';
+import { newStateAdvice } from './target.ts';
 
 const maxListed = 5;
 
@@ -39,39 +34,15 @@ export async function refuseUnfitLane({ client, signal }: Service, options: Sync
   ]);
 }
 
-/** A retry of such a job could create a record that the new state does not know, or overwrite a newer value. */
-export async function refuseOpenJobsOfOthers(service: Service, target: Target, { rows }: Source): Promise<void> {
-  const { client, signal } = service;
-  const correlation_id = correlationIdOf(target);
-  const filters = new Set<string>();
-  const newerJobs = new Set<string>();
-  for await (const listed of client.listJobs({ correlation_id }, { signal })) {
-    newerJobs.add(listed.job_id);
-    const entry = listed.metadata as Entry | null;
-    if (entry === null || !rows.has(entry.key)) continue;
-    const ofState = `--correlation-id ${correlation_id} --metadata '${JSON.stringify({ sync: entry.sync })}'`;
-    if (isOpen(listed)) filters.add(ofState);
-    // A person's replacement has only the ordering key in common with its job.
-    let job: JobSummary | undefined = listed;
-    while (job?.replaced_by != null && !newerJobs.has(job.replaced_by)) {
-      job = await findJob(service, job.replaced_by);
-      if (job !== undefined && isOpen(job)) filters.add(`--ordering-key ${listed.ordering_key}`);
-    }
-  }
-  if (filters.size === 0) return;
-  const commands = [...filters].flatMap((filter) =>
-    ['cancel', 'dismiss'].map((action) => `  sluice jobs ${action} ${batchArguments(filter, client)}`),
-  );
+/** With other keys, the run would create each record again. */
+export function refuseOtherKeys({ source, ledger }: Parts, { state, keyColumn }: SyncOptions): void {
+  const keys = [...ledger.records].flatMap(([key, record]) => (record.is === 'kept' ? [] : key));
+  const shared = keys.filter((key) => source.rows.has(key)).length;
+  if (keys.length === 0 || shared > keys.length / 2) return;
   throw new UsageError([
-    'another state has unfinished or failed jobs for these records. Nothing was sent. Use that state, or end its jobs:',
-    ...commands,
-    'Then wait for its running calls, export the keys and ids from the API, and start the new state with --adopt.',
+    `the column ${quoted(keyColumn)} has only ${shared} of the ${keys.length} keys of ${state}, so --moved does not apply. Nothing was sent.`,
+    newStateAdvice,
   ]);
-}
-
-/** A held job stays held when it is dismissed. */
-function isOpen({ state, superseded_by, dismissed_at, ended_at }: JobSummary): boolean {
-  return state !== 'succeeded' && superseded_by === null && (dismissed_at === null || ended_at === null);
 }
 
 /** @param otherKeys keys that the API has, although the state lacks them */
@@ -104,7 +75,7 @@ export function refuseRespelledKeys({ source, ledger }: Parts, otherKeys: Iterab
 export function refuseManyDeletes({ source, ledger, jobs, isTooMany }: Parts): void {
   const keys: string[] = [];
   for (const [key, record] of ledger.records) {
-    if (source.rows.has(key)) continue;
+    if (source.rows.has(key) || record.is === 'kept') continue;
     const job = jobs.of(key);
     const isSubmitted = callOf(record)?.action === 'delete' && job!.state !== 'cancelled';
     const wasNeverCreated = record.is === 'creating' && job!.is === 'failed' && !job!.isInDoubt;
@@ -112,9 +83,14 @@ export function refuseManyDeletes({ source, ledger, jobs, isTooMany }: Parts): v
   }
   if (!isTooMany(keys.length)) return;
   throw new UsageError([
-    `the file lacks ${keys.length} of ${counted(ledger.records.size, 'record')}, such as ${keys.slice(0, maxListed).map(quoted).join(', ')}. Nothing was sent.`,
+    `the file lacks ${keys.length} of ${counted(ledger.countKnown(), 'record')}, such as ${firstOf(keys)}. Nothing was sent.`,
     `Check that the file is whole. To delete them, run once with --max-missing ${keys.length}.`,
   ]);
+}
+
+/** For a message. */
+export function firstOf(keys: readonly string[]): string {
+  return keys.slice(0, maxListed).map(quoted).join(', ');
 }
 
 export function isTooMany(count: number, known: number, { maxMissing }: SyncOptions): boolean {

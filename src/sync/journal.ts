@@ -4,27 +4,28 @@
  */
 import { randomUUID } from 'node:crypto';
 import { UsageError } from '../cli/run-client-command.ts';
-import { type BatchAnswer, type SluiceClient, SluiceError } from '../client/index.ts';
+import { type BatchAnswer, type JobSummary, type SluiceClient, SluiceError } from '../client/index.ts';
 import { type PatienceOptions, patiently } from '../client/patience.ts';
 import { digestOf } from '../spreadsheet/calls/digest.ts';
 import { objectText } from '../spreadsheet/json/json-object.ts';
 import type { Ledger } from './ledger.ts';
-import type { SyncOptions } from './options.ts';
-import type { Action } from './record.ts';
+import { laneOf, type SyncOptions } from './options.ts';
+import type { Action, Identity } from './record.ts';
 import { anotherRunError, type State, writeState } from './state-file.ts';
-import { correlationIdOf } from './target.ts';
+import { correlationIdOf, newStateAdvice, type Target } from './target.ts';
 
 /** The metadata of a job. */
-export type Entry = {
+export type Entry = Identity & {
   /** The name of the state. */
   readonly sync: string;
+  /** The number of its batch. Release 1.10.0 does not write it. */
+  readonly batch?: number;
   readonly key: string;
   readonly action: Action;
-  readonly id?: string | undefined;
   readonly hash?: string | undefined;
 };
 
-export interface Change extends Omit<Entry, 'sync'> {
+export interface Change extends Omit<Entry, 'sync' | 'batch'> {
   readonly replaces: string | undefined;
   readonly label: string;
   /** The rest of its item, as JSON text without braces. */
@@ -58,18 +59,21 @@ export class Journal {
   }
 
   /** Reads the batches that the state lacks. Throws a UsageError if one cannot be read. */
-  async catchUp(): Promise<void> {
+  async catchUp(storedTarget: Target): Promise<void> {
     const { client, signal } = this.#service;
     const state = this.#state;
+    const newestBatch = Math.max(await this.#readNewestBatch(storedTarget), await this.#readNewestBatch(state.target));
     for (let batchId = await this.#findNextBatch(); batchId !== undefined; batchId = await this.#findNextBatch()) {
       const batch = state.batch + 1;
       for await (const job of client.listJobs({ batch_id: batchId }, { signal })) {
         if (job.metadata === null) throw this.#lostError('lacks a batch whose jobs were erased');
-        const { key, action, id, hash } = job.metadata as Entry;
-        this.#ledger.replay(key, id, { action, jobId: job.job_id, batchId, batch, hash });
+        const { key, action, id, idIs, hash } = job.metadata as Entry;
+        this.#ledger.replay(key, { id, idIs }, { action, jobId: job.job_id, batchId, batch, hash });
       }
       state.batch = batch;
     }
+    if (newestBatch > state.batch)
+      throw this.#lostError('is an older copy, and Sluice has deleted a batch that it lacks');
     if (
       state.noted !== undefined &&
       state.noted.until > state.batch &&
@@ -100,9 +104,13 @@ export class Journal {
       }
       state.batch += 1;
       for (const { index, job_id, errors } of answer.items) {
-        const { key, action, id, hash } = part[index]!;
+        const { key, action, id, idIs, hash } = part[index]!;
         if (job_id)
-          this.#ledger.open(key, id, { action, jobId: job_id, batchId: answer.batch_id, batch: state.batch, hash });
+          this.#ledger.open(
+            key,
+            { id, idIs },
+            { action, jobId: job_id, batchId: answer.batch_id, batch: state.batch, hash },
+          );
         onVerdict(part[index]!, errors?.[0]);
       }
     }
@@ -128,6 +136,15 @@ export class Journal {
     return (await client.listBatches({ idempotency_key: this.#nextKey, signal }).next()).value?.batch_id;
   }
 
+  /** The number of this state's newest batch with a job at the target. 0: there is none. */
+  async #readNewestBatch(target: Target): Promise<number> {
+    const { client, signal } = this.#service;
+    const metadata = JSON.stringify({ sync: this.#state.name });
+    const query = { correlation_id: correlationIdOf(target), metadata, limit: 1 };
+    const { items } = await client.call<{ items: JobSummary[] }>('GET', '/v1/jobs', { query, signal });
+    return (items[0]?.metadata as Entry | undefined)?.batch ?? 0;
+  }
+
   /** Retention deletes results before their batches. So while the feed accepts a cursor, no later batch is gone. */
   async #mayHaveExpired(cursor: string): Promise<boolean> {
     const { client, signal } = this.#service;
@@ -143,7 +160,7 @@ export class Journal {
   #lostError(cause: string): UsageError {
     return new UsageError([
       `${this.#options.state} ${cause}, so it may not know every record. Nothing was sent.`,
-      'Export the keys and ids from the API, and start a new --state with --adopt.',
+      newStateAdvice,
     ]);
   }
 
@@ -163,10 +180,10 @@ export class Journal {
   }
 
   #itemOf({ members, replaces, label, ...entry }: Change): string {
-    const { name, target } = this.#state;
+    const { name, target, batch } = this.#state;
     // An erasure keeps the ordering key, so it must not show the record's key.
     const ordering_key = `${correlationIdOf(target)}-${digestOf(entry.key).slice(0, 24)}`;
-    const metadata: Entry = { sync: name, ...entry };
+    const metadata: Entry = { sync: name, batch: batch + 1, ...entry };
     const own = { idempotency_key: `sync-${randomUUID()}`, ordering_key, replaces, label, metadata };
     return `${JSON.stringify(own).slice(0, -1)},${members()}}`;
   }
@@ -174,10 +191,9 @@ export class Journal {
   /** Returns the error if the batch is too large, which concerns only its records. */
   async #post(changes: readonly Change[]): Promise<BatchAnswer | SluiceError> {
     const { client, signal } = this.#service;
-    const { upstream, queue, partitionKey } = this.#options;
     const batch = objectText([
       ['correlation_id', JSON.stringify(correlationIdOf(this.#state.target))],
-      ['defaults', JSON.stringify({ upstream, queue, partition_key: partitionKey })],
+      ['defaults', JSON.stringify(laneOf(this.#options))],
       ['items', `[${changes.map((change) => this.#itemOf(change)).join(',')}]`],
     ]);
     try {

@@ -2,7 +2,7 @@
  * Changes the records of a state. Invariant: an id belongs to one key. An API may give the id of a deleted record to a new one,
  * and a call for the old key would then reach the new record.
  */
-import { type Call, callOf, idOf, type SyncRecord } from './record.ts';
+import { type Call, callOf, type Identity, identityOf, idOf, type SyncRecord } from './record.ts';
 
 interface Owner {
   readonly key: string;
@@ -23,16 +23,17 @@ export class Ledger {
   }
 
   /** Notes a call that this run has submitted. */
-  open(key: string, id: string | undefined, call: Call): void {
-    this.records.set(key, call.action === 'create' ? { is: 'creating', call } : { is: 'changing', id, call });
-    this.#calledIds.add(id);
+  open(key: string, identity: Identity, call: Call): void {
+    this.records.set(key, call.action === 'create' ? { is: 'creating', call } : { is: 'changing', ...identity, call });
+    this.#calledIds.add(identity.id);
   }
 
   /** Notes a call of a batch that the state lacked. That run knew more, so its id counts. */
-  replay(key: string, id: string | undefined, call: Call): void {
+  replay(key: string, identity: Identity, call: Call): void {
+    const { id } = identity;
     const owner = id === undefined ? undefined : this.ownerOf(id);
     if (owner !== undefined && owner.key !== key) this.#displace(owner.key, id!);
-    this.open(key, id, call);
+    this.open(key, identity, call);
     if (id !== undefined) this.#owners!.set(id, { key, sinceBatch: call.batch });
   }
 
@@ -44,7 +45,34 @@ export class Ledger {
     else if (id === undefined || id === idOf(before)) this.records.set(key, record);
     else this.#takeId(key, record, id, before?.is === 'creating' ? before.call.batch : undefined);
     // Its last call may have reached the record that has the id now.
-    if (before?.is === 'displaced' && before.call !== undefined) this.#distrust(this.ownerOf(before.formerId)?.key);
+    if (before?.is === 'displaced' && before.call !== undefined) this.distrust(this.ownerOf(before.formerId)?.key);
+  }
+
+  /** The update of this key has reached the record with `otherId`, so neither id can be trusted. */
+  cross(key: string, otherId: string): void {
+    const id = idOf(this.records.get(key))!;
+    const owner = this.ownerOf(otherId)!.key;
+    const other = this.records.get(owner)!;
+    this.records.set(key, { is: 'crossed', id, otherId });
+    if (other.is === 'kept') this.#displace(owner, otherId);
+    else if (other.is !== 'crossed')
+      this.records.set(owner, { is: 'crossed', id: otherId, otherId: id, call: callOf(other) });
+  }
+
+  /** The record needs an update, also after its open call. */
+  distrust(key: string | undefined): void {
+    const record = key === undefined ? undefined : this.records.get(key);
+    if (record?.is === 'confirmed') this.records.set(key!, { is: 'stale', ...identityOf(record) });
+    if ((record?.is === 'creating' || record?.is === 'changing') && record.call.action !== 'delete') {
+      this.records.set(key!, { ...record, call: { ...record.call, provesNoValue: true } });
+    }
+  }
+
+  /** The records that a run may delete. */
+  countKnown(): number {
+    let count = 0;
+    for (const { is } of this.records.values()) if (is !== 'kept') count += 1;
+    return count;
   }
 
   ownerOf(id: string): Owner | undefined {
@@ -64,22 +92,14 @@ export class Ledger {
     const owner = this.ownerOf(id);
     this.records.set(key, record);
     this.#owners!.set(id, { key, sinceBatch: batch === undefined ? 0 : batch + 1 });
-    if (this.#calledIds.has(id)) this.#distrust(key);
+    if (this.#calledIds.has(id)) this.distrust(key);
     if (owner === undefined) return;
     this.#displace(owner.key, id);
     if (batch !== undefined && batch < owner.sinceBatch) this.#displace(key, id);
   }
 
   #displace(key: string, formerId: string): void {
-    this.records.set(key, { is: 'displaced', formerId, call: callOf(this.records.get(key)) });
-  }
-
-  /** The record needs an update, also after its open call. */
-  #distrust(key: string | undefined): void {
-    const record = key === undefined ? undefined : this.records.get(key);
-    if (record?.is === 'confirmed') this.records.set(key!, { is: 'stale', id: record.id });
-    if (record?.is === 'changing' && record.call.action === 'update') {
-      this.records.set(key!, { ...record, call: { ...record.call, provesNoValue: true } });
-    }
+    const record = this.records.get(key);
+    this.records.set(key, record?.is === 'kept' ? { is: 'kept' } : { is: 'displaced', formerId, call: callOf(record) });
   }
 }

@@ -1,27 +1,43 @@
 /** Decides what happens next to one record. It is pure; `rounds.ts` takes the step, and asks again. */
-import { type Action, type Call, isUnfinished, type OpenJob, type SyncRecord } from './record.ts';
+import type { Sighting } from './look-for-records.ts';
+import {
+  type Action,
+  type Call,
+  type Identity,
+  identityOf,
+  isUnfinished,
+  type OpenJob,
+  type SyncRecord,
+} from './record.ts';
 import type { Trouble } from './troubles.ts';
 
 export type Step =
-  /** `absent`: the key has left the file, and its record stays. */
-  | { readonly do: 'nothing'; readonly is: 'unchanged' | 'absent' }
+  /** `absent`: the key has left the file, and its record stays. `kept`: only its id is stored, and no count includes it. */
+  | { readonly do: 'nothing'; readonly is: 'unchanged' | 'absent' | 'kept' }
   /** undefined: the key has no record. */
   | { readonly do: 'store'; readonly record: SyncRecord | undefined; readonly confirms?: Action }
+  /** Its update has reached the record of the key that has this id. */
+  | { readonly do: 'cross'; readonly otherId: string }
   /** `replaces`: the idempotency key of the failed job. */
   | { readonly do: 'send'; readonly action: Action; readonly replaces?: string | undefined }
   /** Cancels and dismisses the job. */
   | { readonly do: 'close'; readonly before?: Action }
-  | { readonly do: 'await_proof'; readonly before: Action }
+  /** Asks the API whether the record exists. */
+  | { readonly do: 'read' }
   | { readonly do: 'report'; readonly trouble: Trouble };
 
 export interface Situation {
   /** Of the key's row. undefined: the file has none. */
   readonly hash: string | undefined;
   readonly job: OpenJob | undefined;
-  /** Whether this run has submitted the job. After a 404, it says whether another record's update had succeeded by then. */
-  readonly tried: 'no' | 'yes' | 'after_proof' | 'without_proof';
+  /** Whether this run has submitted the job. `after_404`: it repeats a call of an earlier run that has got a 404. */
+  readonly tried: 'no' | 'yes' | 'after_404';
   /** Sluice has refused to replace the job, for example because its key has expired. */
   readonly isIrreplaceable: boolean;
+  /** Another key has the id in the job's answer. */
+  readonly isAnsweredIdTaken: boolean;
+  /** What this run's reads have shown. */
+  readonly sighting: Sighting['is'] | undefined;
   readonly run: RunFacts;
 }
 
@@ -30,11 +46,11 @@ export interface RunFacts {
   readonly needsIds: boolean;
   /** The API has no create, and an update makes a missing record. */
   readonly upserts: boolean;
-  /** Whether an update of this run has got a plain 2xx. Only then can a 404 mean that a record is gone. */
-  readonly proof: 'awaited' | 'given' | 'failed';
-  /** Whether more records are gone than a run may delete. */
-  readonly gone: 'counting' | 'few' | 'many';
+  /** More records are gone than a run may delete. */
+  readonly areManyGone: boolean;
 }
+
+type Changing = SyncRecord & { is: 'changing' };
 
 const report = (trouble: Trouble): Step => ({ do: 'report', trouble });
 const absent: Step = { do: 'nothing', is: 'absent' };
@@ -45,28 +61,36 @@ export function nextStep(record: SyncRecord | undefined, at: Situation): Step {
     return hash === undefined ? absent : { do: 'send', action: run.upserts ? 'update' : 'create' };
   switch (record.is) {
     case 'confirmed':
-    case 'stale': {
-      if (record.is === 'confirmed' && record.hash === hash) return { do: 'nothing', is: 'unchanged' };
-      const action = wantedChange(at);
-      if (action === undefined) return absent;
-      return run.needsIds && record.id === undefined ? report('no_id') : { do: 'send', action };
-    }
+      return record.hash === hash ? { do: 'nothing', is: 'unchanged' } : change(record, at);
+    case 'stale':
+      return change(record, at);
+    case 'kept':
+      if (hash === undefined) return { do: 'nothing', is: 'kept' };
+      return run.needsIds && record.id === undefined ? report('id_reused') : change(record, at);
     case 'creating':
       return whileOpen(at.job!) ?? afterCreate(record.call, at.job!, at);
     case 'changing':
-      return whileOpen(at.job!) ?? afterChange(record.id, record.call, at.job!, at);
+      return revokeDelete(record.call, at.job!, at) ?? whileOpen(at.job!) ?? afterChange(record, at.job!, at);
     case 'forgotten':
       return needsAdoption('forgotten', at);
     case 'displaced':
-      return record.call === undefined
-        ? needsAdoption('id_reused', at)
-        : endDisplacedCall(record, record.call, at.job!);
+      if (record.call === undefined) return needsAdoption('id_reused', at);
+      return isDoneDelete(record.call, at.job!) ? confirmDelete(undefined) : endStrayCall(record, at.job!);
+    case 'crossed':
+      if (record.call === undefined) return needsAdoption('wrong_id', at);
+      return crossIds(at.job!, at) ?? endStrayCall(record, at.job!);
   }
 }
 
 export function plannedAction(step: Step): Action | undefined {
   if (step.do === 'send') return step.action;
   return 'before' in step ? step.before : undefined;
+}
+
+function change({ id }: Identity, at: Situation): Step {
+  const action = wantedChange(at);
+  if (action === undefined) return absent;
+  return at.run.needsIds && id === undefined ? report('no_id') : { do: 'send', action };
 }
 
 /** The call that an existing record needs if it is not confirmed. */
@@ -85,57 +109,91 @@ function whileOpen(job: OpenJob): Step | undefined {
   return isUnfinished(job) ? report('unfinished') : undefined;
 }
 
+/** The row is back before its delete was called, as after an export that had broken off. */
+function revokeDelete({ action }: Call, job: OpenJob, { hash, isIrreplaceable }: Situation): Step | undefined {
+  if (action !== 'delete' || hash === undefined || !job.isUnsent || isIrreplaceable) return undefined;
+  return { do: 'send', action: 'update', replaces: job.idempotencyKey };
+}
+
 /** Only a create that has surely had no effect is repeated. */
 function afterCreate(call: Call, job: OpenJob, at: Situation): Step {
   if (job.is === 'deleted') return { do: 'store', record: { is: 'forgotten' } };
   if (job.is === 'suspect' || job.isInDoubt) return needsAdoption('in_doubt', at);
   if (job.is === 'succeeded') {
-    return at.run.needsIds && job.id === undefined ? needsAdoption('no_id', at) : confirm(job.id, call);
+    const { id } = job;
+    if (at.run.needsIds && id === undefined) return needsAdoption('no_id', at);
+    const provesRow = !call.provesNoValue && !job.isIndirect;
+    const record: SyncRecord = provesRow ? { is: 'confirmed', id, hash: call.hash! } : { is: 'stale', id };
+    return { do: 'store', record, confirms: 'create' };
   }
   if (at.hash === undefined) return afterClosing(job, { do: 'store', record: undefined });
   return at.tried === 'no' ? sendAgain('create', job, at) : reportFailure(job);
 }
 
-function afterChange(id: string | undefined, call: Call, job: OpenJob, at: Situation): Step {
-  if (job.is === 'succeeded') return confirm(id, call);
+function afterChange(record: Changing, job: OpenJob, at: Situation): Step {
+  if (job.is === 'succeeded') return afterSuccess(record, job, at);
   const action = wantedChange(at);
-  const lacksId = at.run.needsIds && id === undefined;
-  if (job.is === 'deleted' || action === undefined || lacksId) {
-    return afterClosing(job, { do: 'store', record: { is: 'stale', id } });
-  }
+  const lacksId = at.run.needsIds && record.id === undefined;
+  if (job.is === 'deleted' || action === undefined || lacksId) return afterClosing(job, storeStale(record));
+  if (at.tried === 'no') return sendAgain(action, job, at);
   const mayBeGone = job.is === 'missing' && !(at.run.upserts && action === 'update');
-  if (mayBeGone) return afterMissing(action, job, at);
-  return at.tried === 'no' ? sendAgain(action, job, at) : reportFailure(job);
+  return mayBeGone ? afterMissing(action, record, job, at) : reportFailure(job);
 }
 
-/** A 404 can also come from a wrong path or a gateway. So it takes two runs, and a proof that updates work. */
-function afterMissing(action: Action, job: OpenJob, at: Situation): Step {
-  const { proof, gone } = at.run;
-  switch (at.tried) {
-    case 'no':
-      return proof === 'awaited' ? { do: 'await_proof', before: action } : sendAgain(action, job, at);
-    case 'yes':
+function afterSuccess(record: Changing, job: OpenJob, at: Situation): Step {
+  const { id, call } = record;
+  if (call.provesNoValue) return storeStale(record);
+  // After another method, the API may only have archived the record.
+  if (call.action === 'delete') return confirmDelete(job.method === 'DELETE' ? undefined : { is: 'kept', id });
+  // The repeat could end in the same way, so a run makes only one.
+  if (job.isIndirect) return at.tried === 'no' ? storeStale(record) : report('failed');
+  const idIs = job.id === undefined ? undefined : 'contested';
+  return (
+    crossIds(job, at) ?? { do: 'store', record: { is: 'confirmed', id, idIs, hash: call.hash! }, confirms: 'update' }
+  );
+}
+
+/** The id in a 202 often names a task. */
+function crossIds({ id, status }: OpenJob, { isAnsweredIdTaken }: Situation): Step | undefined {
+  return isAnsweredIdTaken && status !== 202 ? { do: 'cross', otherId: id! } : undefined;
+}
+
+/** A 404 can also come from a wrong path, a gateway or a value in the row. So it takes two runs, and a read. */
+function afterMissing(action: Action, { idIs }: Identity, job: OpenJob, at: Situation): Step {
+  if (idIs === 'contested') return report('id_changed');
+  if (at.tried !== 'after_404') return report('missing');
+  if (idIs === 'adopted') return report('unknown_id');
+  switch (at.sighting) {
+    case undefined:
+      return { do: 'read' };
+    case 'late':
       return report('missing');
-    case 'without_proof':
+    case 'unproven':
       return report('unproven');
-    case 'after_proof':
-      if (gone !== 'few') return report(gone === 'many' ? 'many_gone' : 'missing');
-      if (action === 'update') return sendAgain('create', job, at);
-      return afterClosing(job, { do: 'store', record: undefined, confirms: 'delete' });
+    case 'found':
+      return report('not_gone');
+    case 'gone':
+      if (at.run.areManyGone) return report('many_gone');
+      return action === 'update' ? sendAgain('create', job, at) : afterClosing(job, confirmDelete(undefined));
   }
 }
 
 /** The call would now reach another key's record. */
-function endDisplacedCall(record: SyncRecord & { is: 'displaced' }, call: Call, job: OpenJob): Step {
-  if (job.is === 'succeeded' && call.action === 'delete' && !call.provesNoValue) return confirm(undefined, call);
+function endStrayCall(record: SyncRecord & { is: 'displaced' | 'crossed' }, job: OpenJob): Step {
   if (job.state === 'running') return report('unfinished');
   return afterClosing(job, { do: 'store', record: { ...record, call: undefined } });
 }
 
-function confirm(id: string | undefined, { action, hash, provesNoValue }: Call): Step {
-  if (provesNoValue)
-    return { do: 'store', record: { is: 'stale', id }, ...(action === 'create' && { confirms: action }) };
-  return { do: 'store', record: hash === undefined ? undefined : { is: 'confirmed', id, hash }, confirms: action };
+function isDoneDelete({ action, provesNoValue }: Call, job: OpenJob): boolean {
+  return job.is === 'succeeded' && action === 'delete' && !provesNoValue;
+}
+
+function confirmDelete(record: SyncRecord | undefined): Step {
+  return { do: 'store', record, confirms: 'delete' };
+}
+
+function storeStale(record: SyncRecord): Step {
+  return { do: 'store', record: { is: 'stale', ...identityOf(record) } };
 }
 
 /** `replaces` is atomic against a person's retry. But Sluice would hold the replacement of a job in doubt. */

@@ -1,12 +1,16 @@
 /** Reads the jobs of the open calls, batch by batch, and follows a person's replacement. */
-import { type AnswerText, type BatchProgress, type JobSummary, SluiceError } from '../client/index.ts';
+import { type AnswerText, type BatchProgress, type Job, type JobSummary, SluiceError } from '../client/index.ts';
 import { patiently } from '../client/patience.ts';
+import { describeJob, isJudgedByUser, pageMessageOf, soundsApplied } from './describe-job.ts';
 import type { Service } from './journal.ts';
-import { type Call, callOf, type OpenJob, type SyncRecord } from './record.ts';
+import { type Call, callOf, idOf, type OpenJob, type SyncRecord } from './record.ts';
 import type { Requests } from './requests.ts';
 
 /** The keys of open calls, by the id of their job. */
 type Keys = ReadonlyMap<string, string>;
+
+/** Each takes a request, and in an outage, all say the same. */
+const maxMessages = 100;
 
 export class OpenJobs {
   readonly #service: Service;
@@ -43,6 +47,15 @@ export class OpenJobs {
       await patiently(() => this.#readBatch(batchId, keys, polls?.get(batchId), replacements), this.#service);
     }
     if (replacements.size > 0) await this.read(replacements);
+  }
+
+  /** An unfinished job has no answer, so the API's message is only in its attempts. */
+  async readMessagesOfFailing(): Promise<void> {
+    const failing = [...this.#jobs].filter(([key]) => this.of(key)?.is === 'failing');
+    for (const [key, job] of failing.slice(0, maxMessages)) {
+      const attempt = (await patiently(() => findJob(this.#service, job.jobId), this.#service))?.attempts.at(-1);
+      this.#jobs.set(key, { ...job, message: attempt?.message ?? attempt?.error ?? null });
+    }
   }
 
   /** Cancels and dismisses the job. false: it is running, or a person was faster. */
@@ -83,10 +96,28 @@ export class OpenJobs {
         replacements.set(await this.#followReplacement(key, call, job), undefined);
         continue;
       }
-      const read = describeJob(job, line, call, poll);
-      const id = read.is === 'succeeded' && call.action === 'create' ? this.#requests.idIn(line, key) : undefined;
-      this.#jobs.set(key, { ...read, id, jobId: job.job_id });
+      const described = describeJob(job, line, call.action, poll);
+      this.#jobs.set(key, { ...described, ...(await this.#readAnswer(key, described, line)), jobId: job.job_id });
     }
+  }
+
+  /** What the sync sees in an answer, beyond the service's verdict. */
+  async #readAnswer(key: string, job: OpenJob, line: AnswerText): Promise<Partial<OpenJob>> {
+    const record = this.#records.get(key);
+    const { action, jobId } = callOf(record)!;
+    const isUnjudged = async (): Promise<boolean> => {
+      const whole = await findJob(this.#service, jobId);
+      return whole === undefined || !isJudgedByUser(whole);
+    };
+    if (job.is === 'failed' && action === 'create' && soundsApplied(job) && (await isUnjudged()))
+      return { isInDoubt: true };
+    if (job.is !== 'succeeded') return {};
+    const { needsIds, idPlaces } = this.#requests;
+    // An API that answers in JSON has not sent this page.
+    const message = needsIds && idPlaces.every((place) => 'path' in place) ? pageMessageOf(line) : undefined;
+    if (message !== undefined && (await isUnjudged())) return { is: 'suspect', message };
+    const ids = action === 'delete' ? [] : this.#requests.idsIn(line, key);
+    return ids.includes(idOf(record) ?? '') ? {} : { id: ids[0] };
   }
 
   /** Returns the batch of the replacement, which becomes the record's call. It may carry anything. */
@@ -101,7 +132,7 @@ export class OpenJobs {
     };
     // A person may create a record whose update has got a 404.
     const isNewCreate = next?.method === 'POST' && next.path !== job.path;
-    const record = this.#records.get(key) as Exclude<SyncRecord, { is: 'confirmed' | 'stale' | 'forgotten' }>;
+    const record = this.#records.get(key) as Exclude<SyncRecord, { is: 'confirmed' | 'stale' | 'kept' | 'forgotten' }>;
     this.#records.set(
       key,
       isNewCreate ? { is: 'creating', call: { ...followed, action: 'create' } } : { ...record, call: followed },
@@ -111,47 +142,9 @@ export class OpenJobs {
 }
 
 /** undefined: Sluice has deleted it. */
-export function findJob({ client, signal }: Service, jobId: string): Promise<JobSummary | undefined> {
+export function findJob({ client, signal }: Service, jobId: string): Promise<Job | undefined> {
   return client.getJob(jobId, { signal }).catch((error: unknown) => {
     if (error instanceof SluiceError && error.status === 404) return undefined;
     throw error;
   });
-}
-
-function describeJob(
-  job: JobSummary,
-  { answer }: AnswerText,
-  { action }: Call,
-  poll: BatchProgress | undefined,
-): OpenJob {
-  const { state, suspect } = job;
-  const status = job.response?.status ?? job.last_call?.status ?? null;
-  const isErased = job.erased_at !== null;
-  const isDismissed = job.dismissed_at !== null;
-  const facts = {
-    state,
-    status,
-    idempotencyKey: job.idempotency_key,
-    message: suspect?.message ?? answer.message ?? (isErased ? 'its answer was erased' : job.reason),
-    isInDoubt: job.in_doubt,
-    isClosed: state === 'succeeded' || isErased || (isDismissed && state !== 'held'),
-  };
-  if (state === 'scheduled' || state === 'ready' || state === 'running') {
-    if (poll !== undefined && isStuck(poll))
-      return { ...facts, is: 'blocked', message: poll.condition.cause ?? poll.advice ?? null };
-    return { ...facts, is: job.failing_since === null ? 'going' : 'failing', isClosed: false };
-  }
-  // It has moved between the two reads, so the next poll finds news.
-  if (answer.state !== state) return { is: 'going' };
-  if (state === 'held' && !isDismissed) return { ...facts, is: 'held' };
-  const endingStatus = state === 'succeeded' ? job.response?.status : status;
-  if (action !== 'create' && (endingStatus === 404 || endingStatus === 410)) return { ...facts, is: 'missing' };
-  if (state !== 'succeeded') return { ...facts, is: 'failed' };
-  // An erasure also removes the mark of a suspect.
-  return { ...facts, is: suspect !== null || isErased ? 'suspect' : 'succeeded' };
-}
-
-/** None of its jobs goes on without a person. */
-export function isStuck({ status, waits_for_person, conclusion }: BatchProgress): boolean {
-  return waits_for_person || (status === 'processing' && conclusion !== null);
 }

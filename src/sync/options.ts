@@ -13,9 +13,15 @@ export interface SyncOptions extends FileOptions, ServiceOptions {
   readonly path?: string;
   readonly recordPath?: string;
   readonly updateMethod: 'PUT' | 'PATCH' | 'POST';
+  readonly updateBody?: string;
+  readonly deleteMethod: 'DELETE' | 'POST' | 'PUT' | 'PATCH';
+  readonly deletePath?: string;
+  readonly deleteBody?: string;
+  readonly resend?: true;
   readonly id?: readonly AddedColumn[];
   readonly delete?: true;
   readonly new?: true;
+  readonly recreate?: true;
   readonly adopt?: string;
   readonly moved?: true;
   readonly maxMissing?: number;
@@ -36,13 +42,23 @@ export function syncOptions(command: Command): Command {
     .option('--path <path>', 'where a POST creates a record (default: the API upserts at --record-path)')
     .option('--record-path <path>', 'of one record, with {api_id} or the key column (default: --path and /{api_id})')
     .addOption(new Option('--update-method <method>', 'of an update').choices(['PUT', 'PATCH', 'POST']).default('PUT'))
+    .option('--update-body <json>', 'template or @file; it can also name {api_id} (default: --body)')
+    .option('--resend', 'update each known record of the file once')
     .option(
       '--id <place>',
       'of the id in the answer to a create, or header:NAME; repeatable (default: /id)',
       addIdPlace,
     )
     .option('--delete', 'delete the records whose rows have left the file')
+    .addOption(
+      new Option('--delete-method <method>', 'of a delete')
+        .choices(['DELETE', 'POST', 'PUT', 'PATCH'])
+        .default('DELETE'),
+    )
+    .option('--delete-path <path>', 'of a delete (default: --record-path)')
+    .option('--delete-body <json>', 'template or @file, with {api_id} or the key column (default: none)')
     .addOption(new Option('--new', 'start a state: the API has none of these records').conflicts('adopt'))
+    .option('--recreate', 'for a new state: the API has lost the records that an earlier state created')
     .option('--adopt <file>', 'a table with the key column and api_id, for records that the API already has')
     .option('--moved', 'the state belongs to these records, although their address has changed')
     .option('--max-missing <count>', 'the most records that may be deleted or gone', integerOption(0, 1e9))
@@ -55,11 +71,16 @@ export function syncOptions(command: Command): Command {
   const { options } = clientCommand(fileOptions(command));
   const shared = (name: string): Option => options.find((option) => option.name() === name)!;
   shared('key-column').makeOptionMandatory();
-  shared('body').description = 'JSON template with {column}, or @file (default: all columns)';
+  shared('body').description = 'of a create: JSON template with {column}, or @file (default: all columns)';
   shared('dry-run').description = 'print the plan and its first requests; change nothing';
   // Each row needs its own key, so no two are equal.
   shared('merge-equal').hideHelp();
   return command;
+}
+
+/** The defaults of each batch. */
+export function laneOf({ upstream, queue, partitionKey }: SyncOptions): object {
+  return { upstream, queue, partition_key: partitionKey };
 }
 
 function addIdPlace(text: string, earlier: readonly AddedColumn[] = []): AddedColumn[] {

@@ -1,24 +1,38 @@
 /**
  * What the sync knows about one key. A key without an entry has no record at the API.
  *
- *     no entry ──POST──► creating ──► confirmed ──PUT or DELETE──► changing ──► confirmed, stale, or no entry
+ *     no entry ──create──► creating ──► confirmed ──update or delete──► changing ──► confirmed, stale, kept, or no entry
  *
  * - `confirmed`: the API has the row with this hash.
  * - `stale`: the record exists, but its values are unknown, as after an adoption. It gets an update.
+ * - `kept`: the record is archived, or was adopted without a row. It gets no call until its row comes, and then an update.
  * - `creating`, `changing`: its latest call has confirmed nothing yet. That job may be unfinished, held, failed or suspect. Each
  *   run reads it again, so whatever a person has done to it counts.
  * - `forgotten`: Sluice has deleted the job of its create, which may have taken effect.
- * - `displaced`: the API has given its id to another key's record. It keeps its last call until that can no longer be sent.
+ * - `displaced`: the API has given its id to another key's record.
+ * - `crossed`: an update for one of its two ids was answered with the other, and each belongs to a key.
  *
- * Only `--adopt` ends the last two. `id` is absent if the record's path needs none.
+ * The last three wait for `--adopt`. A `displaced` or `crossed` record keeps its last call until that can no longer be sent.
  */
 export type SyncRecord =
-  | { readonly is: 'confirmed'; readonly id?: string | undefined; readonly hash: string }
-  | { readonly is: 'stale'; readonly id?: string | undefined }
+  | ({ readonly is: 'confirmed'; readonly hash: string } & Identity)
+  | ({ readonly is: 'stale' } & Identity)
+  | ({ readonly is: 'kept' } & Identity)
   | { readonly is: 'creating'; readonly call: Call }
-  | { readonly is: 'changing'; readonly id?: string | undefined; readonly call: Call }
+  | ({ readonly is: 'changing'; readonly call: Call } & Identity)
   | { readonly is: 'forgotten' }
-  | { readonly is: 'displaced'; readonly formerId: string; readonly call?: Call | undefined };
+  | { readonly is: 'displaced'; readonly formerId: string; readonly call?: Call | undefined }
+  | { readonly is: 'crossed'; readonly id: string; readonly otherId: string; readonly call?: Call | undefined };
+
+export type Identity = {
+  /** Absent if the calls need none. */
+  readonly id?: string | undefined;
+  /**
+   * Why a 404 for this id would not mean that the record is gone. `adopted`: a person has given it, and the API has not
+   * confirmed it. `contested`: the answer to its last update had another id.
+   */
+  readonly idIs?: 'adopted' | 'contested' | undefined;
+};
 
 export type Action = 'create' | 'update' | 'delete';
 
@@ -42,6 +56,10 @@ export function idOf(record: SyncRecord | undefined): string | undefined {
   return record !== undefined && 'id' in record ? record.id : undefined;
 }
 
+export function identityOf(record: SyncRecord | undefined): Identity {
+  return { id: idOf(record), idIs: record !== undefined && 'idIs' in record ? record.idIs : undefined };
+}
+
 /** The job of a call, as this run has last read it. */
 export interface OpenJob {
   /**
@@ -54,8 +72,13 @@ export interface OpenJob {
   readonly idempotencyKey?: string;
   readonly status?: number | null;
   readonly message?: string | null;
-  /** The API's id, in the answer to a create. */
+  readonly method?: string;
+  /** The API's id, in the answer to a create. For an update: the id in its answer, if that is not the record's. */
   readonly id?: string | undefined;
+  /** A lookup or a receipt has ended it. That shows that the record exists, but not which values it has. */
+  readonly isIndirect?: boolean;
+  /** It waits, and no call of it can have had an effect. */
+  readonly isUnsent?: boolean;
   readonly isInDoubt?: boolean;
   /** It is neither sent nor offered for a retry: it has succeeded, or is dismissed or erased. */
   readonly isClosed?: boolean;

@@ -10,7 +10,7 @@ import { plannedAction, type Step } from './next-step.ts';
 import type { SyncOptions } from './options.ts';
 import { callOf } from './record.ts';
 import type { Parts, Rounds } from './rounds.ts';
-import { type Trouble, troubles } from './troubles.ts';
+import { refusedDeleteStep, type Trouble, troubles } from './troubles.ts';
 
 export interface Report {
   readonly exitCode: number;
@@ -38,14 +38,17 @@ const requestsShown = 3;
 const [maxCauses, maxKeysOfCause] = [50, 20];
 
 /** The report of a dry run. Its notes are the plan that every run prints. */
-export function planOf(rounds: Rounds, { source }: Parts, options: SyncOptions): Report {
+export function planOf(rounds: Rounds, parts: Parts, options: SyncOptions): Report {
+  const { source } = parts;
+  const leftOut = new Set<string>();
   const plan = { create: 0, update: 0, delete: 0, unchanged: 0, absent: 0, waiting: 0 };
   const requests: string[][] = [];
   for (const [key, step] of rounds.steps()) {
     const action = plannedAction(step);
     if (action !== undefined) plan[action] += 1;
-    else if (step.do === 'nothing') plan[step.is] += 1;
+    else if (step.do === 'nothing' && step.is !== 'kept') plan[step.is] += 1;
     else if (step.do === 'report') plan.waiting += 1;
+    if (action === 'update') for (const pointer of leftOutOf(key, parts)) leftOut.add(pointer);
     if (action === undefined || requests.length === requestsShown) continue;
     const { label, members } = rounds.changeOf(key, { action });
     const [first, ...rest] = requestLines(membersOf(`{${members()}}`)!, { target: options.upstream });
@@ -57,7 +60,15 @@ export function planOf(rounds: Rounds, { source }: Parts, options: SyncOptions):
     ...absentWords(plan.absent),
   ];
   const notes = [`${counted(source.rows.size, source.unit)}: ${words.join(', ')}`];
+  if (leftOut.size > 0)
+    notes.push(
+      `Warning: some updates leave out ${[...leftOut].slice(0, maxKeysOfCause).map(quoted).join(', ')}, so the API may keep the old values. To clear a value, send null or an empty text, for example with --empty null.`,
+    );
   return { exitCode: exitCodes.ok, lines: requests.flat(), json: { plan, requests }, notes };
+}
+
+function leftOutOf(key: string, { source, ledger }: Parts): string[] {
+  return ledger.records.has(key) ? source.members.leftOutOf(source.rows.get(key)!.request!.updateBody) : [];
 }
 
 export function resultOf(rounds: Rounds, parts: Parts, options: SyncOptions): Report {
@@ -66,7 +77,8 @@ export function resultOf(rounds: Rounds, parts: Parts, options: SyncOptions): Re
   const troubled: TroubledRecord[] = [];
   for (const [key, step] of rounds.steps()) {
     if (step.do !== 'nothing') troubled.push(describeTrouble(key, step, rounds, parts, options));
-    else if (step.is === 'absent' || !rounds.confirmed.has(key)) counts[step.is] += 1;
+    else if (step.is === 'absent') counts.absent += 1;
+    else if (step.is === 'unchanged' && !rounds.confirmed.has(key)) counts.unchanged += 1;
   }
   counts.unconfirmed = troubled.length;
   const { created, updated, deleted, unchanged, absent, unconfirmed } = counts;
@@ -80,8 +92,18 @@ export function resultOf(rounds: Rounds, parts: Parts, options: SyncOptions): Re
     exitCode: troubled.some((record) => record.needs_person) ? exitCodes.held : withoutPerson,
     lines: [words.join(', ')],
     json: { counts, troubles: troubled },
-    notes: troubleLines(troubled, parts.source.unit),
+    notes: [...resultNotes(rounds, options), ...troubleLines(troubled, parts.source.unit)],
   };
+}
+
+function resultNotes(rounds: Rounds, { id }: SyncOptions): string[] {
+  const earlier = rounds.countEarlierResults();
+  const notes = earlier > 0 ? [`The counts include ${counted(earlier, 'result')} of earlier runs.`] : [];
+  if (rounds.hasIdFrom202 && id === undefined)
+    notes.push(
+      "Warning: the id of a new record comes from a 202, where /id often names a task. An update would then reach another record. If it is the record's id, add --id /id. Otherwise, give the upstream a follow rule, and start a new --state with --adopt.",
+    );
+  return notes;
 }
 
 function absentWords(count: number): string[] {
@@ -95,21 +117,26 @@ function describeTrouble(
   { source, ledger, jobs }: Parts,
   options: SyncOptions,
 ): TroubledRecord {
-  const trouble = step.do === 'report' ? step.trouble : step.do === 'await_proof' ? 'missing' : 'unfinished';
+  const trouble = step.do === 'report' ? step.trouble : step.do === 'read' ? 'missing' : 'unfinished';
   const rejection = rounds.rejections.get(key);
   const job = rejection === undefined ? jobs.of(key) : undefined;
   const call = callOf(ledger.records.get(key));
   const row = source.rows.get(key)?.number ?? null;
-  // A refused delete has no row to correct.
-  const { needsPerson, step: advice } = troubles[trouble === 'refused' && row === null ? 'failed' : trouble];
+  const { needsPerson, step: advice } = troubles[trouble];
+  const record = ledger.records.get(key);
+  const crossing = record?.is === 'crossed' ? `the ids ${quoted(record.id)} and ${quoted(record.otherId)}` : undefined;
+  const sighting = trouble === 'unproven' ? rounds.sightings.get(key)?.message : undefined;
   return {
     key,
     row,
     trouble,
     needs_person: needsPerson,
     status: job?.status ?? null,
-    message: rejection ?? job?.message ?? null,
-    step: advice.replace('BATCH', batchArguments(call?.batchId ?? 'BATCH', options)),
+    message: rejection ?? crossing ?? sighting ?? job?.message ?? null,
+    step: (trouble === 'refused' && row === null ? refusedDeleteStep : advice).replace(
+      'BATCH',
+      batchArguments(call?.batchId ?? 'BATCH', options),
+    ),
     job_id: call?.jobId ?? null,
     batch_id: call?.batchId ?? null,
   };

@@ -1,82 +1,97 @@
-/** The requests for a record, and its id in an answer. An id is text, and is encoded like a cell, so it cannot leave its segment. */
-import { UsageError } from '../cli/run-client-command.ts';
+/** The requests for a record, and its id in an answer. An id is text, and is encoded like a cell, so it cannot leave its slot. */
+import { randomBytes } from 'node:crypto';
 import type { AnswerText } from '../client/index.ts';
+import type { RowItem } from '../spreadsheet/calls/calls.ts';
+import { cellJson } from '../spreadsheet/calls/cell-values.ts';
 import { RowProblem } from '../spreadsheet/calls/problems.ts';
-import {
-  fillHeader,
-  fillPath,
-  type HeaderTemplate,
-  parseHeaders,
-  parsePath,
-  type Values,
-} from '../spreadsheet/calls/request-template.ts';
-import { type Placeholder, placeholdersOf, type Template } from '../spreadsheet/calls/template.ts';
+import { fillBody, fillHeader, fillPath, templatesIn, type Values } from '../spreadsheet/calls/request-template.ts';
+import { type Placeholder, placeholdersOf } from '../spreadsheet/calls/template.ts';
 import { type AddedColumn, addedCells } from '../spreadsheet/result/added-cells.ts';
-import { columnKey } from '../spreadsheet/table/table.ts';
+import { quoted } from '../system/errors.ts';
 import { splitQuery } from '../system/request/request-rules.ts';
 import type { SyncOptions } from './options.ts';
 import type { Action } from './record.ts';
+import { idColumn, type Templates } from './templates.ts';
 
-/** Of the create of a row. `content` has the members `headers` and `body` of its item, as JSON text. */
+/** What the calls take from a row. `path` is the create's, and the others are JSON texts. */
 export interface RowRequest {
   readonly path: string;
-  readonly content: string;
+  readonly headers: string;
+  readonly createBody: string;
+  /** With `idMark` in place of the id. */
+  readonly updateBody: string;
 }
 
-export const idColumn = 'api_id';
 /** Of a key and of an id. Both must fit into the metadata of a job. */
 export const maxNameLength = 255;
 const usualIdPlaces: readonly AddedColumn[] = [{ name: 'id', path: ['id'] }];
+/** A row is read before its record has an id. These digits are valid as a number and in a text, and no cell has them. */
+const idMark = BigInt(`0x1${randomBytes(16).toString('hex')}`).toString();
+const noRow: RowRequest = { path: '', headers: '{}', createBody: '', updateBody: '' };
 
 export class Requests {
+  readonly templates: Templates;
   readonly needsIds: boolean;
+  readonly idPlaces: readonly AddedColumn[];
   readonly #options: SyncOptions;
-  readonly #recordPath: Template;
-  readonly #headers: readonly HeaderTemplate[];
+  readonly #needsNumbers: boolean;
 
-  /** Throws a UsageError or a FileError. */
-  constructor(options: SyncOptions) {
-    const { path, recordPath = path && belowPath(path), keyColumn } = options;
-    if (!recordPath) throw new UsageError('give --path, or --record-path for an API that upserts');
+  constructor(options: SyncOptions, templates: Templates) {
     this.#options = options;
-    this.#recordPath = parsePath(recordPath);
-    this.#headers = parseHeaders(options.header ?? []);
-    const isKey = ({ column }: Placeholder): boolean => columnKey(column) === columnKey(keyColumn);
-    const cells = placeholdersOf(this.#recordPath);
-    const ids = cells.filter((cell) => !isKey(cell));
-    this.needsIds = ids.length > 0;
-    if (cells.length === 0 || ids.some((cell) => columnKey(cell.column) !== idColumn || cell.keepsSlashes)) {
-      throw new UsageError(
-        `--record-path must name {${idColumn}} or {${keyColumn}} and no other cell, but is ${recordPath}`,
-      );
-    }
-    if (path === undefined && this.needsIds)
-      throw new UsageError(`{${idColumn}} needs --path, where a record gets its id`);
-    if (options.delete && !this.#headers.every(({ value }) => placeholdersOf(value).every(isKey))) {
-      throw new UsageError(
-        'with --delete, a --header can have only the key column, because a deleted record has no row',
-      );
-    }
+    this.templates = templates;
+    this.needsIds = templates.needsIds;
+    this.idPlaces = options.id ?? usualIdPlaces;
+    const cells = [templates.updateBody, templates.deleteBody].flatMap(templatesIn).flatMap(placeholdersOf);
+    this.#needsNumbers = cells.some((cell) => templates.isId(cell) && cell.type === 'number');
+  }
+
+  /** Throws a RowProblem. */
+  requestOf({ path, headers = {}, body, values }: RowItem['parts']): RowRequest {
+    const { updateBody: template, isId } = this.templates;
+    const marked: Values = {
+      text: (cell) => (isId(cell) ? idMark : values.text(cell)),
+      json: (cell) => (isId(cell) ? idJson(idMark, cell) : values.json(cell)),
+    };
+    const updateBody = template === undefined ? body : fillBody(template, marked, this.#options.empty ?? 'keep').body;
+    return { path, headers: JSON.stringify(headers), createBody: body, updateBody };
+  }
+
+  /** The default id serves for hashes, which must not depend on the real one. */
+  updateBodyOf({ updateBody }: RowRequest, id = '0'): string {
+    return updateBody.replaceAll(idMark, () => JSON.stringify(id).slice(1, -1));
   }
 
   /** The members of an item, as JSON text without braces. Throws a RowProblem. */
-  membersOf(action: Action, key: string, id: string | undefined, row: RowRequest | undefined): string {
-    if (action === 'create') return `"method":"POST","path":${JSON.stringify(row!.path)},${row!.content}`;
+  membersOf(action: Action, key: string, id: string | undefined, row: RowRequest = noRow): string {
+    if (action === 'create') return itemMembers('POST', row.path, row.headers, row.createBody);
+    if (this.#needsNumbers && !/^-?(0|[1-9]\d*)$/.test(id ?? ''))
+      throw new RowProblem(`its id ${quoted(id ?? '')} is no whole number, as {${idColumn}:number} demands`);
+    const { updateMethod, deleteMethod } = this.#options;
+    const { recordPath, deletePath, deleteBody, headers } = this.templates;
     const values = this.#valuesOf(key, id);
-    const target = `"path":${JSON.stringify(fillPath(this.#recordPath, values, ''))},"supersede":true`;
-    if (action === 'update') return `"method":"${this.#options.updateMethod}",${target},${row!.content}`;
-    const headers = this.#headers.map((header) => [header.name, fillHeader(header, values)]);
-    return `"method":"DELETE",${target},"headers":${JSON.stringify(Object.fromEntries(headers))}`;
+    if (action === 'update') {
+      const path = fillPath(recordPath, values, '');
+      return `"supersede":true,${itemMembers(updateMethod, path, row.headers, this.updateBodyOf(row, id))}`;
+    }
+    const filled = JSON.stringify(Object.fromEntries(headers.map((each) => [each.name, fillHeader(each, values)])));
+    const body = deleteBody && fillBody(deleteBody, values, 'keep').body;
+    return `"supersede":true,${itemMembers(deleteMethod, fillPath(deletePath, values, ''), filled, body)}`;
   }
 
-  /** undefined: the answer has no id that fits into a path, or none is needed. */
-  idIn(answer: AnswerText, key: string): string | undefined {
-    if (!this.needsIds) return undefined;
-    const places = this.#options.id ?? usualIdPlaces;
-    const cells = addedCells(answer, places).slice(-places.length);
-    return places
+  /** undefined: no path leads to this record alone, as in GraphQL. */
+  readPathOf(key: string, id: string | undefined): string | undefined {
+    const { recordPath } = this.templates;
+    if (placeholdersOf(recordPath).length === 0 || this.problemOf('update', key, id) !== undefined) return undefined;
+    return fillPath(recordPath, this.#valuesOf(key, id), '');
+  }
+
+  /** The ids at the places of `--id` that fit into the requests. Empty if none is needed. */
+  idsIn(answer: AnswerText, key: string): string[] {
+    if (!this.needsIds) return [];
+    const cells = addedCells(answer, this.idPlaces).slice(-this.idPlaces.length);
+    return this.idPlaces
       .map((place, at) => (isLocation(place) ? lastSegment(cells[at]!) : cells[at]!))
-      .find((id) => this.isId(id, key));
+      .filter((id) => this.isId(id, key));
   }
 
   isId(id: string, key: string): boolean {
@@ -84,10 +99,10 @@ export class Requests {
     return this.problemOf('update', key, id) === undefined;
   }
 
-  /** Why the key or the id does not fit into the path, or into the headers of a delete. */
+  /** Why the key or the id does not fit into the request. */
   problemOf(action: 'update' | 'delete', key: string, id: string | undefined): string | undefined {
     try {
-      this.membersOf(action, key, id, { path: '', content: '' });
+      this.membersOf(action, key, id);
       return undefined;
     } catch (error) {
       if (error instanceof RowProblem) return error.message;
@@ -96,20 +111,20 @@ export class Requests {
   }
 
   #valuesOf(key: string, id = ''): Values {
-    const text = ({ column }: Placeholder): string =>
-      columnKey(column) === columnKey(this.#options.keyColumn) ? key : id;
-    return { text, json: text };
+    const { isId } = this.templates;
+    return {
+      text: (cell) => (isId(cell) ? id : key),
+      json: (cell) => (isId(cell) ? idJson(id, cell) : cellJson({ text: key }, cell, '.')),
+    };
   }
 }
 
-/** An API whose paths end with a slash usually redirects the others. */
-function belowPath(path: string): string {
-  const [pathname, query] = splitQuery(path);
-  const below =
-    pathname.endsWith('/') && pathname !== '/'
-      ? `${pathname}{${idColumn}}/`
-      : `${pathname.replace(/\/$/, '')}/{${idColumn}}`;
-  return query === '' ? below : `${below}?${query}`;
+function itemMembers(method: string, path: string, headers: string, body: string | undefined): string {
+  return `"method":"${method}","path":${JSON.stringify(path)},"headers":${headers}${body ? `,"body":${body}` : ''}`;
+}
+
+function idJson(id: string, { type }: Placeholder): string {
+  return type === 'number' ? id : JSON.stringify(id);
 }
 
 function isLocation(place: AddedColumn): boolean {

@@ -1,13 +1,16 @@
 /**
- * Takes the steps of all records, in rounds: store what the jobs have shown, close and submit, and wait for news. A round never
- * waits for one record, so a call that keeps failing delays no other.
+ * Takes the steps of all records, in rounds: store what the jobs have shown, close, read and submit, and wait for news. A call that
+ * keeps failing delays no other record.
  */
-import { systemClock } from '../system/clock.ts';
+import { groupBy } from '../system/group-by.ts';
+import type { Deadline } from './deadline.ts';
 import type { Change, Journal } from './journal.ts';
 import type { Ledger } from './ledger.ts';
+import { lookForRecords, pickWitnesses, type Sighting } from './look-for-records.ts';
 import { nextStep, plannedAction, type RunFacts, type Situation, type Step } from './next-step.ts';
 import type { OpenJobs } from './open-jobs.ts';
-import { type Action, callOf, idOf, isUnfinished } from './record.ts';
+import type { Reads } from './reads.ts';
+import { type Action, callOf, identityOf, idOf, isUnfinished } from './record.ts';
 import type { Requests } from './requests.ts';
 import type { Source } from './source.ts';
 import type { BatchWatch } from './watch-batches.ts';
@@ -18,34 +21,39 @@ export interface Parts {
   readonly jobs: OpenJobs;
   readonly journal: Journal;
   readonly requests: Requests;
+  readonly reads: Reads;
   /** Whether a run may not delete so many records. */
   isTooMany(count: number): boolean;
 }
 
 /** Dismissals that are sent at once. */
 const closedAtOnce = 8;
-/** A delete may free a unique value, and a create may take the id of a record that is gone. */
-const actionOrder: readonly Action[] = ['delete', 'update', 'create'];
+/** The hash of a create that lacks cells of its row. No row has it, so an update follows. */
+const partialHash = 'partial';
 
 export class Rounds {
   /** By key. */
   readonly confirmed = new Map<string, Action>();
   /** Why a call was not accepted, by key. */
   readonly rejections = new Map<string, string>();
+  /** By key. */
+  readonly sightings = new Map<string, Sighting>();
+  hasIdFrom202 = false;
   readonly #parts: Parts;
   #run: RunFacts;
   readonly #tried = new Map<string, Situation['tried']>();
+  /** The keys in `confirmed` whose call an earlier run has submitted. */
+  readonly #confirmedForOthers = new Set<string>();
   readonly #irreplaceable = new Set<string>();
   /** Each job is closed at most once in each of its states. */
   readonly #closed = new Set<string>();
   /** The keys whose 404 came before this run. A later one is this run's first. */
   readonly #missedBefore = new Set<string>();
-  readonly #gone = new Set<string>();
-  #hasProbed = false;
+  #keysWithoutCase: Map<string, string[]> | undefined;
 
   constructor(parts: Parts, options: Pick<RunFacts, 'deletes' | 'upserts'>) {
     this.#parts = parts;
-    this.#run = { ...options, needsIds: parts.requests.needsIds, proof: 'awaited', gone: 'counting' };
+    this.#run = { ...options, needsIds: parts.requests.needsIds, areManyGone: false };
     for (const key of parts.ledger.records.keys())
       if (parts.jobs.of(key)?.is === 'missing') this.#missedBefore.add(key);
   }
@@ -57,37 +65,53 @@ export class Rounds {
     for (const key of ledger.records.keys()) if (!source.rows.has(key)) yield [key, this.#stepOf(key)];
   }
 
+  countEarlierResults(): number {
+    return this.#confirmedForOthers.size;
+  }
+
   /** Stores what the jobs have shown, in memory only. Creates come first, because one may displace another key. */
   settle(): void {
-    const { ledger, jobs } = this.#parts;
+    const { ledger } = this.#parts;
     const keys = [...ledger.records].flatMap(([key, record]) => (callOf(record) === undefined ? [] : key));
     const isCreate = (key: string): boolean => ledger.records.get(key)!.is === 'creating';
-    this.#countGone(keys);
     for (const key of [...keys.filter(isCreate), ...keys.filter((key) => !isCreate(key))]) {
       const step = this.#stepOf(key);
-      if (step.do !== 'store') continue;
-      const status = jobs.of(key)?.status ?? 0;
-      const isProof = step.confirms === 'update' && this.#tried.has(key) && status >= 200 && status <= 299;
-      if (isProof) this.#run = { ...this.#run, proof: 'given' };
-      if (step.confirms !== undefined && this.confirmed.get(key) !== 'create') this.confirmed.set(key, step.confirms);
-      ledger.store(key, step.record);
+      if (step.do === 'store') this.#store(key, step);
+      else if (step.do === 'cross') ledger.cross(key, step.otherId);
     }
   }
 
-  /** Goes on until no call goes on by itself, or until the time has passed. */
-  async play(watch: BatchWatch, maxWaitMs = Number.POSITIVE_INFINITY): Promise<void> {
+  /** Goes on until no call goes on by itself, or until the deadline has passed. */
+  async play(watch: BatchWatch, deadline: Deadline): Promise<void> {
     const { jobs } = this.#parts;
-    let untilMs: number | undefined;
     for (let isLast = false; ; ) {
       this.settle();
-      if (await this.#act()) continue;
-      untilMs ??= systemClock.monotonicMs() + maxWaitMs;
+      if (await this.#act(isLast)) continue;
       const batches = this.#unfinishedBatches();
       if (batches.size === 0 || isLast) return;
-      const news = await watch.news(batches, untilMs);
-      isLast = systemClock.monotonicMs() >= untilMs;
+      const news = await watch.news(batches, deadline);
+      isLast = deadline.hasPassed();
       await jobs.read(isLast ? new Map([...batches.keys()].map((batchId) => [batchId, news.get(batchId)])) : news);
     }
+  }
+
+  changeOf(
+    key: string,
+    { action, replaces }: { readonly action: Action; readonly replaces?: string | undefined },
+  ): Change {
+    const { source, ledger, requests } = this.#parts;
+    const row = source.rows.get(key);
+    const identity = action === 'create' ? {} : identityOf(ledger.records.get(key));
+    const shortKey = [...key.replace(/[\0\p{Cs}]/gu, '')].slice(0, 80).join('');
+    return {
+      key,
+      action,
+      ...identity,
+      hash: action === 'create' && requests.templates.isCreatePartial ? partialHash : row?.hash,
+      replaces,
+      label: row === undefined ? shortKey : `${source.unit} ${row.number}: ${shortKey}`,
+      members: () => requests.membersOf(action, key, identity.id, row?.request),
+    };
   }
 
   #stepOf(key: string): Step {
@@ -100,70 +124,67 @@ export class Rounds {
       job,
       tried: this.#tried.get(key) ?? (job?.is === 'missing' && !this.#missedBefore.has(key) ? 'yes' : 'no'),
       isIrreplaceable: this.#irreplaceable.has(key),
+      isAnsweredIdTaken: job?.id !== undefined && ledger.ownerOf(job.id) !== undefined,
+      sighting: this.sightings.get(key)?.is,
       run: this.#run,
     });
     const action = plannedAction(step);
     if (action === undefined) return step;
-    // Only the keys of the file were checked against the present options.
-    const problem = action === 'delete' ? requests.problemOf(action, key, idOf(record)) : undefined;
+    if (row !== undefined && row.request === undefined) return { do: 'report', trouble: 'unfinished' };
+    // The state's keys and ids were checked against the options of an earlier run.
+    const problem = action === 'create' ? undefined : requests.problemOf(action, key, idOf(record));
     if (problem !== undefined) this.rejections.set(key, problem);
-    if (this.rejections.has(key)) return { do: 'report', trouble: 'rejected' };
-    return row !== undefined && row.request === undefined ? { do: 'report', trouble: 'unfinished' } : step;
+    return this.rejections.has(key) ? { do: 'report', trouble: 'rejected' } : step;
   }
 
-  #countGone(keys: readonly string[]): void {
-    const { jobs, isTooMany } = this.#parts;
-    const repeated = keys.filter((key) => this.#tried.get(key) === 'after_proof');
-    for (const key of repeated) if (jobs.of(key)!.is === 'missing') this.#gone.add(key);
-    const isCounting = repeated.some((key) => jobs.of(key)!.is === 'going');
-    this.#run = { ...this.#run, gone: isTooMany(this.#gone.size) ? 'many' : isCounting ? 'counting' : 'few' };
+  #store(key: string, { record, confirms }: Step & { do: 'store' }): void {
+    const { source, ledger, jobs, requests } = this.#parts;
+    const wasDelete = callOf(ledger.records.get(key))!.action === 'delete';
+    this.hasIdFrom202 ||= confirms === 'create' && jobs.of(key)!.status === 202 && requests.needsIds;
+    if (confirms !== undefined && this.confirmed.get(key) !== 'create') {
+      this.confirmed.set(key, confirms);
+      if (this.#tried.has(key)) this.#confirmedForOthers.delete(key);
+      else this.#confirmedForOthers.add(key);
+    }
+    ledger.store(key, record);
+    if (!wasDelete || !requests.templates.deletesByKey) return;
+    // If the API ignores letter case, the delete has removed the record of such a row.
+    this.#keysWithoutCase ??= groupBy(source.rows.keys(), (each) => each.toLowerCase());
+    for (const twin of this.#keysWithoutCase.get(key.toLowerCase()) ?? []) if (twin !== key) ledger.distrust(twin);
   }
 
-  /** Returns whether anything has changed. */
-  async #act(): Promise<boolean> {
-    const closing: string[] = [];
-    const changes: Change[] = [];
-    let isProofAwaited = false;
+  /** Takes the first kind of step that is due. Returns whether anything has changed. */
+  async #act(isLast: boolean): Promise<boolean> {
+    const { ledger, jobs } = this.#parts;
+    const [changes, creates]: [Change[], Change[]] = [[], []];
+    const [closing, reading]: [string[], string[]] = [[], []];
     for (const [key, step] of this.steps()) {
-      if (step.do === 'send') changes.push(this.changeOf(key, step));
+      if (step.do === 'send')
+        (step.action === 'create' || !ledger.records.has(key) ? creates : changes).push(this.changeOf(key, step));
       else if (step.do === 'close' && !this.#closed.has(this.#markOf(key))) closing.push(key);
-      else if (step.do === 'await_proof') isProofAwaited = true;
+      else if (step.do === 'read') reading.push(key);
     }
     if (changes.length > 0) await this.#submit(changes);
     if (closing.length > 0) await this.#close(closing);
-    return changes.length + closing.length > 0 || (isProofAwaited && this.#seekProof());
-  }
-
-  changeOf(
-    key: string,
-    { action, replaces }: { readonly action: Action; readonly replaces?: string | undefined },
-  ): Change {
-    const { source, ledger, requests } = this.#parts;
-    const row = source.rows.get(key);
-    const id = action === 'create' ? undefined : idOf(ledger.records.get(key));
-    const shortKey = [...key.replace(/[\0\p{Cs}]/gu, '')].slice(0, 80).join('');
-    const label = row === undefined ? shortKey : `${source.unit} ${row.number}: ${shortKey}`;
-    return {
-      key,
-      action,
-      id,
-      hash: row?.hash,
-      replaces,
-      label,
-      members: () => requests.membersOf(action, key, id, row?.request),
-    };
+    if (changes.length + closing.length > 0) return true;
+    // A delete or an update may free a unique value that a create needs.
+    const going = [...this.#tried.keys()].filter((key) => jobs.of(key)?.is === 'going');
+    if (!isLast && going.some((key) => ledger.records.get(key)!.is === 'changing')) return false;
+    // Reads come first, because a create may take the id of a record that is gone.
+    if (!isLast && reading.length > 0 && (await this.#read(reading, creates.length + going.length > 0))) return true;
+    if (creates.length > 0) await this.#submit(creates);
+    return creates.length > 0;
   }
 
   async #submit(changes: Change[]): Promise<void> {
     const { jobs, journal, ledger } = this.#parts;
-    const isSecondTry = ({ key, action }: Change): boolean => action !== 'create' && jobs.of(key)?.is === 'missing';
-    const secondTries = new Set(changes.filter(isSecondTry));
-    const secondTry = this.#run.proof === 'given' ? 'after_proof' : 'without_proof';
+    const repeats = new Set(changes.filter(({ key, action }) => action !== 'create' && jobs.of(key)?.is === 'missing'));
     const outdated = new Map<string, undefined>();
-    changes.sort((a, b) => actionOrder.indexOf(a.action) - actionOrder.indexOf(b.action));
+    // A delete may free a unique value for an update.
+    changes.sort((a, b) => Number(b.action === 'delete') - Number(a.action === 'delete'));
     await journal.submit(changes, (change, rejection) => {
       const { key } = change;
-      if (rejection === undefined) this.#tried.set(key, secondTries.has(change) ? secondTry : 'yes');
+      if (rejection === undefined) this.#tried.set(key, repeats.has(change) ? 'after_404' : 'yes');
       else if (rejection.code !== 'cannot_replace') this.rejections.set(key, rejection.message);
       else {
         this.#irreplaceable.add(key);
@@ -186,18 +207,25 @@ export class Rounds {
     return `${callOf(this.#parts.ledger.records.get(key))!.jobId} ${this.#parts.jobs.of(key)!.state}`;
   }
 
-  /** Unless an update is on its way, it updates an unchanged record, once. Returns whether anything has changed. */
-  #seekProof(): boolean {
-    const { source, ledger, jobs } = this.#parts;
-    const isOnItsWay = (key: string): boolean =>
-      callOf(ledger.records.get(key))?.action === 'update' && ['going', 'blocked'].includes(jobs.of(key)!.is);
-    if ([...this.#tried.keys()].some(isOnItsWay)) return false;
-    const isSpare = (key: string): boolean =>
-      ledger.records.get(key)?.is === 'confirmed' && source.rows.get(key)?.request !== undefined;
-    const spare = this.#hasProbed ? undefined : [...source.rows.keys()].find(isSpare);
-    this.#hasProbed = true;
-    if (spare === undefined) this.#run = { ...this.#run, proof: 'failed' };
-    else ledger.store(spare, { is: 'stale', id: idOf(ledger.records.get(spare)) });
+  /** false: there is no witness yet. @param mayGetWitness a create of this run may still succeed */
+  async #read(keys: readonly string[], mayGetWitness: boolean): Promise<boolean> {
+    const { ledger, requests, reads, isTooMany } = this.#parts;
+    const pathOf = (key: string): string | undefined => requests.readPathOf(key, idOf(ledger.records.get(key)));
+    // This run has just seen the first of them.
+    const confirmed = [...new Set([...this.confirmed.keys(), ...ledger.records.keys()])].filter(
+      (key) => ledger.records.get(key)?.is === 'confirmed',
+    );
+    if (confirmed.length === 0 && mayGetWitness) return false;
+    const paths = new Map<string, string>();
+    for (const key of keys) {
+      const path = pathOf(key);
+      if (path !== undefined) paths.set(key, path);
+      else this.sightings.set(key, { is: 'unproven', message: '--record-path does not name the record' });
+    }
+    const witnesses = pickWitnesses(confirmed).flatMap((key) => pathOf(key) ?? []);
+    for (const [key, sighting] of await lookForRecords(paths, witnesses, reads)) this.sightings.set(key, sighting);
+    const gone = [...this.sightings.values()].filter(({ is }) => is === 'gone');
+    this.#run = { ...this.#run, areManyGone: isTooMany(gone.length) };
     return true;
   }
 

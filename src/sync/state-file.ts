@@ -10,6 +10,7 @@ import { CommandError, exitCodes, UsageError } from '../cli/run-client-command.t
 import { textLines } from '../client/ndjson.ts';
 import { asWriteError, statOf } from '../spreadsheet/commands/run/replace-file.ts';
 import { codeOf } from '../system/error-code.ts';
+import type { MemberCounts } from './members.ts';
 import type { SyncRecord } from './record.ts';
 import type { Target } from './target.ts';
 
@@ -23,19 +24,24 @@ export interface State {
   noted?: { readonly until: number; readonly cursor: string } | undefined;
   /** The mark of the last file of `--adopt`. */
   adopted?: string | undefined;
+  /** Of the last file that has passed the guards. */
+  filled?: MemberCounts | undefined;
   readonly records: Map<string, SyncRecord>;
 }
 
 const format = 'sluice-sync';
-const version = 1;
-const recordStates: readonly SyncRecord['is'][] = [
-  'confirmed',
-  'stale',
-  'creating',
-  'changing',
-  'forgotten',
-  'displaced',
-];
+/** A file has the lowest version that its records allow, so that an earlier release opens it if it can. */
+const firstVersions: Readonly<Record<SyncRecord['is'], number>> = {
+  confirmed: 1,
+  stale: 1,
+  creating: 1,
+  changing: 1,
+  forgotten: 1,
+  displaced: 1,
+  kept: 2,
+  crossed: 2,
+};
+const latestVersion = Math.max(...Object.values(firstVersions));
 const charactersPerWrite = 262_144;
 
 export function newState(target: Target): State {
@@ -50,18 +56,18 @@ export async function readState(path: string): Promise<State | undefined> {
     for await (const line of textLines(createReadStream(path))) {
       if (header === undefined) {
         header = JSON.parse(line);
-        if (header?.format !== format || header.version !== version) break;
+        if (header?.format !== format || !(header.version <= latestVersion)) break;
         continue;
       }
       const [key, record] = JSON.parse(line) as [string, SyncRecord];
-      if (recordStates.includes(record.is)) records.set(key, record);
+      if (Object.hasOwn(firstVersions, record.is)) records.set(key, record);
     }
   } catch (cause) {
     if (codeOf(cause) === 'ENOENT') return undefined;
     if (cause instanceof Error && 'syscall' in cause) throw new UsageError(`cannot read ${path}: ${cause.message}`);
     header = undefined;
   }
-  if (header?.format === format && header.version > version) {
+  if (header?.format === format && header.version > latestVersion) {
     throw new UsageError(`${path} was written by a later version of Sluice. Use that version.`);
   }
   if (header?.format !== format || header.records !== records.size) {
@@ -69,8 +75,8 @@ export async function readState(path: string): Promise<State | undefined> {
       `${path} is no state of sluice sync, or is damaged. Restore a copy, or start a new state with --adopt.`,
     );
   }
-  const { name, target, batch, noted, adopted } = header;
-  return { name, target, batch, noted, adopted, records };
+  const { name, target, batch, noted, adopted, filled } = header;
+  return { name, target, batch, noted, adopted, filled, records };
 }
 
 /** After a crash, the file has its old content or its new one. Each run has its own draft, because two may write at once. */
@@ -94,6 +100,8 @@ export function anotherRunError(): CommandError {
 }
 
 function* linesOf({ records, ...header }: State): Generator<string> {
+  let version = 1;
+  for (const { is } of records.values()) version = Math.max(version, firstVersions[is]);
   let text = `${JSON.stringify({ format, version, ...header, records: records.size })}\n`;
   for (const entry of records) {
     text += `${JSON.stringify(entry)}\n`;

@@ -51,9 +51,13 @@ export function refuseOtherTarget(stateFile: string, stored: Target, now: Target
   if (differences.length === 0) return;
   throw new UsageError([
     `${stateFile} belongs to ${differences.join(', and ')}. Nothing was sent.`,
-    'If these are the same records with the same ids, run once with --moved. Otherwise, use another --state.',
+    stored.keyColumn === now.keyColumn
+      ? 'If these are the same records with the same ids, run once with --moved. Otherwise, use another --state.'
+      : `If the key column only has a new name, run once with --moved. If it has other keys: ${newStateAdvice}`,
   ]);
 }
+
+export const newStateAdvice = 'Export the keys and ids from the API, and start a new --state with --adopt.';
 
 /** Equal for all states of these records, so that their jobs find each other, and keep their order. */
 export function correlationIdOf({ upstream, account, path }: Target): string {

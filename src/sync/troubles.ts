@@ -6,15 +6,24 @@ const late = 'A create can take effect late, so a search proves its absence only
 
 /** BATCH stands for the id of the job's batch. */
 export const troubles = {
-  refused: { needsPerson: false, step: 'Correct its row. The next run sends it again' },
+  refused: {
+    needsPerson: false,
+    step: 'Correct its row. The next run sends it again. If the record exists already, or no longer does, run once with --adopt FILE: give its id as api_id, or an empty api_id if the API lacks it',
+  },
   failed: { needsPerson: false, step: 'The next run sends it again' },
-  suspect: { needsPerson: false, step: 'The response looks like an error, so the next run sends it again' },
+  suspect: {
+    needsPerson: false,
+    step: "The response looks like an error, so the next run sends it again. If it is the API's usual answer, give the upstream a success rule for it",
+  },
   missing: {
     needsPerson: false,
-    step: 'The record may be gone. If the next run gets this response too, it creates the record again, or counts its delete as done. If --record-path or an adopted id is wrong, correct it first',
+    step: 'The record may be gone. If the next run gets this response too, it reads the record. If that is gone, it creates the record again, or counts its delete as done',
   },
   rejected: { needsPerson: false, step: 'Sluice has not accepted the call. Correct its row or the options' },
-  unfinished: { needsPerson: false, step: 'Its call has not ended. The next run goes on with it' },
+  unfinished: {
+    needsPerson: false,
+    step: 'Its call has not ended. The next run goes on with it. See: sluice watch BATCH',
+  },
   blocked: { needsPerson: true, step: 'Its call waits until that is resolved. See: sluice watch BATCH' },
   held: {
     needsPerson: true,
@@ -29,12 +38,32 @@ export const troubles = {
   id_reused: { needsPerson: true, step: `The API has given its id to the record of another key. ${adopt}` },
   unproven: {
     needsPerson: true,
-    step: `No update of another record has succeeded, so check --record-path and --update-method. If they are right: ${adopt}`,
+    step: `No GET has shown that the record is gone, so check --record-path. If that is right: ${adopt}`,
+  },
+  not_gone: {
+    needsPerson: true,
+    step: `A GET finds the record, so the API has refused the call itself. Check the values of its row, and the method and path of the call. If the record is only in a trash: ${adopt}`,
+  },
+  unknown_id: {
+    needsPerson: true,
+    step: `The API has never confirmed the id from --adopt, so it may be mistyped. ${adopt}`,
+  },
+  id_changed: {
+    needsPerson: true,
+    step: `The answer to its last update had another id, so the record may have a new one. Check --id. ${adopt}`,
+  },
+  wrong_id: {
+    needsPerson: true,
+    step: `An update for one of these ids was answered with the other, so it may have overwritten another record. If --id does not name the value that the path takes, correct it, and start a new --state with --adopt. Otherwise: ${adopt}`,
   },
   many_gone: {
     needsPerson: true,
     step: `More records are gone than a run may delete. If that is true, run once with a higher --max-missing. Otherwise: ${adopt}`,
   },
 } as const;
+
+/** A delete has no row to correct. */
+export const refusedDeleteStep =
+  'The next run sends it again. If the record no longer exists, or is to stay, run once with --adopt FILE, and give its key an empty api_id';
 
 export type Trouble = keyof typeof troubles;

@@ -4,8 +4,9 @@ import type { ProgressView } from '../cli/progress-view.ts';
 import type { BatchProgress } from '../client/index.ts';
 import { patiently } from '../client/patience.ts';
 import { systemClock } from '../system/clock.ts';
+import type { Deadline } from './deadline.ts';
+import { isStuck } from './describe-job.ts';
 import type { Service } from './journal.ts';
-import { isStuck } from './open-jobs.ts';
 
 type Counts = BatchProgress['jobs'];
 
@@ -26,13 +27,14 @@ export class BatchWatch {
   }
 
   /**
-   * Waits until a batch has news, and returns the polls of those that have. Empty: `untilMs` has passed.
+   * Waits until a batch has news, and returns the polls of those that have. Empty: the deadline has passed.
    * @param batches their numbers of unfinished calls, the oldest batch first
    */
-  async news(batches: ReadonlyMap<string, number>, untilMs: number): Promise<Map<string, BatchProgress>> {
+  async news(batches: ReadonlyMap<string, number>, deadline: Deadline): Promise<Map<string, BatchProgress>> {
     const { client, signal } = this.#service;
     for (const [batchId, ready] of batches) if (!this.#counts.has(batchId)) this.#counts.set(batchId, { ready });
     const news = new Map<string, BatchProgress>();
+    deadline.start();
     for (let pauseMs = pauses.firstMs; ; pauseMs *= 1.5) {
       await systemClock.sleep(Math.min(pauseMs, pauses.maxMs), signal);
       for (const batchId of batches.keys()) {
@@ -47,7 +49,7 @@ export class BatchWatch {
         if (isAtRest || look !== this.#seen.get(batchId)) news.set(batchId, poll);
         this.#seen.set(batchId, look);
       }
-      if (news.size > 0 || systemClock.monotonicMs() >= untilMs) return news;
+      if (news.size > 0 || deadline.hasPassed()) return news;
     }
   }
 

@@ -53,7 +53,7 @@ export function pageMessageOf({ answer: { body } }: AnswerText): string | undefi
 }
 
 /** Whether a failed call has a status that servers send after they have applied a call. */
-export function soundsApplied({ status }: OpenJob): boolean {
+export function soundsApplied(status: number | null | undefined): boolean {
   return status != null && ((status >= 200 && status <= 299) || mayFollowEffect(status));
 }
 

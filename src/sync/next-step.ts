@@ -162,7 +162,6 @@ function crossIds({ id, status }: OpenJob, { isAnsweredIdTaken }: Situation): St
 function afterMissing(action: Action, { idIs }: Identity, job: OpenJob, at: Situation): Step {
   if (idIs === 'contested') return report('id_changed');
   if (at.tried !== 'after_404') return report('missing');
-  if (idIs === 'adopted') return report('unknown_id');
   switch (at.sighting) {
     case undefined:
       return { do: 'read' };
@@ -173,6 +172,7 @@ function afterMissing(action: Action, { idIs }: Identity, job: OpenJob, at: Situ
     case 'found':
       return report('not_gone');
     case 'gone':
+      if (idIs === 'adopted') return report('unknown_id');
       if (at.run.areManyGone) return report('many_gone');
       return action === 'update' ? sendAgain('create', job, at) : afterClosing(job, confirmDelete(undefined));
   }

@@ -109,7 +109,7 @@ export class OpenJobs {
       const whole = await findJob(this.#service, jobId);
       return whole === undefined || !isJudgedByUser(whole);
     };
-    if (job.is === 'failed' && action === 'create' && soundsApplied(job) && (await isUnjudged()))
+    if (job.is === 'failed' && action === 'create' && soundsApplied(job.status) && (await isUnjudged()))
       return { isInDoubt: true };
     if (job.is !== 'succeeded') return {};
     const { needsIds, idPlaces } = this.#requests;

@@ -3,6 +3,7 @@ import { batchArguments } from '../cli/batch-arguments.ts';
 import { UsageError } from '../cli/run-client-command.ts';
 import type { JobSummary } from '../client/index.ts';
 import { counted } from '../system/counted.ts';
+import { soundsApplied } from './describe-job.ts';
 import { firstOf } from './guards.ts';
 import type { Entry, Service } from './journal.ts';
 import { findJob } from './open-jobs.ts';
@@ -10,7 +11,7 @@ import type { Source } from './source.ts';
 import { correlationIdOf, type Target } from './target.ts';
 
 /**
- * Returns the keys of the file whose records another state has left at the API. Throws a UsageError while one of its jobs is open,
+ * Returns the keys of the file whose records another state may have left at the API. Throws a UsageError while one of its jobs is open,
  * because a retry could create a record that the new state does not know, or overwrite a newer value.
  */
 export async function readOtherStates(service: Service, target: Target, { rows }: Source): Promise<string[]> {
@@ -30,7 +31,8 @@ export async function readOtherStates(service: Service, target: Target, { rows }
       job = await findJob(service, job.replaced_by);
       if (job !== undefined && isOpen(job)) filters.add(`--ordering-key ${listed.ordering_key}`);
     }
-    if (job?.state === 'succeeded' && !exists.has(entry.key)) exists.set(entry.key, job.method !== 'DELETE');
+    const verdict = job && leavesRecord(job);
+    if (verdict !== undefined && !exists.has(entry.key)) exists.set(entry.key, verdict);
   }
   if (filters.size === 0) return [...exists.keys()].filter((key) => exists.get(key));
   const commands = [...filters].flatMap((filter) =>
@@ -47,7 +49,7 @@ export async function readOtherStates(service: Service, target: Target, { rows }
 export function refuseRecreation(keys: readonly string[]): void {
   if (keys.length === 0) return;
   throw new UsageError([
-    `another state has already created ${counted(keys.length, 'record')} of the file, such as ${firstOf(keys)}. Nothing was sent.`,
+    `another state has created, or may have created, ${counted(keys.length, 'record')} of the file, such as ${firstOf(keys)}. Nothing was sent.`,
     'The --state file must be kept between runs. If it is lost, start the new one with --list or --adopt.',
     'If the API has lost these records, add --recreate.',
   ]);
@@ -56,6 +58,13 @@ export function refuseRecreation(keys: readonly string[]): void {
 /** The options of `sluice jobs` that select the calls of a state. */
 export function filterOfState(target: Target, name: string): string {
   return `--correlation-id ${correlationIdOf(target)} --metadata '${JSON.stringify({ sync: name })}'`;
+}
+
+/** Whether the record may exist after this job. undefined: the job has changed nothing. */
+function leavesRecord({ state, method, response, suspect, in_doubt }: JobSummary): boolean | undefined {
+  const status = response?.status;
+  if (method !== 'DELETE') return state === 'succeeded' || in_doubt || soundsApplied(status) || undefined;
+  return state === 'succeeded' && suspect === null && status !== 404 && status !== 410 ? false : undefined;
 }
 
 /** A held job stays held when it is dismissed. */

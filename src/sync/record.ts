@@ -77,7 +77,7 @@ export interface OpenJob {
   readonly id?: string | undefined;
   /** A lookup or a receipt has ended it. That shows that the record exists, but not which values it has. */
   readonly isIndirect?: boolean;
-  /** It waits, and no call of it can have had an effect. */
+  /** It waits, and has made no call that can have had an effect. */
   readonly isUnsent?: boolean;
   readonly isInDoubt?: boolean;
   /** It is neither sent nor offered for a retry: it has succeeded, or is dismissed or erased. */

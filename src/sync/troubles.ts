@@ -38,7 +38,7 @@ export const troubles = {
   id_reused: { needsPerson: true, step: `The API has given its id to the record of another key. ${adopt}` },
   unproven: {
     needsPerson: true,
-    step: `No GET has shown that the record is gone, so check --record-path. If that is right: ${adopt}`,
+    step: `No GET has shown that the record is gone, so check --record-path and the values of its row. If they are right: ${adopt}`,
   },
   not_gone: {
     needsPerson: true,
@@ -50,7 +50,7 @@ export const troubles = {
   },
   id_changed: {
     needsPerson: true,
-    step: `The answer to its last update had another id, so the record may have a new one. Check --id. ${adopt}`,
+    step: `The answer to its last update had another id, so the record may have a new one. Check --id and the values of its row. ${adopt}`,
   },
   wrong_id: {
     needsPerson: true,

@@ -11,7 +11,8 @@ import { Play } from './nights/play.ts';
 import { events } from './nights/story.ts';
 
 const chosenSeeds = process.env.SEEDS?.split(',').map(Number);
-const seeds = chosenSeeds ?? seedsUpTo(bySize({ small: 3, full: 48 }));
+/** The small seeds have an API that deletes, one that upserts and one that archives, and each kind of event between them. */
+const seeds = chosenSeeds ?? bySize({ small: [2, 6, 7, 16], full: seedsUpTo(48) });
 const seedsAtOnce = 12;
 /** What expires after each night. Retention acts on the whole database, so all seeds share this calendar. */
 const calendar = [null, 'keys', null, null, 'older batches', 'keys', 'all batches', null] as const;
@@ -22,7 +23,7 @@ async function expire(database: Database, plays: readonly Play[], what: string, 
   for (const play of plays) {
     if (keys > 0) play.site.story.tell('keys expire');
     if (batches > 0) play.site.story.tell('batches expire', what);
-    if (batches > 0) play.forgetCopies();
+    if (batches > 0) play.passRetention();
   }
 }
 

@@ -6,7 +6,8 @@ import { randomUUID } from 'node:crypto';
 import type { AdvisedRequest } from '../../../../src/client/api-types.ts';
 import { type JobSummary, SluiceError } from '../../../../src/client/index.ts';
 import type { Dice } from '../../simulation/dice.ts';
-import { senderHeader, textOf } from './model-api.ts';
+import { type Fields, textOf } from './catalog.ts';
+import { senderHeader } from './model-api.ts';
 import type { Site } from './site.ts';
 
 const maxJobsRead = 4;
@@ -60,21 +61,25 @@ export class AdviceReader {
   }
 
   async #hasTakenEffect(job: JobSummary): Promise<boolean> {
-    const { api, service } = this.#site;
-    const found = api.search(this.#skuOf(job));
+    const found = this.#site.catalog.search(this.#skuOf(job));
     if (job.path === '/products') return found.length > 0;
-    if (job.method === 'DELETE') return found.length === 0;
-    const { body } = await service.client.getJob(job.job_id);
-    return found.some(({ title }) => title === (body as { title: string }).title);
+    const active = found.filter(({ archived }) => !archived);
+    const title = (await this.#bodyOf(job))?.title;
+    return title === undefined ? active.length === 0 : active.some((product) => product.title === title);
+  }
+
+  async #bodyOf({ job_id }: JobSummary): Promise<Partial<Fields> | undefined> {
+    const { body } = await this.#site.service.client.getJob(job_id);
+    return (body ?? undefined) as Partial<Fields> | undefined;
   }
 
   async #send({ method, path, headers, body, when }: AdvisedRequest, job: JobSummary | undefined): Promise<void> {
-    const { api, service, story } = this.#site;
+    const { catalog, service, story } = this.#site;
     const subject = job === undefined ? 'many jobs' : this.#describe(job);
     const line = `${when}: ${path.replace(/[\da-f-]{36}/, '…')} ${JSON.stringify(body)} for ${subject}`;
     let text = JSON.stringify(body);
     if (path.startsWith('/v1/receipts')) {
-      const [found] = ++this.#receipts % 2 === 0 ? api.search(this.#skuOf(job!)) : [];
+      const [found] = ++this.#receipts % 2 === 0 ? catalog.search(this.#skuOf(job!)) : [];
       if (found !== undefined) text = `{"body":${textOf(found)}}`;
       story.tell(`a person sends a receipt ${found === undefined ? 'without' : 'with'} a body`, subject);
     } else if (/retry|redrive/.test(path)) story.tell('a person retries a job', line);
@@ -86,7 +91,8 @@ export class AdviceReader {
     const { service, story, upstream } = this.#site;
     const { method, path, idempotency_key: replaces } = job;
     const [sku, idempotency_key] = [this.#skuOf(job), randomUUID()];
-    const body = method === 'DELETE' ? undefined : { sku, title: 'by hand' };
+    const former = await this.#bodyOf(job);
+    const body = former?.sku === undefined ? former : { ...former, title: 'by hand' };
     const item = { idempotency_key, replaces, method, path, headers: { [senderHeader]: sku }, body };
     this.#ownItems.set(idempotency_key, sku);
     const { items } = await service.client.submit(upstream, [item]);
@@ -94,7 +100,7 @@ export class AdviceReader {
   }
 
   #skuOf({ idempotency_key, metadata }: JobSummary): string {
-    return this.#ownItems.get(idempotency_key) ?? (metadata as { key: string }).key;
+    return this.#ownItems.get(idempotency_key) ?? (metadata as { key?: string } | null)?.key ?? 'a read';
   }
 
   #describe(job: JobSummary): string {

@@ -11,12 +11,24 @@ export function diceOf(seed: number, ...parts: number[]): Dice {
 
 export function drawSetting(seed: number) {
   const dice = diceOf(seed);
+  const upserts = dice.next() < 0.2;
   return {
     seed,
+    /** The API addresses a record by its SKU, and an update makes a missing one. */
+    upserts,
+    deletion: dice.pick(['DELETE', 'DELETE', 'DELETE', 'archives by PATCH', 'archives by POST']),
+    createBody: dice.pick(
+      upserts
+        ? ['as an update']
+        : ['as an update', 'as an update', 'as an update', 'with a password', 'with a password', 'without the title'],
+    ),
+    updateAnswer: dice.pick(['nothing', 'record', 'record', 'operation']),
+    /** Whether some runs have `--resend`. */
+    resends: dice.next() < 0.3,
     ids: dice.pick(['never reused', 'beyond 2^53', 'lowest free', 'highest plus one']),
     updateMethod: dice.pick(['PUT', 'PUT', 'PATCH', 'POST']),
     deletes: dice.next() < 0.85,
-    hasLookup: dice.next() < 0.35,
+    hasLookup: dice.next() < 0.5,
     detectsOutages: dice.next() < 0.3,
     /** A rule makes a success of a DELETE that gets a 404. */
     accepts404: dice.next() < 0.4,
@@ -29,19 +41,47 @@ export function drawSetting(seed: number) {
 export function drawNight(seed: number, night: number) {
   const dice = diceOf(seed, night);
   return {
-    weather: dice.pick(['fine', 'fine', 'lossy', 'lossy', 'lossy', 'lossy', 'captcha', 'outage', '404', '404']),
+    weather: dice.pick([
+      'fine',
+      'fine',
+      'fine',
+      'lossy',
+      'lossy',
+      'lossy',
+      'lossy',
+      'half creates',
+      'half creates',
+      'captcha',
+      'unknown page',
+      'outage',
+      '404',
+      '404',
+    ]),
     /** The weather clears after so many calls. */
     weatherLasts: dice.pick([3, 6, 1_000, 1_000]),
     deletedRecords: dice.pick([0, 0, 0, 1, 1, 2]),
     hasForeignRecord: dice.next() < 0.15,
-    state: dice.pick(['kept', 'kept', 'kept', 'kept', 'kept', 'kept', 'restored', 'restored', 'lost']),
+    state: dice.pick([
+      'kept',
+      'kept',
+      'kept',
+      'kept',
+      'kept',
+      'kept',
+      'kept',
+      'restored',
+      'restored',
+      'lost',
+      'on a new runner',
+    ]),
     /** Whether a person reads the last output, and the advice of the service. */
     readsOutput: dice.next() < 0.75,
     readsAdvice: dice.next() < 0.6,
     runs: dice.several(1, 2, () => ({
       is: dice.pick(['plain', 'plain', 'killed', 'killed', 'hasty', 'doubled', 'overtaken', 'disturbed']),
       /** Counts the beginnings and the ends of its requests. */
-      moment: dice.int(4, 36),
+      moment: dice.int(4, 44),
+      resends: dice.next() < 0.35,
     })),
   };
 }

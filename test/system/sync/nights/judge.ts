@@ -2,12 +2,12 @@
  * Judges what happens to the API's records. It reads neither the state nor a job. It has three excuses:
  *
  * - The sync cannot know a record that was created by other means, until it is adopted. That is a foreign record, and any record
- *   whose key was not in the file when a new state began.
+ *   that a new state was not told about. It need not delete an adopted record whose row it has never sent.
  * - A key loses the id of its deleted record only when another key's create has returned that id. Until then, its call can reach
  *   the new record. After exit code 0, that damage must be repaired all the same.
  * - The sync does not notice a person's deletion while the row stays the same.
  */
-import type { Product, Witness } from './model-api.ts';
+import type { Actor, Fields, Product, Witness } from './catalog.ts';
 
 /** The title of each SKU. */
 export type Rows = ReadonlyMap<string, string>;
@@ -16,6 +16,8 @@ export class Judge implements Witness {
   readonly complaints: string[] = [];
   /** The SKUs that the state cannot know. They never enter the file. */
   readonly foreign = new Set<string>();
+  /** The SKUs that a new state has adopted without their rows, until a call reaches their record. */
+  readonly dormant = new Set<string>();
   readonly #products = new Set<Product>();
   /** Those whose id a run has confirmed. */
   readonly #confirmed = new WeakSet<Product>();
@@ -40,9 +42,12 @@ export class Judge implements Witness {
     if (twin !== undefined) this.#complain(`${product.sku} has two records, ${twin.id} and ${product.id}`);
     this.#products.add(product);
     this.#formerIds.delete(product.sku);
+    this.dormant.delete(product.sku);
   }
 
-  onChange(sender: string, product: Product): void {
+  onChange(sender: string, product: Product, { password = product.password }: Partial<Fields>): void {
+    if (password !== product.password) this.#complain(`a call for ${sender} resets the password of ${product.id}`);
+    this.dormant.delete(sender);
     if (sender === product.sku) return;
     const sharers = this.#sharers.get(product) ?? new Set([product.sku]);
     const mayHaveId = sharers.has(sender) || this.#formerIds.get(sender) === product.id;
@@ -52,7 +57,7 @@ export class Judge implements Witness {
     this.#sharers.set(product, sharers.add(sender));
   }
 
-  onDelete(product: Product, by: 'a call' | 'a person'): void {
+  onDelete(product: Product, by: Actor): void {
     this.#products.delete(product);
     for (const sku of this.#sharers.get(product) ?? [product.sku]) this.#formerIds.set(sku, product.id);
     if (by === 'a person') this.#deletedTitles.set(product.sku, product.title);
@@ -65,14 +70,15 @@ export class Judge implements Witness {
 
   /** After exit code 0. */
   compare(rows: Rows, deletes: boolean): void {
+    const active = [...this.#products].filter(({ archived }) => !archived);
     for (const [sku, title] of rows) {
-      const titles = [...this.#products].flatMap((product) => (product.sku === sku ? product.title : []));
+      const titles = active.flatMap((product) => (product.sku === sku ? product.title : []));
       const isUnnoticed = titles.length === 0 && this.#deletedTitles.get(sku) === title;
       if (titles.join() !== title && !isUnnoticed)
         this.#complain(`the file has ${title} for ${sku}, but the API has ${titles.join() || 'no record'}`);
     }
-    for (const { sku, id } of deletes ? this.#products : []) {
-      if (!rows.has(sku) && !this.foreign.has(sku))
+    for (const { sku, id } of deletes ? active : []) {
+      if (!rows.has(sku) && !this.foreign.has(sku) && !this.dormant.has(sku))
         this.#complain(`the file lacks ${sku}, but the API has it as ${id}`);
     }
   }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import type { Dice } from '../../simulation/dice.ts';
 import { AdviceReader } from './advice-reader.ts';
+import { faultyTitle } from './catalog.ts';
 import type { Output, Site } from './site.ts';
 
 export class Person {
@@ -12,6 +13,8 @@ export class Person {
   hasOldCopy = false;
   readonly #site: Site;
   readonly #dice: Dice;
+  /** The keys of the last search. */
+  #searched: readonly string[] = [];
 
   constructor(site: Site, dice: Dice) {
     this.#site = site;
@@ -31,19 +34,24 @@ export class Person {
   async follow({ exit_code, error, troubles = [] }: Output): Promise<string[]> {
     if (exit_code === 2) return this.#passGuard(error!.message);
     const { rows, story } = this.#site;
-    const [flags, searched, decided]: string[][] = [[], [], []];
+    const [flags, searched, decided]: [string[], string[], string[]] = [[], [], []];
     for (const { key, step, job_id } of troubles) {
-      const takesOtherWay = this.#dice.next() < 0.5;
-      if (/Correct its row/.test(step) && rows.get(key)?.startsWith('bad')) {
-        rows.set(key, rows.get(key)!.replace('bad', 'good'));
+      const correct = () => {
+        rows.set(key, rows.get(key)!.replace(faultyTitle, 'good'));
         story.tell('a person corrects a row', key);
-      } else if (/sluice failures/.test(step) && takesOtherWay) decided.push(job_id!);
-      else if (/higher --max-missing/.test(step) && takesOtherWay) flags.push('--max-missing', '100');
-      else if (/--adopt/.test(step)) searched.push(key);
+      };
+      const ways: (() => unknown)[] = [];
+      // A person who sees the fault in the row mostly corrects it.
+      if (/(Correct|values of) its row/.test(step) && faultyTitle.test(rows.get(key) ?? ''))
+        ways.push(correct, correct, correct);
+      if (/sluice failures/.test(step)) ways.push(() => decided.push(job_id!));
+      if (/higher --max-missing/.test(step)) ways.push(() => flags.push('--max-missing', '100'));
+      if (/--adopt/.test(step)) ways.push(() => searched.push(key));
+      if (ways.length > 0) this.#dice.pick(ways)();
     }
     if (decided.length > 0) await this.advice.follow(decided);
     // The cause can be a job of another batch.
-    if (troubles.some(({ step }) => /sluice watch/.test(step))) await this.advice.follow();
+    if (troubles.some(({ step }) => /sluice watch/.test(step)) && this.#dice.next() < 0.7) await this.advice.follow();
     return searched.length === 0 ? flags : [...flags, ...(await this.#adopt(searched))];
   }
 
@@ -52,21 +60,42 @@ export class Person {
     const site = this.#site;
     await site.jobsAtRest();
     site.state = undefined;
+    const entries = [...site.catalog.products.values()].map(({ sku, id }) => [sku, id] as const);
+    site.story.note(`a person starts a state with ${entries.join(' ')}`);
+    const adopts = entries.some(([sku]) => site.rows.has(sku));
+    this.forgetOldState(adopts ? entries.map(([sku]) => sku) : []);
+    return adopts ? ['--adopt', site.writeTable(['sku', 'api_id'], entries)] : ['--new'];
+  }
+
+  /** A new state begins, which knows only the keys of the file and the adopted ones. */
+  forgetOldState(adopted: readonly string[]): void {
+    const { everSeen, rows, judge } = this.#site;
     this.copies = [];
     this.hasOldCopy = false;
-    for (const sku of site.everSeen) if (!site.rows.has(sku)) site.judge.foreign.add(sku);
-    const entries = [...site.api.products.values()].map(({ sku, id }) => [sku, id] as const);
-    site.story.note(`a person starts a state with ${entries.join(' ')}`);
-    return entries.some(([sku]) => site.rows.has(sku)) ? ['--adopt', site.writeTable('api_id', entries)] : ['--new'];
+    for (const sku of everSeen) if (!rows.has(sku)) judge[adopted.includes(sku) ? 'dormant' : 'foreign'].add(sku);
+  }
+
+  /** Returns whether the message has any commands. */
+  async runCommands(message: string): Promise<boolean> {
+    const { service, story } = this.#site;
+    const commands = [...message.matchAll(/sluice jobs (cancel|dismiss) --correlation-id (\S+) --metadata '(.*)'/g)];
+    for (const [, action, correlation_id, metadata] of commands) {
+      const { changed } = await service.client[`${action}Jobs`]({ correlation_id, metadata });
+      story.tell('a person ends the jobs of a lost state', `${action} ${changed}`);
+    }
+    const ofReplacements = [...message.matchAll(/sluice jobs (cancel|dismiss) --ordering-key (\S+)/g)];
+    for (const [, action, ordering_key] of ofReplacements) await service.client[`${action}Jobs`]({ ordering_key });
+    return commands.length + ofReplacements.length > 0;
   }
 
   async #adopt(keys: readonly string[]): Promise<string[]> {
     const site = this.#site;
     await site.jobsAtRest();
-    const entries = keys.map((sku) => [sku, site.api.search(sku)[0]?.id ?? ''] as const);
+    this.#searched = keys;
+    const entries = keys.map((sku) => [sku, site.catalog.search(sku)[0]?.id ?? ''] as const);
     for (const [sku, id] of entries)
       site.story.tell(id === '' ? 'a person reports a missing record' : 'a person adopts an id', `${sku} ${id}`);
-    return ['--adopt', site.writeTable('api_id', entries)];
+    return ['--adopt', site.writeTable(['sku', 'api_id'], entries)];
   }
 
   async #passGuard(message: string): Promise<string[]> {
@@ -76,19 +105,23 @@ export class Person {
       this.restoreCopy();
       return [];
     }
-    await this.#runCommands(message);
+    await this.runCommands(message);
+    if (/--recreate/.test(message)) return this.#startAfterOtherState();
+    const others = [...message.matchAll(/belongs to "(\w+)"\. .* add a row for that key/g)].map(([, key]) => key!);
+    if (others.length > 0) return this.#adopt([...new Set([...this.#searched, ...others])]);
+    if (/--adopt .* is refused.*--yes/s.test(message)) return [...(await this.#adopt(this.#searched)), '--yes'];
     if (/there is no state|new (--)?state with --adopt/.test(message)) return this.startState();
     // The next run says again which records are in trouble.
     assert.match(message, /--adopt .* is refused|is in flight/, 'A guard names no way on.');
     return [];
   }
 
-  async #runCommands(message: string): Promise<void> {
-    const { service, story } = this.#site;
-    const commands = message.matchAll(/sluice jobs (cancel|dismiss) --correlation-id (\S+) --metadata '(.*)'/g);
-    for (const [, action, correlation_id, metadata] of commands) {
-      const { changed } = await service.client[`${action}Jobs`]({ correlation_id, metadata });
-      story.tell('a person ends the jobs of a lost state', `${action} ${changed}`);
-    }
+  /** `--recreate` is true only if the export lacks a key of the file. */
+  async #startAfterOtherState(): Promise<string[]> {
+    const { catalog, rows, story } = this.#site;
+    const flags = await this.startState();
+    if ([...rows.keys()].every((sku) => catalog.search(sku).length > 0)) return flags;
+    story.tell('a person says that the API has lost records');
+    return [...flags, '--recreate'];
   }
 }

@@ -35,11 +35,11 @@ export class Play {
   }
 
   async begin(t: Scope): Promise<void> {
-    const { api, rows, setting } = this.site;
+    const { api, catalog, rows, setting } = this.site;
     await this.site.open(t);
     this.#addForeignRecord();
     for (let nth = 0; nth < setting.rows; nth++) this.#addRow('first');
-    for (const sku of [...rows.keys()].slice(0, setting.existing)) api.create(sku, 'old');
+    for (const sku of [...rows.keys()].slice(0, setting.existing)) catalog.create({ sku, title: 'old' }, 'a person');
     api.setWeather(drawNight(setting.seed, 0).weather, setting.rows);
     this.#output = await this.site.run(await this.#person.startState());
   }
@@ -54,21 +54,28 @@ export class Play {
     if (night.readsAdvice) await person.advice.follow();
     this.#changeRecords(night, dice);
     site.api.setWeather(night.weather, night.weatherLasts);
+    if (night.state === 'kept') this.#returnAdoptedRow();
     if (night.state === 'restored') person.restoreCopy();
     if (night.state === 'lost') this.#loseState();
+    if (night.state === 'on a new runner') await this.#startRunner();
     for (const [nth, run] of night.runs.entries()) {
       this.#changeRows(`${number}${'ab'[nth]}`, dice);
       // The result of a search stays true only if nothing else acts before the run that adopts it.
       const isAlone = ['plain', 'hasty', 'killed'].includes(run.is);
       const flags =
         night.readsOutput && isAlone && this.#output.exit_code !== 2 ? await person.follow(this.#output) : [];
+      if (run.resends && site.setting.resends && isAlone) {
+        site.story.tell('a run resends all rows');
+        flags.push('--resend');
+      }
       this.#remember(await this.#run(run, flags, dice));
-      for (let guards = 0; guards < 3 && this.#output.exit_code === 2; guards++) await this.#followAndRun();
+      await this.#passGuards();
     }
   }
 
-  /** A backup is safe only within the retention. */
-  forgetCopies(): void {
+  /** A backup, and a runner without its state, are safe only within the retention. */
+  passRetention(): void {
+    this.site.catalog.createdByCalls.clear();
     this.#person.copies = [];
     if (this.#person.hasOldCopy) this.#loseState();
   }
@@ -86,6 +93,27 @@ export class Play {
     await this.#person.advice.follow();
     await this.site.jobsAtRest();
     judge.compare(rows, setting.deletes);
+  }
+
+  /** A runner begins in an empty folder, and its command always has `--new`. */
+  async #startRunner(): Promise<void> {
+    const site = this.site;
+    this.#loseState();
+    // The first try may only be told to end the jobs of the lost state.
+    for (let tries = 0; tries < 2 && site.state === undefined; tries++) {
+      await site.jobsAtRest();
+      const created = [...site.catalog.createdByCalls];
+      if (!created.some(([{ sku, archived }, firstSku]) => sku === firstSku && site.rows.has(sku) && !archived)) return;
+      site.story.tell('a runner starts with --new although its records exist');
+      this.#remember(await site.run(['--new']));
+      if (site.state !== undefined) return this.#person.forgetOldState([]);
+      if (!(await this.#person.runCommands(this.#output.error!.message))) break;
+    }
+    await this.#passGuards();
+  }
+
+  async #passGuards(): Promise<void> {
+    for (let guards = 0; guards < 4 && this.#output.exit_code === 2; guards++) await this.#followAndRun();
   }
 
   async #followAndRun(): Promise<void> {
@@ -132,7 +160,7 @@ export class Play {
   #changeRows(stamp: string, dice: Dice): void {
     const { rows, everSeen, judge, story } = this.site;
     for (let changes = dice.int(1, 5); changes > 0; changes--) {
-      const title = `${dice.next() < 0.2 ? 'bad' : 'new'}-${stamp}`;
+      const title = `${dice.pick(['bad', 'odd', 'new', 'new', 'new', 'new'])}-${stamp}`;
       const sku = dice.pick([...everSeen].filter((each) => !judge.foreign.has(each)));
       const change = dice.pick(['comes', 'comes', 'changes', 'changes', 'changes', 'returns', 'goes', 'goes']);
       if (change === 'comes') this.#addRow(title);
@@ -150,6 +178,14 @@ export class Play {
     }
   }
 
+  #returnAdoptedRow(): void {
+    const { rows, judge, story } = this.site;
+    const sku = [...judge.dormant].find((each) => !rows.has(each) && !judge.foreign.has(each));
+    if (sku === undefined) return;
+    rows.set(sku, this.#titles.get(sku)!.at(-1)!);
+    story.tell('a row returns after its key was adopted', `${sku} ${rows.get(sku)}`);
+  }
+
   #addRow(title: string): void {
     const { rows, everSeen, story } = this.site;
     const sku = `k${everSeen.size + 1}`;
@@ -160,20 +196,23 @@ export class Play {
   }
 
   #changeRecords({ deletedRecords, hasForeignRecord }: Night, dice: Dice): void {
-    const { api, story } = this.site;
-    for (let left = deletedRecords; left > 0 && api.products.size > 0; left--) {
-      const product = dice.pick([...api.products.values()]);
+    const { catalog, story } = this.site;
+    for (let left = deletedRecords; left > 0 && catalog.products.size > 0; left--) {
+      const product = dice.pick([...catalog.products.values()]);
       story.tell('a person deletes a record', `${product.id} of ${product.sku}`);
-      api.delete(product, 'a person');
+      catalog.delete(product, 'a person');
     }
     if (hasForeignRecord) this.#addForeignRecord();
   }
 
   #addForeignRecord(): void {
-    const { api, judge, story } = this.site;
+    const { catalog, judge, story } = this.site;
     const sku = `foreign${judge.foreign.size}`;
     judge.foreign.add(sku);
-    story.tell('a person creates a foreign record', `${api.create(sku, 'foreign').id} of ${sku}`);
+    story.tell(
+      'a person creates a foreign record',
+      `${catalog.create({ sku, title: 'foreign' }, 'a person').id} of ${sku}`,
+    );
   }
 
   #loseState(): void {

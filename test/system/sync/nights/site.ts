@@ -8,9 +8,11 @@ import { eventually } from '../../../support/eventually.ts';
 import { startRecordingApi } from '../../../support/recording-api.ts';
 import type { Scope } from '../../../support/scope.ts';
 import { syncHere } from '../../../support/sync.ts';
+import type { Catalog } from './catalog.ts';
 import type { Setting } from './draw.ts';
 import { Judge } from './judge.ts';
-import { ModelApi, senderHeader } from './model-api.ts';
+import { ModelApi } from './model-api.ts';
+import { requestOptions } from './request-options.ts';
 import { Story } from './story.ts';
 
 export interface Service {
@@ -44,6 +46,7 @@ export class Site {
   readonly setting: Setting;
   readonly service: Service;
   readonly api: ModelApi;
+  readonly catalog: Catalog;
   readonly upstream: string;
   readonly #folder: string;
   readonly #statePath: string;
@@ -53,6 +56,7 @@ export class Site {
     this.service = service;
     this.setting = setting;
     this.api = new ModelApi(setting, this.story, this.judge);
+    this.catalog = this.api.catalog;
     this.upstream = `catalog-${setting.seed}`;
     this.#folder = join(service.folder, this.upstream);
     this.#statePath = join(this.#folder, 'products.sync');
@@ -83,20 +87,19 @@ export class Site {
   }
 
   /** Returns the path of a new file. */
-  writeTable(column: string, cells: Iterable<readonly [sku: string, cell: string]>): string {
-    const path = join(this.#folder, `${column}-${++this.#files}.csv`);
-    writeFileSync(path, [['sku', column], ...cells].map((line) => `${line.join()}\n`).join(''));
+  writeTable(columns: readonly string[], rows: Iterable<readonly string[]>): string {
+    const path = join(this.#folder, `${columns[1]}-${++this.#files}.csv`);
+    writeFileSync(path, [columns, ...rows].map((line) => `${line.join()}\n`).join(''));
     return path;
   }
 
   /** Runs the command on the present rows, and calls the judge unless they have changed meanwhile. */
   async run(flags: readonly string[] = [], onMoment?: OnMoment): Promise<Output> {
-    const { updateMethod, deletes } = this.setting;
+    const { deletes } = this.setting;
     const rows = new Map(this.rows);
     const args = [
-      ...[this.writeTable('title', rows), '--upstream', this.upstream, '--key-column', 'sku', '--path', '/products'],
-      ...['--state', this.#statePath, '--id', '/product/id', '--id', '/id', '--update-method', updateMethod],
-      ...['--header', `${senderHeader}: {sku}`, '--json', ...(deletes ? ['--delete'] : []), ...flags],
+      ...[this.#writeSource(), '--upstream', this.upstream, '--key-column', 'sku', '--state', this.#statePath],
+      ...[...requestOptions(this.setting), '--json', ...flags],
     ];
     this.story.note(`run ${flags.filter((flag) => !flag.endsWith('.csv')).join(' ')} on ${[...rows].join(' ')}`);
     const output = await this.#command(args, onMoment);
@@ -125,6 +128,13 @@ export class Site {
     });
   }
 
+  /** Each export has other first passwords. */
+  #writeSource(): string {
+    if (this.setting.createBody !== 'with a password') return this.writeTable(['sku', 'title'], this.rows);
+    const rows = [...this.rows].map((row) => [...row, `first-${this.#files}`]);
+    return this.writeTable(['sku', 'title', 'password'], rows);
+  }
+
   async #command(args: readonly string[], onMoment?: OnMoment): Promise<Output> {
     const life = new AbortController();
     let moments = 0;
@@ -147,8 +157,9 @@ export class Site {
       return response;
     };
     const client = { baseUrl: this.service.url, apiKey: this.service.syncKey, fetch: watchedFetch };
-    const { stdout } = await syncHere(args, client, life.signal);
+    const { stdout, stderr } = await syncHere(args, client, life.signal);
     if (failure !== undefined) throw failure;
+    assert(stdout !== '', stderr);
     return JSON.parse(stdout);
   }
 }

@@ -20,9 +20,10 @@ function respond({ method, url }, product) {
   const { pathname, searchParams } = new URL(url, 'http://catalog');
   if (pathname === '/health') return [200, { ok: true }];
   const isWanted = ({ sku }) => !searchParams.has('sku') || sku === searchParams.get('sku');
-  if (method === 'GET') return [200, [...products.values()].filter(isWanted)];
+  if (method === 'GET' && pathname === '/products') return [200, [...products.values()].filter(isWanted)];
   const id = method === 'POST' ? lastId + 1 : Number(pathname.split('/')[2]);
   if (method !== 'POST' && !products.has(id)) return [404, { message: 'no such product' }];
+  if (method === 'GET') return [200, products.get(id)];
   if (method === 'DELETE') return [200, { deleted: products.delete(id) }];
   if (!(product?.price > 0)) return [422, { message: 'the price must be positive' }];
   lastId = Math.max(lastId, id);

@@ -41,6 +41,27 @@ t.test('the two nights print what the guide shows, although the response to a cr
   );
 });
 
+t.test('a product that a person has deleted is created again by the second run', async (t) => {
+  const { stdout } = startNode(t, [declaration.split(' ')[1], '0']).child;
+  const [catalogUrl] = /http\S+/.exec(String(await once(stdout, 'data')));
+  const { url, client } = await useComposedService(t, {}, { SLUICE_STRICT: 'true' });
+  const upstream = JSON.parse(/'(\{.*\})'/s.exec(declaration)[1]);
+  await client.admin.upstreams.put('catalog', { ...upstream, base_url: catalogUrl });
+  const cwd = t.testdir();
+  const args = /npx sluice (.*)/.exec(blocks[2])[1].split(' ');
+  const sync = async (mugPrice, ...options) => {
+    writeFileSync(join(cwd, 'products.csv'), `sku,price\nmug,${mugPrice}\npot,30\n`);
+    const env = { SLUICE_URL: url, SLUICE_API_KEY: adminKey };
+    return (await startProgram(t, [...args, ...options], { cwd, env }).ended).code;
+  };
+  const findMugs = async () => (await fetch(`${catalogUrl}/products?sku=mug`)).json();
+
+  t.equal(await sync(8, '--new'), 0);
+  await fetch(`${catalogUrl}/products/${(await findMugs())[0].id}`, { method: 'DELETE' });
+  t.strictSame([await sync(9), await sync(9)], [1, 0]);
+  t.strictSame(await findMugs(), [{ sku: 'mug', price: '9', id: 3 }]);
+});
+
 t.test('the guide stays short', async (t) => {
   t.ok(guide.split(/\s+/).length <= 900);
 });

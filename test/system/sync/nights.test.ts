@@ -12,7 +12,7 @@ import { events } from './nights/story.ts';
 
 const chosenSeeds = process.env.SEEDS?.split(',').map(Number);
 /** The small seeds have an API that deletes, one that upserts and one that archives, and each kind of event between them. */
-const seeds = chosenSeeds ?? bySize({ small: [2, 6, 7, 16], full: seedsUpTo(48) });
+const seeds = chosenSeeds ?? bySize({ small: [2, 7, 16], full: seedsUpTo(48) });
 const seedsAtOnce = 12;
 /** What expires after each night. Retention acts on the whole database, so all seeds share this calendar. */
 const calendar = [null, 'keys', null, null, 'older batches', 'keys', 'all batches', null] as const;

@@ -24,7 +24,7 @@ export function drawSetting(seed: number) {
     ),
     updateAnswer: dice.pick(['nothing', 'record', 'record', 'operation']),
     /** Whether some runs have `--resend`. */
-    resends: dice.next() < 0.3,
+    resends: dice.next() < 0.5,
     ids: dice.pick(['never reused', 'beyond 2^53', 'lowest free', 'highest plus one']),
     updateMethod: dice.pick(['PUT', 'PUT', 'PATCH', 'POST']),
     deletes: dice.next() < 0.85,

@@ -23,7 +23,7 @@ ${clientHelp}`;
 
 export function syncCommand(): Command {
   const command = new Command('sync').description(
-    "keep an API's records equal to a file, and send only what has changed",
+    'send an API the changes of a file: create, update and delete its records',
   );
   return syncOptions(command).addHelpText('after', help).action(sync);
 }

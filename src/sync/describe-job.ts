@@ -29,7 +29,9 @@ export function describeJob(
   if (isWaiting || state === 'running') {
     if (poll !== undefined && isStuck(poll))
       return { ...facts, is: 'blocked', message: poll.condition.cause ?? poll.advice ?? null };
-    return { ...facts, is: job.failing_since === null ? 'going' : 'failing', isClosed: false };
+    // One throttle can meet any job.
+    const isFailing = job.failing_since !== null || job.throttles > 1;
+    return { ...facts, is: isFailing ? 'failing' : 'going', isClosed: false };
   }
   // It has moved between the two reads, so the next poll finds news.
   if (answer.state !== state) return { is: 'going' };

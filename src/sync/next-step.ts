@@ -142,15 +142,18 @@ function afterChange(record: Changing, job: OpenJob, at: Situation): Step {
 
 function afterSuccess(record: Changing, job: OpenJob, at: Situation): Step {
   const { id, call } = record;
-  if (call.provesNoValue) return storeStale(record);
-  // After another method, the API may only have archived the record.
-  if (call.action === 'delete') return confirmDelete(job.method === 'DELETE' ? undefined : { is: 'kept', id });
+  if (call.action === 'delete') {
+    if (call.provesNoValue) return storeStale(record);
+    // After another method, the API may only have archived the record.
+    return confirmDelete(job.method === 'DELETE' ? undefined : { is: 'kept', id });
+  }
   // The repeat could end in the same way, so a run makes only one.
   if (job.isIndirect) return at.tried === 'no' ? storeStale(record) : report('failed');
+  const crossing = crossIds(job, at);
+  if (crossing !== undefined) return crossing;
   const idIs = job.id === undefined ? undefined : 'contested';
-  return (
-    crossIds(job, at) ?? { do: 'store', record: { is: 'confirmed', id, idIs, hash: call.hash! }, confirms: 'update' }
-  );
+  if (call.provesNoValue) return { do: 'store', record: { is: 'stale', id, idIs: idIs ?? record.idIs } };
+  return { do: 'store', record: { is: 'confirmed', id, idIs, hash: call.hash! }, confirms: 'update' };
 }
 
 /** The id in a 202 often names a task. */

@@ -50,7 +50,7 @@ export function refuseRecreation(keys: readonly string[]): void {
   if (keys.length === 0) return;
   throw new UsageError([
     `another state has created, or may have created, ${counted(keys.length, 'record')} of the file, such as ${firstOf(keys)}. Nothing was sent.`,
-    'The --state file must be kept between runs. If it is lost, start the new one with --list or --adopt.',
+    'The --state file must be kept between runs. If it is lost, start the new one with --list, or with an --adopt table that has these keys.',
     'If the API has lost these records, add --recreate.',
   ]);
 }

@@ -124,7 +124,7 @@ function describeTrouble(
   const row = source.rows.get(key)?.number ?? null;
   const { needsPerson, step: advice } = troubles[trouble];
   const record = ledger.records.get(key);
-  const crossing = record?.is === 'crossed' ? `the ids ${quoted(record.id)} and ${quoted(record.otherId)}` : undefined;
+  const crossing = record?.is === 'crossed' ? `ids ${quoted(record.id)} and ${quoted(record.otherId)}` : undefined;
   const sighting = trouble === 'unproven' ? rounds.sightings.get(key)?.message : undefined;
   return {
     key,
@@ -145,11 +145,15 @@ function describeTrouble(
 /** One line for each cause. Those that need a person come first. */
 function troubleLines(troubled: readonly TroubledRecord[], unit: string): string[] {
   const causes = new Map<string, string[]>();
-  for (const { key, row, status, message, step } of troubled.toSorted((a, b) => +b.needs_person - +a.needs_person)) {
-    const response = [status, message && shortMessage(message).replace(/\.$/, '')].filter(Boolean).join(' ');
+  for (const { key, row, trouble, status, message, step } of troubled.toSorted(
+    (a, b) => +b.needs_person - +a.needs_person,
+  )) {
+    // These messages differ for each record, although their cause is one.
+    const [own, shared] = trouble === 'wrong_id' ? [`, ${message}`, null] : ['', message];
+    const response = [status, shared && shortMessage(shared).replace(/\.$/, '')].filter(Boolean).join(' ');
     const cause = response === '' ? step : `${response}. ${step}`;
     const names = causes.get(cause) ?? [];
-    names.push(`${quoted(key)} (${row === null ? 'not in the file' : `${unit} ${row}`})`);
+    names.push(`${quoted(key)} (${row === null ? 'not in the file' : `${unit} ${row}`}${own})`);
     causes.set(cause, names);
   }
   const lines = [...causes].slice(0, maxCauses).map(([cause, names]) => {

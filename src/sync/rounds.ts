@@ -86,10 +86,13 @@ export class Rounds {
     const { jobs } = this.#parts;
     for (let isLast = false; ; ) {
       this.settle();
-      if (await this.#act(isLast)) continue;
-      const batches = this.#unfinishedBatches();
+      const outcome = await this.#act(isLast);
+      if (outcome === 'changed') continue;
+      const batches = this.#unfinishedBatches(this.#parts.ledger.records.keys());
       if (batches.size === 0 || isLast) return;
-      const news = await watch.news(batches, deadline);
+      const isHeldBack = outcome === 'held_back';
+      const watched = isHeldBack ? this.#unfinishedBatches(this.#goingChanges()) : batches;
+      const news = await watch.news(watched, deadline, isHeldBack);
       isLast = deadline.hasPassed();
       await jobs.read(isLast ? new Map([...batches.keys()].map((batchId) => [batchId, news.get(batchId)])) : news);
     }
@@ -153,8 +156,8 @@ export class Rounds {
     for (const twin of this.#keysWithoutCase.get(key.toLowerCase()) ?? []) if (twin !== key) ledger.distrust(twin);
   }
 
-  /** Takes the first kind of step that is due. Returns whether anything has changed. */
-  async #act(isLast: boolean): Promise<boolean> {
+  /** Takes the first kind of step that is due. `held_back`: creates or reads wait for the other calls. */
+  async #act(isLast: boolean): Promise<'changed' | 'held_back' | 'idle'> {
     const { ledger, jobs } = this.#parts;
     const [changes, creates]: [Change[], Change[]] = [[], []];
     const [closing, reading]: [string[], string[]] = [[], []];
@@ -166,14 +169,23 @@ export class Rounds {
     }
     if (changes.length > 0) await this.#submit(changes);
     if (closing.length > 0) await this.#close(closing);
-    if (changes.length + closing.length > 0) return true;
-    // A delete or an update may free a unique value that a create needs.
-    const going = [...this.#tried.keys()].filter((key) => jobs.of(key)?.is === 'going');
-    if (!isLast && going.some((key) => ledger.records.get(key)!.is === 'changing')) return false;
+    if (changes.length + closing.length > 0) return 'changed';
+    if (creates.length + reading.length === 0) return 'idle';
+    if (!isLast && this.#goingChanges().length > 0) return 'held_back';
+    const mayGetWitness = creates.length > 0 || [...this.#tried.keys()].some((key) => jobs.of(key)?.is === 'going');
     // Reads come first, because a create may take the id of a record that is gone.
-    if (!isLast && reading.length > 0 && (await this.#read(reading, creates.length + going.length > 0))) return true;
-    if (creates.length > 0) await this.#submit(creates);
-    return creates.length > 0;
+    if (!isLast && reading.length > 0 && (await this.#read(reading, mayGetWitness))) return 'changed';
+    if (creates.length === 0) return 'idle';
+    await this.#submit(creates);
+    return 'changed';
+  }
+
+  /** This run's deletes and updates that have not failed yet. Each may free a unique value that a create needs. */
+  #goingChanges(): string[] {
+    const { ledger, jobs } = this.#parts;
+    return [...this.#tried.keys()].filter(
+      (key) => ledger.records.get(key)?.is === 'changing' && jobs.of(key)!.is === 'going',
+    );
   }
 
   async #submit(changes: Change[]): Promise<void> {
@@ -230,10 +242,10 @@ export class Rounds {
   }
 
   /** Their numbers of calls that go on by themselves, the oldest batch first. */
-  #unfinishedBatches(): Map<string, number> {
+  #unfinishedBatches(keys: Iterable<string>): Map<string, number> {
     const { ledger, jobs } = this.#parts;
     const goesOn = (key: string): boolean => isUnfinished(jobs.of(key)) && jobs.of(key)!.is !== 'blocked';
-    const calls = [...ledger.records].flatMap(([key, record]) => (goesOn(key) ? callOf(record)! : []));
+    const calls = [...keys].filter(goesOn).map((key) => callOf(ledger.records.get(key))!);
     const batches = new Map<string, number>();
     for (const { batchId } of calls.sort((a, b) => a.batch - b.batch))
       batches.set(batchId, (batches.get(batchId) ?? 0) + 1);

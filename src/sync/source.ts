@@ -48,6 +48,8 @@ export async function openSource(
     { ...options, ...rowOptions, body: texts.create, otherTemplates, mergeEqual: false, add: [{ name: idColumn }] },
     signal,
   );
+  if (options.path === undefined && options.body !== undefined && updateBody !== undefined)
+    say('Warning: without --path, each row is sent as an update, so --body is not used.');
   const leavesRowsOut = (doubt: Doubt): boolean => options.delete === true && doubt.option?.name === 'rows';
   const deletion = ' With --rows visible and --delete, the records of the hidden rows would be deleted.';
   refuseDoubts(

@@ -97,7 +97,7 @@ export async function syncFile(
     if (signal.aborted) {
       const filter = batchArguments(filterOfState(target, state.name), client);
       view.say(
-        `Submitted calls go on, and the next run reads their results. To cancel them: sluice jobs cancel ${filter}`,
+        `Submitted calls go on. The next run reads their results, and submits the other changes. To cancel the calls: sluice jobs cancel ${filter}`,
       );
     }
     // Exit code 2 would say that nothing was sent.

@@ -54,7 +54,7 @@ export const troubles = {
   },
   wrong_id: {
     needsPerson: true,
-    step: `An update for one of these ids was answered with the other, so it may have overwritten another record. If --id does not name the value that the path takes, correct it, and start a new --state with --adopt. Otherwise: ${adopt}`,
+    step: `An update for one of its two ids was answered with the other, so it may have overwritten another record. If --id does not name the value that the path takes, correct it, and start a new --state with --adopt. Otherwise: ${adopt}`,
   },
   many_gone: {
     needsPerson: true,

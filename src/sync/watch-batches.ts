@@ -12,6 +12,8 @@ type Counts = BatchProgress['jobs'];
 
 /** A short run ends soon after its last call, and a long one polls once a second. */
 const pauses = { firstMs: 25, maxMs: 1_000 };
+/** To read a full batch takes a few percent of this time. */
+const rereadMs = 3_000;
 
 export class BatchWatch {
   readonly #service: Service;
@@ -29,11 +31,17 @@ export class BatchWatch {
   /**
    * Waits until a batch has news, and returns the polls of those that have. Empty: the deadline has passed.
    * @param batches their numbers of unfinished calls, the oldest batch first
+   * @param awaitsFailures a job that keeps failing or is throttled need not change the counts, so the wait is short
    */
-  async news(batches: ReadonlyMap<string, number>, deadline: Deadline): Promise<Map<string, BatchProgress>> {
+  async news(
+    batches: ReadonlyMap<string, number>,
+    deadline: Deadline,
+    awaitsFailures: boolean,
+  ): Promise<Map<string, BatchProgress>> {
     const { client, signal } = this.#service;
     for (const [batchId, ready] of batches) if (!this.#counts.has(batchId)) this.#counts.set(batchId, { ready });
     const news = new Map<string, BatchProgress>();
+    const rereadAtMs = awaitsFailures ? systemClock.monotonicMs() + rereadMs : Number.POSITIVE_INFINITY;
     deadline.start();
     for (let pauseMs = pauses.firstMs; ; pauseMs *= 1.5) {
       await systemClock.sleep(Math.min(pauseMs, pauses.maxMs), signal);
@@ -41,6 +49,7 @@ export class BatchWatch {
         const poll = await patiently(() => client.getBatch(batchId, { signal }), this.#service);
         const { jobs } = poll;
         this.#showSum(poll, batches.size);
+        if (systemClock.monotonicMs() >= rereadAtMs) news.set(batchId, poll);
         // The later batches wait behind this one, and to read a batch is expensive.
         if (jobs.ready > 0 && !isStuck(poll)) break;
         const look = JSON.stringify(jobs);

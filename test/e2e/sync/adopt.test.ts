@@ -6,7 +6,7 @@ import { useShops } from './shop-nights.ts';
 
 const { client, setup } = await useShops();
 
-t.test('adopted records get an update, and an entry that the file lacks is ignored', async (t) => {
+t.test('adopted records get an update, and an entry that the file lacks gets no call', async (t) => {
   const { shop, write, night } = await setup(t);
   const [mug, foreign] = ['mug', 'foreign'].map((sku) => shop.add({ sku, price: 1 }));
   const resultOfRun = `sku,price,state,status,message,api_id\nmug,1,succeeded,200,,${mug}\nforeign,1,succeeded,200,,${foreign}\n`;
@@ -14,11 +14,11 @@ t.test('adopted records get an update, and an entry that the file lacks is ignor
   t.strictSame(shop.list(), ['foreign 1', 'mug 8', 'pot 30']);
 });
 
-t.test('an entry for a healthy record is ignored', async (t) => {
+t.test('an entry for a healthy record is ignored if it has the same id or none', async (t) => {
   const { shop, adopting, night } = await setup(t, { mug: 8, pot: 30 });
-  const flags = adopting({ mug: shop.add({ sku: 'foreign', price: 1 }), pot: '' });
-  await night({ mug: 9, pot: 30 }, 0, ['PUT mug'], {}, { flags });
-  t.strictSame(shop.list(), ['foreign 1', 'mug 9', 'pot 30']);
+  const flags = adopting({ mug: shop.idOf('mug'), pot: '' });
+  await night({ mug: 8, pot: 30 }, 0, [], {}, { flags });
+  t.strictSame(shop.list(), ['mug 8', 'pot 30']);
 });
 
 t.test('an id or an empty id ends a held create, and its job', async (t) => {
@@ -104,7 +104,9 @@ t.test("a new state is refused until the printed commands have ended a person's 
   const [, ordering_key] = /dismiss --ordering-key (\S+)/.exec(stderr) ?? [];
   await client.cancelJobs({ ordering_key });
   await client.dismissJobs({ ordering_key });
-  await synced({ mug: 8 }, ['POST mug', 'POST mug'], { flags: ['--new'] });
+  // The replacement may have taken effect.
+  await refused({ mug: 8 }, '--recreate', { flags: ['--new'] });
+  await synced({ mug: 8 }, ['POST mug', 'POST mug'], { flags: ['--new', '--recreate'] });
 });
 
 t.test('a reused id goes to its true key if the table has a row for its former key too', async (t) => {

@@ -108,7 +108,7 @@ t.test('a repeated --id finds the id in the answers of both a create and a looku
   });
   shop.answerOf = (id) => `{"product":{"id":${id}}}`;
   shop.nextFaults.set('mug', 'loses_response');
-  await synced({ mug: 8, pot: 30 }, ['POST mug', 'POST pot'], { flags: ['--new'] });
+  await synced({ mug: 8, pot: 30 }, ['POST mug', 'POST pot', 'PUT mug'], { flags: ['--new'] });
   await synced({ mug: 9, pot: 31 }, ['PUT mug', 'PUT pot']);
 });
 

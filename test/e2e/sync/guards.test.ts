@@ -92,7 +92,7 @@ t.test('a state that is damaged, foreign or of a later release is refused and ke
     writeFileSync(state, text);
     await refused({ mug: 8, pot: 30 }, /damaged.*--adopt/);
   }
-  writeFileSync(state, whole.replace('"version":1', '"version":2'));
+  writeFileSync(state, whole.replace('"version":1', '"version":99'));
   await refused({ mug: 8, pot: 30 }, 'later version');
   writeFileSync(state, whole);
   await synced({ mug: 8, pot: 30 }, []);
@@ -130,6 +130,14 @@ t.test('--moved, given once, says that the records at a new address are the same
   await synced({ mug: 9 }, ['PUT mug'], { flags });
   await declare();
   await refused({ mug: 10 }, 'base_url');
+});
+
+t.test('--moved accepts another key column only with most of the same keys', async (t) => {
+  const { write, night, refused } = await setup(t, undefined, { flags: ['--path', '/products'] });
+  const file = write('sku,price,ean,code\nmug,8,e1,mug\npot,30,e2,pot\ncup,4,cup,cup\n');
+  await night(file, 0, ['POST mug', 'POST pot', 'POST cup'], {}, { flags: ['--new'] });
+  await refused(file, '--adopt', { flags: ['--key-column', 'ean', '--moved'] });
+  await night(file, 0, [], {}, { flags: ['--key-column', 'code', '--moved'] });
 });
 
 t.test('the state of a tenant works with its keys, and with no others', async (t) => {

@@ -76,6 +76,44 @@ t.test('--max-wait ends the wait, and the next run reads the results', async (t)
   await synced({ mug: 9 }, ['POST mug', 'PUT mug']);
 });
 
+t.test('the text says how many results are those of earlier runs', async (t) => {
+  const { shop, run, callsEnd } = await setup(t);
+  const releases = ['mug', 'pot'].map(shop.delay);
+  await run({ mug: 8, pot: 30 }, { flags: ['--new', '--max-wait', '0s'] });
+  for (const release of releases) release();
+  await callsEnd();
+  const { stdout, stderr } = await run({ mug: 8, pot: 30, cup: 4 }, { json: false });
+  t.equal(stdout, '3 created, 0 updated, 0 deleted, 0 unchanged');
+  t.match(stderr, /\b2\b.*earlier/);
+  t.notMatch((await run({ mug: 9, pot: 30, cup: 4 }, { json: false })).stderr, /earlier/);
+});
+
+t.test('the line of a call that is still failing has its status, the message and the batch', async (t) => {
+  const upstream = { retry: { for_s: 86_400, base_ms: 100 } };
+  const { shop, run, jobOf, callsEnd } = await setup(t, { mug: 8 }, { upstream });
+  const flags = ['--max-wait', '0s'];
+  shop.faults.set('mug', 500);
+  await run({ mug: 9 }, { flags });
+  await eventually('a failed call', async () => (await jobOf('mug')).failing_since !== null);
+  const { code, stderr } = await run({ mug: 9 }, { flags, json: false });
+  t.equal(code, 1);
+  t.match(stderr, new RegExp(`mug.*row 2.*500 error 500.*${(await jobOf('mug')).batch_id}`));
+  shop.faults.clear();
+  await callsEnd();
+});
+
+t.test('the step for a refused call names --adopt, which ends it if the record exists or is lost', async (t) => {
+  const { shop, adopting, night, synced } = await setup(t, { mug: 8, cup: 4 });
+  shop.remove('mug');
+  const pot = shop.add({ sku: 'pot', price: 1 });
+  shop.nextFaults.set('mug', 400).set('pot', 409);
+  const prices = { mug: 9, cup: 4, pot: 30 };
+  const { stderr } = await night(prices, 1, ['PUT mug', 'POST pot'], { mug: 'refused', pot: 'refused' });
+  t.match(stderr, /mug.*400.*Correct its row.*--adopt/);
+  t.match(stderr, /pot.*409.*Correct its row.*--adopt/);
+  await synced(prices, ['POST mug', 'PUT pot'], { flags: adopting({ mug: '', pot }) });
+});
+
 t.test('an API key without access gives 4, and a service that does not respond 3', async (t) => {
   const { shop, run, synced } = await setup(t, { mug: 8 });
   t.equal((await run({ mug: 9 }, { apiKey: 'an-unknown-key' })).code, 4);
@@ -96,7 +134,7 @@ t.test('the program exits with 130 at Ctrl-C, goes on in the next run, and print
   const first = start('--new');
   await eventually('the call', () => shop.calls.length > 0);
   first.child.kill('SIGINT');
-  t.match(await first.ended, strictly({ code: 130, stderr: /1 to create/ }));
+  t.match(await first.ended, strictly({ code: 130, stderr: /1 to create.*go on.*sluice .*cancel/s }));
   release();
   t.match(await start().ended, strictly({ code: 0, stdout: '1 created, 0 updated, 0 deleted, 0 unchanged\n' }));
   const { code, stdout } = await start('--new', '--json').ended;

@@ -66,7 +66,7 @@ export async function useShops() {
     await declare();
 
     let files = 0;
-    function write(text: string, extension = 'csv'): string {
+    function write(text: string | Uint8Array, extension = 'csv'): string {
       const path = join(folder, `${++files}.${extension}`);
       writeFileSync(path, text);
       return path;
@@ -163,7 +163,7 @@ export async function useShops() {
     return count;
   }
 
-  return { url, key, client, setup, expire };
+  return { url, key, client, database, setup, expire };
 }
 
 export function isWrite(input: unknown, init?: RequestInit): boolean {

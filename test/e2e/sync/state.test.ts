@@ -174,6 +174,19 @@ t.test('a noted batch that may have expired unread stops the run, and a new stat
   await synced({ mug: 8, pot: 30 }, ['POST pot', 'PUT mug', 'PUT pot'], { flags });
 });
 
+t.test('a copy whose next batch has expired stops the run if Sluice has a later batch', async (t) => {
+  const { shop, state, night, refused, synced } = await setup(t, { mug: 8 });
+  const copy = readFileSync(state);
+  await synced({ mug: 8, pot: 30 }, ['POST pot']);
+  // A held job keeps its batch.
+  shop.nextFaults.set('cup', 'loses_response');
+  await night({ mug: 8, pot: 30, cup: 4 }, 5, ['POST cup'], { cup: 'held' });
+  t.ok(await expire('batches'));
+  await night({ mug: 8, pot: 30, cup: 4 }, 5, [], { cup: 'held' });
+  writeFileSync(state, copy);
+  await refused({ mug: 8, pot: 30, cup: 4 }, /new --state.*--adopt/s);
+});
+
 t.test('erased jobs stop a state that lacks their batch, and no other', async (t) => {
   const { upstream, state, refused, synced } = await setup(t, { mug: 8 });
   const copy = readFileSync(state);

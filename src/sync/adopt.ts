@@ -125,7 +125,10 @@ export function adopt({ ids, keptIds }: Adoption, { ledger, requests }: Parts): 
 export function describeAdoption({ ids, keptIds, keys, isRepeated }: Adoption, { ledger }: Parts): string {
   const unknown = keys.filter((key) => !ledger.records.has(key) && !ids.has(key)).length;
   const sentences = [`Took ${ids.size} of the entries of --adopt.`];
-  if (keptIds.size > 0) sentences.push(`Kept the ids of ${keptIds.size} whose key is not in the file.`);
+  if (keptIds.size > 0)
+    sentences.push(
+      `Kept the ids of ${keptIds.size} whose key is not in the file; --delete leaves these records alone.`,
+    );
   if (unknown > 0)
     sentences.push(
       `Skipped ${unknown} whose key is not in the file, and whose id is empty, damaged or repeated; if such a key comes, adopt it then, or it is created again.`,

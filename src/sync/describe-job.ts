@@ -22,6 +22,7 @@ export function describeJob(
     idempotencyKey: job.idempotency_key,
     message: suspect?.message ?? answer.message ?? (isErased ? 'its answer was erased' : job.reason),
     isInDoubt: job.in_doubt,
+    wasAccepted: status === 202,
     isIndirect: evidence === 'receipt' || evidence === 'reconciled',
     isUnsent: isWaiting && job.first_sent_at === null && !job.in_doubt,
     isClosed: state === 'succeeded' || isErased || (isDismissed && state !== 'held'),

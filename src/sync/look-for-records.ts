@@ -2,12 +2,19 @@
  * Finds out whether records exist. A 404 can also come from a wrong path or a gateway. So a record's own 404 counts only after the
  * GET of another record, its witness, has succeeded.
  */
+import type { AnswerText } from '../client/index.ts';
 import type { Read, Reads } from './reads.ts';
 
 export interface Sighting {
   /** `unproven`: no GET has decided it. `late`: `--max-wait` has ended the wait. */
   readonly is: 'gone' | 'found' | 'unproven' | 'late';
   readonly message?: string;
+}
+
+/** A record that probably exists. */
+interface Witness {
+  readonly path: string;
+  isOther(answer: AnswerText): boolean;
 }
 
 /** Up to three, far from each other, because a person may have deleted a witness together with its neighbours. */
@@ -17,17 +24,23 @@ export function pickWitnesses(keys: readonly string[]): string[] {
 
 /**
  * @param paths by key
- * @param witnesses the paths of records that probably exist
  */
 export async function lookForRecords(
   paths: ReadonlyMap<string, string>,
-  witnesses: readonly string[],
+  witnesses: readonly Witness[],
   reads: Reads,
 ): Promise<Map<string, Sighting>> {
   const keys = [...paths.keys()];
   let failure: Sighting = { is: 'unproven', message: 'no other record is known to exist' };
   for (const witness of witnesses) {
-    const [read] = (await reads.get([witness])) as [Read];
+    const [read] = (await reads.get([witness.path])) as [Read];
+    if (read.is === 'found' && witness.isOther(read.line))
+      return new Map(
+        keys.map((key) => [
+          key,
+          { is: 'unproven', message: `GET ${witness.path} gives a record with another id; check --id` },
+        ]),
+      );
     if (read.is === 'found') {
       const own = await reads.get([...paths.values()]);
       return new Map(keys.map((key, at) => [key, sightingOf(own[at]!)]));

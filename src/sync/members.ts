@@ -51,7 +51,7 @@ export class Members {
       const { filled = 0, dated = 0 } = this.#counts.get(pointer) ?? {};
       const name = `the member ${quoted(pointer)}`;
       if (filled === 0 && rows * 10 >= allRows * 9)
-        return `${name} is empty or missing in every row, but ${counted(rows, 'row')} filled it in the last run. Check that the export has not lost or renamed a column.`;
+        return `${name} is empty or missing in every row, but ${counted(rows, 'row')} filled it in the last run. Check that the export has not lost or renamed a column, unless you have changed the template.`;
       if (hasDates && filled > 0 && dated === 0)
         return `${name} had ISO dates or times in the last run, and now has none. If a spreadsheet has saved the file, export it again.`;
       return [];

@@ -156,9 +156,8 @@ function afterSuccess(record: Changing, job: OpenJob, at: Situation): Step {
   return { do: 'store', record: { is: 'confirmed', id, idIs, hash: call.hash! }, confirms: 'update' };
 }
 
-/** The id in a 202 often names a task. */
-function crossIds({ id, status }: OpenJob, { isAnsweredIdTaken }: Situation): Step | undefined {
-  return isAnsweredIdTaken && status !== 202 ? { do: 'cross', otherId: id! } : undefined;
+function crossIds({ id, wasAccepted }: OpenJob, { isAnsweredIdTaken }: Situation): Step | undefined {
+  return isAnsweredIdTaken && !wasAccepted ? { do: 'cross', otherId: id! } : undefined;
 }
 
 /** A 404 can also come from a wrong path, a gateway or a value in the row. So it takes two runs, and a read. */

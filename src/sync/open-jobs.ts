@@ -3,6 +3,7 @@ import { type AnswerText, type BatchProgress, type Job, type JobSummary, SluiceE
 import { patiently } from '../client/patience.ts';
 import { describeJob, isJudgedByUser, pageMessageOf, soundsApplied } from './describe-job.ts';
 import type { Service } from './journal.ts';
+import type { Ledger } from './ledger.ts';
 import { type Call, callOf, idOf, type OpenJob, type SyncRecord } from './record.ts';
 import type { Requests } from './requests.ts';
 
@@ -14,14 +15,16 @@ const maxMessages = 100;
 
 export class OpenJobs {
   readonly #service: Service;
+  readonly #ledger: Ledger;
   readonly #records: Map<string, SyncRecord>;
   readonly #requests: Requests;
   /** By key. */
   readonly #jobs = new Map<string, OpenJob & { readonly jobId: string }>();
 
-  constructor(service: Service, records: Map<string, SyncRecord>, requests: Requests) {
+  constructor(service: Service, ledger: Ledger, requests: Requests) {
     this.#service = service;
-    this.#records = records;
+    this.#ledger = ledger;
+    this.#records = ledger.records;
     this.#requests = requests;
   }
 
@@ -116,8 +119,11 @@ export class OpenJobs {
     // An API that answers in JSON has not sent this page.
     const message = needsIds && idPlaces.every((place) => 'path' in place) ? pageMessageOf(line) : undefined;
     if (message !== undefined && (await isUnjudged())) return { is: 'suspect', message };
-    const ids = action === 'delete' ? [] : this.#requests.idsIn(line, key);
-    return ids.includes(idOf(record) ?? '') ? {} : { id: ids[0] };
+    const id = action === 'delete' ? undefined : this.#requests.otherIdIn(line, key, idOf(record));
+    if (action !== 'update' || id === undefined || job.wasAccepted || this.#ledger.ownerOf(id) === undefined)
+      return { id };
+    // The answer of a followed call is the last poll of its operation.
+    return { id, wasAccepted: (await findJob(this.#service, jobId))?.reconciliations.at(-1)?.verdict === 'ended' };
   }
 
   /** Returns the batch of the replacement, which becomes the record's call. It may carry anything. */

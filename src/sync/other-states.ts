@@ -49,9 +49,9 @@ export async function readOtherStates(service: Service, target: Target, { rows }
 export function refuseRecreation(keys: readonly string[]): void {
   if (keys.length === 0) return;
   throw new UsageError([
-    `another state has created, or may have created, ${counted(keys.length, 'record')} of the file, such as ${firstOf(keys)}. Nothing was sent.`,
+    `the jobs of another state show that ${counted(keys.length, 'record')} of the file may exist already, such as ${firstOf(keys)}. Nothing was sent.`,
     'The --state file must be kept between runs. If it is lost, start the new one with --list, or with an --adopt table that has these keys.',
-    'If the API has lost these records, add --recreate.',
+    'If this API lacks these records, because it has lost them or has another base_url, add --recreate.',
   ]);
 }
 

@@ -75,6 +75,8 @@ export interface OpenJob {
   readonly method?: string;
   /** The API's id, in the answer to a create. For an update: the id in its answer, if that is not the record's. */
   readonly id?: string | undefined;
+  /** Its call has got a 202 or was followed, so the id in its answer often names a task. */
+  readonly wasAccepted?: boolean;
   /** A lookup or a receipt has ended it. That shows that the record exists, but not which values it has. */
   readonly isIndirect?: boolean;
   /** It waits, and has made no call that can have had an effect. */

@@ -94,6 +94,12 @@ export class Requests {
       .filter((id) => this.isId(id, key));
   }
 
+  /** The id in the answer, unless it is this one. */
+  otherIdIn(answer: AnswerText, key: string, id: string | undefined): string | undefined {
+    const ids = this.idsIn(answer, key);
+    return id !== undefined && ids.includes(id) ? undefined : ids[0];
+  }
+
   isId(id: string, key: string): boolean {
     if (id.trim() === '' || id.length > maxNameLength || /^(true$|false$|\[|\{\s*["}])/.test(id)) return false;
     return this.problemOf('update', key, id) === undefined;

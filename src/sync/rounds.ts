@@ -2,6 +2,7 @@
  * Takes the steps of all records, in rounds: store what the jobs have shown, close, read and submit, and wait for news. A call that
  * keeps failing delays no other record.
  */
+import type { AnswerText } from '../client/index.ts';
 import { groupBy } from '../system/group-by.ts';
 import type { Deadline } from './deadline.ts';
 import type { Change, Journal } from './journal.ts';
@@ -234,7 +235,12 @@ export class Rounds {
       if (path !== undefined) paths.set(key, path);
       else this.sightings.set(key, { is: 'unproven', message: '--record-path does not name the record' });
     }
-    const witnesses = pickWitnesses(confirmed).flatMap((key) => pathOf(key) ?? []);
+    const witnesses = pickWitnesses(confirmed).flatMap((key) => {
+      const [path, id] = [pathOf(key), idOf(ledger.records.get(key))];
+      return path === undefined
+        ? []
+        : { path, isOther: (answer: AnswerText) => requests.otherIdIn(answer, key, id) !== undefined };
+    });
     for (const [key, sighting] of await lookForRecords(paths, witnesses, reads)) this.sightings.set(key, sighting);
     const gone = [...this.sightings.values()].filter(({ is }) => is === 'gone');
     this.#run = { ...this.#run, areManyGone: isTooMany(gone.length) };

@@ -51,7 +51,7 @@ export async function syncFile(
   const ledger = new Ledger(state.records);
   const journal = new Journal(service, options, state, ledger, stored !== undefined);
   if (stored !== undefined) await journal.catchUp(stored.target);
-  const jobs = new OpenJobs(service, state.records, requests);
+  const jobs = new OpenJobs(service, ledger, requests);
   await jobs.read();
   const source = await readRows(calls, settledRows(state, options, templates), requests, signal);
   const known = ledger.countKnown();

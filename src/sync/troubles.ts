@@ -64,6 +64,6 @@ export const troubles = {
 
 /** A delete has no row to correct. */
 export const refusedDeleteStep =
-  'The next run sends it again. If the record no longer exists, or is to stay, run once with --adopt FILE, and give its key an empty api_id';
+  'The next run sends it again. To keep the record, put its row back. If it no longer exists, run once with --adopt FILE, and give its key an empty api_id';
 
 export type Trouble = keyof typeof troubles;

@@ -13,6 +13,7 @@ import { Requests } from '../../src/sync/requests.ts';
 import { openSource, readRows } from '../../src/sync/source.ts';
 import { newState, writeState } from '../../src/sync/state-file.ts';
 import { readTarget } from '../../src/sync/target.ts';
+import { readTemplates } from '../../src/sync/templates.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
 import { adminKey, inSeconds, type Options, type Scene } from './scene.ts';
 
@@ -85,8 +86,9 @@ async function writeConfirmedState(args: readonly string[], client: SluiceClient
   const options = command.opts<SyncOptions>();
   const { signal } = new AbortController();
   const state = newState(await readTarget(client, options, signal));
-  const calls = await openSource(command.args[0]!, options, console.error, signal);
-  const { rows } = await readRows(calls, state.records, new Requests(options), signal);
+  const templates = await readTemplates(options);
+  const calls = await openSource(command.args[0]!, options, templates, console.error, signal);
+  const { rows } = await readRows(calls, () => false, new Requests(options, templates), signal);
   for (const [key, { number, hash }] of rows) state.records.set(key, { is: 'confirmed', id: String(number), hash });
   await writeState(options.state, state, { isNew: true });
 }

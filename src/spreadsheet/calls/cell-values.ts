@@ -19,6 +19,11 @@ const booleans: ReadonlyMap<string, string> = new Map([
   ...['false', 'no', '0', 'falsch', 'faux', 'falso'].map((word) => [word, 'false'] as const),
 ]);
 
+/** As JSON text. undefined: it is no word for true or false. */
+export function booleanOf(text: string): string | undefined {
+  return booleans.get(text.toLowerCase());
+}
+
 export function isExactNumber({ json }: Cell): boolean {
   return json !== undefined && /^-?\d/.test(json);
 }
@@ -32,7 +37,7 @@ export function cellJson(cell: Cell, { column, type }: Placeholder, mark: Decima
   const refuse = (problem: string): never => {
     throw new RowProblem(`${quoted(cell.text)} ${problem}`, column);
   };
-  if (type === 'boolean') return booleans.get(text.toLowerCase()) ?? refuse('is not true or false');
+  if (type === 'boolean') return booleanOf(text) ?? refuse('is not true or false');
   if (type === 'json') {
     const problem = jsonProblem(text);
     return problem === null ? new JsonReader(text).written().text : refuse(problem);

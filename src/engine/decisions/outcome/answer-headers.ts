@@ -1,5 +1,5 @@
 /**
- * The headers that an answer keeps: the address of a result or of the next page, its version, and the id that a provider's
+ * The headers that an answer keeps: the address of a result or of the next page, the length of a list, its version, and the id that a provider's
  * support asks for. A new judgement also needs the header of a bot filter.
  * Other headers can hold cookies, so they are kept only if the upstream's definition names them.
  */
@@ -7,7 +7,14 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { botFilterHeaders } from './bot-filter.ts';
 
-const usualNames: ReadonlySet<string> = new Set(['location', 'content-location', 'operation-location', 'link', 'etag']);
+const usualNames: ReadonlySet<string> = new Set([
+  'location',
+  'content-location',
+  'operation-location',
+  'link',
+  'x-total-count',
+  'etag',
+]);
 
 /** JSON text of an object; null: there are none. The values of a repeated header are joined (RFC 9110, 5.3). */
 export function headersToKeep(

@@ -1,4 +1,4 @@
-/** Whether the response to a lookup says that it is not the whole result. It knows common forms, and no providers. */
+/** Whether the response to a lookup or for a list says that it is not the whole result. It knows common forms, and no providers. */
 import { membersOf } from '../../../system/json/members.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { answerJson } from './answer-json.ts';
@@ -17,7 +17,11 @@ const namesMissedParts =
 const maxDepth = 6;
 
 export function hasFurtherPage(answer: UpstreamAnswer): boolean {
-  const members = [...headerMembers(answer), ...membersIn(answerJson(answer), maxDepth)];
+  return namesFurtherPage(answer.headers, answerJson(answer));
+}
+
+export function namesFurtherPage(headers: UpstreamAnswer['headers'], json: unknown): boolean {
+  const members = [...headerMembers(headers), ...membersIn(json, maxDepth)];
   const has = (name: RegExp, wanted: string) =>
     members.some(([each, value]) => name.test(each) && (value === wanted || value === (wanted === 'true')));
   if (has(saysIncomplete, 'true') || has(saysMore, 'true') || members.some(isMissedPart)) return true;
@@ -53,7 +57,7 @@ function membersIn(json: unknown, depth: number): Member[] {
   return Object.entries(json).flatMap(([name, value]) => [[lettersOf(name), value], ...membersIn(value, depth - 1)]);
 }
 
-function headerMembers({ headers }: UpstreamAnswer): Member[] {
+function headerMembers(headers: UpstreamAnswer['headers']): Member[] {
   const named = Object.entries(headers).map(
     ([name, value]): Member => [lettersOf(name.replace(/^x-(ms-)?/, '')), value],
   );

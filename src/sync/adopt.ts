@@ -42,12 +42,13 @@ interface AdoptEntry {
 /** A whole number with a fraction of zero, or with commas between its thousands. */
 const formattedNumber = /^\d+[.,]0{1,2}$|^\d{1,3}(,\d{3})+$/;
 
-/** Changes nothing. Throws a UsageError. */
+/** Changes nothing. Throws a UsageError. @param isListedAmiss whether a list shows the key in trouble */
 export async function readAdoption(
   file: string,
   options: SyncOptions,
   state: State,
   parts: Parts,
+  isListedAmiss: (key: string) => boolean,
   signal: AbortSignal,
 ): Promise<Adoption> {
   const ids = new Map<string, string>();
@@ -71,7 +72,7 @@ export async function readAdoption(
     for (const entry of own) {
       const { place, key, id } = entry;
       const isOutdated = isRepeated && state.records.has(key);
-      const isCounted = !isOutdated && (takenFrom.has(key) || counts(entry, parts));
+      const isCounted = !isOutdated && (takenFrom.has(key) || isListedAmiss(key) || counts(entry, parts));
       const sharer = keysById.get(id) ?? key;
       let problem: string | undefined;
       if (sharer !== key) problem = sharedId(id, sharer);
@@ -120,6 +121,15 @@ export function adopt({ ids, keptIds }: Adoption, { ledger, requests }: Parts): 
   for (const key of [...ids.keys(), ...keptIds.keys()]) ledger.store(key, undefined);
   for (const [key, id] of ids) if (id !== '') ledger.store(key, { is: 'stale', ...identity(id) });
   for (const [key, id] of keptIds) ledger.store(key, { is: 'kept', ...identity(id) });
+}
+
+/** The keys whose entry repeats the id that the state has, or has lost. */
+export function findVouched({ ids }: Adoption, { ledger }: Parts): Set<string> {
+  const hadId = ([key, id]: [string, string]): boolean => {
+    const record = ledger.records.get(key);
+    return id === (record?.is === 'displaced' ? record.formerId : idOf(record));
+  };
+  return new Set([...ids].filter(hadId).map(([key]) => key));
 }
 
 export function describeAdoption({ ids, keptIds, keys, isRepeated }: Adoption, { ledger }: Parts): string {

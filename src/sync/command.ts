@@ -8,12 +8,14 @@ import { syncFile } from './sync-file.ts';
 
 const help = `
 A new key gets a POST, a changed row an update, and with --delete, a key that has left the file a DELETE:
-  sluice sync products.csv --upstream catalog --path /products --key-column sku --state products.sync --delete
+  sluice sync products.csv --upstream catalog --path /products --key-column sku --state products.sync --delete \\
+    --list '/products?per_page=100' --next link
+With --list, the sync reads the API before and after its calls, and also corrects what has changed there.
 The first run needs --new or --adopt. Back up the state. After Ctrl-C or a crash, run the same command again.
 
 Exit codes:
-  ${exitCodes.ok}    the API has confirmed each change
-  ${exitCodes.notAll}    some changes are not confirmed, and the next run goes on with them
+  ${exitCodes.ok}    the API has confirmed each change; with --list, the list equals the file
+  ${exitCodes.notAll}    some changes are not confirmed or the list has failed, and the next run goes on with them
   ${exitCodes.usage}    nothing was sent, because of wrong arguments or a guard
   ${exitCodes.unreachable}    the service could not be reached
   ${exitCodes.refused}    the API key lacks the scope submit or read, or another run came first

@@ -14,7 +14,7 @@ export class Deadline {
     this.#atMs ??= systemClock.monotonicMs() + this.#maxWaitMs;
   }
 
-  hasPassed(): boolean {
-    return this.#atMs !== undefined && systemClock.monotonicMs() >= this.#atMs;
+  hasPassed(byMs = 0): boolean {
+    return this.#atMs !== undefined && systemClock.monotonicMs() >= this.#atMs + byMs;
   }
 }

@@ -13,13 +13,14 @@ import { newStateAdvice } from './target.ts';
 const maxListed = 5;
 
 /** A lost state must stop a nightly job, and must not create every record again. */
-export function refuseWrongStart(hasFile: boolean, { state, new: isNew, adopt }: SyncOptions): void {
+export function refuseWrongStart(hasFile: boolean, { state, new: isNew, adopt, list }: SyncOptions): void {
   if (hasFile && isNew)
     throw new UsageError(`${state} exists already. --new is only for the first run, so leave it out.`);
-  if (hasFile || isNew || adopt !== undefined) return;
+  // With a list, the refusal comes after the reading, and shows its numbers.
+  if (hasFile || isNew || adopt !== undefined || list !== undefined) return;
   throw new UsageError([
     `there is no state ${state}. If it is lost, restore a copy. Nothing was sent.`,
-    'To start one, add --new if the API has none of these records, or --adopt FILE with the ids of those that it has.',
+    'To start one, add --new if the API has none of these records, or --adopt FILE with the ids of those that it has. With --list, the sync finds these ids itself.',
   ]);
 }
 
@@ -45,19 +46,27 @@ export function refuseOtherKeys({ source, ledger }: Parts, { state, keyColumn }:
   ]);
 }
 
-/** @param otherKeys keys that the API has, although the state lacks them */
-export function refuseRespelledKeys({ source, ledger }: Parts, otherKeys: Iterable<string>): void {
+/**
+ * @param otherKeys keys that the API has, although the state lacks them
+ * @param isListed whether a list gives the key a record of its own
+ */
+export function refuseRespelledKeys(
+  { source, ledger }: Parts,
+  otherKeys: Iterable<string>,
+  isListed: (key: string) => boolean,
+): void {
   const absent = new Map<string, string>();
   for (const keys of [ledger.records.keys(), otherKeys]) {
     for (const key of keys) if (!source.rows.has(key)) for (const form of normalForms(key)) absent.set(form, key);
   }
   const lines: string[] = [];
   for (const [key, { number }] of absent.size === 0 ? [] : source.rows) {
-    const known = ledger.records.has(key)
-      ? undefined
-      : normalForms(key)
-          .map((form) => absent.get(form))
-          .find(Boolean);
+    const known =
+      ledger.records.has(key) || isListed(key)
+        ? undefined
+        : normalForms(key)
+            .map((form) => absent.get(form))
+            .find(Boolean);
     if (known !== undefined)
       lines.push(
         `${source.unit} ${number}: the new key ${quotedSpelling(key)} is another spelling of ${quotedSpelling(known)}`,

@@ -32,7 +32,7 @@ export class Ledger {
   replay(key: string, identity: Identity, call: Call): void {
     const { id } = identity;
     const owner = id === undefined ? undefined : this.ownerOf(id);
-    if (owner !== undefined && owner.key !== key) this.#displace(owner.key, id!);
+    if (owner !== undefined && owner.key !== key) this.displace(owner.key, id!);
     this.open(key, identity, call);
     if (id !== undefined) this.#owners!.set(id, { key, sinceBatch: call.batch });
   }
@@ -54,9 +54,15 @@ export class Ledger {
     const owner = this.ownerOf(otherId)!.key;
     const other = this.records.get(owner)!;
     this.records.set(key, { is: 'crossed', id, otherId });
-    if (other.is === 'kept') this.#displace(owner, otherId);
+    if (other.is === 'kept') this.displace(owner, otherId);
     else if (other.is !== 'crossed')
       this.records.set(owner, { is: 'crossed', id: otherId, otherId: id, call: callOf(other) });
+  }
+
+  /** A list has shown the key with its id. */
+  confirmId(key: string): void {
+    const record = this.records.get(key)!;
+    if ('idIs' in record && record.idIs !== undefined) this.records.set(key, { ...record, idIs: undefined });
   }
 
   /** The record needs an update, also after its open call. */
@@ -94,11 +100,12 @@ export class Ledger {
     this.#owners!.set(id, { key, sinceBatch: batch === undefined ? 0 : batch + 1 });
     if (this.#calledIds.has(id)) this.distrust(key);
     if (owner === undefined) return;
-    this.#displace(owner.key, id);
-    if (batch !== undefined && batch < owner.sinceBatch) this.#displace(key, id);
+    this.displace(owner.key, id);
+    if (batch !== undefined && batch < owner.sinceBatch) this.displace(key, id);
   }
 
-  #displace(key: string, formerId: string): void {
+  /** Its id now belongs to a record with another key. */
+  displace(key: string, formerId: string): void {
     const record = this.records.get(key);
     this.records.set(key, record?.is === 'kept' ? { is: 'kept' } : { is: 'displaced', formerId, call: callOf(record) });
   }

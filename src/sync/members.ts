@@ -46,11 +46,12 @@ export class Members {
     return { rows: this.#rows, members: Object.fromEntries(members) };
   }
 
-  doubtsSince({ rows: allRows, members }: MemberCounts): string[] {
+  /** @param hasList without one, a sparse column raises no doubt, because released commands must keep working */
+  doubtsSince({ rows: allRows, members }: MemberCounts, hasList: boolean): string[] {
     return Object.entries(members).flatMap(([pointer, { rows, hasDates }]) => {
       const { filled = 0, dated = 0 } = this.#counts.get(pointer) ?? {};
       const name = `the member ${quoted(pointer)}`;
-      if (filled === 0 && rows * 10 >= allRows * 9)
+      if (filled === 0 && (hasList || rows * 10 >= allRows * 9))
         return `${name} is empty or missing in every row, but ${counted(rows, 'row')} filled it in the last run. Check that the export has not lost or renamed a column, unless you have changed the template.`;
       if (hasDates && filled > 0 && dated === 0)
         return `${name} had ISO dates or times in the last run, and now has none. If a spreadsheet has saved the file, export it again.`;

@@ -1,5 +1,5 @@
 /** Decides what happens next to one record. It is pure; `rounds.ts` takes the step, and asks again. */
-import type { Sighting } from './look-for-records.ts';
+
 import {
   type Action,
   type Call,
@@ -9,6 +9,7 @@ import {
   type OpenJob,
   type SyncRecord,
 } from './record.ts';
+import type { Sighting } from './sightings.ts';
 import type { Trouble } from './troubles.ts';
 
 export type Step =
@@ -38,8 +39,15 @@ export interface Situation {
   readonly isAnsweredIdTaken: boolean;
   /** What this run's reads have shown. */
   readonly sighting: Sighting['is'] | undefined;
+  readonly mark: ListMark | undefined;
   readonly run: RunFacts;
 }
+
+/**
+ * What is wrong with a key in the API's list. `id_taken`: its id or its listed record belongs to another key. `unlisted`: the
+ * first reading lacks its record. `vanished` and `differs` come from a reading after the calls, which may lag, so they cause no call.
+ */
+export type ListMark = 'twice' | 'id_taken' | 'unlisted' | 'vanished' | 'differs';
 
 export interface RunFacts {
   readonly deletes: boolean;
@@ -56,6 +64,15 @@ const report = (trouble: Trouble): Step => ({ do: 'report', trouble });
 const absent: Step = { do: 'nothing', is: 'absent' };
 
 export function nextStep(record: SyncRecord | undefined, at: Situation): Step {
+  return followMark(record, at) ?? followRecord(record, at);
+}
+
+export function plannedAction(step: Step): Action | undefined {
+  if (step.do === 'send') return step.action;
+  return 'before' in step ? step.before : undefined;
+}
+
+function followRecord(record: SyncRecord | undefined, at: Situation): Step {
   const { hash, run } = at;
   if (record === undefined)
     return hash === undefined ? absent : { do: 'send', action: run.upserts ? 'update' : 'create' };
@@ -82,9 +99,26 @@ export function nextStep(record: SyncRecord | undefined, at: Situation): Step {
   }
 }
 
-export function plannedAction(step: Step): Action | undefined {
-  if (step.do === 'send') return step.action;
-  return 'before' in step ? step.before : undefined;
+/** undefined: the list does not stand in the record's way. */
+function followMark(record: SyncRecord | undefined, at: Situation): Step | undefined {
+  const { mark, job } = at;
+  const action = mark && wantedChange(at);
+  if (action === undefined || isUnfinished(job) || job?.is === 'held') return undefined;
+  switch (mark!) {
+    case 'twice':
+      return report('listed_twice');
+    case 'id_taken':
+      return report('id_reused');
+    case 'vanished':
+      return report('unlisted');
+    case 'differs':
+      return report('differs');
+    case 'unlisted':
+      if (job?.is === 'succeeded') return undefined;
+      // A filter or a trash hides the record.
+      if (at.sighting === 'found') return action === 'delete' ? undefined : report('unlisted');
+      return afterRead(action, identityOf(record), at);
+  }
 }
 
 function change({ id }: Identity, at: Situation): Step {
@@ -137,7 +171,7 @@ function afterChange(record: Changing, job: OpenJob, at: Situation): Step {
   if (job.is === 'deleted' || action === undefined || lacksId) return afterClosing(job, storeStale(record));
   if (at.tried === 'no') return sendAgain(action, job, at);
   const mayBeGone = job.is === 'missing' && !(at.run.upserts && action === 'update');
-  return mayBeGone ? afterMissing(action, record, job, at) : reportFailure(job);
+  return mayBeGone ? afterMissing(action, record, at) : reportFailure(job);
 }
 
 function afterSuccess(record: Changing, job: OpenJob, at: Situation): Step {
@@ -161,9 +195,13 @@ function crossIds({ id, wasAccepted }: OpenJob, { isAnsweredIdTaken }: Situation
 }
 
 /** A 404 can also come from a wrong path, a gateway or a value in the row. So it takes two runs, and a read. */
-function afterMissing(action: Action, { idIs }: Identity, job: OpenJob, at: Situation): Step {
-  if (idIs === 'contested') return report('id_changed');
-  if (at.tried !== 'after_404') return report('missing');
+function afterMissing(action: Action, identity: Identity, at: Situation): Step {
+  if (identity.idIs === 'contested') return report('id_changed');
+  return at.tried === 'after_404' ? afterRead(action, identity, at) : report('missing');
+}
+
+function afterRead(action: Action, { idIs }: Identity, at: Situation): Step {
+  const { job, run } = at;
   switch (at.sighting) {
     case undefined:
       return { do: 'read' };
@@ -173,10 +211,14 @@ function afterMissing(action: Action, { idIs }: Identity, job: OpenJob, at: Situ
       return report('unproven');
     case 'found':
       return report('not_gone');
-    case 'gone':
-      if (idIs === 'adopted') return report('unknown_id');
-      if (at.run.areManyGone) return report('many_gone');
-      return action === 'update' ? sendAgain('create', job, at) : afterClosing(job, confirmDelete(undefined));
+    case 'gone': {
+      if (idIs !== undefined) return report(idIs === 'adopted' ? 'unknown_id' : 'id_changed');
+      if (run.areManyGone) return report('many_gone');
+      if (action === 'delete')
+        return job === undefined ? confirmDelete(undefined) : afterClosing(job, confirmDelete(undefined));
+      const creation = run.upserts ? 'update' : 'create';
+      return job === undefined ? { do: 'send', action: creation } : sendAgain(creation, job, at);
+    }
   }
 }
 

@@ -19,6 +19,12 @@ export interface SyncOptions extends FileOptions, ServiceOptions {
   readonly deleteBody?: string;
   readonly resend?: true;
   readonly id?: readonly AddedColumn[];
+  readonly list?: string;
+  /** `link`, `none` or a JSON pointer. */
+  readonly next?: string;
+  readonly listItems?: string;
+  readonly listKey?: string;
+  readonly unchecked?: readonly string[];
   readonly delete?: true;
   readonly new?: true;
   readonly recreate?: true;
@@ -46,9 +52,14 @@ export function syncOptions(command: Command): Command {
     .option('--resend', 'update each known record of the file once')
     .option(
       '--id <place>',
-      'of the id in the answer to a create, or header:NAME; repeatable (default: /id)',
+      'of the id in the answer to a create and in a listed record, or header:NAME; repeatable (default: /id)',
       addIdPlace,
     )
+    .option('--list <path>', "the API's list of all records; it can have {page}, {offset}, {cursor} or {last_id}")
+    .option('--next <place>', 'of the next page: link, a JSON pointer to a URL or cursor, or none', parseNext)
+    .option('--list-items <pointer>', 'of the records in a page (default: its only list of objects)', parsePointer)
+    .option('--list-key <pointer>', "of the key in a listed record (default: the key column's name)", parsePointer)
+    .option('--unchecked <pointer>', 'a member that is not compared with the list; repeatable', addPointer)
     .option('--delete', 'delete the records whose rows have left the file')
     .addOption(
       new Option('--delete-method <method>', 'of a delete')
@@ -57,7 +68,11 @@ export function syncOptions(command: Command): Command {
     )
     .option('--delete-path <path>', 'of a delete (default: --record-path)')
     .option('--delete-body <json>', 'template or @file, with {api_id} or the key column (default: none)')
-    .addOption(new Option('--new', 'start a state: the API has none of these records').conflicts('adopt'))
+    .addOption(
+      new Option('--new', 'start a state: the API has none of these records, or only the listed ones').conflicts(
+        'adopt',
+      ),
+    )
     .option('--recreate', 'for a new state: the API has lost the records that an earlier state created')
     .option('--adopt <file>', 'a table with the key column and api_id, for records that the API already has')
     .option('--moved', 'the state belongs to these records, although their address has changed')
@@ -72,7 +87,7 @@ export function syncOptions(command: Command): Command {
   const shared = (name: string): Option => options.find((option) => option.name() === name)!;
   shared('key-column').makeOptionMandatory();
   shared('body').description = 'of a create: JSON template with {column}, or @file (default: all columns)';
-  shared('dry-run').description = 'print the plan and its first requests; change nothing';
+  shared('dry-run').description = 'read --list, and print the plan and its first requests; change nothing';
   // Each row needs its own key, so no two are equal.
   shared('merge-equal').hideHelp();
   return command;
@@ -89,6 +104,20 @@ function addIdPlace(text: string, earlier: readonly AddedColumn[] = []): AddedCo
   } catch {
     throw new InvalidArgumentError('It must be a JSON pointer or a header, such as /data/id or header:location.');
   }
+}
+
+function parseNext(text: string): string {
+  if (text === 'link' || text === 'none' || text.startsWith('/')) return text;
+  throw new InvalidArgumentError('It must be link, none, or a JSON pointer such as /next.');
+}
+
+function parsePointer(text: string): string {
+  if (text.startsWith('/')) return text;
+  throw new InvalidArgumentError('It must be a JSON pointer, such as /data.');
+}
+
+function addPointer(text: string, earlier: readonly string[] = []): string[] {
+  return [...earlier, parsePointer(text)];
 }
 
 function parseWait(text: string): number {

@@ -41,7 +41,7 @@ export async function readOtherStates(service: Service, target: Target, { rows }
   throw new UsageError([
     'another state has unfinished or failed jobs for these records. Nothing was sent. Use that state, or end its jobs:',
     ...commands,
-    'Then wait for its running calls, export the keys and ids from the API, and start the new state with --adopt.',
+    'Then wait for its running calls, export the keys and ids from the API, and start the new state with --adopt. With --list, it needs only --new.',
   ]);
 }
 

@@ -30,10 +30,14 @@ const lifetimeMs = 6 * 3_600_000;
 /** A run waits for each read, so reads overtake a backlog of calls. */
 const priority = 1;
 const maxItems = 100;
-/** A long poll does not end at a pause or a stop. */
-const pollSeconds = 1;
+/** Pages are read one after another, so a poll comes soon after a read's end. A long poll would add about 250 ms to each. */
+const pauses = { firstMs: 10, growth: 1.3, maxMs: 1_000 };
+/** Reads go on for so long after `--max-wait`, so that a short list works with any wait. */
+const graceMs = 3_000;
+const late: Read = { is: 'late', status: null, message: '--max-wait has ended the wait' };
 
 export class Reads {
+  hasRead = false;
   readonly #service: Service;
   readonly #deadline: Deadline;
   readonly #defaults: object;
@@ -58,7 +62,7 @@ export class Reads {
     const reads: Read[] = [];
     while (reads.length < paths.length) {
       const part = paths.slice(reads.length, reads.length + maxItems);
-      const last = reads.at(-1);
+      const last = this.#deadline.hasPassed(graceMs) ? late : reads.at(-1);
       if (last?.is === 'blocked' || last?.is === 'late') reads.push(...part.map(() => last));
       else reads.push(...(await this.#getPart(part)));
     }
@@ -86,6 +90,7 @@ export class Reads {
 
   async #submit(paths: readonly string[]): Promise<Read[]> {
     const { client, signal } = this.#service;
+    this.hasRead = true;
     const expires_at = new Date(systemClock.wallMs() + lifetimeMs).toISOString();
     const items = paths.map((path) => ({ idempotency_key: `sync-read-${randomUUID()}`, path, expires_at }));
     const batch = JSON.stringify({ correlation_id: this.#correlationId, defaults: this.#defaults, items });
@@ -109,12 +114,13 @@ export class Reads {
   async #awaitEnd(batchId: string): Promise<Read | undefined> {
     const { client, signal } = this.#service;
     this.#deadline.start();
-    for (;;) {
-      const poll = await client.getBatch(batchId, { wait: pollSeconds, signal });
+    for (let pauseMs = pauses.firstMs; ; pauseMs *= pauses.growth) {
+      await systemClock.sleep(Math.min(pauseMs, pauses.maxMs), signal);
+      const poll = await client.getBatch(batchId, { signal });
       const { scheduled, ready, running } = poll.jobs;
       if (scheduled + ready + running === 0) return undefined;
       if (isStuck(poll)) return { is: 'blocked', status: null, message: poll.condition.cause ?? poll.advice ?? null };
-      if (this.#deadline.hasPassed()) return { is: 'late', status: null, message: '--max-wait has ended the wait' };
+      if (this.#deadline.hasPassed(graceMs)) return late;
     }
   }
 }

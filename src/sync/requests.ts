@@ -86,7 +86,7 @@ export class Requests {
   }
 
   /** The ids at the places of `--id` that fit into the requests. Empty if none is needed. */
-  idsIn(answer: AnswerText, key: string): string[] {
+  #idsIn(answer: AnswerText, key: string): string[] {
     if (!this.needsIds) return [];
     const cells = addedCells(answer, this.idPlaces).slice(-this.idPlaces.length);
     return this.idPlaces
@@ -96,7 +96,7 @@ export class Requests {
 
   /** The id in the answer, unless it is this one. */
   otherIdIn(answer: AnswerText, key: string, id: string | undefined): string | undefined {
-    const ids = this.idsIn(answer, key);
+    const ids = this.#idsIn(answer, key);
     return id !== undefined && ids.includes(id) ? undefined : ids[0];
   }
 

@@ -2,18 +2,17 @@
  * Takes the steps of all records, in rounds: store what the jobs have shown, close, read and submit, and wait for news. A call that
  * keeps failing delays no other record.
  */
-import type { AnswerText } from '../client/index.ts';
-import { groupBy } from '../system/group-by.ts';
 import type { Deadline } from './deadline.ts';
 import type { Change, Journal } from './journal.ts';
 import type { Ledger } from './ledger.ts';
-import { lookForRecords, pickWitnesses, type Sighting } from './look-for-records.ts';
-import { nextStep, plannedAction, type RunFacts, type Situation, type Step } from './next-step.ts';
+import { type ListMark, nextStep, plannedAction, type RunFacts, type Situation, type Step } from './next-step.ts';
 import type { OpenJobs } from './open-jobs.ts';
 import type { Reads } from './reads.ts';
 import { type Action, callOf, identityOf, idOf, isUnfinished } from './record.ts';
 import type { Requests } from './requests.ts';
+import type { Sightings } from './sightings.ts';
 import type { Source } from './source.ts';
+import { Tally } from './tally.ts';
 import type { BatchWatch } from './watch-batches.ts';
 
 export interface Parts {
@@ -23,6 +22,11 @@ export interface Parts {
   readonly journal: Journal;
   readonly requests: Requests;
   readonly reads: Reads;
+  readonly sightings: Sightings;
+  /** By key. A mark ends with the record's next call. */
+  readonly marks: Map<string, ListMark>;
+  /** Comes before each update, delete or read of a record. Throws if ids may lead to other records. */
+  checkIds(): Promise<void>;
   /** Whether a run may not delete so many records. */
   isTooMany(count: number): boolean;
 }
@@ -33,24 +37,17 @@ const closedAtOnce = 8;
 const partialHash = 'partial';
 
 export class Rounds {
-  /** By key. */
-  readonly confirmed = new Map<string, Action>();
+  readonly tally = new Tally();
   /** Why a call was not accepted, by key. */
   readonly rejections = new Map<string, string>();
-  /** By key. */
-  readonly sightings = new Map<string, Sighting>();
-  hasIdFrom202 = false;
   readonly #parts: Parts;
   #run: RunFacts;
   readonly #tried = new Map<string, Situation['tried']>();
-  /** The keys in `confirmed` whose call an earlier run has submitted. */
-  readonly #confirmedForOthers = new Set<string>();
   readonly #irreplaceable = new Set<string>();
   /** Each job is closed at most once in each of its states. */
   readonly #closed = new Set<string>();
   /** The keys whose 404 came before this run. A later one is this run's first. */
   readonly #missedBefore = new Set<string>();
-  #keysWithoutCase: Map<string, string[]> | undefined;
 
   constructor(parts: Parts, options: Pick<RunFacts, 'deletes' | 'upserts'>) {
     this.#parts = parts;
@@ -66,14 +63,12 @@ export class Rounds {
     for (const key of ledger.records.keys()) if (!source.rows.has(key)) yield [key, this.#stepOf(key)];
   }
 
-  countEarlierResults(): number {
-    return this.#confirmedForOthers.size;
-  }
-
   /** Stores what the jobs have shown, in memory only. Creates come first, because one may displace another key. */
   settle(): void {
-    const { ledger } = this.#parts;
-    const keys = [...ledger.records].flatMap(([key, record]) => (callOf(record) === undefined ? [] : key));
+    const { ledger, marks } = this.#parts;
+    const keys = [...ledger.records].flatMap(([key, record]) =>
+      callOf(record) !== undefined || marks.has(key) ? key : [],
+    );
     const isCreate = (key: string): boolean => ledger.records.get(key)!.is === 'creating';
     for (const key of [...keys.filter(isCreate), ...keys.filter((key) => !isCreate(key))]) {
       const step = this.#stepOf(key);
@@ -82,21 +77,29 @@ export class Rounds {
     }
   }
 
-  /** Goes on until no call goes on by itself, or until the deadline has passed. */
-  async play(watch: BatchWatch, deadline: Deadline): Promise<void> {
+  /** Goes on until no call goes on by itself, or until the deadline has passed. Returns whether it has made or awaited a call. */
+  async play(watch: BatchWatch, deadline: Deadline): Promise<boolean> {
     const { jobs } = this.#parts;
+    let hasWaited = false;
     for (let isLast = false; ; ) {
       this.settle();
       const outcome = await this.#act(isLast);
       if (outcome === 'changed') continue;
       const batches = this.#unfinishedBatches(this.#parts.ledger.records.keys());
-      if (batches.size === 0 || isLast) return;
+      if (batches.size === 0 || isLast) return hasWaited;
+      hasWaited = true;
       const isHeldBack = outcome === 'held_back';
       const watched = isHeldBack ? this.#unfinishedBatches(this.#goingChanges()) : batches;
       const news = await watch.news(watched, deadline, isHeldBack);
       isLast = deadline.hasPassed();
       await jobs.read(isLast ? new Map([...batches.keys()].map((batchId) => [batchId, news.get(batchId)])) : news);
     }
+  }
+
+  /** Reads the records that a list lacks, so that the plan knows which are gone. */
+  async readUnlisted(): Promise<void> {
+    const keys = [...this.#parts.marks.keys()].filter((key) => this.#stepOf(key).do === 'read');
+    if (keys.length > 0) await this.#read(keys, true);
   }
 
   changeOf(
@@ -119,7 +122,7 @@ export class Rounds {
   }
 
   #stepOf(key: string): Step {
-    const { source, ledger, jobs, requests } = this.#parts;
+    const { source, ledger, jobs, requests, sightings, marks } = this.#parts;
     const record = ledger.records.get(key);
     const row = source.rows.get(key);
     const job = jobs.of(key);
@@ -129,7 +132,8 @@ export class Rounds {
       tried: this.#tried.get(key) ?? (job?.is === 'missing' && !this.#missedBefore.has(key) ? 'yes' : 'no'),
       isIrreplaceable: this.#irreplaceable.has(key),
       isAnsweredIdTaken: job?.id !== undefined && ledger.ownerOf(job.id) !== undefined,
-      sighting: this.sightings.get(key)?.is,
+      sighting: sightings.of(key)?.is,
+      mark: marks.get(key),
       run: this.#run,
     });
     const action = plannedAction(step);
@@ -143,18 +147,15 @@ export class Rounds {
 
   #store(key: string, { record, confirms }: Step & { do: 'store' }): void {
     const { source, ledger, jobs, requests } = this.#parts;
-    const wasDelete = callOf(ledger.records.get(key))!.action === 'delete';
-    this.hasIdFrom202 ||= confirms === 'create' && jobs.of(key)!.status === 202 && requests.needsIds;
-    if (confirms !== undefined && this.confirmed.get(key) !== 'create') {
-      this.confirmed.set(key, confirms);
-      if (this.#tried.has(key)) this.#confirmedForOthers.delete(key);
-      else this.#confirmedForOthers.add(key);
-    }
+    const before = ledger.records.get(key);
+    this.tally.hasIdFrom202 ||= confirms === 'create' && jobs.of(key)!.status === 202 && requests.needsIds;
+    const isOfEarlierRun = jobs.of(key)?.is === 'succeeded' && !this.#tried.has(key);
+    if (confirms !== undefined) this.tally.confirm(key, confirms, isOfEarlierRun);
+    if (confirms === 'delete') this.tally.deletedIds.set(key, idOf(before));
     ledger.store(key, record);
-    if (!wasDelete || !requests.templates.deletesByKey) return;
+    if (callOf(before)?.action !== 'delete' || !requests.templates.deletesByKey) return;
     // If the API ignores letter case, the delete has removed the record of such a row.
-    this.#keysWithoutCase ??= groupBy(source.rows.keys(), (each) => each.toLowerCase());
-    for (const twin of this.#keysWithoutCase.get(key.toLowerCase()) ?? []) if (twin !== key) ledger.distrust(twin);
+    for (const twin of source.keysLike(key)) if (twin !== key) ledger.distrust(twin);
   }
 
   /** Takes the first kind of step that is due. `held_back`: creates or reads wait for the other calls. */
@@ -168,7 +169,7 @@ export class Rounds {
       else if (step.do === 'close' && !this.#closed.has(this.#markOf(key))) closing.push(key);
       else if (step.do === 'read') reading.push(key);
     }
-    if (changes.length > 0) await this.#submit(changes);
+    if (changes.length > 0) await this.#parts.checkIds().then(() => this.#submit(changes));
     if (closing.length > 0) await this.#close(closing);
     if (changes.length + closing.length > 0) return 'changed';
     if (creates.length + reading.length === 0) return 'idle';
@@ -190,15 +191,17 @@ export class Rounds {
   }
 
   async #submit(changes: Change[]): Promise<void> {
-    const { jobs, journal, ledger } = this.#parts;
+    const { jobs, journal, ledger, marks } = this.#parts;
     const repeats = new Set(changes.filter(({ key, action }) => action !== 'create' && jobs.of(key)?.is === 'missing'));
     const outdated = new Map<string, undefined>();
     // A delete may free a unique value for an update.
     changes.sort((a, b) => Number(b.action === 'delete') - Number(a.action === 'delete'));
     await journal.submit(changes, (change, rejection) => {
       const { key } = change;
-      if (rejection === undefined) this.#tried.set(key, repeats.has(change) ? 'after_404' : 'yes');
-      else if (rejection.code !== 'cannot_replace') this.rejections.set(key, rejection.message);
+      if (rejection === undefined) {
+        this.#tried.set(key, repeats.has(change) ? 'after_404' : 'yes');
+        marks.delete(key);
+      } else if (rejection.code !== 'cannot_replace') this.rejections.set(key, rejection.message);
       else {
         this.#irreplaceable.add(key);
         outdated.set(callOf(ledger.records.get(key))!.batchId, undefined);
@@ -220,31 +223,12 @@ export class Rounds {
     return `${callOf(this.#parts.ledger.records.get(key))!.jobId} ${this.#parts.jobs.of(key)!.state}`;
   }
 
-  /** false: there is no witness yet. @param mayGetWitness a create of this run may still succeed */
   async #read(keys: readonly string[], mayGetWitness: boolean): Promise<boolean> {
-    const { ledger, requests, reads, isTooMany } = this.#parts;
-    const pathOf = (key: string): string | undefined => requests.readPathOf(key, idOf(ledger.records.get(key)));
-    // This run has just seen the first of them.
-    const confirmed = [...new Set([...this.confirmed.keys(), ...ledger.records.keys()])].filter(
-      (key) => ledger.records.get(key)?.is === 'confirmed',
-    );
-    if (confirmed.length === 0 && mayGetWitness) return false;
-    const paths = new Map<string, string>();
-    for (const key of keys) {
-      const path = pathOf(key);
-      if (path !== undefined) paths.set(key, path);
-      else this.sightings.set(key, { is: 'unproven', message: '--record-path does not name the record' });
-    }
-    const witnesses = pickWitnesses(confirmed).flatMap((key) => {
-      const [path, id] = [pathOf(key), idOf(ledger.records.get(key))];
-      return path === undefined
-        ? []
-        : { path, isOther: (answer: AnswerText) => requests.otherIdIn(answer, key, id) !== undefined };
-    });
-    for (const [key, sighting] of await lookForRecords(paths, witnesses, reads)) this.sightings.set(key, sighting);
-    const gone = [...this.sightings.values()].filter(({ is }) => is === 'gone');
-    this.#run = { ...this.#run, areManyGone: isTooMany(gone.length) };
-    return true;
+    const { sightings, checkIds, isTooMany } = this.#parts;
+    await checkIds();
+    const hasRead = await sightings.look(keys, this.tally.confirmed.keys(), mayGetWitness);
+    this.#run = { ...this.#run, areManyGone: isTooMany(sightings.countGone()) };
+    return hasRead;
   }
 
   /** Their numbers of calls that go on by themselves, the oldest batch first. */

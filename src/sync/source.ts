@@ -7,6 +7,7 @@ import { templatesIn } from '../spreadsheet/calls/request-template.ts';
 import { openCalls } from '../spreadsheet/commands/open-calls.ts';
 import { type Doubt, doubtLine } from '../spreadsheet/doubts/doubt.ts';
 import { quoted } from '../system/errors.ts';
+import { groupBy } from '../system/group-by.ts';
 import { exactCanonicalJson } from '../system/json/canonical-json.ts';
 import { Members } from './members.ts';
 import type { SyncOptions } from './options.ts';
@@ -25,6 +26,8 @@ export interface Source {
   /** By key, in the order of the file. */
   readonly rows: ReadonlyMap<string, Row>;
   readonly members: Members;
+  /** The keys that equal this one without letter case. */
+  keysLike(key: string): readonly string[];
 }
 
 /** Hex digits: 80 bits. */
@@ -98,7 +101,16 @@ export async function readRows(
     }
   }
   problems.throwIfAny();
-  return { unit: calls.unit, rows, members };
+  return { unit: calls.unit, rows, members, keysLike: indexWithoutCase(() => rows.keys()) };
+}
+
+/** Few runs need the index, so it is built on demand. */
+export function indexWithoutCase(keys: () => Iterable<string>): Source['keysLike'] {
+  let index: Map<string, string[]> | undefined;
+  return (key) => {
+    index ??= groupBy(keys(), (each) => each.toLowerCase());
+    return index.get(key.toLowerCase()) ?? [];
+  };
 }
 
 /** States store it, so its form must never change. */

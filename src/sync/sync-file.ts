@@ -1,125 +1,122 @@
-/** One run of `sluice sync`: read the file, the state and the jobs; check the guards; then send and wait. */
+/** One run of `sluice sync`: read the file, the state, the jobs and the list; check the guards; send and wait; read the list again. */
 import { batchArguments } from '../cli/batch-arguments.ts';
-import { sayOnce } from '../cli/follow-batch.ts';
 import type { ProgressView } from '../cli/progress-view.ts';
-import { CommandError, exitCodes, UsageError } from '../cli/run-client-command.ts';
+import { CommandError, exitCodes, failureOf, UsageError } from '../cli/run-client-command.ts';
 import type { SluiceClient } from '../client/index.ts';
-import { groupBy } from '../system/group-by.ts';
-import { adopt, closeAdoptedJobs, describeAdoption, readAdoption } from './adopt.ts';
-import { Deadline } from './deadline.ts';
-import {
-  isTooMany,
-  refuseManyDeletes,
-  refuseOtherKeys,
-  refuseRespelledKeys,
-  refuseUnfitLane,
-  refuseWrongStart,
-} from './guards.ts';
-import { Journal, type Service } from './journal.ts';
-import { Ledger } from './ledger.ts';
-import { OpenJobs } from './open-jobs.ts';
+import { type Clock, systemClock } from '../system/clock.ts';
+import { counted } from '../system/counted.ts';
+import { type Adoption, adopt, closeAdoptedJobs, describeAdoption, findVouched, readAdoption } from './adopt.ts';
+import { refuseManyDeletes, refuseOtherKeys, refuseRespelledKeys } from './guards.ts';
 import type { SyncOptions } from './options.ts';
 import { filterOfState, readOtherStates, refuseRecreation } from './other-states.ts';
-import { Reads } from './reads.ts';
 import { planOf, type Report, resultOf } from './report.ts';
-import { Requests } from './requests.ts';
-import { type Parts, Rounds } from './rounds.ts';
-import { openSource, readRows, refuseDoubts } from './source.ts';
-import { newState, readState, type State } from './state-file.ts';
-import { readTarget, refuseOtherTarget } from './target.ts';
-import { readTemplates, type Templates } from './templates.ts';
+import { openRun, type Run } from './run.ts';
+import { refuseDoubts } from './source.ts';
 import { BatchWatch } from './watch-batches.ts';
 
+/** @param clock for the pauses that let a list catch up */
 export async function syncFile(
   file: string,
   options: SyncOptions,
   client: SluiceClient,
   view: ProgressView,
   signal: AbortSignal,
+  clock: Clock = systemClock,
 ): Promise<Report> {
-  const service: Service = { client, signal, onOutage: sayOnce(view) };
-  const templates = await readTemplates(options);
-  const requests = new Requests(options, templates);
-  const calls = await openSource(file, options, templates, view.say, signal);
-  const stored = await readState(options.state);
-  refuseWrongStart(stored !== undefined, options);
-  const target = await readTarget(client, options, signal);
-  if (stored !== undefined && !options.moved) refuseOtherTarget(options.state, stored.target, target);
-  await refuseUnfitLane(service, options);
-  const state = stored === undefined ? newState(target) : { ...stored, target };
+  const run = await openRun(file, options, client, view, signal);
+  const { reads, jobs, checkIds } = run.parts;
+  try {
+    await takeFacts(run, await passGuards(run));
+    const plan = planOf(run);
+    if (plan.changesById) await checkIds();
+    if (options.dryRun) {
+      if (reads.hasRead) await reads.cleanUp();
+      return plan;
+    }
+    for (const line of plan.notes) view.say(line);
+    await send(run, clock);
+  } catch (error) {
+    if (reads.hasRead && (error instanceof UsageError || error instanceof CommandError)) await reads.cleanUp();
+    throw error;
+  }
+  await reads.cleanUp();
+  await jobs.readMessagesOfFailing();
+  return resultOf(run);
+}
 
-  const ledger = new Ledger(state.records);
-  const journal = new Journal(service, options, state, ledger, stored !== undefined);
-  if (stored !== undefined) await journal.catchUp(stored.target);
-  const jobs = new OpenJobs(service, ledger, requests);
-  await jobs.read();
-  const source = await readRows(calls, settledRows(state, options, templates), requests, signal);
-  const known = ledger.countKnown();
-  const deadline = new Deadline(options.maxWait);
-  const parts: Parts = {
-    source,
-    ledger,
-    jobs,
-    journal,
-    requests,
-    reads: new Reads(service, options, target, templates, deadline),
-    isTooMany: (count) => isTooMany(count, known, options),
-  };
-  const rounds = new Rounds(parts, { deletes: options.delete === true, upserts: options.path === undefined });
-  rounds.settle();
+/** Reads the list and `--adopt`, which the guards need. Changes nothing. */
+async function passGuards({
+  options,
+  service,
+  view,
+  state,
+  storedTarget,
+  parts,
+  list,
+}: Run): Promise<Adoption | undefined> {
+  const isNew = storedTarget === undefined;
+  if (!isNew && storedTarget.keyColumn !== state.target.keyColumn) refuseOtherKeys(parts, options);
+  if (state.filled !== undefined)
+    refuseDoubts(parts.source.members.doubtsSince(state.filled, list !== undefined), options, view.say);
+  const createdByOthers = isNew ? await readOtherStates(service, state.target, parts.source) : [];
+  const isStartAllowed = options.new === true || options.adopt !== undefined;
+  await list?.readFirst(state.batch === 0 && (!isNew || isStartAllowed));
+  if (list !== undefined && isNew && !isStartAllowed) throw list.missingStateError();
 
-  if (stored !== undefined && stored.target.keyColumn !== target.keyColumn) refuseOtherKeys(parts, options);
-  if (state.filled !== undefined) refuseDoubts(source.members.doubtsSince(state.filled), options, view.say);
-  const createdByOthers = stored === undefined ? await readOtherStates(service, target, source) : [];
+  const listed = (key: string): string | undefined => list?.matches.byKey.get(key)?.is;
+  const isListedAmiss = (key: string): boolean => ['unlisted', 'other_key', 'id_taken'].includes(listed(key) ?? '');
   const adoption =
-    options.adopt === undefined ? undefined : await readAdoption(options.adopt, options, state, parts, signal);
-  if (options.spelling === undefined) refuseRespelledKeys(parts, adoption?.keys ?? []);
+    options.adopt === undefined
+      ? undefined
+      : await readAdoption(options.adopt, options, state, parts, isListedAmiss, service.signal);
+  const otherKeys = [...(adoption?.keys ?? []), ...(list?.matches.strangers.map(({ key }) => key!) ?? [])];
+  if (options.spelling === undefined) refuseRespelledKeys(parts, otherKeys, (key) => listed(key) === 'new');
   if (options.delete) refuseManyDeletes(parts);
   if (options.path !== undefined && !options.recreate)
-    refuseRecreation(createdByOthers.filter((key) => !adoption?.ids.has(key)));
+    refuseRecreation(createdByOthers.filter((key) => !adoption?.ids.has(key) && listed(key) === undefined));
+  return adoption;
+}
+
+/** Changes the state in memory, and ends the jobs of adopted records. */
+async function takeFacts(
+  { options, view, state, parts, rounds, list }: Run,
+  adoption: Adoption | undefined,
+): Promise<void> {
+  const vouched = adoption === undefined ? new Set<string>() : findVouched(adoption, parts);
   if (adoption !== undefined) {
     if (!options.dryRun) await closeAdoptedJobs(adoption, parts);
     adopt(adoption, parts);
     state.adopted = adoption.mark;
     view.say(describeAdoption(adoption, parts));
   }
-  state.filled = source.members.counts();
-  if (options.resend) for (const key of source.rows.keys()) ledger.distrust(key);
+  if (list !== undefined) {
+    const adopted = await list.takeFacts(rounds, vouched);
+    view.say(list.describeReading() + (adopted > 0 ? ` Found the ids of ${counted(adopted, 'record')}.` : ''));
+    await rounds.readUnlisted();
+  }
+  state.filled = parts.source.members.counts();
+  if (options.resend) for (const key of parts.source.rows.keys()) parts.ledger.distrust(key);
+}
 
-  const plan = planOf(rounds, parts, options);
-  if (options.dryRun) return plan;
-  for (const line of plan.notes) view.say(line);
+async function send({ service, view, state, deadline, parts, rounds, list }: Run, clock: Clock): Promise<void> {
+  const { client, signal } = service;
   const firstBatch = state.batch;
+  const watch = new BatchWatch(service, view);
+  const play = (): Promise<boolean> => rounds.play(watch, deadline).finally(view.end);
   try {
-    await rounds.play(new BatchWatch(service, view), deadline);
-    await journal.save();
+    if (await play()) await list?.verify(rounds, play, deadline, clock, signal);
+    await parts.journal.save();
   } catch (error) {
     if (signal.aborted) {
-      const filter = batchArguments(filterOfState(target, state.name), client);
+      const filter = batchArguments(filterOfState(state.target, state.name), client);
       view.say(
         `Submitted calls go on. The next run reads their results, and submits the other changes. To cancel the calls: sluice jobs cancel ${filter}`,
       );
     }
     // Exit code 2 would say that nothing was sent.
-    if (!(error instanceof UsageError) || state.batch === firstBatch) throw error;
-    throw new CommandError({ exitCode: exitCodes.notAll, code: 'state_not_written', lines: error.lines });
+    const failure = failureOf(error);
+    if (failure?.exitCode !== exitCodes.usage || state.batch === firstBatch) throw error;
+    const code = error instanceof UsageError ? 'state_not_written' : failure.code;
+    throw new CommandError({ ...failure, exitCode: exitCodes.notAll, code });
   }
-  await parts.reads.cleanUp();
-  await jobs.readMessagesOfFailing();
-  return resultOf(rounds, parts, options);
-}
-
-/** Says which rows surely need no call in this run. */
-function settledRows(
-  { records }: State,
-  { adopt, resend }: SyncOptions,
-  { deletesByKey }: Templates,
-): (key: string, hash: string) => boolean {
-  if (adopt !== undefined || resend) return () => false;
-  // The delete of a key can hit the record of another that differs only in letter case.
-  const spellings = groupBy(deletesByKey ? records.keys() : [], (key) => key.toLowerCase());
-  return (key, hash) => {
-    const record = records.get(key);
-    return record?.is === 'confirmed' && record.hash === hash && !spellings.get(key.toLowerCase())?.[1];
-  };
 }

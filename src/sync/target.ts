@@ -57,7 +57,8 @@ export function refuseOtherTarget(stateFile: string, stored: Target, now: Target
   ]);
 }
 
-export const newStateAdvice = 'Export the keys and ids from the API, and start a new --state with --adopt.';
+export const newStateAdvice =
+  'Export the keys and ids from the API, and start a new --state with --adopt. With --list, a new --state needs only --new.';
 
 /** Equal for all states of these records, so that their jobs find each other, and keep their order. */
 export function correlationIdOf({ upstream, account, path }: Target): string {

@@ -35,7 +35,10 @@ export const troubles = {
     step: `The answer has no id at --id (default: /id). To see the answers: sluice answers BATCH. If they have none: ${adopt}`,
   },
   forgotten: { needsPerson: true, step: `Sluice has deleted its create, which may have taken effect. ${adopt}` },
-  id_reused: { needsPerson: true, step: `The API has given its id to the record of another key. ${adopt}` },
+  id_reused: {
+    needsPerson: true,
+    step: `The API has its id under another key, or its key under an id that another key has. ${adopt}`,
+  },
   unproven: {
     needsPerson: true,
     step: `No GET has shown that the record is gone, so check --record-path and the values of its row. If they are right: ${adopt}`,
@@ -56,14 +59,30 @@ export const troubles = {
     needsPerson: true,
     step: `An update for one of its two ids was answered with the other, so it may have overwritten another record. If --id does not name the value that the path takes, correct it, and start a new --state with --adopt. Otherwise: ${adopt}`,
   },
+  differs: {
+    needsPerson: false,
+    step: 'The list does not show it as the file has it. The next run sends it again',
+  },
+  unlisted: {
+    needsPerson: true,
+    step: `The list lacks the record, so a filter or a trash may hide it. Let --list show all records, or restore the record. If it was deleted, the next run creates it again. Otherwise: ${adopt}`,
+  },
+  listed_twice: {
+    needsPerson: true,
+    step: 'The list has several records with this key. Delete all but one at the API',
+  },
   many_gone: {
     needsPerson: true,
     step: `More records are gone than a run may delete. If that is true, run once with a higher --max-missing. Otherwise: ${adopt}`,
   },
 } as const;
 
-/** A delete has no row to correct. */
-export const refusedDeleteStep =
-  'The next run sends it again. To keep the record, put its row back. If it no longer exists, run once with --adopt FILE, and give its key an empty api_id';
+/** For a delete, which has no row to correct. */
+export const stepsWithoutRow: Partial<Record<Trouble, string>> = {
+  refused:
+    'The next run sends it again. To keep the record, put its row back. If it no longer exists, run once with --adopt FILE, and give its key an empty api_id',
+  differs:
+    'The list still has the record after its delete. The next run deletes it again. If the API only moves records to a trash, leave the trash out of --list, or let --delete-path delete for good',
+};
 
 export type Trouble = keyof typeof troubles;

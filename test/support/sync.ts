@@ -4,12 +4,15 @@ import { failureOf } from '../../src/cli/run-client-command.ts';
 import { type ClientOptions, SluiceClient } from '../../src/client/index.ts';
 import { type SyncOptions, syncOptions } from '../../src/sync/options.ts';
 import { syncFile } from '../../src/sync/sync-file.ts';
+import { systemClock } from '../../src/system/clock.ts';
 import type { Ended } from './program.ts';
 
 export async function syncHere(
   args: readonly string[],
   client: ClientOptions,
   signal = new AbortController().signal,
+  /** Replaces the pauses that let a list catch up. */
+  sleep: (ms: number) => Promise<void> = async () => {},
 ): Promise<Ended> {
   const said: string[] = [];
   const say = (line: string) => void said.push(line);
@@ -22,7 +25,10 @@ export async function syncHere(
   try {
     const options = command.parse(args, { from: 'user' }).opts<SyncOptions>();
     const sluice = new SluiceClient({ tenant: options.tenant, ...client });
-    const report = await syncFile(command.args[0]!, options, sluice, { show() {}, end() {}, say }, signal);
+    const report = await syncFile(command.args[0]!, options, sluice, { show() {}, end() {}, say }, signal, {
+      ...systemClock,
+      sleep,
+    });
     said.push(...report.notes);
     return end(report.exitCode, report.json, report.lines);
   } catch (error) {

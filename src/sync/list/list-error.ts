@@ -1,0 +1,20 @@
+/** A list counts only if it is whole. This error ends a reading that is not. */
+import { exitCodes } from '../../cli/run-client-command.ts';
+import type { Read } from '../reads.ts';
+
+/** `options`: only other options can help. `person`: a pause or a stop. `time`: the next run may succeed. */
+const exitCodesByNeed = { options: exitCodes.usage, person: exitCodes.held, time: exitCodes.notAll };
+
+export class ListError extends Error {
+  readonly exitCode: number;
+
+  constructor(needs: keyof typeof exitCodesByNeed, message: string) {
+    super(message);
+    this.exitCode = exitCodesByNeed[needs];
+  }
+}
+
+export function failedRead(path: string, { is, status, message }: Read): ListError {
+  const response = [status, message?.replace(/\.$/, '')].filter(Boolean).join(' ');
+  return new ListError(is === 'blocked' ? 'person' : 'time', `GET ${path}: ${response}.`);
+}

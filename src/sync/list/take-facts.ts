@@ -1,0 +1,96 @@
+/**
+ * Turns the matches of a reading into facts for `nextStep`: adopted ids, stale records, and marks. It sends nothing.
+ *
+ * The first reading may cause any call. A later one may lag behind this run's calls, so it only marks what is wrong, and adopts a
+ * record whose create had no clear result.
+ */
+import type { ListMark } from '../next-step.ts';
+import { callOf, idOf, type SyncRecord } from '../record.ts';
+import type { Parts } from '../rounds.ts';
+import type { ListedRecord, Match } from './match-keys.ts';
+
+type Matches = ReadonlyMap<string, Match>;
+
+/** @param vouched the keys whose id a person has just given again, whatever the list shows */
+export function takeFirstFacts(matches: Matches, vouched: ReadonlySet<string>, { ledger, marks }: Parts): void {
+  for (const [key, match] of matches) {
+    const record = ledger.records.get(key);
+    switch (match.is) {
+      case 'known':
+        ledger.confirmId(key);
+        if (match.record.comparison?.differences.length && record!.is === 'confirmed') ledger.distrust(key);
+        break;
+      case 'twice':
+      case 'id_taken':
+        marks.set(key, match.is);
+        break;
+      case 'other_key':
+        if (!vouched.has(key)) ledger.displace(key, idOf(record)!);
+        break;
+      case 'unlisted':
+        // A list may hide an archived record, whose row has returned.
+        if (!vouched.has(key) && record!.is !== 'kept') marks.set(key, 'unlisted');
+        break;
+      case 'new':
+    }
+  }
+}
+
+export function takeLaterFacts(matches: Matches, { ledger, marks }: Parts): void {
+  const before = new Map(marks);
+  marks.clear();
+  for (const [key, match] of matches) {
+    const mark = laterMark(match, ledger.records.get(key), before.get(key));
+    if (mark !== undefined) marks.set(key, mark);
+  }
+}
+
+function laterMark(match: Match, record: SyncRecord | undefined, before: ListMark | undefined): ListMark | undefined {
+  if (match.is === 'twice' || match.is === 'id_taken') return match.is;
+  if (match.is === 'unlisted' && before === 'unlisted') return before;
+  // Any other record has a trouble of its own, or a call to come.
+  if (record?.is !== 'confirmed' && before === undefined) return undefined;
+  switch (match.is) {
+    case 'unlisted':
+      return 'vanished';
+    case 'other_key':
+      return 'id_taken';
+    case 'new':
+      return isAwaited(record) ? undefined : 'differs';
+    case 'known':
+      return match.record.comparison?.differences.length && record!.is === 'confirmed' ? 'differs' : undefined;
+  }
+}
+
+/** Whether the key's record is yet to be created or found. */
+export function isAwaited(record: SyncRecord | undefined): boolean {
+  return record === undefined || record.is === 'creating' || record.is === 'forgotten';
+}
+
+/** The records whose ids the state takes. */
+export function findAdoptions(matches: Matches, { source, ledger, jobs }: Parts): Map<string, ListedRecord> {
+  const adoptions = new Map<string, ListedRecord>();
+  for (const [key, match] of matches) {
+    if (match.is !== 'new') continue;
+    const { is } = ledger.records.get(key) ?? {};
+    const wasRefused = is === 'creating' && jobs.of(key)!.is === 'failed' && !jobs.of(key)!.isInDoubt;
+    // Such a record was never the sync's own, so it must not be deleted.
+    if (source.rows.has(key) || !(wasRefused || is === 'kept')) adoptions.set(key, match.record);
+  }
+  return adoptions;
+}
+
+/** Their open jobs must have been ended. */
+export function adoptListed(adoptions: ReadonlyMap<string, ListedRecord>, { source, ledger }: Parts): void {
+  const records = [...adoptions].map(([key, { id, comparison }]): [string, SyncRecord] => {
+    const before = ledger.records.get(key);
+    const hash = source.rows.get(key)?.hash;
+    const isEqual = comparison !== undefined && comparison.differences.length === 0 && !comparison.hasUnchecked;
+    const isRowChanged =
+      before?.is === 'confirmed' ? before.hash !== hash : before?.is === 'kept' || callOf(before)?.action === 'update';
+    return [key, hash !== undefined && isEqual && !isRowChanged ? { is: 'confirmed', id, hash } : { is: 'stale', id }];
+  });
+  // First all, because two keys may swap their ids.
+  for (const [key] of records) ledger.store(key, undefined);
+  for (const [key, record] of records) ledger.store(key, record);
+}

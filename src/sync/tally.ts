@@ -1,0 +1,19 @@
+/** What the calls that a run has seen end have achieved. */
+import type { Action } from './record.ts';
+
+export class Tally {
+  /** By key. A create outranks the update that follows it. */
+  readonly confirmed = new Map<string, Action>();
+  /** The keys in `confirmed` whose call an earlier run has submitted. */
+  readonly ofEarlierRuns = new Set<string>();
+  /** The id that each deleted key had. */
+  readonly deletedIds = new Map<string, string | undefined>();
+  hasIdFrom202 = false;
+
+  confirm(key: string, action: Action, isOfEarlierRun: boolean): void {
+    if (this.confirmed.get(key) === 'create') return;
+    this.confirmed.set(key, action);
+    if (isOfEarlierRun) this.ofEarlierRuns.add(key);
+    else this.ofEarlierRuns.delete(key);
+  }
+}

@@ -52,7 +52,7 @@ export async function disk(scene: Scene, { jobs }: Options): Promise<void> {
   }
 }
 
-async function readSizes({ database }: BenchDatabase): Promise<Map<string, number>> {
+export async function readSizes({ database }: BenchDatabase): Promise<Map<string, number>> {
   await database.query('vacuum');
   const tables = await database.query<{ name: string; bytes: number }>(
     `select relname::text as name, pg_total_relation_size(oid)::float8 as bytes from pg_class

@@ -24,6 +24,7 @@ import { type Options, Scene } from './scene.ts';
 import { smallBatches } from './small-batches.ts';
 import { smallDatabase } from './small-database.ts';
 import { sync } from './sync.ts';
+import { syncList } from './sync-list.ts';
 
 const loads: Record<string, [measure: (scene: Scene, options: Options) => Promise<void>, summary: string]> = {
   'small-database': [smallDatabase, 'table: memory, sessions and processor time of PostgreSQL; needs pgbouncer'],
@@ -39,6 +40,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   'long-responses': [longResponses, 'table: jobs a second with long responses, and live calls beside them'],
   'live-latency': [liveLatency, 'the time that the gateway adds to a call'],
   sync: [sync, 'calls, time and memory of a sync of 100 changed rows, beside submit --dry-run'],
+  'sync-list': [syncList, 'reads, time, memory and disk of a sync with --list in which nothing has changed'],
 };
 /** A run that takes longer is stuck. */
 const longestMinutes = 60;

@@ -2,10 +2,8 @@
  * A night of `sluice sync` in which 100 rows of a large file have changed, beside `submit --dry-run` of the same file.
  * The state is written directly, as if the API had confirmed each row of the night before. It needs Linux.
  */
-import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { Command } from 'commander';
 import { SluiceClient } from '../../src/client/index.ts';
 import { type SyncOptions, syncOptions } from '../../src/sync/options.ts';
@@ -14,27 +12,12 @@ import { openSource, readRows } from '../../src/sync/source.ts';
 import { newState, writeState } from '../../src/sync/state-file.ts';
 import { readTarget } from '../../src/sync/target.ts';
 import { readTemplates } from '../../src/sync/templates.ts';
-import { systemClock as clock } from '../../src/system/clock.ts';
-import { adminKey, inSeconds, type Options, type Scene } from './scene.ts';
-
-interface Cost {
-  readonly processorMs: number;
-  readonly wallMs: number;
-  readonly peakMb: number;
-}
+import { type Cost, measure } from './measure-command.ts';
+import { adminKey, type Options, type Scene } from './scene.ts';
 
 const changedRows = 100;
 /** The goals are stated for this size. Other sizes are only planned. */
 const usualRecords = 100_000;
-/** The measured process prints its own cost at its end. Its `maxRSS` would include the memory of its parent. */
-const meter = `data:text/javascript,${encodeURIComponent(`
-  import { readFileSync, writeSync } from 'node:fs';
-  process.on('exit', () => {
-    const { user, system } = process.cpuUsage();
-    const [, kibibytes] = /VmHWM:\\s*(\\d+)/.exec(readFileSync('/proc/self/status', 'utf8'));
-    writeSync(2, '\\n' + JSON.stringify({ processorMs: (user + system) / 1000, peakMb: (kibibytes * 1024) / 1e6 }));
-  });`)}`;
-
 /** `--rows` has the numbers of records. */
 export async function sync(scene: Scene, { rows = '100000,1000000' }: Options): Promise<void> {
   const { client, replicas } = await scene.startFleet();
@@ -91,17 +74,4 @@ async function writeConfirmedState(args: readonly string[], client: SluiceClient
   const { rows } = await readRows(calls, () => false, new Requests(options, templates), signal);
   for (const [key, { number, hash }] of rows) state.records.set(key, { is: 'confirmed', id: String(number), hash });
   await writeState(options.state, state, { isNew: true });
-}
-
-/** Runs the built program, and prints its cost. Throws unless it exits with 0. */
-async function measure(scene: Scene, command: string, args: readonly string[]): Promise<Cost> {
-  const program = ['--import', meter, join(scene.stage.dist, 'main.js'), ...command.split(' '), ...args];
-  const beganMs = clock.monotonicMs();
-  const running = promisify(execFile)(process.execPath, program, { env: { SLUICE_API_KEY: adminKey } });
-  scene.teardown(() => running.child.kill());
-  const { stderr } = await running;
-  const cost: Cost = { ...JSON.parse(stderr.split('\n').at(-1)!), wallMs: clock.monotonicMs() - beganMs };
-  const times = `${inSeconds(cost.processorMs)} of processor time in ${inSeconds(cost.wallMs)}`;
-  scene.note(`  ${command}: ${times}, ${cost.peakMb.toFixed(0)} MB`);
-  return cost;
 }

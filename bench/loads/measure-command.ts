@@ -1,0 +1,34 @@
+/** The processor time and the memory of one command of the built program. It needs Linux. */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { systemClock as clock } from '../../src/system/clock.ts';
+import { adminKey, inSeconds, type Scene } from './scene.ts';
+
+export interface Cost {
+  readonly processorMs: number;
+  readonly wallMs: number;
+  readonly peakMb: number;
+}
+
+/** The measured process prints its own cost at its end. Its `maxRSS` would include the memory of its parent. */
+const meter = `data:text/javascript,${encodeURIComponent(`
+  import { readFileSync, writeSync } from 'node:fs';
+  process.on('exit', () => {
+    const { user, system } = process.cpuUsage();
+    const [, kibibytes] = /VmHWM:\\s*(\\d+)/.exec(readFileSync('/proc/self/status', 'utf8'));
+    writeSync(2, '\\n' + JSON.stringify({ processorMs: (user + system) / 1000, peakMb: (kibibytes * 1024) / 1e6 }));
+  });`)}`;
+
+/** Runs the built program, and prints its cost. Throws unless it exits with 0. */
+export async function measure(scene: Scene, command: string, args: readonly string[]): Promise<Cost> {
+  const program = ['--import', meter, join(scene.stage.dist, 'main.js'), ...command.split(' '), ...args];
+  const beganMs = clock.monotonicMs();
+  const running = promisify(execFile)(process.execPath, program, { env: { SLUICE_API_KEY: adminKey } });
+  scene.teardown(() => running.child.kill());
+  const { stderr } = await running;
+  const cost: Cost = { ...JSON.parse(stderr.split('\n').at(-1)!), wallMs: clock.monotonicMs() - beganMs };
+  const times = `${inSeconds(cost.processorMs)} of processor time in ${inSeconds(cost.wallMs)}`;
+  scene.note(`  ${command}: ${times}, ${cost.peakMb.toFixed(0)} MB`);
+  return cost;
+}

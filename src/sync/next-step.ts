@@ -115,8 +115,8 @@ function followMark(record: SyncRecord | undefined, at: Situation): Step | undef
       return report('differs');
     case 'unlisted':
       if (job?.is === 'succeeded') return undefined;
-      // A filter or a trash hides the record.
-      if (at.sighting === 'found') return action === 'delete' ? undefined : report('unlisted');
+      // A filter or a trash hides the record. A failed update is still repeated, because it may restore an archived record.
+      if (at.sighting === 'found') return action === 'delete' || job !== undefined ? undefined : report('unlisted');
       return afterRead(action, identityOf(record), at);
   }
 }

@@ -104,7 +104,7 @@ async function send({ service, view, state, deadline, parts, rounds, list }: Run
   const watch = new BatchWatch(service, view);
   const play = (): Promise<boolean> => rounds.play(watch, deadline).finally(view.end);
   try {
-    if (await play()) await list?.verify(rounds, play, deadline, clock, signal);
+    if ((await play()) || list?.isMerged) await list?.verify(rounds, play, deadline, clock, signal);
     await parts.journal.save();
   } catch (error) {
     if (signal.aborted) {

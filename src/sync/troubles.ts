@@ -17,7 +17,7 @@ export const troubles = {
   },
   missing: {
     needsPerson: false,
-    step: 'The record may be gone. If the next run gets this response too, it reads the record. If that is gone, it creates the record again, or counts its delete as done',
+    step: 'The record may be gone. If the next run gets this response too, it reads the record. If that is gone, it creates the record again, or counts its delete as done. If the record exists, check --id and --record-path',
   },
   rejected: { needsPerson: false, step: 'Sluice has not accepted the call. Correct its row or the options' },
   unfinished: {
@@ -81,6 +81,8 @@ export const troubles = {
 export const stepsWithoutRow: Partial<Record<Trouble, string>> = {
   refused:
     'The next run sends it again. To keep the record, put its row back. If it no longer exists, run once with --adopt FILE, and give its key an empty api_id',
+  id_reused:
+    'The API has its id under another key, so it is not deleted. If its record was renamed or is gone, run once with --adopt FILE, and give its key an empty api_id',
   differs:
     'The list still has the record after its delete. The next run deletes it again. If the API only moves records to a trash, leave the trash out of --list, or let --delete-path delete for good',
 };

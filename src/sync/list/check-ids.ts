@@ -23,7 +23,9 @@ export async function checkIds(listed: Iterable<ListedRecord>, { requests, reads
     const otherId = read.is === 'found' ? requests.otherIdIn(read.line, key, id) : undefined;
     if (otherId !== undefined) throw wrongId(`GET ${path} gives the record with the id ${quoted(otherId)}`);
     if (read.is === 'missing' && answers.some(({ is }) => is === 'found'))
-      throw wrongId(`GET ${path} gets a ${read.status}, although the list has the id ${quoted(id)}`);
+      throw wrongId(
+        `GET ${path} gets a ${read.status}, although the list has the id ${quoted(id)}. If that record was just deleted, run again`,
+      );
   }
 }
 

@@ -22,6 +22,8 @@ const lagPausesMs = [5_000, 20_000];
 export class List {
   /** Why the last reading after the calls has failed. */
   failure: string | undefined;
+  /** The plan counts on records that the last reading has lacked, so another must follow. */
+  isMerged = false;
   readonly #reader: ListReader;
   readonly #parts: Parts;
   #listing: Listing = { records: new Map(), pages: 0 };
@@ -46,7 +48,13 @@ export class List {
     // A deletion between two pages can hide a record, which would then be created again.
     if (startsState && this.#countUnlistedRows() > 0) {
       const { records, pages } = await readList(this.#reader).catch(endRun);
-      this.#listing = { records: new Map([...this.#listing.records, ...records]), pages };
+      // Without ids, a record that has changed between the readings would count twice.
+      const keys = new Set([...records.values()].map(({ key }) => key));
+      const hidden = [...this.#listing.records].filter(
+        ([name, { key, id }]) => !records.has(name) && (id !== undefined || !keys.has(key)),
+      );
+      this.#listing = { records: new Map([...hidden, ...records]), pages };
+      this.isMerged = hidden.length > 0;
       this.#match();
     }
   }
@@ -94,10 +102,10 @@ export class List {
     const { marks } = this.#parts;
     const earlierMarks: ReadonlyMap<string, ListMark> = new Map(marks);
     const pausesMs = [...lagPausesMs];
-    while (await this.#readLater(rounds)) {
+    while ((await this.#readLater(rounds)) && !deadline.hasPassed()) {
       if (await play()) continue;
       const mayLag = [...marks].some(([key, mark]) => earlierMarks.get(key) !== mark);
-      if (!mayLag || pausesMs.length === 0 || deadline.hasPassed()) return;
+      if (!mayLag || pausesMs.length === 0) return;
       this.#reader.view.say(
         `The list does not show all changes. It may lag, so it is read again in ${pausesMs[0]! / 1000} s.`,
       );
@@ -147,7 +155,10 @@ export class List {
     const stays = ({ key, id }: ListedRecord): string => JSON.stringify([key?.toLowerCase(), id]);
     const strangers = new Set(this.#matches.strangers.map(stays));
     const restored = [...tally.deletedIds].filter(
-      ([key, id]) => !ledger.records.has(key) && strangers.has(stays({ key, id, comparison: undefined })),
+      ([key, id]) =>
+        !ledger.records.has(key) &&
+        ledger.ownerOf(id ?? '') === undefined &&
+        strangers.has(stays({ key, id, comparison: undefined })),
     );
     for (const [key, id] of restored) ledger.store(key, { is: 'stale', id });
     if (restored.length > 0) this.#match();

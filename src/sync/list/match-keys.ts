@@ -58,9 +58,15 @@ export function rowKeyFor(listedKey: string, { rows, keysLike }: FileKeys): stri
 }
 
 /** Exactly, or else without letter case if only one key on each side does. */
-function recordsOf(key: string, similar: readonly ListedRecord[], { keysLike }: FileKeys): readonly ListedRecord[] {
+function recordsOf(
+  key: string,
+  similar: readonly ListedRecord[],
+  { rows, keysLike }: FileKeys,
+): readonly ListedRecord[] {
   const exact = similar.filter((record) => record.key === key);
   if (exact.length > 0 || similar.length === 0) return exact;
+  // The record would be deleted, although it may be another person's.
+  if (!rows.has(key) && similar[0]!.id !== undefined) return [];
   const isOnlyOne =
     keysLike(key).every((other) => other === key) && similar.every((each) => each.key === similar[0]!.key);
   return isOnlyOne ? similar : [];

@@ -24,6 +24,8 @@ export function readPage({ answer, text }: AnswerText, known: string | undefined
   const body = (parseExactly(text) as JsonObject).body ?? null;
   const pointer = known ?? findRecords(body);
   const records = pointer === undefined ? undefined : valueAt(body, pointer);
+  // Some servers write an empty list as null.
+  if (records === null && known) return { body, records: [], pointer: known };
   if (isRecordList(records)) return { body, records, pointer: pointer! };
   const where = known ? ` at ${known}` : '';
   const message = `a page has no list of records${where}. Check --list, and name the list with --list-items POINTER.`;

@@ -60,6 +60,8 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
   let pointer = options.listItems;
   let first: { line: AnswerText; page: Page } | undefined;
   let emptyPages = 0;
+  /** The lowest of all pages, because records can be deleted meanwhile. */
+  let total = Number.POSITIVE_INFINITY;
   for (let path: string | undefined = paging.firstPath; path !== undefined; ) {
     const line = await getPage(path, paths.size, reader);
     paths.add(path);
@@ -67,6 +69,7 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
     if (paging.is === 'unnamed')
       throw new ListError('options', `its paging is not named. ${describePaging(line, page)} ${pagingAdvice}`);
     first ??= { line, page };
+    total = Math.min(total, Number(line.answer.headers['x-total-count'] ?? total));
     const before = records.size;
     for (const record of page.records) records.set(identityOf(record, reader), toListed(record, reader));
     const isEmpty = page.records.length === 0;
@@ -75,7 +78,7 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
     if (!isEmpty) pointer = page.pointer;
     emptyPages = isEmpty ? emptyPages + 1 : 0;
     if (emptyPages === maxEmptyPages) throw new ListError('options', 'its empty pages do not end. Check --next.');
-    view.show(records.size, null, `records in ${counted(paths.size, 'page')} of the list`);
+    view.show(records.size, null, `records listed in ${counted(paths.size, 'page')}`);
 
     const lastId = isEmpty ? undefined : idIn(page.records.at(-1)!, requests.idPlaces);
     const { link } = line.answer.headers;
@@ -86,6 +89,10 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
     path = undefined;
   }
   if (records.size === first!.page.records.length) refuseLostPages(first!.line, first!.page, paths.size);
+  else if (Number.isFinite(total) && total - records.size >= Math.max(1, first!.page.records.length)) {
+    const advice = 'If its pages count from 0, use {page-1}.';
+    throw new ListError('options', `it has only ${records.size} of the ${total} records of X-Total-Count. ${advice}`);
+  }
   if (records.size > 0 && ![...records.values()].some(({ key }) => key !== undefined)) {
     const place = options.listKey ?? `/${options.keyColumn}`;
     throw new ListError('options', `no record has a key at ${place}. Name its place with --list-key POINTER.`);

@@ -5,8 +5,7 @@ import type { Doubt } from '../doubts/doubt.ts';
 import type { ResultInput } from '../result/own-columns.ts';
 import type { CallTable } from './call-table.ts';
 import type { Reading } from './cell-readings.ts';
-import type { Values } from './request-template.ts';
-import type { Template } from './template.ts';
+import type { Template, Values } from './template.ts';
 
 export const emptyModes = ['omit', 'null', 'keep'] as const;
 export type EmptyMode = (typeof emptyModes)[number];

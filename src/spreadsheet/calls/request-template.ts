@@ -16,13 +16,7 @@ import { columnKey } from '../table/table.ts';
 import type { EmptyMode } from './calls.ts';
 import { encodePathCell } from './path-cells.ts';
 import { RowProblem } from './problems.ts';
-import { type Placeholder, parseTemplate, placeholdersOf, type Template } from './template.ts';
-
-/** The cells of one row. */
-export interface Values {
-  text(placeholder: Placeholder): string;
-  json(placeholder: Placeholder): string;
-}
+import { type Placeholder, parseTemplate, placeholdersOf, type Template, type Values } from './template.ts';
 
 /** `:path` is a part of the name if a column has that name, or if the placeholder does not begin a segment. */
 export function parsePath(path: string, columns: readonly string[] = []): Template {

@@ -29,11 +29,10 @@ import {
   parseHeaders,
   parsePath,
   templatesIn,
-  type Values,
 } from './request-template.ts';
 import { type LabelCells, labelCells, labelOf } from './row-label.ts';
 import type { SourceRow } from './row-sources.ts';
-import { type Placeholder, placeholdersOf, type Template } from './template.ts';
+import { type Placeholder, placeholdersOf, type Template, type Values } from './template.ts';
 
 /** Hex digits of a digest in a key: 128 bits. */
 const digestLength = 32;

@@ -18,6 +18,12 @@ export interface Placeholder {
 
 export type Template = ReadonlyArray<string | Placeholder>;
 
+/** The cells of one row. */
+export interface Values {
+  text(placeholder: Placeholder): string;
+  json(placeholder: Placeholder): string;
+}
+
 /** @param where the option that has the text, for errors */
 export function parseTemplate(text: string, where: Sentence): Template {
   const parts: Array<string | Placeholder> = [];

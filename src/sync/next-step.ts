@@ -103,7 +103,7 @@ function followRecord(record: SyncRecord | undefined, at: Situation): Step {
 function followMark(record: SyncRecord | undefined, at: Situation): Step | undefined {
   const { mark, job } = at;
   const action = mark && wantedChange(at);
-  if (action === undefined || isUnfinished(job) || job?.is === 'held') return undefined;
+  if (action === undefined || isUnfinished(job) || job?.is === 'held' || record?.is === 'crossed') return undefined;
   switch (mark!) {
     case 'twice':
       return report('listed_twice');

@@ -128,7 +128,11 @@ export class Reads {
 function describeRead(line: AnswerText): Read {
   const { state, status, suspect, reason } = line.answer;
   const error = suspect?.message ?? pageMessageOf(line);
-  const message = error ?? line.answer.message ?? reason;
+  const isUnanswered = status === null && reason === 'attempts_exhausted';
+  const message =
+    error ??
+    line.answer.message ??
+    (isUnanswered ? "no response; check the API and the upstream's timeout_ms" : reason);
   if (status === 404 || status === 410) return { is: 'missing', status, message };
   if (state === 'succeeded' && error === undefined && status !== null && status < 300)
     return { is: 'found', line, status };

@@ -71,11 +71,11 @@ export async function openRun(
     reads,
     sightings: new Sightings(ledger, requests, reads),
     marks: new Map(),
-    checkIds: async () => list?.checkIds(),
+    checkIds: async () => list?.checkIds(rounds),
     isTooMany: (count) => isTooMany(count, known, options),
   };
   const list: List | undefined = paging && new List({ paging, options, view, source, requests, reads }, parts);
-  const rounds = new Rounds(parts, { deletes: options.delete === true, upserts: options.path === undefined });
+  const rounds: Rounds = new Rounds(parts, { deletes: options.delete === true, upserts: options.path === undefined });
   rounds.settle();
   return { options, service, view, state, storedTarget: stored?.target, deadline, parts, rounds, list };
 }

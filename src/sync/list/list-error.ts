@@ -16,5 +16,9 @@ export class ListError extends Error {
 
 export function failedRead(path: string, { is, status, message }: Read): ListError {
   const response = [status, message?.replace(/\.$/, '')].filter(Boolean).join(' ');
-  return new ListError(is === 'blocked' ? 'person' : 'time', `GET ${path}: ${response}.`);
+  if (is !== 'blocked') return new ListError('time', `GET ${path}: ${response}.`);
+  return new ListError(
+    'person',
+    `GET ${path}: ${response}. The run has cancelled its read. Once the cause is fixed, run it again.`,
+  );
 }

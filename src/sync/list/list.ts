@@ -7,14 +7,14 @@ import type { Clock } from '../../system/clock.ts';
 import { counted } from '../../system/counted.ts';
 import type { Deadline } from '../deadline.ts';
 import type { ListMark } from '../next-step.ts';
-import { callOf, isUnfinished } from '../record.ts';
+import { callOf, idOf, isUnfinished } from '../record.ts';
 import type { Parts, Rounds } from '../rounds.ts';
-import { checkIds } from './check-ids.ts';
+import { checkIds, type KnownRecord } from './check-ids.ts';
 import type { Difference } from './equal-values.ts';
 import { ListError } from './list-error.ts';
 import { type ListedRecord, type Matches, matchKeys } from './match-keys.ts';
 import { type Listing, type ListReader, readList } from './read-list.ts';
-import { adoptListed, findAdoptions, isAwaited, takeFirstFacts, takeLaterFacts } from './take-facts.ts';
+import { adoptListed, findAdoptions, isAwaited, takeFirstFacts, takeLaterFacts, wasRefused } from './take-facts.ts';
 
 /** A list can lag behind the calls, as a search index does. */
 const lagPausesMs = [5_000, 20_000];
@@ -30,7 +30,7 @@ export class List {
   #matches: Matches = { byKey: new Map(), strangers: [] };
   /** The keys that are in the state only because the last reading still had their deleted records. */
   #undeleted: string[] = [];
-  #idCheck: Promise<void> | undefined;
+  #hasCheckedIds = false;
 
   constructor(reader: ListReader, parts: Parts) {
     this.#reader = reader;
@@ -82,10 +82,14 @@ export class List {
     return this.#adopt(findAdoptions(this.#matches.byKey, this.#parts));
   }
 
-  /** Only its first call reads. Throws a CommandError. */
-  checkIds(): Promise<void> {
-    this.#idCheck ??= checkIds(this.#listing.records.values(), this.#parts).catch(endRun);
-    return this.#idCheck;
+  /** It reads once. If the list is empty, the records that this run has created serve. Throws a CommandError. */
+  async checkIds({ tally }: Rounds): Promise<void> {
+    if (this.#hasCheckedIds) return;
+    const created = [...tally.confirmed.keys()].map((key) => ({ key, id: idOf(this.#parts.ledger.records.get(key)) }));
+    const all = this.#listing.records.size > 0 ? [...this.#listing.records.values()] : created;
+    const records = all.filter((each): each is KnownRecord => each.key !== undefined && each.id !== undefined);
+    await checkIds(records, this.#parts).catch(endRun);
+    this.#hasCheckedIds = records.length > 0;
   }
 
   /**
@@ -135,7 +139,10 @@ export class List {
     this.#undeleted = this.#restoreDeleted(rounds);
     for (const key of this.#undeleted) marks.set(key, 'differs');
     const adoptions = [...findAdoptions(this.#matches.byKey, this.#parts)];
-    await this.#adopt(new Map(adoptions.filter(([key]) => isAwaited(ledger.records.get(key)))));
+    const awaited = new Map(adoptions.filter(([key]) => isAwaited(ledger.records.get(key))));
+    const mayBeOwn = [...awaited.keys()].filter((key) => ledger.records.has(key) && !wasRefused(key, this.#parts));
+    await this.#adopt(awaited);
+    for (const key of mayBeOwn) if (awaited.has(key)) rounds.tally.confirm(key, 'create', false);
     return true;
   }
 

@@ -68,16 +68,20 @@ export function isAwaited(record: SyncRecord | undefined): boolean {
 }
 
 /** The records whose ids the state takes. */
-export function findAdoptions(matches: Matches, { source, ledger, jobs }: Parts): Map<string, ListedRecord> {
+export function findAdoptions(matches: Matches, parts: Parts): Map<string, ListedRecord> {
   const adoptions = new Map<string, ListedRecord>();
   for (const [key, match] of matches) {
     if (match.is !== 'new') continue;
-    const { is } = ledger.records.get(key) ?? {};
-    const wasRefused = is === 'creating' && jobs.of(key)!.is === 'failed' && !jobs.of(key)!.isInDoubt;
     // Such a record was never the sync's own, so it must not be deleted.
-    if (source.rows.has(key) || !(wasRefused || is === 'kept')) adoptions.set(key, match.record);
+    const isForeign = wasRefused(key, parts) || parts.ledger.records.get(key)?.is === 'kept';
+    if (parts.source.rows.has(key) || !isForeign) adoptions.set(key, match.record);
   }
   return adoptions;
+}
+
+/** Whether the key's create has surely had no effect. */
+export function wasRefused(key: string, { ledger, jobs }: Parts): boolean {
+  return ledger.records.get(key)?.is === 'creating' && jobs.of(key)!.is === 'failed' && !jobs.of(key)!.isInDoubt;
 }
 
 /** Their open jobs must have been ended. */

@@ -1,5 +1,6 @@
 /** `sluice sync` in the process of the test. An aborted signal acts like a kill. */
 import { Command, CommanderError } from 'commander';
+import type { ProgressView } from '../../src/cli/progress-view.ts';
 import { failureOf } from '../../src/cli/run-client-command.ts';
 import { type ClientOptions, SluiceClient } from '../../src/client/index.ts';
 import { type SyncOptions, syncOptions } from '../../src/sync/options.ts';
@@ -13,6 +14,7 @@ export async function syncHere(
   signal = new AbortController().signal,
   /** Replaces the pauses that let a list catch up. */
   sleep: (ms: number) => Promise<void> = async () => {},
+  show: ProgressView['show'] = () => {},
 ): Promise<Ended> {
   const said: string[] = [];
   const say = (line: string) => void said.push(line);
@@ -25,7 +27,7 @@ export async function syncHere(
   try {
     const options = command.parse(args, { from: 'user' }).opts<SyncOptions>();
     const sluice = new SluiceClient({ tenant: options.tenant, ...client });
-    const report = await syncFile(command.args[0]!, options, sluice, { show() {}, end() {}, say }, signal, {
+    const report = await syncFile(command.args[0]!, options, sluice, { show, end() {}, say }, signal, {
       ...systemClock,
       sleep,
     });

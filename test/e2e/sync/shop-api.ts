@@ -1,6 +1,6 @@
 /** A mock shop that gives its products their ids. It accepts a SKU twice, so a repeated create shows in its records. */
 import type { ServerResponse } from 'node:http';
-import { json, type SeenRequest, sendJson, startRecordingApi } from '../../support/recording-api.ts';
+import { json, type Responder, type SeenRequest, sendJson, startRecordingApi } from '../../support/recording-api.ts';
 import type { Scope } from '../../support/scope.ts';
 
 export interface Product {
@@ -37,6 +37,8 @@ export async function startShop(t: Scope) {
     readFaults: new Map<string, FaultWithoutEffect | Promise<unknown>>(),
     /** For its next call. */
     nextFaults: new Map<string, Fault>(),
+    /** These replace the shop's own responses, by method and first segment, such as `GET list`. */
+    routes: new Map<string, Responder>(),
     /** The next products get these. */
     nextIds: [] as string[],
     /** Of an id in a path. */
@@ -98,9 +100,12 @@ export async function startShop(t: Scope) {
     sendJson(response, 200, results);
   }
 
-  async function respond(response: ServerResponse, { method, url, headers, body }: SeenRequest) {
+  async function respond(response: ServerResponse, request: SeenRequest) {
+    const { method, url, headers, body } = request;
     const { pathname, searchParams } = new URL(url, 'http://127.0.0.1');
     const [, collection, inPath] = pathname.split('/').map(decodeURIComponent);
+    const route = shop.routes.get(`${method} ${collection}`);
+    if (route !== undefined) return route(response, request);
     if (method === 'GET') return inPath ? read(response, inPath) : search(response, searchParams);
     const sent = body === '' ? undefined : JSON.parse(Buffer.from(body, 'latin1').toString());
     if (collection === 'bulk') return createMany(response, sent.products);

@@ -23,6 +23,8 @@ export interface RunOptions extends Partial<ClientOptions> {
   readonly flags?: readonly string[];
   readonly signal?: AbortSignal;
   readonly json?: false;
+  readonly sleep?: Parameters<typeof syncHere>[3];
+  readonly show?: Parameters<typeof syncHere>[4];
 }
 
 interface SetupOptions {
@@ -79,9 +81,9 @@ export async function useShops() {
       return [path, '--upstream', upstream, '--key-column', 'sku', '--state', state, ...fixed, ...flags];
     }
 
-    async function run(file: Prices | string, { flags = [], signal, json, ...options }: RunOptions = {}) {
+    async function run(file: Prices | string, { flags = [], signal, json, sleep, show, ...options }: RunOptions = {}) {
       const args = argumentsOf(file, json === false ? flags : [...flags, '--json']);
-      const ended = await syncHere(args, { baseUrl: url, apiKey: key, attempts: 1, ...options }, signal);
+      const ended = await syncHere(args, { baseUrl: url, apiKey: key, attempts: 1, ...options }, signal, sleep, show);
       return { ...ended, report: json === false ? {} : JSON.parse(ended.stdout || '{}') };
     }
 

@@ -14,7 +14,7 @@ With --list, the sync reads the API before and after its calls, and also correct
 The first run needs --new or --adopt. Back up the state. After Ctrl-C or a crash, run the same command again.
 
 Exit codes:
-  ${exitCodes.ok}    the API has confirmed each change; with --list, the list equals the file
+  ${exitCodes.ok}    the API has confirmed each change; with --list, the list also shows each row
   ${exitCodes.notAll}    some changes are not confirmed or the list has failed, and the next run goes on with them
   ${exitCodes.usage}    nothing was sent, because of wrong arguments or a guard
   ${exitCodes.unreachable}    the service could not be reached

@@ -46,11 +46,13 @@ export async function readOtherStates(service: Service, target: Target, { rows }
 }
 
 /** @param keys the new state would create these, although another state has created them */
-export function refuseRecreation(keys: readonly string[]): void {
+export function refuseRecreation(keys: readonly string[], hasList: boolean): void {
   if (keys.length === 0) return;
   throw new UsageError([
     `the jobs of another state show that ${counted(keys.length, 'record')} of the file may exist already, such as ${firstOf(keys)}. Nothing was sent.`,
-    'The --state file must be kept between runs. If it is lost, start the new one with --list, or with an --adopt table that has these keys.',
+    hasList
+      ? 'The --state file must be kept between runs. The list lacks these records, so check whether a filter in --list hides them.'
+      : 'The --state file must be kept between runs. If it is lost, start the new one with --list, or with an --adopt table that has these keys.',
     'If this API lacks these records, because it has lost them or has another base_url, add --recreate.',
   ]);
 }

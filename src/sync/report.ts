@@ -4,6 +4,7 @@ import { membersOf } from '../spreadsheet/json/json-object.ts';
 import { requestLines } from '../spreadsheet/submission/dry-run.ts';
 import { counted } from '../system/counted.ts';
 import { quoted } from '../system/errors.ts';
+import { firstOf } from './guards.ts';
 import { differenceLines, type MemberDifference, sumDifferences } from './list/differences.ts';
 import type { List } from './list/list.ts';
 import { plannedAction } from './next-step.ts';
@@ -25,7 +26,8 @@ const requestsShown = 3;
 const maxMembersShown = 20;
 
 /** The report of a dry run. Its notes are the plan that every run prints. */
-export function planOf({ rounds, parts, options, list }: Run): Report & { readonly changesById: boolean } {
+export function planOf(run: Run): Report & { readonly changesById: boolean } {
+  const { rounds, parts, options, list } = run;
   const { source } = parts;
   const plan = { create: 0, update: 0, delete: 0, unchanged: 0, absent: 0, waiting: 0 };
   const requests: string[][] = [];
@@ -60,9 +62,19 @@ export function planOf({ rounds, parts, options, list }: Run): Report & { readon
     exitCode: exitCodes.ok,
     lines: requests.flat(),
     json,
-    notes: [...notes, ...differenceLines(differences)],
+    notes: [...notes, ...differenceLines(differences, false), ...(options.dryRun ? dryRunNotes(run) : [])],
     changesById,
   };
+}
+
+/** What the counts of a plan do not name. */
+function dryRunNotes(run: Run): string[] {
+  const troubled: TroubledRecord[] = [];
+  for (const [key, step] of run.rounds.steps())
+    if (step.do === 'report') troubled.push(describeTrouble(key, step, run));
+  const strangers = run.list?.matches.strangers.map(({ key }) => key!) ?? [];
+  const never = `The sync never deletes the records that are only at the API, such as ${firstOf(strangers)}.`;
+  return [...troubleLines(troubled, run.parts.source.unit), ...(strangers.length > 0 ? [never] : [])];
 }
 
 function leftOutOf(key: string, { source, ledger }: Parts): string[] {
@@ -102,7 +114,7 @@ export function resultOf(run: Run): Report {
     notes: [
       ...resultNotes(rounds, options),
       ...troubleLines(troubled, parts.source.unit),
-      ...differenceLines(differences),
+      ...differenceLines(differences, true),
       ...(failure ? [failure] : []),
     ],
   };

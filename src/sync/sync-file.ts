@@ -73,7 +73,10 @@ async function passGuards({
   if (options.spelling === undefined) refuseRespelledKeys(parts, otherKeys, (key) => listed(key) === 'new');
   if (options.delete) refuseManyDeletes(parts);
   if (options.path !== undefined && !options.recreate)
-    refuseRecreation(createdByOthers.filter((key) => !adoption?.ids.has(key) && listed(key) === undefined));
+    refuseRecreation(
+      createdByOthers.filter((key) => !adoption?.ids.has(key) && listed(key) === undefined),
+      list !== undefined,
+    );
   return adoption;
 }
 

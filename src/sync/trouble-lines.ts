@@ -5,7 +5,7 @@ import { quoted } from '../system/errors.ts';
 import type { Step } from './next-step.ts';
 import { callOf } from './record.ts';
 import type { Run } from './run.ts';
-import { stepsWithoutRow, type Trouble, troubles } from './troubles.ts';
+import { stepsWithoutRow, type Trouble, troubles, wrongMethodStep } from './troubles.ts';
 
 export interface TroubledRecord {
   readonly key: string;
@@ -33,6 +33,7 @@ export function describeTrouble(key: string, step: Step, { rounds, parts, option
   const record = ledger.records.get(key);
   const crossing = record?.is === 'crossed' ? `ids ${quoted(record.id)} and ${quoted(record.otherId)}` : undefined;
   const sighting = trouble === 'unproven' ? sightings.of(key)?.message : undefined;
+  const isWrongMethod = trouble === 'refused' && job?.status === 405;
   return {
     key,
     row,
@@ -40,7 +41,7 @@ export function describeTrouble(key: string, step: Step, { rounds, parts, option
     needs_person: needsPerson,
     status: job?.status ?? null,
     message: rejection ?? crossing ?? sighting ?? job?.message ?? null,
-    step: ((row === null && stepsWithoutRow[trouble]) || advice).replace(
+    step: (isWrongMethod ? wrongMethodStep : (row === null && stepsWithoutRow[trouble]) || advice).replace(
       'BATCH',
       batchArguments(call?.batchId ?? 'BATCH', options),
     ),

@@ -77,6 +77,9 @@ export const troubles = {
   },
 } as const;
 
+export const wrongMethodStep =
+  'The API does not take this method. Check --update-method, --delete-method and the paths';
+
 /** For a delete, which has no row to correct. */
 export const stepsWithoutRow: Partial<Record<Trouble, string>> = {
   refused:

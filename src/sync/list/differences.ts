@@ -23,9 +23,10 @@ export function sumDifferences(keys: Iterable<string>, list: List): MemberDiffer
   return [...members.values()];
 }
 
-export function differenceLines(members: readonly MemberDifference[]): string[] {
+export function differenceLines(members: readonly MemberDifference[], isAfterCalls: boolean): string[] {
   return members.slice(0, maxLines).map(({ member, records, example: { key, file, api } }) => {
     const argument = /^[\w/.-]+$/.test(member) ? member : `'${member.replaceAll("'", "'\\''")}'`;
-    return `${member} differs in ${counted(records, 'record')}, such as ${quoted(key)}: the file has ${file}, and the API ${api}. If the API rewrites or hides it, add --unchecked ${argument}`;
+    const advice = isAfterCalls ? `. If the API rewrites or hides it, add --unchecked ${argument}` : '';
+    return `${member} differs in ${counted(records, 'record')}, such as ${quoted(key)}: the file has ${file}, and the API ${api}${advice}`;
   });
 }

@@ -1,5 +1,7 @@
 /** Which answers confirm a row for `sluice sync`, and what it does with the ids in them. */
 import t from 'tap';
+import { strictly } from '../../support/patterns.ts';
+import { eventStream, sendJson } from '../../support/recording-api.ts';
 import { useShops, usualFlags } from './shop-nights.ts';
 
 const { client, setup } = await useShops();
@@ -113,4 +115,32 @@ t.test('a run warns if it takes an id from a 202 without --id', async (t) => {
   t.match((await synced({ mug: 8, pot: 30 }, ['POST pot'])).stderr, /^(?=.*202)(?=.*--id)/m);
   const { stderr } = await synced({ mug: 8, pot: 30, cup: 4 }, ['POST cup'], { flags: ['--id', '/id'] });
   t.notMatch(stderr, /202/);
+});
+
+t.test('a create that has failed with a 2xx, although no rule has failed it, is not repeated', async (t) => {
+  const { shop, night, jobOf } = await setup(t, undefined, { upstream: withKeys });
+  shop.routes.set('POST products', (response) =>
+    response.writeHead(200, eventStream).end('event: error\ndata: {}\n\n'),
+  );
+  await night({ mug: 8 }, 5, [], { mug: 'in_doubt' }, isNew);
+  t.match(await jobOf('mug'), strictly({ state: 'failed', in_doubt: false }), 'the doubt is that of the sync');
+  shop.routes.clear();
+  await night({ mug: 8 }, 5, [], { mug: 'in_doubt' });
+});
+
+t.test("an operation's end confirms a create and an update, and its failure neither", async (t) => {
+  const ends = ['success', 'fail'].map((then) => ({ body: { '/end': then }, then }));
+  const rules = [{ status: 202, then: 'follow', follow: { get: '/tasks/{/task}', rules: ends } }];
+  const { shop, night, synced } = await setup(t, undefined, { upstream: { rules } });
+  let end = 'success';
+  shop.status = 202;
+  shop.answerOf = (id) => JSON.stringify({ task: id });
+  shop.routes.set('GET tasks', (response, { url }) => sendJson(response, 200, { end, id: url.split('/')[2] }));
+  await synced({ mug: 8 }, ['POST mug'], isNew);
+  end = 'fail';
+  await night({ mug: 9, pot: 30 }, 1, ['PUT mug', 'POST pot'], { mug: 'refused', pot: 'refused' });
+  shop.remove('pot');
+  end = 'success';
+  await synced({ mug: 9, pot: 30 }, ['PUT mug', 'POST pot']);
+  await synced({ mug: 9, pot: 30 }, []);
 });

@@ -1,4 +1,5 @@
 /** The GET jobs with which `sluice sync` checks a 404. They leave nothing for a person. */
+import { rmSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import { eventually } from '../../support/eventually.ts';
 import { expectError } from '../../support/log.ts';
@@ -133,4 +134,15 @@ t.test('a kill after any write of a run that reads doubles nothing, and leaves n
     await checkNoReadIsLeft();
   }
   t.ok(step > 4, 'runs were killed at the update, both reads and the create');
+});
+
+t.test('the read that a killed run has left does not stop a new state', async (t) => {
+  const { upstream, state, run, reads, checkNoReadIsLeft } = await beforeReads(t);
+  const kill = killed('after', isRead);
+  t.equal((await run(prices, { ...kill, fetch: pausing(upstream, kill.fetch) })).code, 130);
+  t.match(await reads(), strictly([{ ended_at: null }]));
+  rmSync(state);
+  const { code, report } = await run({ cup: 4 }, { flags: ['--new'] });
+  t.match([code, report], strictly([5, { troubles: [{ key: 'cup', trouble: 'blocked' }] }]));
+  await checkNoReadIsLeft();
 });

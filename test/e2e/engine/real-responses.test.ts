@@ -141,6 +141,7 @@ t.test('an answer keeps the headers that lead to its result', async (t) => {
     'Link: <b>',
     'X-Amzn-Request-Id: r1',
     'X-Total: 5',
+    'X-Total-Count: 12',
     'Set-Cookie: s=1',
   ];
   const responses = { accepted: answer(202, '', [...sent, `ETag: ${apiSecret}`]), bare: answer(200, '') };
@@ -152,6 +153,7 @@ t.test('an answer keeps the headers that lead to its result', async (t) => {
     link: '<a>, <b>',
     'x-amzn-request-id': 'r1',
     'x-total': '5',
+    'x-total-count': '12',
     etag: '********',
   };
   t.same(answers.accepted!.headers, headers);

@@ -1,18 +1,21 @@
 /**
  * A seed draws many nights of `sluice sync` at the real service, and the API's records judge. `SEEDS=7,12` plays only these seeds.
- * The calls race, so a seed repeats its draw, but not always its story.
+ * The seeds above 1,000 have `--list`. The calls race, so a seed repeats its draw, but not always its story.
  */
 import t from 'tap';
 import type { Database } from '../../../src/db/database.ts';
 import { useComposedService } from '../../support/composed-service.ts';
 import { retain } from '../../support/old-rows.ts';
 import { bySize, seedsUpTo } from '../../support/size.ts';
+import { lastSeedWithoutList } from './nights/draw.ts';
 import { Play } from './nights/play.ts';
-import { events } from './nights/story.ts';
+import { events, listEvents, sharedEvents } from './nights/story.ts';
 
 const chosenSeeds = process.env.SEEDS?.split(',').map(Number);
 /** The small seeds have an API that deletes, one that upserts and one that archives, and each kind of event between them. */
-const seeds = chosenSeeds ?? bySize({ small: [2, 7, 16], full: seedsUpTo(48) });
+const plainSeeds = bySize({ small: [2, 7, 16], full: seedsUpTo(48) });
+const listSeeds = bySize({ small: [1, 2, 6], full: seedsUpTo(36) }).map((seed) => lastSeedWithoutList + seed);
+const seeds = chosenSeeds ?? [...plainSeeds, ...listSeeds];
 const seedsAtOnce = 12;
 /** What expires after each night. Retention acts on the whole database, so all seeds share this calendar. */
 const calendar = [null, 'keys', null, null, 'older batches', 'keys', 'all batches', null] as const;
@@ -31,7 +34,7 @@ t.test('many nights double no record, touch no other record, and end with the re
   const { url, client, database } = await useComposedService(t, {}, { SLUICE_STRICT: 'true' });
   const { key: syncKey } = await client.admin.apiKeys.create({ name: 'sync', scopes: ['submit', 'read'] });
   const service = { url, client, syncKey, folder: t.testdir() };
-  const seen = new Set<string>();
+  const [seen, seenWithList] = [new Set<string>(), new Set<string>()];
   for (let from = 0; from < seeds.length; from += seedsAtOnce) {
     const plays = seeds.slice(from, from + seedsAtOnce).map((seed) => new Play(service, seed));
     const all = (part: (play: Play) => Promise<void>) =>
@@ -46,9 +49,12 @@ t.test('many nights double no record, touch no other record, and end with the re
     for (const { site, complaint } of plays) {
       if (complaint !== undefined) t.comment(complaint);
       t.equal(complaint?.split('\n')[0], undefined, `seed ${site.setting.seed}`);
-      for (const event of site.story.events) seen.add(event);
+      for (const event of site.story.events) (site.setting.list ? seenWithList : seen).add(event);
     }
   }
+  if (chosenSeeds !== undefined) return;
   const unseen = events.filter((event) => !seen.has(event));
-  if (chosenSeeds === undefined) t.strictSame(unseen, [], 'each kind of event has occurred');
+  t.strictSame(unseen, [], 'each kind of event has occurred');
+  const unseenWithList = [...listEvents, ...sharedEvents].filter((event) => !seenWithList.has(event));
+  t.strictSame(unseenWithList, [], 'and each kind with a list');
 });

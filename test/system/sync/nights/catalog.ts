@@ -11,6 +11,8 @@ export interface Fields {
   title: string;
   password: string;
   archived: boolean;
+  /** Only a person sets it. Calls and searches still reach the record. */
+  trashed: boolean;
 }
 
 export interface Product extends Fields {
@@ -23,7 +25,8 @@ export type Answer = readonly [status: number, text: string];
 /** Gets each event before it takes effect. `sender` is the SKU for which a call was made. */
 export interface Witness {
   onCall(sender: string): void;
-  onCreate(product: Product): void;
+  onCreate(product: Product, by: Actor): void;
+  onEdit?(product: Product, fields: Partial<Fields>): void;
   onChange(sender: string, product: Product, fields: Partial<Fields>): void;
   onDelete(product: Product, by: Actor): void;
 }
@@ -32,6 +35,7 @@ export const notFound: Answer = [404, '{"message":"not found"}'];
 /** The API refuses a title with one of these beginnings: a bad one with 422, and an odd one with 404. */
 export const faultyTitle = /^(bad|odd)/;
 const halfMade = 'half made';
+const blank: Fields = { sku: '', title: 'untitled', password: '', archived: false, trashed: false };
 
 export class Catalog {
   readonly products = new Map<string, Product>();
@@ -54,13 +58,19 @@ export class Catalog {
   }
 
   create(fields: Partial<Fields>, by: Actor): Product {
-    const product = { id: this.#nextId(), sku: '', title: 'untitled', password: '', archived: false, ...fields };
+    const product = { id: this.#nextId(), ...blank, ...fields };
     if (this.#usedIds.has(product.id)) this.#story.tell('the API reuses an id', `${product.id} for ${product.sku}`);
     this.#usedIds.add(product.id);
-    this.#witness.onCreate(product);
+    this.#witness.onCreate(product, by);
     this.products.set(product.id, product);
     if (by === 'a call') this.createdByCalls.set(product, product.sku);
     return product;
+  }
+
+  /** By a person. */
+  edit(product: Product, fields: Partial<Fields>): void {
+    this.#witness.onEdit?.(product, fields);
+    Object.assign(product, fields);
   }
 
   delete(product: Product, by: Actor): void {
@@ -141,5 +151,5 @@ export class Catalog {
 
 /** The id is a number with all its digits. */
 export function textOf({ id, sku, title, archived }: Product): string {
-  return `{"id":${id},${JSON.stringify({ sku, title, ...(archived && { archived }) }).slice(1)}`;
+  return `{"id":${id},${JSON.stringify({ sku, title, archived }).slice(1)}`;
 }

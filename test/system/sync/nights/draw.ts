@@ -4,6 +4,14 @@ import { Dice } from '../../simulation/dice.ts';
 export type Setting = ReturnType<typeof drawSetting>;
 export type Night = ReturnType<typeof drawNight>;
 export type Weather = Night['weather'];
+export type ListSetting = ReturnType<typeof drawList>;
+export type ListFault = ReturnType<typeof drawListNight>['fault'];
+
+export type Deed = (typeof deeds)[number];
+
+const deeds = ['edits', 'deletes', 'trashes', 'renames', 'swaps', 'makes', 'doubles', 'remakes'] as const;
+/** The seeds above this one have a list. */
+export const lastSeedWithoutList = 1_000;
 
 export function diceOf(seed: number, ...parts: number[]): Dice {
   return new Dice(parts.reduce((sum, part) => Math.imul(sum, 1_009) + part, seed) | 0);
@@ -35,6 +43,38 @@ export function drawSetting(seed: number) {
     rows: dice.int(4, 8),
     /** So many rows have a record before the first run. */
     existing: dice.pick([0, 0, 3]),
+    list: seed > lastSeedWithoutList ? drawList(dice) : undefined,
+  };
+}
+
+function drawList(dice: Dice) {
+  return {
+    paging: dice.pick(['link', 'url', 'page', 'page-1', 'offset', 'offset+1', 'cursor', 'last_id', 'none']),
+    pageSize: dice.int(4, 6),
+    showsArchived: dice.next() < 0.5,
+  };
+}
+
+/** What a night has besides, if there is a list. */
+export function drawListNight(seed: number, night: number) {
+  const dice = diceOf(seed, night, 1);
+  return {
+    deeds: dice.several(0, 3, () => dice.pick(deeds)),
+    /** For so many pauses and ends of runs. */
+    lagBeats: dice.pick([0, 0, 0, 0, 1, 2, 3, 5]),
+    /** Whether the lag also hides this night's deeds. */
+    lagsEarly: dice.next() < 0.3,
+    /** It begins after so many pages, and lasts for so many. */
+    fault: {
+      is: dice.pick(['none', 'none', 'none', 'none', 'none', 'repeats', 'repeats', 'breaks off', 'is HTML', 404, 500]),
+      after: dice.int(0, 5),
+      lasts: dice.pick([2, 3, 6]),
+    },
+    /** For each run: a deed before its page with this number. */
+    meddling: dice.several(2, 2, () => ({
+      deed: dice.pick(['deletes', 'deletes', ...deeds]),
+      page: dice.pick([0, 2, 2, 3, 4, 5]),
+    })),
   };
 }
 

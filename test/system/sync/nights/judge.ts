@@ -37,23 +37,22 @@ export class Judge implements Witness {
     this.#deletedTitles.delete(sender);
   }
 
-  onCreate(product: Product): void {
-    const twin = [...this.#products].find((other) => other.sku === product.sku && !this.#sharers.has(other));
-    if (twin !== undefined) this.#complain(`${product.sku} has two records, ${twin.id} and ${product.id}`);
+  onCreate(product: Product, by: Actor): void {
+    const twin = [...this.#products].find((other) => other.sku === product.sku && !this.mayDouble(other, by));
+    if (twin !== undefined) this.complain(`${product.sku} has two records, ${twin.id} and ${product.id}`);
     this.#products.add(product);
     this.#formerIds.delete(product.sku);
     this.dormant.delete(product.sku);
   }
 
   onChange(sender: string, product: Product, { password = product.password }: Partial<Fields>): void {
-    if (password !== product.password) this.#complain(`a call for ${sender} resets the password of ${product.id}`);
+    if (password !== product.password) this.complain(`a call for ${sender} resets the password of ${product.id}`);
     this.dormant.delete(sender);
     if (sender === product.sku) return;
     const sharers = this.#sharers.get(product) ?? new Set([product.sku]);
-    const mayHaveId = sharers.has(sender) || this.#formerIds.get(sender) === product.id;
     const what = `a call for ${sender} changes the record ${product.id} of ${product.sku}`;
-    if (mayHaveId && !this.#confirmed.has(product)) this.#note(`excused: ${what}`);
-    else this.#complain(what);
+    if (this.mayStray(sender, product)) this.#note(`excused: ${what}`);
+    else this.complain(what);
     this.#sharers.set(product, sharers.add(sender));
   }
 
@@ -72,18 +71,35 @@ export class Judge implements Witness {
   compare(rows: Rows, deletes: boolean): void {
     const active = [...this.#products].filter(({ archived }) => !archived);
     for (const [sku, title] of rows) {
-      const titles = active.flatMap((product) => (product.sku === sku ? product.title : []));
-      const isUnnoticed = titles.length === 0 && this.#deletedTitles.get(sku) === title;
-      if (titles.join() !== title && !isUnnoticed)
-        this.#complain(`the file has ${title} for ${sku}, but the API has ${titles.join() || 'no record'}`);
+      const titles = active.flatMap((product) => (product.sku === sku && !product.trashed ? product.title : []));
+      if (titles.join() !== title && !this.mayDiffer(sku, title, titles))
+        this.complain(`the file has ${title} for ${sku}, but the API has ${titles.join() || 'no record'}`);
     }
-    for (const { sku, id } of deletes ? active : []) {
-      if (!rows.has(sku) && !this.foreign.has(sku) && !this.dormant.has(sku))
-        this.#complain(`the file lacks ${sku}, but the API has it as ${id}`);
+    for (const product of deletes ? active : []) {
+      const { sku, id } = product;
+      if (!rows.has(sku) && !this.foreign.has(sku) && !this.dormant.has(sku) && !this.mayStay(product))
+        this.complain(`the file lacks ${sku}, but the API has it as ${id}`);
     }
   }
 
-  #complain(complaint: string): void {
+  protected mayDouble(twin: Product, _by: Actor): boolean {
+    return this.#sharers.has(twin);
+  }
+
+  protected mayStray(sender: string, product: Product): boolean {
+    const mayHaveId = this.#sharers.get(product)?.has(sender) || this.#formerIds.get(sender) === product.id;
+    return mayHaveId && !this.#confirmed.has(product);
+  }
+
+  protected mayDiffer(sku: string, title: string, titles: readonly string[]): boolean {
+    return titles.length === 0 && this.#deletedTitles.get(sku) === title;
+  }
+
+  protected mayStay(_product: Product): boolean {
+    return false;
+  }
+
+  protected complain(complaint: string): void {
     this.complaints.push(complaint);
     this.#note(`WRONG: ${complaint}`);
   }

@@ -5,6 +5,8 @@ import { type SeenRequest, sendJson } from '../../../support/recording-api.ts';
 import type { Dice } from '../../simulation/dice.ts';
 import { type Answer, Catalog, notFound, type Witness } from './catalog.ts';
 import { diceOf, type Setting, type Weather } from './draw.ts';
+import { ListJudge } from './list-judge.ts';
+import { PagedList } from './paged-list.ts';
 import type { Story } from './story.ts';
 
 /** A DELETE has no body, so this header says whose call it is. */
@@ -15,6 +17,8 @@ const unknownPage = '<!DOCTYPE html><html><head><title>Shop</title></head><body>
 
 export class ModelApi {
   readonly catalog: Catalog;
+  /** It has its own weather, because after a failed reading no call would meet any. */
+  readonly list: PagedList | undefined;
   readonly #setting: Setting;
   readonly #story: Story;
   readonly #witness: Witness;
@@ -24,6 +28,7 @@ export class ModelApi {
 
   constructor(setting: Setting, story: Story, witness: Witness) {
     this.catalog = new Catalog(setting, story, witness);
+    if (witness instanceof ListJudge) this.list = new PagedList(setting.list!, this.catalog, story, witness);
     this.#setting = setting;
     this.#story = story;
     this.#witness = witness;
@@ -47,6 +52,8 @@ export class ModelApi {
       );
     } else if (name !== undefined) {
       this.#meetWeather(response, `GET ${url}`, this.#diceFor(url), () => this.catalog.read(name));
+    } else if (query?.startsWith('limit=')) {
+      this.list!.respond(response, new URLSearchParams(query));
     } else {
       // An outage ends with the first lookup or probe, because the service waits ever longer for the next.
       if (this.#weather === 'outage') this.#weather = 'fine';

@@ -27,13 +27,19 @@ export class Person {
     const age = this.#dice.int(1, this.copies.length);
     this.#site.state = this.copies.at(-age);
     this.hasOldCopy = true;
+    this.#site.listJudge?.onRestoredState();
     this.#site.story.tell('the state is restored', `copy ${age} from the end`);
   }
 
   /** Takes the printed steps, and returns the flags for the next run. */
   async follow({ exit_code, error, troubles = [] }: Output): Promise<string[]> {
+    if (error?.code === 'list_failed') {
+      // The options are right, so the person runs again, after the end of any pause.
+      if (exit_code === 5) await this.advice.follow();
+      return [];
+    }
     if (exit_code === 2) return this.#passGuard(error!.message);
-    const { rows, story } = this.#site;
+    const { catalog, rows, story } = this.#site;
     const [flags, searched, decided]: [string[], string[], string[]] = [[], [], []];
     for (const { key, step, job_id } of troubles) {
       const correct = () => {
@@ -47,6 +53,13 @@ export class Person {
       if (/sluice failures/.test(step)) ways.push(() => decided.push(job_id!));
       if (/higher --max-missing/.test(step)) ways.push(() => flags.push('--max-missing', '100'));
       if (/--adopt/.test(step)) ways.push(() => searched.push(key));
+      const trashed = catalog.search(key).filter((product) => product.trashed);
+      const restore = () => {
+        story.tell('a person takes a record out of the trash', key);
+        for (const product of trashed) catalog.edit(product, { trashed: false });
+      };
+      if (/restore the record/.test(step) && trashed.length > 0) ways.push(restore, restore, restore);
+      if (/Delete all but one/.test(step)) ways.push(() => this.#keepOne(key));
       if (ways.length > 0) this.#dice.pick(ways)();
     }
     if (decided.length > 0) await this.advice.follow(decided);
@@ -60,7 +73,15 @@ export class Person {
     const site = this.#site;
     await site.jobsAtRest();
     site.state = undefined;
-    const entries = [...site.catalog.products.values()].map(({ sku, id }) => [sku, id] as const);
+    const products = [...site.catalog.products.values()];
+    site.api.list?.lag(0);
+    // `--new` is true only if the list shows all records of the file.
+    if (site.listJudge && !products.some((each) => site.rows.has(each.sku) && site.listJudge!.isHidden(each))) {
+      site.story.tell('a person starts a state from the list');
+      this.forgetOldState([]);
+      return ['--new'];
+    }
+    const entries = [...new Map(products.map(({ sku, id }) => [sku, id]))];
     site.story.note(`a person starts a state with ${entries.join(' ')}`);
     const adopts = entries.some(([sku]) => site.rows.has(sku));
     this.forgetOldState(adopts ? entries.map(([sku]) => sku) : []);
@@ -86,6 +107,15 @@ export class Person {
     const ofReplacements = [...message.matchAll(/sluice jobs (cancel|dismiss) --ordering-key (\S+)/g)];
     for (const [, action, ordering_key] of ofReplacements) await service.client[`${action}Jobs`]({ ordering_key });
     return commands.length + ofReplacements.length > 0;
+  }
+
+  #keepOne(sku: string): void {
+    const { catalog, story } = this.#site;
+    const products = catalog.search(sku);
+    if (products.length < 2) return;
+    const kept = this.#dice.pick(products);
+    story.tell('a person keeps one of several records', `${kept.id} of ${sku}`);
+    for (const product of products) if (product !== kept) catalog.delete(product, 'a person');
   }
 
   async #adopt(keys: readonly string[]): Promise<string[]> {

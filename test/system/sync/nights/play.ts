@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import type { Scope } from '../../../support/scope.ts';
 import type { Dice } from '../../simulation/dice.ts';
+import { Colleague } from './colleague.ts';
 import { diceOf, drawNight, drawSetting, type Night } from './draw.ts';
 import { Person } from './person.ts';
 import { type OnMoment, type Output, type Service, Site } from './site.ts';
@@ -12,6 +13,7 @@ const maxLastRuns = 12;
 export class Play {
   readonly site: Site;
   readonly #person: Person;
+  readonly #colleague: Colleague;
   /** The earlier titles of each SKU. */
   readonly #titles = new Map<string, string[]>();
   #output: Output = { exit_code: 0 };
@@ -20,6 +22,7 @@ export class Play {
   constructor(service: Service, seed: number) {
     this.site = new Site(service, drawSetting(seed));
     this.#person = new Person(this.site, diceOf(seed, -1));
+    this.#colleague = new Colleague(this.site);
   }
 
   /** With the story. undefined: all is well. */
@@ -53,6 +56,7 @@ export class Play {
     if (site.state !== undefined) person.copies.push(site.state);
     if (night.readsAdvice) await person.advice.follow();
     this.#changeRecords(night, dice);
+    this.#colleague.beginNight(number);
     site.api.setWeather(night.weather, night.weatherLasts);
     if (night.state === 'kept') this.#returnAdoptedRow();
     if (night.state === 'restored') person.restoreCopy();
@@ -68,7 +72,9 @@ export class Play {
         site.story.tell('a run resends all rows');
         flags.push('--resend');
       }
+      if (!flags.includes('--adopt')) this.#colleague.meddle(number, nth);
       this.#remember(await this.#run(run, flags, dice));
+      this.#colleague.rest();
       await this.#passGuards();
     }
   }
@@ -82,9 +88,13 @@ export class Play {
 
   async recover(): Promise<void> {
     const { api, judge, rows, setting, story } = this.site;
+    this.#colleague.leaveTroubles();
     story.note('--- the faults end');
     api.setWeather('fine', 0);
+    api.list?.setFault();
+    api.list?.lag(0);
     this.#remember(await this.site.run());
+    this.#colleague.rest();
     for (let runs = 1; this.#output.exit_code !== 0; runs++) {
       assert(runs < maxLastRuns, 'The printed steps do not lead to exit code 0.');
       await this.#followAndRun();
@@ -128,6 +138,8 @@ export class Play {
   async #run({ is, moment }: Night['runs'][number], flags: readonly string[], dice: Dice): Promise<Output> {
     const site = this.site;
     let moments = 0;
+    // Readings make a run about three times as long.
+    if (site.setting.list !== undefined) moment *= 3;
     const runWith = (event: OnMoment) => site.run(flags, (kill) => ++moments === moment && event(kill));
     switch (is) {
       case 'plain':
@@ -196,12 +208,9 @@ export class Play {
   }
 
   #changeRecords({ deletedRecords, hasForeignRecord }: Night, dice: Dice): void {
-    const { catalog, story } = this.site;
-    for (let left = deletedRecords; left > 0 && catalog.products.size > 0; left--) {
-      const product = dice.pick([...catalog.products.values()]);
-      story.tell('a person deletes a record', `${product.id} of ${product.sku}`);
-      catalog.delete(product, 'a person');
-    }
+    const { products } = this.site.catalog;
+    for (let left = deletedRecords; left > 0 && products.size > 0; left--)
+      this.#colleague.delete(dice.pick([...products.values()]));
     if (hasForeignRecord) this.#addForeignRecord();
   }
 

@@ -1,5 +1,5 @@
 /** The options that describe the requests of a drawn API. */
-import type { Setting } from './draw.ts';
+import type { ListSetting, Setting } from './draw.ts';
 import { senderHeader } from './model-api.ts';
 
 export function requestOptions(setting: Setting): string[] {
@@ -9,7 +9,23 @@ export function requestOptions(setting: Setting): string[] {
     ...['--update-method', updateMethod, '--header', `${senderHeader}: {sku}`],
     ...bodyOptions(setting),
     ...(deletes ? ['--delete', ...deleteOptions(setting)] : []),
+    ...(setting.list === undefined ? [] : listOptions(setting.list)),
   ];
+}
+
+function listOptions({ paging, pageSize }: ListSetting): string[] {
+  const [query, ...next] = {
+    link: ['', '--next', 'link'],
+    url: ['', '--next', '/next'],
+    page: ['&page={page}'],
+    'page-1': ['&page={page-1}'],
+    offset: ['&offset={offset}'],
+    'offset+1': ['&start={offset+1}'],
+    cursor: ['&after={cursor}', '--next', '/next'],
+    last_id: ['&after={last_id}'],
+    none: ['', '--next', 'none'],
+  }[paging];
+  return ['--list', `/products?limit=${pageSize}${query}`, ...next];
 }
 
 function bodyOptions({ createBody, deletion }: Setting): string[] {

@@ -11,6 +11,7 @@ import { syncHere } from '../../../support/sync.ts';
 import type { Catalog } from './catalog.ts';
 import type { Setting } from './draw.ts';
 import { Judge } from './judge.ts';
+import { ListJudge } from './list-judge.ts';
 import { ModelApi } from './model-api.ts';
 import { requestOptions } from './request-options.ts';
 import { Story } from './story.ts';
@@ -26,7 +27,8 @@ export interface Service {
 
 export interface Output {
   readonly exit_code: number;
-  readonly error?: { readonly message: string };
+  readonly error?: { readonly code: string; readonly message: string };
+  readonly list_error?: string | null;
   readonly troubles?: readonly { key: string; trouble: string; step: string; job_id: string | null }[];
 }
 
@@ -38,7 +40,9 @@ const maxMoments = 2_000;
 
 export class Site {
   readonly story = new Story();
-  readonly judge = new Judge((line) => this.story.note(line));
+  readonly judge: Judge;
+  /** The same judge, if there is a list. */
+  readonly listJudge: ListJudge | undefined;
   /** The title of each SKU. */
   readonly rows = new Map<string, string>();
   /** The SKUs that the file has ever had. */
@@ -55,6 +59,9 @@ export class Site {
   constructor(service: Service, setting: Setting) {
     this.service = service;
     this.setting = setting;
+    const note = (line: string) => this.story.note(line);
+    this.listJudge = setting.list && new ListJudge(note, setting.list.showsArchived);
+    this.judge = this.listJudge ?? new Judge(note);
     this.api = new ModelApi(setting, this.story, this.judge);
     this.catalog = this.api.catalog;
     this.upstream = `catalog-${setting.seed}`;
@@ -102,10 +109,14 @@ export class Site {
       ...[...requestOptions(this.setting), '--json', ...flags],
     ];
     this.story.note(`run ${flags.filter((flag) => !flag.endsWith('.csv')).join(' ')} on ${[...rows].join(' ')}`);
+    this.listJudge?.onRun(rows, this.api.list!.moment, this.state !== undefined);
     const output = await this.#command(args, onMoment);
     const { exit_code, error, troubles } = output;
+    this.listJudge?.onRunEnd(troubles?.flatMap(({ key, job_id }) => (job_id === null ? [] : key)));
+    this.#tellOfList(output);
     const words = error?.message ?? troubles?.map(({ key, trouble }) => `${key} ${trouble}`).join(', ');
     this.story.note(`exit code ${exit_code} ${words?.replaceAll(`${this.#folder}/`, '')}`);
+    this.api.list?.beat();
     if (troubles === undefined || String([...rows]) !== String([...this.rows])) return output;
     if (troubles.every(({ trouble }) => trouble !== 'unfinished'))
       this.judge.onConfirmed([...rows.keys()].filter((sku) => troubles.every(({ key }) => key !== sku)));
@@ -126,6 +137,14 @@ export class Site {
       }
       return jobs;
     });
+  }
+
+  #tellOfList({ error, list_error, troubles = [] }: Output): void {
+    if (error?.code === 'list_failed') this.story.tell('the first reading fails');
+    if (list_error) this.story.tell('a later reading fails', list_error);
+    for (const trouble of ['differs', 'unlisted', 'listed_twice', 'id_reused'] as const)
+      if (this.listJudge && troubles.some((each) => each.trouble === trouble))
+        this.story.tell(`a run reports ${trouble}`);
   }
 
   /** Each export has other first passwords. */
@@ -157,7 +176,10 @@ export class Site {
       return response;
     };
     const client = { baseUrl: this.service.url, apiKey: this.service.syncKey, fetch: watchedFetch };
-    const { stdout, stderr } = await syncHere(args, client, life.signal);
+    const { stdout, stderr } = await syncHere(args, client, life.signal, async () => {
+      this.story.tell('a run pauses for the list');
+      this.api.list!.beat();
+    });
     if (failure !== undefined) throw failure;
     assert(stdout !== '', stderr);
     return JSON.parse(stdout);

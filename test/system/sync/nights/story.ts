@@ -1,6 +1,6 @@
 /** What has happened in the nights of one seed. */
 
-/** Each of these must occur in some story. */
+/** Each of these must occur in some story without a list. */
 export const events = [
   'a row comes',
   'a row changes',
@@ -47,7 +47,44 @@ export const events = [
   'batches expire',
 ] as const;
 
-export type Event = (typeof events)[number];
+/** Each of these must occur in some story with a list. */
+export const listEvents = [
+  'a person edits a record',
+  'a person trashes a record',
+  'a person renames a record',
+  'a person swaps two keys',
+  'a person makes a record',
+  'a person doubles a record',
+  'a person acts during a reading',
+  'a person takes a record out of the trash',
+  'a person keeps one of several records',
+  'a person starts a state from the list',
+  'a record slips between two pages',
+  'the list lags',
+  'the list repeats a record',
+  'a page fails',
+  'the first reading fails',
+  'a later reading fails',
+  'a run pauses for the list',
+  'a run reports differs',
+  'a run reports unlisted',
+  'a run reports listed_twice',
+  'a run reports id_reused',
+] as const;
+
+/** These must occur both without a list and with one. */
+export const sharedEvents: readonly Event[] = [
+  'a person deletes a record',
+  'a person creates a foreign record',
+  'the API loses a response',
+  'the API reuses an id',
+  'a run is killed',
+  'runs overlap',
+  'the state is lost',
+  'the state is restored',
+];
+
+export type Event = (typeof events | typeof listEvents)[number];
 
 export class Story {
   readonly lines: string[] = [];

@@ -30,6 +30,8 @@ const lifetimeMs = 6 * 3_600_000;
 /** A run waits for each read, so reads overtake a backlog of calls. */
 const priority = 1;
 const maxItems = 100;
+/** Of a batch that takes long, so many jobs are read each second. */
+const watchedJobs = 3;
 /** Pages are read one after another, so a poll comes soon after a read's end. A long poll would add about 250 ms to each. */
 const pauses = { firstMs: 10, growth: 1.3, maxMs: 1_000 };
 /** Reads go on for so long after `--max-wait`, so that a short list works with any wait. */
@@ -96,7 +98,8 @@ export class Reads {
     const batch = JSON.stringify({ correlation_id: this.#correlationId, defaults: this.#defaults, items });
     const options = { idempotencyKey: randomUUID(), signal };
     const { batch_id, items: verdicts } = await patiently(() => client.submitBatch(batch, options), this.#service);
-    const unended = await patiently(() => this.#awaitEnd(batch_id), this.#service);
+    const jobIds = verdicts.slice(0, watchedJobs).flatMap(({ job_id }) => job_id ?? []);
+    const unended = await patiently(() => this.#awaitEnd(batch_id, jobIds), this.#service);
     const reads = verdicts.map(
       ({ errors }): Read => ({ is: 'failed', status: null, message: errors?.[0]?.message ?? null }),
     );
@@ -111,7 +114,7 @@ export class Reads {
   }
 
   /** Returns what an unfinished read of the batch counts as. undefined: all have ended. */
-  async #awaitEnd(batchId: string): Promise<Read | undefined> {
+  async #awaitEnd(batchId: string, jobIds: readonly string[] = []): Promise<Read | undefined> {
     const { client, signal } = this.#service;
     this.#deadline.start();
     for (let pauseMs = pauses.firstMs; ; pauseMs *= pauses.growth) {
@@ -121,7 +124,22 @@ export class Reads {
       if (scheduled + ready + running === 0) return undefined;
       if (isStuck(poll)) return { is: 'blocked', status: null, message: poll.condition.cause ?? poll.advice ?? null };
       if (this.#deadline.hasPassed(graceMs)) return late;
+      const failure = pauseMs < pauses.maxMs ? undefined : await this.#findExcusedFailure(jobIds);
+      if (failure !== undefined) return failure;
     }
+  }
+
+  /** An outage gives a job its attempts back. If only the GETs fail, that would last until they expire. */
+  async #findExcusedFailure(jobIds: readonly string[]): Promise<Read | undefined> {
+    const { client, signal } = this.#service;
+    for (const jobId of jobIds) {
+      const job = await client.getJob(jobId, { signal });
+      const failed = job.attempts.filter(({ outcome }) => outcome !== 'throttled');
+      if (job.ended_at !== null || failed.length < attempts) continue;
+      const { status, message, error } = failed.at(-1)!;
+      return { is: 'failed', status, message: message ?? error };
+    }
+    return undefined;
   }
 }
 

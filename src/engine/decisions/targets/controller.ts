@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { groupBy } from '../../../system/group-by.ts';
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { countsAsQuestion } from '../outcome/step-result.ts';
-import { isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
+import { blameForFailure, isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { grow, throttle } from './cooldown.ts';
 import { excuse, fail, haveCallsFailed, notePathProbe, spendsInOutage, succeed } from './outage.ts';
 import { limitOverload } from './overload.ts';
@@ -95,8 +95,9 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
       kind === 'failure' ? fail(target, lane.scope === '' ? null : host, call, isFollowed(calls, nth)) : null;
     if (inOutage !== null) down.add(target);
     for (const each of inOutage ?? []) if (excused.get(each.jobId)?.firstCall == null) excused.set(each.jobId, each);
-    if (inOutage === null && row.answeredWithoutThrottle) {
-      for (const level of targets.over(lane)) if (widensRamp(row, level)) grow(level, call);
+    if (inOutage === null) {
+      const isOwnFailure = kind === 'failure' && blameForFailure(target, call) === 'sure';
+      for (const level of targets.over(lane)) if (widensRamp(row, level, isOwnFailure)) grow(level, call);
     }
   }
   for (const call of current) {
@@ -117,9 +118,12 @@ function speaksFor(row: SettleRow, target: Target): boolean {
   return !countsAsQuestion(row) || !haveCallsFailed(target);
 }
 
-function widensRamp(row: SettleRow, target: Target): boolean {
+/** @param isOwnFailure the call has failed, and its job is surely to blame */
+function widensRamp(row: SettleRow, target: Target, isOwnFailure: boolean): boolean {
   // A live call is no probe of an outage. Only its success counts.
   if (row.step === 'live' && wasClosedByOutage(target)) return isSuccess(row) && !hasUnendedOutage(target);
+  // Records that hang would otherwise fill the ramp after an outage, and keep all other jobs waiting.
+  if (!row.answeredWithoutThrottle) return isOwnFailure && wasClosedByOutage(target) && !hasUnendedOutage(target);
   return !hasUnendedOutage(target) || speaksFor(row, target);
 }
 

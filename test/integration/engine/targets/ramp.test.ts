@@ -1,7 +1,7 @@
-/** How calls return after a throttle, on a real store with the clock given. */
+/** How calls return after a throttle or an outage, on a real store with the clock given. */
 import t, { type Test } from 'tap';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
-import { throttledFor } from '../../../support/claims.ts';
+import { throttledFor, unavailable } from '../../../support/claims.ts';
 import { useSteppedClaims } from '../../../support/stepped-claims.ts';
 
 const slots = 8;
@@ -81,4 +81,84 @@ t.test('a job that is always throttled closes the target each time, and waits 2,
     }
     await store.wait(0.2);
   }
+});
+
+const timeoutS = 30;
+const timedOut = {
+  ...unavailable,
+  outcome: 'unknown',
+  status: null,
+  outcomeUnknown: true,
+  answeredWithoutThrottle: false,
+  ifRefused: null,
+  endedAfterMs: timeoutS * 1000,
+  // No job here runs out of attempts, so only failures of several rounds can begin an outage during a ramp.
+  outage: { ...unavailable.outage, within_s: 20 * timeoutS },
+} as const;
+
+/** Twelve records have hung together, which has begun an outage. */
+async function setupHanging(t: Test, upstream: object) {
+  const store = await useSteppedClaims(t);
+  await store.putUpstream('api', upstream);
+  await store.addJobs({ count: 12 });
+  /** Makes calls for the time of one timeout, and then ends those that hang. */
+  async function round(hangs: (job: ClaimedJob) => boolean) {
+    const hanging: ClaimedJob[] = [];
+    let succeeded = 0;
+    for (let { jobs } = await store.claim(32); jobs.length > 0; { jobs } = await store.claim(32)) {
+      const good = jobs.filter((job) => !hangs(job));
+      hanging.push(...jobs.filter(hangs));
+      succeeded += good.length;
+      if (good.length > 0) await store.settle(good);
+      await store.wait(0.1);
+    }
+    await store.wait(timeoutS);
+    if (hanging.length > 0) await store.settle(hanging, timedOut);
+    await store.wait(timeoutS);
+    return { hung: hanging.length, succeeded };
+  }
+  await round(() => true);
+  return { ...store, round };
+}
+
+const isOfFirstBatch = ({ idempotencyKey }: ClaimedJob) => Number(idempotencyKey.slice(1)) <= 12;
+
+for (const upstream of [{}, { retry: { for_s: 86_400 } }]) {
+  const settings = JSON.stringify(upstream);
+
+  t.test(`twelve hanging records do not fill the ramp for the next batch, with ${settings}`, async (t) => {
+    const { addJobs, round } = await setupHanging(t, upstream);
+    await round(isOfFirstBatch);
+    await addJobs({ count: 20 });
+    let succeeded = 0;
+    for (let timeouts = 0; timeouts < 5; timeouts++) succeeded += (await round(isOfFirstBatch)).succeeded;
+    t.equal(succeeded, 20);
+  });
+
+  t.test(`an API that hangs gets single probes, also from jobs that are to blame, with ${settings}`, async (t) => {
+    const { addJobs, round } = await setupHanging(t, upstream);
+    await round(isOfFirstBatch);
+    await addJobs({ count: 1 });
+    t.equal((await round(isOfFirstBatch)).succeeded, 1, 'the API has worked since the twelve failed');
+    await addJobs({ count: 10, priority: 1 });
+    const hung: number[] = [];
+    for (let timeouts = 0; timeouts < 14; timeouts++) hung.push((await round(() => true)).hung);
+    t.equal(Math.max(...hung.slice(6)), 1, `calls in each round: ${hung}`);
+  });
+}
+
+t.test('after a throttle, the timeout of a job that is to blame only frees the place of the probe', async (t) => {
+  const store = await setup(t);
+  const [bad, good, throttled] = (await store.claim(3)).jobs;
+  await store.settle([bad!], { ...timedOut, endedAfterMs: 0 });
+  await store.settle([good!]);
+  await store.settle([throttled!], retryAfter);
+  await store.wait(1);
+  const probe = await store.start();
+  t.strictSame(
+    probe.map((job) => job.jobId),
+    [bad!.jobId],
+  );
+  await store.settle(probe, timedOut);
+  t.equal((await store.start()).length, 1);
 });

@@ -1,7 +1,7 @@
 -- Which job a claim may take from a lane that has a "stop". A response such as a 401 begins a stop, because the
 -- credentials may be wrong. Single jobs then try, to show whether the job or the credentials are at fault.
 -- src/engine/decisions/targets/stop.ts sets the `state`:
--- - `asking`: a job outside `refused` may try. The `suspects`, which were refused with older credentials, go last.
+-- - `asking`: a job outside `refused` may try. The `suspects`, which were refused earlier, go last.
 -- - `stopped`: it was refused too. A job tries at `probe_at` (the "probe"). A new job with other headers may try.
 -- - `resumed`: the credentials may be new, so one call goes at a time until one succeeds.
 
@@ -12,6 +12,9 @@ declare
   gate fn.gate := fn.open_gate();
   v_cooled uuid[];  -- the jobs that caused a cooldown from which their target is still recovering
 begin
+  if not g.fifo and (s.state <> 'stopped' or s.probe_at <= p_now) then
+    s.suspects := s.suspects || fn.refused_at_front(s);
+  end if;
   -- The next job with the ordering key of a refused job is a suspect too.
   s.suspects := s.suspects || array(
     select h from unnest(fn.heads_of(s.refused || s.suspects)) h where h <> all (s.refused || s.suspects));
@@ -31,9 +34,21 @@ begin
   elsif s.state = 'asking' then
     if not fn.has_other_job(s.lane_id, s.refused) then return fn.judge_stop_probe(g, s, p_now); end if;
     gate.choice.avoids := s.refused;
+    -- A suspect is a poor test, and a worker may be returning a better job that it has not started.
+    if not g.fifo and exists (select from sluice.running_jobs r where r.group_id = g.id and r.lane_id = s.lane_id) then
+      gate := fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'stopped', g.upstream));
+    end if;
   end if;
   return fn.one_try(g, s, gate, p_now);
 end $$;
+
+-- The jobs that earlier stops have refused. They have kept their places, so they are among the first 512 of the lane.
+create function fn.refused_at_front(s sluice.stops) returns uuid[] language sql stable as $$
+  select array(select r.job_id from fn.first_jobs(s.lane_id, 512) r
+                where r.calls > 0 and r.job_id <> all (s.refused || s.suspects)
+                  and (select bool_or(a.outcome = 'rejected' and a.charged = 'none')
+                         from sluice.attempts a where a.job_id = r.job_id))
+$$;
 
 -- A lane in which no job is left to try is closed until its probe. The probe of a FIFO lane is its first job.
 create function fn.judge_stop_probe(g sluice.lane_groups, s sluice.stops, p_now timestamptz) returns fn.gate language plpgsql as $$

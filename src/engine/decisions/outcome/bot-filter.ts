@@ -44,6 +44,8 @@ const filters: readonly BotFilter[] = [
   { name: 'Sucuri', rule: holdPage('sucuri_cloudproxy_js') },
 ];
 
+const filtersWithoutPage = filters.filter(({ rule }) => rule.header !== anyPageRule.header);
+
 export const botFilterHeaders: readonly string[] = [
   ...challengeHeaders,
   ...filters.flatMap(({ rule }) => (rule.contains === undefined ? Object.keys(rule.header ?? {}) : [])),
@@ -52,7 +54,8 @@ export const botFilterHeaders: readonly string[] = [
 export function findBotFilter(answer: Pick<UpstreamAnswer, 'status' | 'headers' | 'body'>): BotFilter | undefined {
   // Each success comes here, so its bytes are searched before anything is decoded or parsed.
   const start = answer.body.subarray(0, excerptBytes);
-  return filters.find(
+  // Most signs need a page, so its type is checked once for all of them.
+  return (matchesHeaders(anyPageRule.header, answer.headers) ? filters : filtersWithoutPage).find(
     ({ rule: { status, header, contains, body } }) =>
       matchesStatus(status, answer.status) &&
       matchesHeaders(header, answer.headers) &&

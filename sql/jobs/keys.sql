@@ -20,8 +20,13 @@ create function fn.open_calls(p_job uuid) returns setof sluice.attempts language
                       where x.job_id = p_job and fn.finishes_key(x))
 $$;
 
--- When the first and the last open call ended after which the API may still be working: it got no response, a 504,
--- Cloudflare's 524, or a 409 at which the job waits. Both are null if there is no such call. After a person's retry,
+-- As `gatewayTimeouts` (src/system/gateway-timeout.ts).
+create function fn.is_gateway_timeout(p_status int) returns boolean language sql immutable as $$
+  select p_status in (504, 524)
+$$;
+
+-- When the first and the last open call ended after which the API may still be working: it got no response, a gateway's
+-- timeout, or a 409 at which the job waits. Both are null if there is no such call. After a person's retry,
 -- `first_at` begins again with the next such call.
 create function fn.unanswered_calls(p_job uuid, out first_at timestamptz, out last_at timestamptz)
 language plpgsql stable as $$
@@ -32,7 +37,7 @@ begin
     into first_at, last_at
     from fn.open_calls(p_job) a
    where a.outcome in ('timeout', 'unknown') and coalesce(a.status, a.late_status) is null
-      or coalesce(a.status, a.late_status) in (504, 524) and fn.may_have_acted(a)
+      or fn.is_gateway_timeout(coalesce(a.status, a.late_status)) and fn.may_have_acted(a)
       or a.code = 'still_running';
 end $$;
 

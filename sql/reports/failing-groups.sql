@@ -50,8 +50,9 @@ declare
   statuses int[];
 begin
   if not fn.is_unsafe_method(j.method) or j.supersede then return null; end if;
-  if p_status = 504 and (select count(*) from sluice.attempts a where a.job_id = j.id and a.status = 504) > 1 then
-    return 504;
+  if fn.is_gateway_timeout(p_status)
+     and (select count(*) from sluice.attempts a where a.job_id = j.id and fn.is_gateway_timeout(a.status)) > 1 then
+    return p_status;
   end if;
   statuses := array(select a.status from fn.undecided_calls(j.id) a where a.status >= 500 order by a.number desc);
   if cardinality(statuses) < 3 or fn.is_in_outage(j.lane_id, fn.at_us(fn.clock_us())) then return null; end if;

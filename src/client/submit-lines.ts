@@ -14,7 +14,7 @@ import { decodeLines, type LineSource } from './ndjson.ts';
 import type { Outage } from './patience.ts';
 import { headerKey } from './request-key.ts';
 import { pause, waitMs } from './retries.ts';
-import type { CallOptions, Transport } from './transport.ts';
+import { type CallOptions, passingStatuses, type Transport } from './transport.ts';
 import { Upload } from './upload.ts';
 import { type Gap, type LineVerdict, type SourceKind, VerdictCheck } from './verdict-check.ts';
 
@@ -154,7 +154,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     if (!this.#isRepeatable) return false;
     if (error instanceof SluiceConnectionError) return true;
     if (!(error instanceof SluiceError)) return false;
-    return error.code === 'stream_in_progress' || [429, 502, 503, 504].includes(error.status);
+    return error.code === 'stream_in_progress' || passingStatuses.has(error.status);
   }
 
   /** Whether a broken attempt has made progress, or only waited for its source. */

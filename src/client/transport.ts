@@ -2,6 +2,7 @@
  * Sends one call to the service with fetch. It repeats a call only if that cannot apply anything twice (`repeatable`), or if the
  * service refused it with a 429. The number of attempts is limited.
  */
+import { gatewayTimeouts } from '../system/gateway-timeout.ts';
 import { asProblem, bodyLimitAdvice, SluiceConnectionError, SluiceError } from './errors.ts';
 import { jsonText } from './json-text.ts';
 import { pause, retryAfterMs, waitMs } from './retries.ts';
@@ -54,8 +55,8 @@ export interface RequestStream {
 /** nginx's default limit on bodies. */
 const usualBodyLimit = 1_048_576;
 const defaultUrl = 'http://127.0.0.1:3000';
-/** Statuses of temporary failures: 429 and 503 from the service, 502 and 504 from a proxy. */
-const passing: ReadonlySet<number> = new Set([429, 502, 503, 504]);
+/** Statuses of temporary failures: 429 and 503 from the service, the others from a proxy. */
+export const passingStatuses: ReadonlySet<number> = new Set([429, 502, 503, ...gatewayTimeouts]);
 
 export class Transport {
   /** Without a slash at the end. */
@@ -94,7 +95,7 @@ export class Transport {
       let wantedMs: number | undefined;
       try {
         const response = await this.once(method, path, request);
-        const again = response.status === 429 || (repeatable && passing.has(response.status));
+        const again = response.status === 429 || (repeatable && passingStatuses.has(response.status));
         wantedMs = retryAfterMs(response.headers.get('retry-after'));
         if (!again || tries >= this.attempts || (wantedMs ?? 0) > this.longestWaitMs) return await read(response);
         await response.body?.cancel();

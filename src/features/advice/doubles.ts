@@ -1,8 +1,10 @@
+import { isGatewayTimeout } from '../../system/gateway-timeout.ts';
+
 /** The rule that ends repeats which may each store a record (`fn.risky_status`). Pure. */
 export function describeHoldRule(
   { upstream, method }: { readonly upstream: string; readonly method: string },
   status: number,
 ): string {
-  const rule = JSON.stringify({ ...(status !== 504 && { method }), status, then: 'hold' });
-  return `${status === 504 ? 'To stop the repeats' : 'If it has taken effect more than once'}, put ${rule} first in the rules of ${upstream}.`;
+  const rule = JSON.stringify({ ...(!isGatewayTimeout(status) && { method }), status, then: 'hold' });
+  return `${isGatewayTimeout(status) ? 'To stop the repeats' : 'If it has taken effect more than once'}, put ${rule} first in the rules of ${upstream}.`;
 }

@@ -7,6 +7,7 @@ import { type Upstream, upstreamSchema } from '../../engine/model/definitions/de
 import { matchPath } from '../../engine/model/definitions/path-pattern.ts';
 import { soundFields } from '../../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../../system/errors.ts';
+import { gatewayTimeouts } from '../../system/gateway-timeout.ts';
 import { membersOf } from '../../system/json/members.ts';
 import { listPresets } from './presets.ts';
 
@@ -17,7 +18,7 @@ const rightForms =
   'If the API has no idempotency keys, write "idempotency_header": null. If its documentation names such a header, write that name, as in "idempotency_header": "Idempotency-Key"';
 
 /** A server or its gateway sends these also after the work is done. */
-const ambiguousStatuses = [500, 502, 504];
+const ambiguousStatuses = [500, 502, ...gatewayTimeouts];
 
 export function repeatWarnings(definition: unknown): Issue[] {
   const upstream = soundFields(upstreamSchema, definition);

@@ -2,6 +2,7 @@
 
 import { fateOf } from '../../engine/decisions/packs/table.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
+import { isGatewayTimeout } from '../../system/gateway-timeout.ts';
 
 /** The pack in which the job is sealed, or else that of its last call. */
 export interface PackFacts {
@@ -43,7 +44,7 @@ function whyHeld({ size, hasElement, isUnlisted }: PackFacts): string {
 /** What would keep later packs from this hold. A job that is in doubt after a refusal has the cap 1. */
 function cureFor({ size, cap, status, splitOn, hasElement, hasEarlierDoubt }: PackFacts): string {
   if (size === 1 || hasElement) return '';
-  if (status === null || status === 504)
+  if (status === null || isGatewayTimeout(status))
     return ' If a pack of this size always takes too long, raise timeout_ms, or lower max_items for later packs.';
   if (hasEarlierDoubt) return ' If the pack fails each time, one job may be the cause.';
   if (cap !== 1 || status < 300) return '';

@@ -29,6 +29,20 @@ t.test("a proxy's page becomes one line", async (t) => {
   await t.rejects(page(502, '502 Bad\n\u001bGateway').me(), { message: /^[^<\n]*proxy.*\(502 Bad Gateway\)$/ });
 });
 
+t.test("a read and an upload are repeated after a proxy's timeout", async (t) => {
+  for (const status of [504, 524]) {
+    const calls: string[] = [];
+    const client = clientOf((url, init) => {
+      calls.push(`${init.method} ${url.pathname}`);
+      return new Response('timeout', { status });
+    }, 2);
+    await t.rejects(client.me(), { status });
+    t.equal(calls.length, 2, `reads at ${status}`);
+    await t.rejects(client.submitLines(['{}']).end(), { status });
+    t.equal(calls.filter((call) => call.startsWith('POST')).length, 2, `uploads at ${status}`);
+  }
+});
+
 t.test('a reset during a large upload names the limit on bodies', async (t) => {
   const client = clientOf(async (_url, init) => {
     if (init.method === 'POST') await bodyOf(init);

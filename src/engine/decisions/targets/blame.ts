@@ -5,6 +5,7 @@
  * A healthy target has no row, so no success is stored. Instead, a refusal is stored until a success has followed it. A refusal
  * that is older than all stored ones was therefore followed by a success.
  */
+import { isGatewayTimeout } from '../../../system/gateway-timeout.ts';
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { questionOf } from '../outcome/step-result.ts';
 import { isLearned, type Pace } from './pace-state.ts';
@@ -90,14 +91,14 @@ export function refusalOf({ calls, admittedMs, row }: Call): Refusal {
   };
 }
 
-/** A 502, 503, 504 or no connection. A job can cause a 500 or a timeout, but hardly one of these. */
-export function isUnavailable({ status, wasSent }: Pick<Refusal, 'status' | 'wasSent'>): boolean {
-  return status === null ? !wasSent : status >= 502 && status <= 504;
+/** A job can cause a 500 or a timeout, but hardly one of these. */
+export function isUnavailable(refusal: Pick<Refusal, 'status' | 'wasSent'>): boolean {
+  return findsApiDown(refusal) || isGatewayTimeout(refusal.status);
 }
 
-/** A 502, 503 or no connection. A 504 may be a job that takes too long. */
-export function findsApiDown(refusal: Pick<Refusal, 'status' | 'wasSent'>): boolean {
-  return refusal.status !== 504 && isUnavailable(refusal);
+/** A 502, 503 or no connection. A gateway's timeout may be a job that takes too long. */
+export function findsApiDown({ status, wasSent }: Pick<Refusal, 'status' | 'wasSent'>): boolean {
+  return status === null ? !wasSent : status === 502 || status === 503;
 }
 
 /** null: the call was not refused. */

@@ -52,6 +52,7 @@ const cases: Array<[kind: string, definition: object, warning?: RegExp, refusedA
   ['upstreams', { ...keyless, on_unknown: 'resend' }, /twice.*"lookups"/],
   ['upstreams', { ...keyless, reconcile: { path: '/orders/{key}' } }, /every call.*"lookups"/],
   ['upstreams', { ...keyless, retry_statuses: [502, 503] }, /twice.*after a 502, /],
+  ['upstreams', { ...keyless, retry_statuses: [503, 524] }, /twice.*after a 524, /],
   ['upstreams', { ...keyless, retry_statuses: [409, 503] }],
   ['upstreams', { ...keyless, rules: [{ status: '5xx', then: 'retry' }] }, /rule 0 .* 500 or 502 or 504/],
   ['upstreams', { ...keyless, rules: [{ status: 500, contains: 'locked', then: 'retry' }] }],

@@ -54,18 +54,24 @@ t.test('each advised way out ends the failing', async (t) => {
   t.match(await report(next), strictly({ items: [{ state: 'held' }], failing: [] }));
 });
 
-t.test('only a repeated 504 gets the hold rule, and a 409 after it means waiting', async (t) => {
-  const { submit, report, respond } = await setup(t);
-  const batchId = await submit(create('a'));
-  for (const [status, advice] of [
-    [504, /^Sluice tries again/],
-    [504, /search for "a".*\{"status":504,"then":"hold"\}/],
-    [409, /send nothing/],
-  ] as const) {
-    await respond(status);
-    t.match((await report(batchId)).failing, strictly([{ status, advice }]));
-  }
-});
+for (const [first, second] of [
+  [504, 504],
+  [524, 524],
+  [504, 524],
+] as const) {
+  t.test(`only a ${second} after a ${first} gets the hold rule, and a 409 after it means waiting`, async (t) => {
+    const { submit, report, respond } = await setup(t);
+    const batchId = await submit(create('a'));
+    for (const [status, advice] of [
+      [first, /^Sluice tries again/],
+      [second, new RegExp(`search for "a".*To stop the repeats, put \\{"status":${second},"then":"hold"\\}`)],
+      [409, /send nothing/],
+    ] as const) {
+      await respond(status);
+      t.match((await report(batchId)).failing, strictly([{ status, advice }]));
+    }
+  });
+}
 
 t.test('a limit on the jobs finds those of late items, and says if it leaves some out', async (t) => {
   const { database, submit, respond } = await setup(t);

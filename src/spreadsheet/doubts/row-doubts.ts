@@ -120,7 +120,6 @@ export class RowDoubts {
 
   /** The doubts that a cell is not the value of its column. */
   readingDoubts({ mergedCells, nulls }: Reading): Doubt[] {
-    const { columns, unsent, headerRow } = this.#table;
     const merged = this.#merged.rows.doubts({
       cause: `a call uses an empty cell in merged cells that show a value, such as ${this.#merged.example}`,
       remedy: sentence`Say what such a cell holds, with ${option('--merged-cells')} repeat or ${option('--merged-cells')} empty`,
@@ -131,15 +130,12 @@ export class RowDoubts {
       remedy: sentence`Say what such a cell is, with ${option('--nulls')} empty or ${option('--nulls')} text`,
       option: { name: 'nulls', values: [...nullModes] },
     });
-    const hasOrder = columns.length - (unsent?.size ?? 0) > 1;
     return [
       ...(mergedCells ? [] : merged),
       ...(nulls ? [] : missing),
       ...this.#headers.doubts({
         cause: 'only names of columns, like the header of a second export, but sent like the other rows',
-        remedy: hasOrder
-          ? `If it is a header, put the columns below it into the order of row ${headerRow}, and then delete it. Or send each export as a file of its own`
-          : 'If it is a header, delete it',
+        remedy: `If it is a header, put the columns below it into the order of row ${this.#table.headerRow}, and then delete it. Or send each export as a file of its own`,
       }),
     ];
   }

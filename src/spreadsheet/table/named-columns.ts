@@ -68,7 +68,7 @@ function keyAsName(cell: string): string {
 }
 
 /**
- * Returns a test for a row that has only names of columns, in any order. One name is chance, unless the table has one column.
+ * Returns a test for a row that has only names of columns, in any order. One name is chance, as in a list of words.
  * @param ignored the names of the columns that a run has added
  */
 export function headerTest(columns: readonly string[], ignored?: ReadonlySet<string>): (row: Row) => boolean {
@@ -77,7 +77,7 @@ export function headerTest(columns: readonly string[], ignored?: ReadonlySet<str
   return ({ cells }) => {
     if (!indexes.every((at) => isBlank(cells[at]!) || keys.has(keyAsName(cells[at]!)))) return false;
     const names = indexes.map((at) => keyAsName(cells[at]!)).filter((key) => keys.has(key));
-    return new Set(names).size >= (indexes.length > 1 ? 2 : 1);
+    return new Set(names).size >= 2;
   };
 }
 

@@ -76,7 +76,8 @@ t.test('a row that has only names of columns is a doubt', async (t) => {
     t.match(await doubtsOf(file, post), /^row 3: only names of columns.*order of row 1/);
     t.equal((await plan(file, post)).items.length, 3);
   }
-  t.match(await doubtsOf('id\nen\nid\n', post), /^row 3: only names of columns.*If it is a header, delete it\.$/);
+  t.equal(await doubtsOf('word\napple\nword\n', post), '', 'one name is chance');
+  t.equal(await doubtsOf('word,state,status,message\napple,succeeded,200,\nword,succeeded,200,\n', post), '');
   const result = 'id,name,state,status,message\n1,Al,succeeded,200,\nname,id,failed,422,no\n';
   t.match(await doubtsOf(result, post), /^row 3: only names of columns/);
   for (const row of ['name,,', 'name,name,', 'name,id,Rome'])

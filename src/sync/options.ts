@@ -89,7 +89,7 @@ export function syncOptions(command: Command): Command {
   shared('body').description = 'of a create: JSON template with {column}, or @file (default: all columns)';
   shared('dry-run').description = 'read --list, and print the plan and its first requests; change nothing';
   // Each row needs its own key, so no two are equal.
-  shared('merge-equal').hideHelp();
+  for (const name of ['merge-equal', 'same-url']) shared(name).hideHelp();
   return command;
 }
 

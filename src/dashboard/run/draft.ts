@@ -19,6 +19,7 @@ const answers = {
   columns: '',
   spelling: '',
   emptyQuery: '',
+  sameUrl: '',
   nulls: '',
   mergedCells: '',
 } as const;

@@ -25,6 +25,7 @@ export const labels = {
   columns: 'Rows with other columns',
   spelling: 'Keys with another spelling',
   emptyQuery: 'Rows with an empty query',
+  sameUrl: 'Rows with the same URL',
   nulls: 'Cells with \\N or NULL',
   mergedCells: 'Merged cells',
 } satisfies Record<keyof Settings, string>;
@@ -45,6 +46,7 @@ export const choices = {
   ],
   spelling: [['new', 'They are new rows']],
   emptyQuery: [['send', 'Send them with an empty query']],
+  sameUrl: [['send', 'They add values, so send them all']],
   nulls: [
     ['empty', 'They are empty cells'],
     ['text', 'They are text'],
@@ -74,6 +76,7 @@ const controls: Readonly<Record<FormOption, keyof Settings>> = {
   '--columns': 'columns',
   '--upstream': 'upstream',
   '--partition-key': 'account',
+  '--same-url': 'sameUrl',
   '--nulls': 'nulls',
   '--merged-cells': 'mergedCells',
 };

@@ -129,6 +129,7 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
             'spelling',
             'empty',
             'emptyQuery',
+            'sameUrl',
             'first',
             'updates',
             'nulls',
@@ -167,6 +168,7 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
             <Choice name="nulls" among={[['', 'Ask'], ...choices.nulls]} hint="As a database writes a missing value" />
             <Choice name="mergedCells" among={[['', 'Ask'], ...choices.mergedCells]} hint="In a workbook" />
           </div>
+          {hasBody && <Choice name="sameUrl" among={[['', 'Ask'], ...choices.sameUrl]} />}
           <Tick name="mergeEqual" hint="one call for rows with the same POST" />
           {method === 'POST' && <Tick name="updates" hint="send a changed row again, as with PATCH" />}
           <Text

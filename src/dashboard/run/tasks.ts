@@ -33,6 +33,7 @@ export interface Settings {
   readonly columns: '' | 'same' | 'new';
   readonly spelling: '' | 'new';
   readonly emptyQuery: '' | 'send';
+  readonly sameUrl: '' | 'send';
   readonly nulls: '' | 'empty' | 'text';
   readonly mergedCells: '' | 'repeat' | 'empty';
 }

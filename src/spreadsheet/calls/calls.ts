@@ -34,6 +34,8 @@ export interface CallOptions extends Reading {
   readonly empty?: EmptyMode | undefined;
   /** A write whose query has only empty cells is meant, and is no doubt. */
   readonly emptyQuery?: 'send' | undefined;
+  /** Rows with different values for one URL add to its record, and are no doubt. */
+  readonly sameUrl?: 'send' | undefined;
   /** The apostrophes that keep the cells of a result from being formulas. Default: they are sent, and are a doubt. */
   readonly apostrophes?: 'remove' | 'keep' | undefined;
   /** The columns of the file, once it is open. One of them may be named like `a:path`. */

@@ -16,6 +16,7 @@ export interface FileOptions extends Omit<TableOptions, 'wanted'>, Reading {
   readonly body?: string | undefined;
   readonly empty?: CallOptions['empty'];
   readonly emptyQuery?: CallOptions['emptyQuery'];
+  readonly sameUrl?: CallOptions['sameUrl'];
   readonly apostrophes?: CallOptions['apostrophes'];
   readonly header?: readonly string[] | undefined;
   readonly keyColumn?: string | undefined;
@@ -44,6 +45,7 @@ export function fileOptions(command: Command): Command {
     )
     .addOption(new Option('--empty <value>', 'an empty cell in the body (default: keep)').choices(emptyModes))
     .addOption(new Option('--empty-query <what>', 'send a write whose query has only empty cells').choices(['send']))
+    .addOption(new Option('--same-url <what>', 'send rows that add different values to one URL').choices(['send']))
     .addOption(
       new Option('--apostrophes <what>', "the ' that Sluice has put into a result's cell").choices(['remove', 'keep']),
     )

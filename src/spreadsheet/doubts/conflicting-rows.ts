@@ -1,5 +1,6 @@
 /** Finds rows that write different values to one member of a URL. Their calls have no order, so either value can stay. */
 
+import { option, sentence } from '../../system/text-file/sentence.ts';
 import type { CallOptions, RowItem } from '../calls/calls.ts';
 import { FirstIndexes } from '../calls/first-indexes.ts';
 import type { RowItems } from '../calls/row-items.ts';
@@ -8,15 +9,15 @@ import { comparedMethod } from '../submission/decide-row.ts';
 import { type Doubt, DoubtfulRows } from './doubt.ts';
 
 export class ConflictingRows {
-  /** undefined: the URL names no record. */
+  /** undefined: the URL names no record, or the calls add to it. */
   readonly #method: string | undefined;
   readonly #targets = new FirstIndexes();
   readonly #sharedTargets = new FirstIndexes();
 
-  constructor({ method, inUrl }: RowItems, { updates, keyColumn, path = '' }: CallOptions) {
+  constructor({ method, inUrl }: RowItems, { updates, keyColumn, sameUrl, path = '' }: CallOptions) {
     // In `POST /lists/{list}/members`, the URL names a collection, and the key column names the record.
     const isCollection = method === 'POST' && keyColumn !== undefined && /^[^?]*\/[^/{?]+\/?(\?|$)/.test(path);
-    this.#method = inUrl.length > 0 && !isCollection ? comparedMethod(method, updates) : undefined;
+    this.#method = inUrl.length > 0 && !isCollection && !sameUrl ? comparedMethod(method, updates) : undefined;
   }
 
   look({ target }: RowItem): void {
@@ -40,7 +41,8 @@ export class ConflictingRows {
     for (const number of numbers) rows.add(number);
     return rows.doubts({
       cause: 'the same URL gets different values, and the calls can arrive in any order',
-      remedy: 'Keep one row for each record',
+      remedy: sentence`Keep one row for each record. If the calls add values and overwrite none, say so with ${option('--same-url')} send`,
+      option: { name: 'sameUrl', values: ['send'] },
     });
   }
 }

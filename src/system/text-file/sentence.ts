@@ -23,6 +23,7 @@ export type FormOption =
   | '--first'
   | '--rows'
   | '--columns'
+  | '--same-url'
   | '--nulls'
   | '--merged-cells';
 

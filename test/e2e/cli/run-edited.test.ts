@@ -85,6 +85,16 @@ t.test('two values for one record stop a strict run, but the columns of an earli
   t.same((await run(first.output, options, 'result.csv')).sent, []);
 });
 
+t.test('--same-url send settles two values for one record, for calls that add', async (t) => {
+  const { run } = await setup(t, { ...patch, ...strict, body: '{"add_tags":["{tag}"]}' });
+  const tags = 'id,tag\n1,new\n1,paid\n';
+  await t.rejects(run(tags, {}), /rows 2, 3: the same URL gets different values.*--same-url send/);
+  const first = await run(tags, { sameUrl: 'send' });
+  t.equal(first.sent.length, 2);
+  t.same((await run(tags, { sameUrl: 'send' })).sent, [], 'a second run repeats neither');
+  t.same((await run(first.output, { sameUrl: 'send' }, 'result.csv')).sent, []);
+});
+
 t.test(
   'two values are no doubt in a FIFO queue, or if the key column tells the records of one list apart',
   async (t) => {

@@ -33,6 +33,7 @@ export function planOptions(settings: Settings): PlanOptions {
     mergeEqual,
     empty: settings.empty || undefined,
     emptyQuery: settings.emptyQuery || undefined,
+    sameUrl: settings.sameUrl || undefined,
     decimal: decimal || undefined,
     rows: settings.rows || undefined,
     nulls: settings.nulls || undefined,

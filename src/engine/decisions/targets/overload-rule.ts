@@ -2,8 +2,8 @@
  * Limits the calls in flight at an API that queues what it cannot handle. By Little's law, n calls in flight that each take t
  * show a rate of n / t. At a full API, that rate stays the same if n grows, and only the calls get longer.
  *
- * - `watching`: no limit. After several slower or timed-out calls in a row, the rule cuts the calls in flight sharply. Jobs
- *   that may hang by themselves do not count.
+ * - `watching`: no limit. After several slower or timed-out calls in a row, the rule cuts the calls in flight sharply. A sudden
+ *   timeout counts only if it holds its job.
  * - `draining`: the API still works on calls that have timed out. The first new success ends that.
  * - `searching`: the limit rises each round while clearly more calls finish. If it outgrows the need, the calls are long by
  *   nature, and it ends. It also ends if even a lone call times out.
@@ -68,8 +68,8 @@ interface Round extends Measure {
 export interface EndedCall extends CallTiming {
   readonly admittedMs: number;
   readonly nowMs: number;
-  /** Its job has had an earlier call. */
-  readonly isRetry?: boolean;
+  /** Its job now waits for a person's decision. */
+  readonly holdsJob?: boolean;
   /** The target's calls in flight, including this one. */
   readonly inFlight: number;
   /** How many calls all workers together can have in flight. */
@@ -81,8 +81,6 @@ export const unwatched: Watching = { is: 'watching', signsInRow: 0, naturalShare
 // When a limit begins, and when it is cut again.
 /** In a row. An API whose calls time out by nature often shows a few. */
 const enoughSigns = { usual: 4, amongTimeouts: 16 };
-/** So many calls rarely hang together for reasons of their own. */
-const manyInFlight = 16;
 /** A call is a sign only if it exceeds the calls that are long by nature by this factor. */
 const beyondNatural = 1.25;
 /** A cut divides the calls in flight by this. Calls that time out may be far too many. */
@@ -166,7 +164,8 @@ function isComplete(round: Round, call: EndedCall): boolean {
 }
 
 function watch(state: Watching, call: EndedCall): Overload {
-  if (call.is === 'timeout' && mayHangByItself(call)) return state;
+  // A restart or a hang looks the same, and a limit would slow the API's return. Only a held job costs more than that.
+  if (call.isSudden && !call.holdsJob) return state;
   const { naturalShare } = state;
   const quickestMs = Math.min(state.quickestMs ?? call.tookMs, call.quickestMs ?? call.tookMs);
   const isSign = call.is === 'timeout' || (isSlower(call, quickestMs) && shareOf(call) > beyondNatural * naturalShare);
@@ -177,14 +176,6 @@ function watch(state: Watching, call: EndedCall): Overload {
   // A call that is alone has no queue of ours before it.
   if (signsInRow >= enough && call.inFlight > 1) return cut(call.inFlight, call);
   return { ...state, signsInRow, quickestMs };
-}
-
-/**
- * Without a sign of a queue, only many first calls speak for an overload. The jobs that hang are the last ones left, so no
- * success comes between the timeouts of their retries.
- */
-function mayHangByItself({ isSudden = false, isRetry = false, inFlight }: EndedCall): boolean {
-  return isSudden && (isRetry || inFlight < manyInFlight);
 }
 
 function search(state: Searching, round: Round, call: EndedCall): Overload {
@@ -241,7 +232,9 @@ function riseBy(factor: number, leastShare: number, round: Round, call: EndedCal
 
 function hold(best: Measure, leastShare: number, call: EndedCall, waitMs: number): Holding {
   const aimShare = Math.max(usualAim, best.share);
-  const round = newRound(Math.max(Math.round(best.inFlight), Math.min(limitFor(best), call.slots)), call);
+  // A round that began at an empty queue shows too high a rate, so this step is at most a search's.
+  const limit = Math.min(limitFor(best), Math.ceil(rises.max * best.inFlight), call.slots);
+  const round = newRound(Math.max(Math.round(best.inFlight), limit), call);
   return { is: 'holding', round, leastShare, aimShare, wasLowered: false, retryAtMs: call.nowMs + waitMs };
 }
 

@@ -16,7 +16,7 @@ export function limitOverload(target: Target, calls: readonly Call[], { nowMs, s
   const load = loads?.find(({ upstream, scope }) => upstream === target.name && scope === target.partition_key);
   // The count includes prefetched jobs, which still wait for a slot.
   const inFlight = Math.max(1, Math.min(slots, load?.inFlight ?? calls.length));
-  for (const { row, admittedMs, calls: earlierCalls } of calls) {
+  for (const { row, admittedMs } of calls) {
     if (row.timing === undefined) continue;
     const { tookMs } = row.timing;
     const { state: before = unwatched, callMs = tookMs, gatewayMs: knownMs = null } = memory ?? {};
@@ -24,7 +24,7 @@ export function limitOverload(target: Target, calls: readonly Call[], { nowMs, s
     const timeoutMs = Math.min(row.timing.timeoutMs, gatewayMs ?? Infinity);
     // This worker may have had no success yet.
     const quickestMs = row.timing.quickestMs ?? lastPacedCallMs(target);
-    const call = { ...row.timing, timeoutMs, quickestMs, isRetry: earlierCalls > 0 };
+    const call = { ...row.timing, timeoutMs, quickestMs, holdsJob: row.next.kind === 'held' };
     const state = nextOverload(before, { ...call, admittedMs, nowMs, inFlight, slots });
     const confirms = state.is === 'watching' ? memory === null : isBinding(state.round.limit, inFlight);
     if (confirms || state.is !== before.is) untilMs = nowMs + memoryMs;

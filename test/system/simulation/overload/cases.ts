@@ -161,6 +161,34 @@ export function faultCases(timeoutS: number): Record<string, Scenario> {
   };
 }
 
+/** A healthy API with keys, whose calls take 1 to 4.5 s, is away from 20 s to 50 s. */
+export const restartCases: Record<string, Scenario> = Object.fromEntries(
+  Object.entries({
+    '503s after 5 s': { gatewayS: 5, gatewayStatus: 503 },
+    '504s after 5 s': { gatewayS: 5, gatewayStatus: 504 },
+    '524s after 10 s': { gatewayS: 10, gatewayStatus: 524 },
+    'a hang': {},
+  }).map(([name, gateway]) => [
+    name,
+    { server: () => period(20, 50, hangs, between(1, 4.5)), hasKeys: true, seconds: 110, ...gateway },
+  ]),
+);
+
+/** An API without keys, under a `max_in_flight` of 8, at once needs 20 s for each call. */
+export const suddenlySlow: Scenario = { server: () => period(0, 10, () => 0.5, queue(1, 20)), slots: 8, seconds: 120 };
+
+/**
+ * The first burst times out, and the search begins when the API has worked it off. Each seed draws that time, by the lengths of
+ * the calls: a search that begins at an empty queue measures too high a rate.
+ */
+export const afterFirstBurst: SlowCase = {
+  server: () => queue(2, between(0.8, 1.2)),
+  capacity: 2,
+  perMinute: 6000,
+  seconds: 150,
+  ...paced,
+};
+
 /** A second batch comes when only the retries of the jobs that hang are left. */
 export function hangingCases(timeoutS: number): Record<string, Scenario> {
   const after = (count: number, hangsAt: (nth: number) => boolean, callS = 0.02): Scenario => {

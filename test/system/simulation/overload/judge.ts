@@ -13,11 +13,20 @@ export function judgeSlow(t: Test, slow: SlowCase, ended: readonly Ended[]): voi
   t.ok(used >= slow.leastUsed, `${percent(used)} of the capacity succeeds`);
 }
 
+/** The search begins with the first success after a timeout. */
+export function judgeSearch(t: Test, slow: SlowCase, ended: readonly Ended[]): void {
+  const timedOutS = ended.find(({ hasSucceeded }) => !hasSucceeded)!.atS;
+  const fromS = ended.find(({ atS, tookS, hasSucceeded }) => hasSucceeded && atS - tookS > timedOutS)!.atS;
+  judgeSlow(t, { ...slow, fromS }, ended);
+  const longestS = Math.max(...ended.filter(({ atS, tookS }) => atS - tookS >= fromS).map(({ tookS }) => tookS));
+  t.ok(longestS < 12, `from ${fromS.toFixed(1)} s on, the longest call takes ${longestS.toFixed(1)} s of 15`);
+}
+
 /** The API is slow from 120 s to 240 s. */
-export function judgeRecovery(t: Test, ended: readonly Ended[], maxLost: number, fromS = 360): void {
+export function judgeRecovery(t: Test, ended: readonly Ended[], maxLost: number, fromS = 360, needsLimit = true): void {
   const { lostShare, wasLimited } = figuresOf(ended);
   const regained = figuresOf(ended, fromS, fromS + 80).succeeded / figuresOf(ended, 40, 120).succeeded;
-  t.ok(wasLimited, 'the API was limited');
+  t.equal(wasLimited, needsLimit, `the API was ${needsLimit ? '' : 'not '}limited`);
   t.ok(lostShare <= maxLost, `${percent(lostShare)} of the calls are lost`);
   t.ok(regained >= 0.95, `${fromS - 240} s after its recovery, the API gets ${percent(regained)} of its earlier calls`);
 }
@@ -38,7 +47,7 @@ export function judgeSecondBatch(t: Test, { batches }: Scenario, ended: readonly
   t.equal(figuresOf(ended, atS).succeeded, count, 'the second batch is done within one timeout');
 }
 
-export function judgeHealthy(t: Test, ended: readonly Ended[], withoutRule: readonly Ended[]): void {
-  const kept = figuresOf(ended).succeeded / figuresOf(withoutRule).succeeded;
+export function judgeHealthy(t: Test, ended: readonly Ended[], withoutRule: readonly Ended[], fromS = 0): void {
+  const kept = figuresOf(ended, fromS).succeeded / figuresOf(withoutRule, fromS).succeeded;
   t.ok(kept >= 0.9, `${percent(kept)} of the calls without the rule`);
 }

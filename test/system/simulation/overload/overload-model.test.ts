@@ -2,19 +2,22 @@
 import t from 'tap';
 import { bySize, seedsUpTo } from '../../../support/size.ts';
 import {
+  afterFirstBurst,
   faultCases,
   gatewayCases,
   hangingCases,
   longByNature,
   neverLimited,
   passingCases,
+  restartCases,
   slowCases,
   suddenCases,
+  suddenlySlow,
 } from './cases.ts';
-import { judgeHealthy, judgeRecovery, judgeReturn, judgeSecondBatch, judgeSlow } from './judge.ts';
+import { judgeHealthy, judgeRecovery, judgeReturn, judgeSearch, judgeSecondBatch, judgeSlow } from './judge.ts';
 import { modelScheduler } from './model-scheduler.ts';
 import { figuresOf, type Run, runCalls } from './run.ts';
-import { between, hangs, mixed } from './servers.ts';
+import { between, hangs, mixed, period } from './servers.ts';
 
 const fleets = bySize({
   small: [{ replicas: 3, seed: 1 }],
@@ -34,11 +37,44 @@ for (const [name, slow] of Object.entries({ ...slowCases, ...gatewayCases })) {
   });
 }
 
+for (const replicas of [1, 3]) {
+  t.test(`the search after a first burst does not overshoot, whenever it begins, replicas: ${replicas}`, async (t) => {
+    for (const seed of seedsUpTo(16))
+      judgeSearch(t, afterFirstBurst, await run({ ...afterFirstBurst, replicas, seed }));
+  });
+}
+
+t.test('an API without keys that suddenly becomes slow is limited by its first timeouts', async (t) => {
+  const ended = await run({ ...suddenlySlow, replicas: 1, seed: 1 });
+  const timeouts = ended.filter(({ hasSucceeded }) => !hasSucceeded);
+  t.equal(timeouts[3]!.limit, 1);
+});
+
+for (const [name, scenario] of Object.entries(restartCases)) {
+  t.test(`a restart costs a healthy API with keys no calls afterwards: ${name}`, async (t) => {
+    for (const fleet of fleets) {
+      const each = { ...scenario, ...fleet };
+      judgeHealthy(t, await run(each), await run({ ...each, withoutRule: true }), 50);
+    }
+  });
+}
+
+t.test('a quick API without keys is limited by a hang, and soon has its speed back', async (t) => {
+  for (const fleet of fleets) {
+    const each = { server: () => period(20, 50, hangs, between(0.1, 0.7)), seconds: 110, ...fleet };
+    const ended = await run(each);
+    t.ok(figuresOf(ended).wasLimited);
+    judgeHealthy(t, ended, await run({ ...each, withoutRule: true }), 50);
+  }
+});
+
 for (const [name, scenario] of Object.entries({ ...passingCases, ...suddenCases })) {
   t.test(`an API that is slow for two minutes gets its calls back: ${name}`, async (t) => {
     // After an outage, the next probe finds the API back up to 40 s late.
     const [maxLost, fromS] = name in passingCases ? [0.03, 360] : [0.05, 400];
-    for (const fleet of fleets) judgeRecovery(t, await run({ ...scenario, ...fleet }), maxLost, fromS);
+    // A hang after quick calls shows no queue, and these jobs have keys.
+    const needsLimit = name !== 'quick calls that all hang';
+    for (const fleet of fleets) judgeRecovery(t, await run({ ...scenario, ...fleet }), maxLost, fromS, needsLimit);
   });
 }
 

@@ -37,7 +37,7 @@ export interface Scenario {
 export interface Run extends Scenario {
   readonly replicas: number;
   readonly seed: number;
-  /** As in release 1.8.0, no call tells the rule its length. */
+  /** As under `"pace": "off"`, no call tells the rule its length. */
   readonly withoutRule?: boolean;
 }
 

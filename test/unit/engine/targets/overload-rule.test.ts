@@ -19,16 +19,14 @@ t.test('after an outage, quick calls under a max_in_flight of 4 soon end the lim
   t.equal(limit(), null);
 });
 
-t.test('timeouts begin a limit only if they look like a queue', async (t) => {
-  const begins = (fields: { inFlight: number; isSudden: boolean; isRetry: boolean }) => {
+t.test('timeouts begin a limit only if they look like a queue, or hold their jobs', async (t) => {
+  const begins = (fields: { inFlight: number; isSudden: boolean; holdsJob: boolean }) => {
     const call = { tookMs: 3000, timeoutMs: 3000, isEven: false, admittedMs: 0, nowMs: 3000, slots: 32, ...fields };
     let state: Overload = unwatched;
     for (let nth = 0; nth < 30; nth += 1) state = nextOverload(state, { is: 'timeout', ...call });
     return state.is !== 'watching';
   };
-  t.ok(begins({ inFlight: 16, isSudden: true, isRetry: false }));
-  t.notOk(begins({ inFlight: 15, isSudden: true, isRetry: false }));
-  t.ok(begins({ inFlight: 4, isSudden: false, isRetry: false }));
-  t.ok(begins({ inFlight: 4, isSudden: false, isRetry: true }));
-  t.notOk(begins({ inFlight: 32, isSudden: true, isRetry: true }));
+  t.ok(begins({ inFlight: 4, isSudden: false, holdsJob: false }));
+  t.ok(begins({ inFlight: 4, isSudden: true, holdsJob: true }));
+  t.notOk(begins({ inFlight: 32, isSudden: true, holdsJob: false }));
 });

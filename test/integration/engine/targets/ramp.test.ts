@@ -92,12 +92,10 @@ const timedOut = {
   answeredWithoutThrottle: false,
   ifRefused: null,
   endedAfterMs: timeoutS * 1000,
-  // No job here runs out of attempts, so only failures of several rounds can begin an outage during a ramp.
-  outage: { ...unavailable.outage, within_s: 20 * timeoutS },
 } as const;
 
 /** Twelve records have hung together, which has begun an outage. */
-async function setupHanging(t: Test, upstream: object) {
+async function setupHanging(t: Test, { upstream, last }) {
   const store = await useSteppedClaims(t);
   await store.putUpstream('api', upstream);
   await store.addJobs({ count: 12 });
@@ -113,7 +111,7 @@ async function setupHanging(t: Test, upstream: object) {
       await store.wait(0.1);
     }
     await store.wait(timeoutS);
-    if (hanging.length > 0) await store.settle(hanging, timedOut);
+    for (const job of hanging) await store.settle([job], { ...timedOut, ...(job.attemptsUsed >= 4 && { next: last }) });
     await store.wait(timeoutS);
     return { hung: hanging.length, succeeded };
   }
@@ -123,11 +121,15 @@ async function setupHanging(t: Test, upstream: object) {
 
 const isOfFirstBatch = ({ idempotencyKey }: ClaimedJob) => Number(idempotencyKey.slice(1)) <= 12;
 
-for (const upstream of [{}, { retry: { for_s: 86_400 } }]) {
+// `last`: what becomes of a job from its fifth attempt on.
+for (const { upstream, last } of [
+  { upstream: {}, last: { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null } },
+  { upstream: { retry: { for_s: 86_400 } }, last: { ...timedOut.next, isOvertime: true } },
+]) {
   const settings = JSON.stringify(upstream);
 
   t.test(`twelve hanging records do not fill the ramp for the next batch, with ${settings}`, async (t) => {
-    const { addJobs, round } = await setupHanging(t, upstream);
+    const { addJobs, round } = await setupHanging(t, { upstream, last });
     await round(isOfFirstBatch);
     await addJobs({ count: 20 });
     let succeeded = 0;
@@ -136,7 +138,7 @@ for (const upstream of [{}, { retry: { for_s: 86_400 } }]) {
   });
 
   t.test(`an API that hangs gets single probes, also from jobs that are to blame, with ${settings}`, async (t) => {
-    const { addJobs, round } = await setupHanging(t, upstream);
+    const { addJobs, round } = await setupHanging(t, { upstream, last });
     await round(isOfFirstBatch);
     await addJobs({ count: 1 });
     t.equal((await round(isOfFirstBatch)).succeeded, 1, 'the API has worked since the twelve failed');

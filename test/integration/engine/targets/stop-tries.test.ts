@@ -1,0 +1,120 @@
+/** Which job tries after a 401, if earlier stops have left refused jobs at the front of the lane. */
+import t, { type Test } from 'tap';
+import { fn } from '../../../../src/db/functions.ts';
+import { newWorker, stoppedLane, unavailable } from '../../../support/claims.ts';
+import { accepting, element, response, usePackedJobs } from '../../../support/packed-jobs.ts';
+import { useSteppedClaims } from '../../../support/stepped-claims.ts';
+
+const refusal = { ...stoppedLane, next: { kind: 'stopped', probeSeconds: 60 } } as const;
+const keysOf = (jobs) => jobs.map((job) => job.idempotencyKey);
+
+/** @param earlier the outcome of a call that each job has had before */
+async function setup(t: Test, count: number, earlier?: object) {
+  const store = await useSteppedClaims(t);
+  await store.addJobs({ count });
+  if (earlier) await store.settle(await store.claimAll(count), earlier);
+  await store.wait(1);
+  const { database } = store;
+  return {
+    ...store,
+    states: async () => (await database.query('select state from sluice.stops')).map(({ state }) => state),
+    resume: () => database.query(`select ${fn}.resume_lanes(array(select id from sluice.lanes))`),
+    /** Ends the next call, and returns its key. */
+    async call(fields = {}) {
+      const { jobs } = await store.claim(1);
+      await store.settle(jobs, fields);
+      await store.wait(0.1);
+      return keysOf(jobs).join();
+    },
+  };
+}
+
+/** k1 and k2 stop the lane, and k3 ends that stop. Then an urgent job is refused. */
+async function beginSecondStop(store) {
+  await store.call(refusal);
+  await store.call(refusal);
+  await store.resume();
+  await store.call();
+  await store.addJobs({ count: 1, priority: 1 });
+  await store.call(refusal);
+}
+
+const failure = { ...unavailable, status: 500, outage: null, ifRefused: null };
+
+for (const [which, earlier] of [
+  ['is new', undefined],
+  ['has had a 500', failure],
+] as const) {
+  t.test(`a job that ${which} tries before the jobs that an earlier stop has refused`, async (t) => {
+    const store = await setup(t, 6, earlier);
+    await beginSecondStop(store);
+    t.equal(await store.call(), 'k4');
+    t.strictSame(await store.states(), []);
+  });
+}
+
+t.test('the probe of a stopped lane also passes the jobs that an earlier stop has refused', async (t) => {
+  const store = await setup(t, 6);
+  await beginSecondStop(store);
+  await store.call(refusal);
+  t.strictSame(await store.states(), ['stopped']);
+  await store.wait(60);
+  t.equal(await store.call(), 'k5');
+});
+
+t.test('a job that was refused before leaves the try to one that another replica is returning', async (t) => {
+  const store = await setup(t, 5);
+  await store.call(refusal);
+  await store.call(refusal);
+  await store.resume();
+  await store.call();
+  const [returning, other] = [await newWorker(store.database), await newWorker(store.database)];
+  const old = (await store.claim(2)).jobs;
+  const unstarted = (await store.claim(1, returning)).jobs;
+  const bad = (await store.claim(1, other)).jobs;
+  const goesBack = { next: { kind: 'ready' }, outcome: null, charge: 'none', laneId: undefined } as const;
+  await store.wait(0.1);
+  await store.settle(bad, refusal, other);
+  await store.settle(old, goesBack);
+  t.equal(await store.call(refusal), '');
+  await store.settle(unstarted, goesBack, returning);
+  await store.wait(1);
+  t.equal(await store.call(), 'k4');
+});
+
+for (const [which, earlier] of [
+  ['no call', undefined],
+  ['a 500', failure],
+  ['a 401', refusal],
+] as const) {
+  t.test(`a bad key stops its lane after two calls if all jobs have had ${which}`, async (t) => {
+    const store = await setup(t, 20, earlier);
+    await store.resume();
+    await store.call(refusal);
+    t.equal((await store.run(5, 1, refusal)).length, 1, 'one call follows the first');
+    t.strictSame(await store.states(), ['stopped']);
+  });
+}
+
+for (const [which, fieldsOf] of [
+  ['single calls', () => ({ path: '/single' })],
+  ['ordering keys', (name) => ({ path: '/single', ordering_key: name })],
+  ['packs', () => ({})],
+] as const) {
+  t.test(`with ${which}, two refused records of an earlier stop do not stop the lane again`, async (t) => {
+    const store = await usePackedJobs(t);
+    const add = (names, more = {}) => store.add(...[...names].map((n) => element(n, { ...fieldsOf(n), ...more })));
+    const api = (call) => (/[abx]/.test(call.names) ? response(401) : accepting(call));
+    await add('ab0123456789');
+    await store.work(response(401), 1);
+    await store.work(response(401), 1);
+    await store.database.query(`select ${fn}.resume_lanes(array(select id from sluice.lanes))`);
+    await store.work(api, 1);
+    await add('x', { priority: 1, path: '/single' });
+    for (let round = 0; round < 40; round++) {
+      await store.work(api, 1);
+      await store.later();
+    }
+    t.strictSame(await store.states(), { failed: 'abx', succeeded: '0123456789' });
+  });
+}

@@ -35,7 +35,11 @@ declare
 begin
   if p_calls >= fn.many_calls() or p_due_at - p_since >= fn.long_failure() then return false; end if;
   if least(v_now, p_admitted_at) - p_due_at < k_long_wait then return false; end if;
-  if fn.stands_at_failed_job(p_lane, v_now) then return false; end if;
+  -- One failure is ordinary, however long its retry must wait for a quota.
+  if p_calls > 1 and fn.stands_at_failed_job(p_lane, v_now)
+     and (select count(*) from sluice.attempts a where a.job_id = p_job and a.outcome <> 'throttled') > 1 then
+    return false;
+  end if;
   return not exists (select from fn.targets_over(array[p_lane]) t
                       where t.outage_since is not null or t.failed_job = p_job or t.status = 503 and t.until > v_now);
 end $$;

@@ -2,6 +2,7 @@
 
 import t, { type Test } from 'tap';
 import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { type Claims, stoppedLane, throttledFor, unavailable, useClaims } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
@@ -147,33 +148,63 @@ const standstills: Record<string, (store: Claims) => Promise<unknown>> = {
   },
 };
 
+const serverError = { ...unavailable, status: 500, ifRefused: null, next: { ...unavailable.next, delayMs: 10_000 } };
+
+/** Five jobs of a batch have these calls, while others succeed. Their retries then wait in a lane that stands still. */
+async function inStandstill(t: Test, begin: (store: Claims) => Promise<unknown>, calls: Array<Partial<SettleRow>>) {
+  const store = await useClaims(t);
+  await store.putUpstream('api');
+  await store.putLimit('calls', { limit: 1_000, per: 3_600, upstreams: ['api'] });
+  const { app } = await createTestApp(t, store.database);
+  const items = Array.from({ length: 20 }, (_, n) => element(`${n}`));
+  const payload = { defaults: { upstream: 'api' }, items };
+  const { batch_id } = (await app.inject({ method: 'POST', url: '/v1/batches', payload })).json();
+  const first = (await store.claim(20)).jobs;
+  const bad = first.slice(0, 5);
+  const isBad = ({ jobId }: ClaimedJob) => bad.some((job) => job.jobId === jobId);
+  for (const [at, call] of calls.entries()) {
+    const jobs = at === 0 ? first : await claimWithNewJobs(store);
+    const good = jobs.filter((job) => !isBad(job));
+    t.equal(jobs.length - good.length, 5, `call ${at + 1} of each`);
+    await store.settle(good.slice(1));
+    await store.settle(jobs.filter(isBad), call);
+    await store.settle(good.slice(0, 1));
+  }
+  await store.addJobs({ count: 20 });
+  await begin(store);
+  await passTime(store, 60_000);
+  // The retries become due. Only a stop lets one of them try.
+  await store.settle((await store.claim(8)).jobs, stoppedLane);
+  await passTime(store, 360_000);
+  const { failing } = (await app.inject(`/v1/batches/${batch_id}/failures`)).json();
+  const { problems } = (await app.inject('/admin/overview')).json();
+  return {
+    listed: failing.reduce((sum: number, { jobs }: { jobs: number }) => sum + jobs, 0),
+    eta: (await app.inject(`/v1/batches/${batch_id}`)).json().eta,
+    problems: problems.filter(({ kind }: { kind: string }) => kind === 'failing'),
+  };
+}
+
+async function claimWithNewJobs(store: Claims) {
+  await passTime(store, 11_000);
+  await store.addJobs({ count: 15 });
+  return store.claimAll(20);
+}
+
 for (const [name, begin] of Object.entries(standstills)) {
   t.test(`jobs that keep failing stay listed during ${name}`, async (t) => {
-    const store = await useClaims(t);
-    await store.putUpstream('api');
-    await store.putLimit('calls', { limit: 1_000, per: 3_600, upstreams: ['api'] });
-    const { app } = await createTestApp(t, store.database);
-    const items = Array.from({ length: 20 }, (_, n) => element(`${n}`));
-    const payload = { defaults: { upstream: 'api' }, items };
-    const { batch_id } = (await app.inject({ method: 'POST', url: '/v1/batches', payload })).json();
-    const { jobs } = await store.claim(20);
-    await store.settle(jobs.slice(5, 19));
-    await store.settle(jobs.slice(0, 5), {
-      ...unavailable,
-      status: 500,
-      next: { ...unavailable.next, delayMs: 10_000 },
-    });
-    await store.settle(jobs.slice(19));
-    await store.addJobs({ count: 20 });
-    await begin(store);
-    await passTime(store, 60_000);
-    // The retries become due. Only a stop lets one of them try.
-    await store.settle((await store.claim(8)).jobs, stoppedLane);
-    await passTime(store, 120_000);
-    const { failing } = (await app.inject(`/v1/batches/${batch_id}/failures`)).json();
-    t.equal(
-      failing.reduce((sum: number, { jobs }: { jobs: number }) => sum + jobs, 0),
-      5,
-    );
+    t.equal((await inStandstill(t, begin, [serverError, serverError])).listed, 5);
+  });
+}
+
+for (const [name, calls] of Object.entries({
+  'one failure': [serverError],
+  'one failure and a throttle': [serverError, throttledFor(1_000)],
+})) {
+  t.test(`${name} before a used quota is no problem, and keeps the eta`, async (t) => {
+    const { listed, eta, problems } = await inStandstill(t, standstills['a used quota']!, calls);
+    t.equal(listed, 0);
+    t.ok(eta);
+    t.strictSame(problems, []);
   });
 }

@@ -1,6 +1,6 @@
+/** The rule that ends repeats which may each store a record (`fn.risky_status`). Pure. */
 import { isGatewayTimeout } from '../../system/gateway-timeout.ts';
 
-/** The rule that ends repeats which may each store a record (`fn.risky_status`). Pure. */
 export function describeHoldRule(
   { upstream, method }: { readonly upstream: string; readonly method: string },
   status: number,

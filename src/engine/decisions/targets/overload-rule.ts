@@ -187,7 +187,9 @@ function search(state: Searching, round: Round, call: EndedCall): Overload {
     const isNeedless =
       best !== null && inFlightNoise * rise > 1 && call.nowMs > round.beganMs + needlessTime * call.timeoutMs;
     if (isNeedless) return end(round);
-    return { ...state, leastShare, round: { ...newRound(raisedLimit(round), call), beganMs: round.beganMs } };
+    const next = { ...newRound(raisedLimit(round), call), beganMs: round.beganMs };
+    // Without a round to compare it with, the raised limit would be doubled again.
+    return { ...state, leastShare, round: next, best: best ?? (next.limit > round.limit ? round : null) };
   }
   // The means of a few varied calls say less than their extremes.
   if (best === null || areShort(round) || (hasQuickCalls(round) && round.longest < lengthNoise * best.longest)) {

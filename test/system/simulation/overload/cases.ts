@@ -178,11 +178,12 @@ export const restartCases: Record<string, Scenario> = Object.fromEntries(
 export const suddenlySlow: Scenario = { server: () => period(0, 10, () => 0.5, queue(1, 20)), slots: 8, seconds: 120 };
 
 /**
- * The first burst times out, and the search begins when the API has worked it off. Each seed draws that time, by the lengths of
- * the calls: a search that begins at an empty queue measures too high a rate.
+ * The first burst times out, and the search begins at an empty queue, in the ramp after that outage. Each seed draws when it
+ * begins, and how far the ramp has come in its first round: by the lengths of the calls, and the delays of the claims.
  */
 export const afterFirstBurst: SlowCase = {
-  server: () => queue(2, between(0.8, 1.2)),
+  server: () => queue(2, between(0.9, 1.1)),
+  claimsWithinMs: 50,
   capacity: 2,
   perMinute: 6000,
   seconds: 150,

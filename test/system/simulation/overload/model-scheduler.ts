@@ -12,7 +12,8 @@ const key = { kind: 'upstream', name: 'api', partition_key: '' } as const;
 /** From the end of a call to the start of the next. */
 const handoverMs = 15;
 
-export function modelScheduler({ replicas, slots = 32, perMinute, earlierCalls = 0, seed }: Run): Scheduler {
+export function modelScheduler(run: Run): Scheduler {
+  const { replicas, slots = 32, perMinute, earlierCalls = 0, claimsWithinMs, seed } = run;
   const dice = new Dice(seed + 2 ** 30);
   const lane: Lane = {
     ...{ id: 1, upstream: 'api', scope: '', host: '', limits: [], isFifo: false, statedPace: null },
@@ -60,7 +61,8 @@ export function modelScheduler({ replicas, slots = 32, perMinute, earlierCalls =
       return claimed;
     },
     async settle(nowMs, replica, job, row) {
-      lastMs = claimsAtMs = nowMs;
+      lastMs = nowMs;
+      claimsAtMs = claimsWithinMs ? Math.min(claimsAtMs, nowMs + claimsWithinMs * dice.next()) : nowMs;
       const { admittedMs } = running.get(job)!;
       const inFlight = running.size;
       running.delete(job);

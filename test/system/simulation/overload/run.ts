@@ -23,6 +23,8 @@ export interface Scenario {
   readonly hangsAt?: (nth: number) => boolean;
   /** Each job begins with so many calls behind it. Only the model of the claim reads this. */
   readonly earlierCalls?: number;
+  /** The next claim comes a drawn time after a settle, up to this. Only the model of the claim reads this. */
+  readonly claimsWithinMs?: number;
   /** Of each replica. */
   readonly slots?: number;
   /** A gateway gives up after this time. */

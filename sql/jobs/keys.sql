@@ -20,7 +20,7 @@ create function fn.open_calls(p_job uuid) returns setof sluice.attempts language
                       where x.job_id = p_job and fn.finishes_key(x))
 $$;
 
--- As `gatewayTimeouts` (src/system/gateway-timeout.ts).
+-- As `gatewayTimeouts` (src/system/job-values.ts).
 create function fn.is_gateway_timeout(p_status int) returns boolean language sql immutable as $$
   select p_status in (504, 524)
 $$;

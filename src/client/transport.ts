@@ -2,7 +2,7 @@
  * Sends one call to the service with fetch. It repeats a call only if that cannot apply anything twice (`repeatable`), or if the
  * service refused it with a 429. The number of attempts is limited.
  */
-import { gatewayTimeouts } from '../system/gateway-timeout.ts';
+import { gatewayTimeouts } from '../system/job-values.ts';
 import { asProblem, bodyLimitAdvice, SluiceConnectionError, SluiceError } from './errors.ts';
 import { jsonText } from './json-text.ts';
 import { pause, retryAfterMs, waitMs } from './retries.ts';

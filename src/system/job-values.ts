@@ -19,3 +19,10 @@ export const methods = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] as const;
 export type Method = (typeof methods)[number];
 
 export type OutcomeClass = 'success' | 'rejected' | 'throttled' | 'error' | 'timeout' | 'not_sent' | 'unknown';
+
+/** With these, a gateway gives up waiting while the server may work on. 524 is Cloudflare's. In SQL: `fn.is_gateway_timeout`. */
+export const gatewayTimeouts: readonly number[] = [504, 524];
+
+export function isGatewayTimeout(status: number | null): boolean {
+  return status !== null && gatewayTimeouts.includes(status);
+}

@@ -1,5 +1,5 @@
 /** The rule that ends repeats which may each store a record (`fn.risky_status`). Pure. */
-import { isGatewayTimeout } from '../../system/gateway-timeout.ts';
+import { isGatewayTimeout } from '../../system/job-values.ts';
 
 export function describeHoldRule(
   { upstream, method }: { readonly upstream: string; readonly method: string },

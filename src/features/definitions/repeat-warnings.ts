@@ -7,7 +7,7 @@ import { type Upstream, upstreamSchema } from '../../engine/model/definitions/de
 import { matchPath } from '../../engine/model/definitions/path-pattern.ts';
 import { soundFields } from '../../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../../system/errors.ts';
-import { gatewayTimeouts } from '../../system/gateway-timeout.ts';
+import { gatewayTimeouts } from '../../system/job-values.ts';
 import { membersOf } from '../../system/json/members.ts';
 import { listPresets } from './presets.ts';
 

@@ -2,7 +2,7 @@
 
 import { fateOf } from '../../engine/decisions/packs/table.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
-import { isGatewayTimeout } from '../../system/gateway-timeout.ts';
+import { isGatewayTimeout } from '../../system/job-values.ts';
 
 /** The pack in which the job is sealed, or else that of its last call. */
 export interface PackFacts {

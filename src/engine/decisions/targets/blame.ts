@@ -5,7 +5,7 @@
  * A healthy target has no row, so no success is stored. Instead, a refusal is stored until a success has followed it. A refusal
  * that is older than all stored ones was therefore followed by a success.
  */
-import { isGatewayTimeout } from '../../../system/gateway-timeout.ts';
+import { isGatewayTimeout } from '../../../system/job-values.ts';
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { questionOf } from '../outcome/step-result.ts';
 import { isLearned, type Pace } from './pace-state.ts';

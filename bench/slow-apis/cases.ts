@@ -23,6 +23,7 @@ export const cases: readonly Case[] = [
   { name: 'keys', ...oneWorker, hasKeys: true },
   { name: 'max-in-flight', ...oneWorker, maxInFlight: 4 },
   { name: 'gateway', ...oneWorker, gatewayTimeoutMs: 10_000 },
+  { name: 'first-burst', workers: 2, callMs: 1000, quotaPerMinute: 6000 },
   { name: 'five-seconds', workers: 1, callMs: 5000 },
 ];
 

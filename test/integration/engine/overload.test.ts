@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import type { CallTiming } from '../../../src/engine/decisions/outcome/call-timing.ts';
+import { heldUnknown } from '../../../src/engine/decisions/outcome/settlement.ts';
 import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { postTickets } from '../../../src/engine/io/live/ticket-store.ts';
 import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
@@ -50,6 +51,17 @@ t.test('under "auto", slower calls begin no limit, and store nothing', async (t)
   await s.addJobs({ count: 32 });
   await s.settle((await s.claim(32)).jobs.slice(0, 8), { timing: slower });
   t.same(await s.database.query('select from sluice.targets'), []);
+});
+
+t.test('sudden timeouts begin a limit only if they hold their jobs', async (t) => {
+  const s = await setup(t);
+  await s.addJobs({ count: 32 });
+  const { jobs } = await s.claim(32);
+  const timing = { ...timeout, isSudden: true };
+  await s.settle(jobs.slice(0, 8), { timing, next: { kind: 'ready' } });
+  t.same(await s.limits(), {});
+  await s.settle(jobs.slice(8, 12), { timing, next: heldUnknown, outcome: 'unknown', outcomeUnknown: true });
+  t.same(await s.limits(), { '': 3 });
 });
 
 t.test('slower calls begin a limit under a steady even pace, which otherwise needs no controller', async (t) => {

@@ -75,14 +75,14 @@ for (const { concurrency, refusalMs } of [
     // Two bad tries in a row rightly stop the lane. Tries skip the jobs that the worker is still returning, so the jobs 45 and 35 can
     // follow each other, or a new job can follow a refused one. So every tenth new job is bad, but none that follows a refusal.
     const [seen, bad] = [new Set<number>(), new Set<number>()];
-    const refusals: boolean[] = [];
+    let wasRefused = false;
     const { stage, issued } = await setup(t, {
       async reply({ job }) {
         const isDue = bad.size < count / 10 && seen.size >= 10 * bad.size + 5;
-        if (isDue && !seen.has(job) && !refusals.at(-1)) bad.add(job);
+        if (isDue && !seen.has(job) && !wasRefused) bad.add(job);
         seen.add(job);
-        refusals.push(bad.has(job));
-        if (!bad.has(job)) return {};
+        wasRefused = bad.has(job);
+        if (!wasRefused) return {};
         await clock.sleep(refusalMs);
         return { status: 401 };
       },
@@ -91,16 +91,60 @@ for (const { concurrency, refusalMs } of [
     const more = 4 * concurrency;
     const id = await stage.addJobs('job', count + more);
     await stage.work({ concurrency });
-    // With many slots, both tries can still be jobs that were refused before. A resume then fetches a token, which can be replaced once.
-    const hasStopped = concurrency > 1 && (await stage.atRest(id)).held_by !== null;
-    if (hasStopped) {
-      t.strictSame(refusals.slice(-2), [true, true], 'the lane has stopped only after two refusals in a row');
-      await stage.resume(id);
-    }
     t.has(await stage.atRest(id), { jobs: { succeeded: count * 0.9 + more, failed: count * 0.1 }, held_by: null });
-    t.ok(issued() <= (hasStopped ? 5 : 3), `${issued()} token requests`);
+    t.ok(issued() <= 3, `${issued()} token requests`);
   });
 }
+
+t.test('four records that were refused together do not stop a lane whose token is good', async (t) => {
+  let calls = 0;
+  let release = () => {};
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  const { stage } = await setup(t, {
+    async reply({ job }) {
+      calls += 1;
+      await released;
+      if (job >= 40 || job % 10 !== 5) return {};
+      // So late that the last success proves nothing about the token.
+      await clock.sleep(300);
+      return { status: 401 };
+    },
+  });
+  const first = await stage.addJobs('first', 40);
+  await stage.work({ concurrency: 40 });
+  await eventually('the burst', async () => calls === 40);
+  // As under a bucket whose burst is spent, the next calls go one by one.
+  await stage.putLimit('one', { limit: 1000, per: 1, max_in_flight: 1, upstreams: ['api'] });
+  const second = await stage.addJobs('second', 5);
+  release();
+  t.has(await stage.atRest(second), { jobs: { succeeded: 5 }, held_by: null });
+  t.has(await stage.batch(first), { jobs: { succeeded: 36 } });
+});
+
+t.test(
+  'a bad token stops its lane after three calls, and after two more on a resume, also if each job was refused',
+  async (t) => {
+    let calls = 0;
+    const { stage } = await setup(t, {
+      reply() {
+        calls += 1;
+        return { status: 401 };
+      },
+    });
+    const id = await stage.addJobs('job', 5);
+    await stage.work({ concurrency: 1 });
+    t.has(await stage.atRest(id), { held_by: { reason: 'stopped' } });
+    t.equal(calls, 3);
+    for (let resumes = 0; resumes < 4; resumes++) {
+      calls = 0;
+      await stage.resume(id);
+      t.has(await stage.atRest(id), { jobs: { failed: 0 }, held_by: { reason: 'stopped' } });
+      t.equal(calls, 2);
+    }
+  },
+);
 
 t.test('if each refresh ends the old token, the calls that were in flight are repeated', async (t) => {
   const overtaken = new Map<number, number>();

@@ -10,6 +10,7 @@
 create function fn.judge_stop(g sluice.lane_groups, s sluice.stops, p_now timestamptz) returns fn.gate language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
+  k_return_time constant interval := '2 seconds';  -- a job that still runs after this time has started
   v_cooled uuid[];  -- the jobs that caused a cooldown from which their target is still recovering
 begin
   if not g.fifo and (s.state <> 'stopped' or s.probe_at <= p_now) then
@@ -35,7 +36,8 @@ begin
     if not fn.has_other_job(s.lane_id, s.refused) then return fn.judge_stop_probe(g, s, p_now); end if;
     gate.choice.avoids := s.refused;
     -- A suspect is a poor test, and a worker may be returning a better job that it has not started.
-    if not g.fifo and exists (select from sluice.running_jobs r where r.group_id = g.id and r.lane_id = s.lane_id) then
+    if not g.fifo and p_now < s.at + k_return_time
+       and exists (select from sluice.running_jobs r where r.group_id = g.id and r.lane_id = s.lane_id) then
       gate := fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'stopped', g.upstream));
     end if;
   end if;

@@ -96,7 +96,8 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     if (inOutage !== null) down.add(target);
     for (const each of inOutage ?? []) if (excused.get(each.jobId)?.firstCall == null) excused.set(each.jobId, each);
     if (inOutage === null) {
-      const isOwnFailure = kind === 'failure' && blameForFailure(target, call) === 'sure';
+      // One success of an API that still hangs makes each retry look bad. So the ramp grows only for jobs that wait behind them.
+      const isOwnFailure = kind === 'failure' && lane.hasUncalled && blameForFailure(target, call) === 'sure';
       for (const level of targets.over(lane)) if (widensRamp(row, level, isOwnFailure)) grow(level, call);
     }
   }

@@ -164,3 +164,14 @@ t.test('after a throttle, the timeout of a job that is to blame only frees the p
   await store.settle(probe, timedOut);
   t.equal((await store.start()).length, 1);
 });
+
+t.test('one success of an API that still hangs does not send all its retries at once', async (t) => {
+  const last = { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null };
+  const { addJobs, round } = await setupHanging(t, { upstream: {}, last });
+  await round(isOfFirstBatch);
+  await addJobs({ count: 1 });
+  await round(isOfFirstBatch);
+  const hung: number[] = [];
+  for (let timeouts = 0; timeouts < 4; timeouts++) hung.push((await round(() => true)).hung);
+  t.ok(Math.max(...hung) <= 2, `calls in each round: ${hung}`);
+});

@@ -118,3 +118,15 @@ for (const [which, fieldsOf] of [
     t.strictSame(await store.states(), { failed: 'abx', succeeded: '0123456789' });
   });
 }
+
+t.test('a slow call does not hold back the try of a stop', async (t) => {
+  const store = await setup(t, 8, refusal);
+  await store.resume();
+  await store.call();
+  await store.wait(1);
+  t.equal((await store.claim(1)).jobs.length, 1, 'the slow call');
+  await store.addJobs({ count: 1, priority: 1 });
+  await store.call(refusal);
+  await store.wait(3);
+  t.equal((await store.claim(1)).jobs.length, 1);
+});

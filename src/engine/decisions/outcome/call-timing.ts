@@ -2,6 +2,7 @@
  * Whether the length of a call suggests that it waited in a queue at the API. Each worker judges this by the successes that it
  * has seen, so that a healthy call needs no stored state. The rule for all replicas is in targets/overload-rule.ts.
  */
+import { isGatewayTimeout } from '../../../system/job-values.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { CallResult } from '../../model/jobs/outcome.ts';
@@ -39,8 +40,6 @@ const slowerFactor = 1.5;
 const quickestMemoryMs = 600_000;
 /** One long success counts in `longestMs` for a few dozen calls. */
 const fade = 0.98;
-/** With these, a gateway gives up waiting. The second is Cloudflare's. */
-const gatewayStatuses: readonly number[] = [504, 524];
 /** Successes that take this many times as long as the quickest one have probably waited in a queue. */
 const queuedFactor = 2;
 /** No gateway gives up sooner, so a quicker error has another cause. */
@@ -63,7 +62,7 @@ export function timingOf(
   if (result.bodyTimedOut) return { is: 'timeout', ...call };
   const { status } = result.answer;
   if (status === 503) return isThrottle ? undefined : { is: 'unavailable', ...call };
-  if (gatewayStatuses.includes(status)) return { is: 'gateway', ...call };
+  if (isGatewayTimeout(status)) return { is: 'gateway', ...call };
   return status < 300 ? { is: 'usual', ...call } : undefined;
 }
 

@@ -68,7 +68,7 @@ interface Round extends Measure {
 export interface EndedCall extends CallTiming {
   readonly admittedMs: number;
   readonly nowMs: number;
-  /** Its job now waits for a person's decision. */
+  /** Its job now waits for a person's decision, and further jobs may follow it. */
   readonly holdsJob?: boolean;
   /** The target's calls in flight, including this one. */
   readonly inFlight: number;

@@ -8,6 +8,8 @@ import type { Call, State, Target } from './state.ts';
 const memoryMs = 600_000;
 /** The weight of a call in `callMs`. */
 const callWeight = 1 / 8;
+/** So many calls rarely hang together for reasons of their own. */
+const manyInFlight = 16;
 
 export function limitOverload(target: Target, calls: readonly Call[], { nowMs, slots, loads }: State): void {
   let untilMs = target.overload_until ?? 0;
@@ -16,7 +18,7 @@ export function limitOverload(target: Target, calls: readonly Call[], { nowMs, s
   const load = loads?.find(({ upstream, scope }) => upstream === target.name && scope === target.partition_key);
   // The count includes prefetched jobs, which still wait for a slot.
   const inFlight = Math.max(1, Math.min(slots, load?.inFlight ?? calls.length));
-  for (const { row, admittedMs } of calls) {
+  for (const { row, admittedMs, lane } of calls) {
     if (row.timing === undefined) continue;
     const { tookMs } = row.timing;
     const { state: before = unwatched, callMs = tookMs, gatewayMs: knownMs = null } = memory ?? {};
@@ -24,7 +26,9 @@ export function limitOverload(target: Target, calls: readonly Call[], { nowMs, s
     const timeoutMs = Math.min(row.timing.timeoutMs, gatewayMs ?? Infinity);
     // This worker may have had no success yet.
     const quickestMs = row.timing.quickestMs ?? lastPacedCallMs(target);
-    const call = { ...row.timing, timeoutMs, quickestMs, holdsJob: row.next.kind === 'held' };
+    // The last few jobs of a batch may hang by themselves, and a limit would then only slow the next batch.
+    const holdsJob = row.next.kind === 'held' && (lane.hasUncalled || inFlight >= manyInFlight);
+    const call = { ...row.timing, timeoutMs, quickestMs, holdsJob };
     const state = nextOverload(before, { ...call, admittedMs, nowMs, inFlight, slots });
     const confirms = state.is === 'watching' ? memory === null : isBinding(state.round.limit, inFlight);
     if (confirms || state.is !== before.is) untilMs = nowMs + memoryMs;

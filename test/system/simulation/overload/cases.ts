@@ -205,6 +205,7 @@ export function hangingCases(timeoutS: number): Record<string, Scenario> {
     '8 of 200': after(200, (nth) => nth % 25 === 10),
     'the last 4 of 200': after(200, (nth) => nth >= 196),
     'the last 8 of 200': after(200, (nth) => nth >= 192),
+    'the last 8 of 200, without keys': { ...after(200, (nth) => nth >= 192), hasKeys: false },
     'a whole first batch of 6': after(6, () => true),
     '3 of 30, among calls of 0.4 of the timeout': after(30, (nth) => nth % 10 === 5, 0.4 * timeoutS),
   };

@@ -40,9 +40,11 @@ export function judgeReturn(t: Test, ended: readonly Ended[], withoutRule: reado
   t.ok(calls! >= callsWithout! / 2, `the first 12 s have ${calls} calls, and ${callsWithout} without the rule`);
 }
 
-export function judgeSecondBatch(t: Test, { batches }: Scenario, ended: readonly Ended[]): void {
+export function judgeSecondBatch(t: Test, { batches, hasKeys }: Scenario, ended: readonly Ended[]): void {
   const { atS, count } = batches![1]!;
-  t.ok(ended.filter(({ isRetry }) => isRetry).length >= 4, 'retries have timed out');
+  // Without keys, a timeout holds its job.
+  const hung = ended.filter(({ isRetry, hasSucceeded }) => (hasKeys ? isRetry : !hasSucceeded));
+  t.ok(hung.length >= 4, 'retries, or calls without keys, have timed out');
   t.notOk(figuresOf(ended).wasLimited, 'there was no limit');
   t.equal(figuresOf(ended, atS).succeeded, count, 'the second batch is done within one timeout');
 }

@@ -75,7 +75,13 @@ export function modelScheduler(run: Run): Scheduler {
       const unread = { createdMs: null, passesStop: null, maxAttempts: null };
       const lease = { jobId: job.jobId, epoch: job.epoch, laneId: 1, admittedMs, ...ledger, ...unread };
       const loads = [{ upstream: 'api', scope: '', inFlight }];
-      const state = { nowMs: beginMs + nowMs, slots: replicas * slots, leases: [lease], lanes: [lane], loads };
+      const state = {
+        nowMs: beginMs + nowMs,
+        slots: replicas * slots,
+        leases: [lease],
+        lanes: [{ ...lane, hasUncalled: jobs < added }],
+        loads,
+      };
       const stored = { ...target, memory: { ...target.memory, pace } };
       const { targets, rows } = react({ ...state, targets: [stored] }, [{ ...row, laneId: 1 }], () => dice.next());
       const { next, charge } = rows[0]!;

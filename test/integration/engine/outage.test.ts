@@ -1,4 +1,4 @@
-/** Outages of an upstream (src/engine/decisions/targets/outage.ts): when failures are one, what it closes, and what becomes of the jobs. */
+/** Outages of an upstream (src/engine/decisions/targets/outages/outage.ts): when failures are one, what it closes, and what becomes of the jobs. */
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { inTransaction } from '../../../src/db/transaction.ts';

@@ -1,6 +1,6 @@
 /**
  * When a job whose calls fail gives up. Its attempts and a stated time, `retry.for_s`, decide that. Whether the job or the API is
- * to blame plays no part: an outage (src/engine/decisions/targets/outage.ts) only gives attempts back, and slows the calls down.
+ * to blame plays no part: an outage (src/engine/decisions/targets/outages/outage.ts) only gives attempts back, and slows the calls down.
  */
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { CallOptions, Ledger } from '../../model/jobs/job.ts';

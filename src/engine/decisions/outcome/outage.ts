@@ -1,4 +1,4 @@
-/** Which calls count towards an outage of their upstream. Whether there is one is decided across all replicas, in src/engine/decisions/targets/outage.ts. */
+/** Which calls count towards an outage of their upstream. Whether there is one is decided across all replicas, in src/engine/decisions/targets/outages/outage.ts. */
 import type { Step } from '../../model/jobs/job.ts';
 import { cancelledCode, missingSecretCode } from '../../model/jobs/outcome.ts';
 import type { SettledCall, Settlement } from './settlement.ts';

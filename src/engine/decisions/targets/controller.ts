@@ -8,7 +8,9 @@ import type { SettleRow } from '../outcome/settle-row.ts';
 import { countsAsQuestion } from '../outcome/step-result.ts';
 import { blameForFailure, isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { grow, throttle } from './cooldown.ts';
-import { excuse, fail, haveCallsFailed, notePathProbe, spendsInOutage, succeed } from './outage.ts';
+import { haveCallsFailed } from './outages/evidence.ts';
+import { excuse, spendsInOutage } from './outages/excuse.ts';
+import { fail, notePathProbe, succeed } from './outages/stored-outage.ts';
 import { limitOverload } from './overload.ts';
 import { adjustPace } from './pace.ts';
 import { hasUnendedOutage, wasClosedByOutage } from './phase.ts';
@@ -116,7 +118,7 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
 
 /** The response to a question says nothing about a target whose calls fail. */
 function speaksFor(row: SettleRow, target: Target): boolean {
-  return !countsAsQuestion(row) || !haveCallsFailed(target);
+  return !countsAsQuestion(row) || !haveCallsFailed(target.memory.failures);
 }
 
 /** @param isOwnFailure the call has failed, and its job is surely to blame */

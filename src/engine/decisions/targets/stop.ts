@@ -15,7 +15,7 @@ import { messageOfRow } from '../outcome/settle-row.ts';
 import { questionOf } from '../outcome/step-result.ts';
 import { amend } from '../packs/riders.ts';
 import { isSuccess, isToBlame, refusalKindOf, surelyWorkedMs } from './blame.ts';
-import { excuse } from './outage.ts';
+import { excuse } from './outages/excuse.ts';
 import type { Call, Stop, Token } from './state.ts';
 
 /** After a job was refused while others succeeded with the same token, such refusals fetch no token for this time … */

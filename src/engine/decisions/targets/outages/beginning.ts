@@ -1,0 +1,59 @@
+/** Whether the failures since the last success are enough to begin an outage. Each way has a situation. */
+import { usualOutageFailures } from '../../../model/definitions/definitions.ts';
+import { isUnavailable, refusalOf } from '../blame.ts';
+import type { Call, Failure, Target } from '../state.ts';
+
+/** Each held job is work for a person, so few of them begin an outage, however far apart they are. */
+export const heldInRow = 3;
+/** Jobs whose first failures lie further apart did not fail together. Calls that have failed for this time are no blip. */
+const apartMs = 900;
+
+/** @param failures they include `own` */
+export function begins(kind: Target['kind'], failures: readonly Failure[], call: Call, own: Failure): boolean {
+  const { failures: enough, within_s } = call.row.outage!;
+  const isHost = kind === 'host';
+  // One target's failures never close its host.
+  const areEnough = (some: readonly Failure[], count: number): boolean =>
+    some.length >= count && (!isHost || some.some(({ scope }) => scope !== own.scope));
+
+  // The plain case: ten records fail within `within_s`.
+  const recent = failures.filter(({ lastMs }) => lastMs > call.nowMs - within_s * 1000);
+  if (areEnough(recent, enough)) return true;
+  // At an API without idempotency keys, three POSTs get a 502, and each is held.
+  if (own.isHeld && areEnough(heldOf(failures, call), heldInRow)) return true;
+  // The API was back for a moment, so its jobs look bad, but ten of them in a row find it unavailable.
+  if (own.blame === 'sure') return !isHost && failures.length >= enough;
+  // Calls are rare, and this job has just spent its last attempt.
+  if (!own.hasEnded) return false;
+  const others = failures.filter(({ jobId, blame }) => jobId !== own.jobId && blame !== 'sure');
+  return isHost ? savesJobAtHost(others, own) : savesJob(others, call, own);
+}
+
+/** A user who has chosen another number of failures gets exactly that. */
+export function heldOf(failures: readonly Failure[], { row }: Call): Failure[] {
+  return row.outage!.failures === usualOutageFailures ? failures.filter(({ isHeld }) => isHeld) : [];
+}
+
+/** A job without attempts is saved if another one waits or has failed too, unless both may just be bad jobs. */
+function savesJob(others: readonly Failure[], call: Call, own: Failure): boolean {
+  const hasRiders = (call.row.jobRows?.length ?? 1) > 1;
+  const hasWaitingJob =
+    (call.lane.hasUncalled && !call.lane.isFifo) || (own.foundApiDown && (call.hasJobBehind || hasRiders));
+  if (isLasting(own) && hasWaitingJob) return true;
+  const areDown = isLasting(own) && isUnavailable(refusalOf(call));
+  return others.some((other) => areDown || areApart(other, own));
+}
+
+/** At a host, this job and one of another target must both have found the API down. */
+function savesJobAtHost(others: readonly Failure[], own: Failure): boolean {
+  const down = others.filter(({ scope, foundApiDown }) => scope !== own.scope && foundApiDown);
+  return own.foundApiDown === true && down.some((other) => isLasting(own) || areApart(other, own));
+}
+
+function isLasting({ firstMs, lastMs }: Failure): boolean {
+  return lastMs - firstMs >= apartMs;
+}
+
+function areApart({ firstMs, lastMs, hasEnded }: Failure, own: Failure): boolean {
+  return Math.abs(firstMs - own.firstMs) > apartMs || (hasEnded && lastMs <= own.firstMs);
+}

@@ -1,0 +1,68 @@
+/** The failures that no success has followed. There is at most one for each job, and usually one for each record. */
+import { countsAsQuestion } from '../../outcome/step-result.ts';
+import { blameForFailure, findsApiDown, refusalOf } from '../blame.ts';
+import { type Call, type Failure, recordOf, startOf, type Target } from '../state.ts';
+import { isOnlyCall, spendsInOutage } from './excuse.ts';
+
+export interface Evidence {
+  readonly failures: readonly Failure[];
+  /** The last job that failed. */
+  readonly lastJobId: string | null;
+  /** When an outage was first suspected. It outlasts that outage, so that the same bad jobs do not begin another. */
+  readonly suspectedSinceMs: number | undefined;
+}
+
+export function failureOf(target: Target, call: Call): Failure {
+  const blame = blameForFailure(target, call);
+  const { memory } = target;
+  const { jobId, laneId, lane, nowMs, row } = call;
+  const first = call.firstRefusals?.failure ?? refusalOf(call);
+  // A job that is to blame gets back only what it has spent since the last success.
+  const sinceSuccess = memory.failures?.find((each) => each.jobId === jobId)?.firstCall ?? call.calls + 1;
+  const firstCall =
+    isOnlyCall(call) || spendsInOutage(target, call) ? null : blame === 'sure' ? sinceSuccess : first.number;
+  const { next, isOfRun } = row;
+  return {
+    jobId,
+    record: recordOf(call),
+    laneId,
+    scope: lane.scope,
+    firstCall,
+    firstMs: first.admittedMs,
+    lastMs: nowMs,
+    hasEnded: next.kind === 'done' || (next.kind === 'scheduled' && next.isOvertime === true),
+    foundApiDown: findsApiDown(refusalOf(call)),
+    // The person who waits for the run of a file would only wait longer.
+    isHeld: next.kind === 'held' && isOfRun !== true && call.isOfFile !== true,
+    blame,
+  };
+}
+
+/** The failure replaces that of an earlier job of its record, unless that job has found the API down until its end. */
+export function withFailure({ failures, suspectedSinceMs }: Evidence, { row }: Call, own: Failure): Evidence {
+  const isOther = ({ jobId, record, hasEnded, foundApiDown }: Failure): boolean =>
+    jobId !== own.jobId && (record !== own.record || (hasEnded && foundApiDown === true && own.foundApiDown === true));
+  // Jobs without blame are the evidence for a real outage, so they are forgotten last.
+  const others = failures.filter(isOther).sort((a, b) => Number(b.blame === 'sure') - Number(a.blame === 'sure'));
+  const isOfLookups = countsAsQuestion(row) && !haveCallsFailed(failures);
+  const kept = [...others.slice(-row.outage!.failures), isOfLookups ? { ...own, isOfLookups } : own];
+  return { failures: kept, lastJobId: own.jobId, suspectedSinceMs };
+}
+
+/** If a job has used up its attempts, only a later call ends its failure, or the same outage could fail a second job. */
+export function withoutFailuresBefore(before: Evidence, success: Call, workedMs: number): Evidence {
+  const isLater = ({ lastMs, hasEnded, firstCall }: Failure): boolean =>
+    lastMs > (hasEnded && firstCall !== null ? startOf(success) : workedMs);
+  const failures = before.failures.filter(isLater).map((each) => ({ ...each, isHeld: false }));
+  return { failures, lastJobId: failures.at(-1)?.jobId ?? null, suspectedSinceMs: before.suspectedSinceMs };
+}
+
+/** The jobs that are not surely bad. */
+export function witnessesOf(failures: readonly Failure[]): Failure[] {
+  return failures.filter(({ blame }) => blame !== 'sure');
+}
+
+/** An API can answer lookups while its writes fail. So only the success of a call ends what calls have begun. */
+export function haveCallsFailed(failures: readonly Failure[] = []): boolean {
+  return failures.some(({ isOfLookups }) => !isOfLookups);
+}

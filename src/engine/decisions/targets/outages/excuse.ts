@@ -1,0 +1,29 @@
+/** Which failed calls spend no attempt in an outage. */
+import { amend } from '../../packs/riders.ts';
+import { blameForFailure } from '../blame.ts';
+import type { Call, Target } from '../state.ts';
+
+/** A call that failed in an outage, or as the probe of a stop, spends no attempt and does not end its job. A held job stays held. */
+export function excuse(call: Call): void {
+  amend(call, (row) =>
+    isOnlyCall(call, row) || hasOwnResult(row)
+      ? row
+      : { ...row, charge: 'none', next: row.next.kind === 'done' ? { kind: 'ready' } : row.next },
+  );
+}
+
+/** The API has applied or refused this job of a pack, whatever it has done with the others. */
+function hasOwnResult({ inPack, outcome }: Call['row']): boolean {
+  return outcome === 'success' || (outcome === 'rejected' && inPack?.list !== undefined);
+}
+
+/** With `max_attempts` 1, no outage repeats a call that may have taken effect. */
+export function isOnlyCall(call: Call, { inPack, effect }: Call['row'] = call.row): boolean {
+  return ((inPack ?? call).maxAttempts ?? call.lane.maxAttempts) === 1 && effect !== 'none';
+}
+
+/** A job that is to blame, and that `for_s` keeps alive, gets no attempt back. Otherwise, no budget would apply. */
+export function spendsInOutage(target: Target, call: Call): boolean {
+  const hasTime = call.lane.isPatient === true && call.maxAttempts === null && call.row.next.kind !== 'done';
+  return hasTime && blameForFailure(target, call) === 'sure';
+}

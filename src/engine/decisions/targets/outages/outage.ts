@@ -1,0 +1,163 @@
+/**
+ * The rule for outages. If several records fail with no success in between, their target is *down*. Its calls then pause until a
+ * probe succeeds, and the failed jobs are *excused*: they get their attempts back. `outcome/give-up.ts` decides when a job gives up.
+ *
+ *            failure             enough failures
+ *       up ──────────► failing ──────────────────► down ──┐ a probe fails:
+ *        ▲                │  ◄────────────────────  │ ▲   │ a longer pause
+ *        │    success     │   a suspicion expires   │ └───┘
+ *        └────────────────┴─────────────────────────┘
+ *
+ * For example, an API begins to answer 503, and `outage.failures` is 10. The first nine jobs each spend an attempt. The tenth
+ * begins the outage: all ten are excused, and the target pauses for 250 ms. One job then probes. It fails, is excused, and the
+ * pause doubles to 500 ms. The next probe succeeds, so the target is up, and `cooldown.ts` doubles its calls in flight.
+ *
+ * The exceptions each have a function below, or in the files beside this one:
+ * - *Bad jobs* (`counts`). A job fails again although others have succeeded since. Its 500s say nothing about the API.
+ * - *Rare calls* and *held jobs* (`beginning.ts`). Ten failures would come too late, so fewer begin an outage.
+ * - *A FIFO lane* (`mayBeOutage`) has no other job to compare with.
+ * - *A suspected outage* (`review`). Only jobs that are probably bad have failed, so it expires after ten minutes.
+ * - *A small outage* (`isSmall`). With `retry.for_s`, the failures of a few jobs pause only these jobs.
+ * - *A host* (`afterFailure`). The failures of several accounts count together, and close all accounts on that host.
+ * - *A late success* (`afterSuccess`) has left before the outage began, so it does not end it.
+ */
+import { isUnavailable, refusalOf, surelyWorkedMs } from '../blame.ts';
+import { type Call, type Failure, startOf, type Target } from '../state.ts';
+import { begins, heldInRow, heldOf } from './beginning.ts';
+import { type Evidence, withFailure, withoutFailuresBefore, witnessesOf } from './evidence.ts';
+import { isOnlyCall } from './excuse.ts';
+
+export type Outage = NoOutage | Down;
+
+/** `up` has no failures. `isSmall` stays from an outage whose suspicion has expired, so that a success ends its last pause. */
+interface NoOutage extends Evidence {
+  readonly is: 'up' | 'failing';
+  readonly isSmall: boolean;
+}
+
+export interface Down extends Evidence {
+  readonly is: 'down';
+  readonly sinceMs: number;
+  readonly isSmall: boolean;
+}
+
+/** A target, or the host of several targets. */
+export interface Level {
+  readonly kind: Target['kind'];
+  readonly outage: Outage;
+  /** Only single probes leave. */
+  readonly isProbing: boolean;
+}
+
+/** `down`: the level pauses. `expired`: its suspected outage has ended. */
+export interface Step {
+  readonly outage: Outage;
+  readonly verdict: 'no_outage' | 'down' | 'expired';
+}
+
+/** A suspected outage excuses its jobs for this time in total … */
+export const maxSuspicionMs = 600_000;
+/** … and is remembered until they have had time to spend their attempts. */
+const suspicionMemoryMs = 1_800_000;
+
+/**
+ * The next states, and the excused jobs. None is excused unless the target is down afterwards, and then pauses.
+ * @param host null: the target stands for its whole host
+ * @param isFollowed a success of the same moment comes later in this settle, so this failure begins nothing
+ */
+export function afterFailure(
+  target: Level,
+  host: Level | null,
+  call: Call,
+  own: Failure,
+  isFollowed: boolean,
+): { readonly target: Step; readonly host: Step | null; readonly excused: readonly Failure[] } {
+  const ofTarget = judge(target, call, own, isFollowed);
+  // A target in its own outage says nothing new about its host.
+  const isNewsForHost = host !== null && (continues(host, call) || !continues(target, call));
+  const ofHost = isNewsForHost ? judge(host, call, own, isFollowed) : null;
+  const down = [ofTarget, ofHost].filter((step): step is Step => step?.verdict === 'down');
+  if (down.length === 0) return { target: ofTarget, host: ofHost, excused: [] };
+  return {
+    // The target is also down if only its host is.
+    target: goDown(ofTarget.outage, call),
+    host: ofHost?.verdict === 'down' ? goDown(ofHost.outage, call) : ofHost,
+    excused: [own, ...down.flatMap(({ outage }) => outage.failures)],
+  };
+}
+
+/** A call that was sent before an outage can succeed long after the outage began. So it ends only what is of its own time. */
+export function afterSuccess(before: Outage, call: Call): Outage {
+  const workedMs = startOf(call) + surelyWorkedMs;
+  const evidence = withoutFailuresBefore(before, call, workedMs);
+  if (before.is === 'down' && before.sinceMs > workedMs) return { ...before, ...evidence };
+  // The success of a repeated job shows that a suspected outage was real.
+  const forgets = call.calls > 0 || call.nowMs > (before.suspectedSinceMs ?? 0) + suspicionMemoryMs;
+  return noOutage(forgets ? { ...evidence, suspectedSinceMs: undefined } : evidence, false);
+}
+
+export function noOutage({ failures, lastJobId, suspectedSinceMs }: Evidence, isSmall: boolean): Outage {
+  return { is: failures.length === 0 ? 'up' : 'failing', failures, lastJobId, suspectedSinceMs, isSmall };
+}
+
+/** Whether this failure begins or continues an outage of one level. */
+function judge(level: Level, call: Call, own: Failure, isFollowed: boolean): Step {
+  const isCounted = counts(call, own);
+  const evidence = isCounted ? withFailure(level.outage, call, own) : level.outage;
+  const outage =
+    level.outage.is === 'down' ? { ...level.outage, ...evidence } : noOutage(evidence, level.outage.isSmall);
+  if (isFollowed || !mayBeOutage(outage, call)) return { outage, verdict: 'no_outage' };
+  const isDown = continues(level, call) || (isCounted && begins(level.kind, outage.failures, call, own));
+  return isDown ? review(outage, call) : { outage, verdict: 'no_outage' };
+}
+
+/** The failure of a bad job counts only if it finds the API unavailable, because an API can come back for a moment. */
+function counts(call: Call, { blame }: Failure): boolean {
+  return blame !== 'sure' || isUnavailable(refusalOf(call));
+}
+
+/** While only probes leave, one failure is enough. */
+function continues({ outage, isProbing }: Level, call: Call): boolean {
+  return outage.is === 'down' && isProbing && !hasLastedTooLong(outage, call);
+}
+
+/** After `outage.max_s`, failures pause nothing and excuse no job, until a call succeeds. */
+function hasLastedTooLong(outage: Outage, { nowMs, row }: Call): boolean {
+  return outage.is === 'down' && nowMs >= outage.sinceMs + row.outage!.max_s * 1000;
+}
+
+/** Two bad jobs could block a FIFO lane for `max_s`. So there, a 500 or a timeout needs a failure in another lane too. */
+function mayBeOutage(outage: Outage, call: Call): boolean {
+  if (hasLastedTooLong(outage, call)) return false;
+  if (!call.lane.isFifo || isUnavailable(refusalOf(call))) return true;
+  return outage.failures.some(({ laneId }) => laneId !== call.laneId);
+}
+
+/**
+ * Suppose that the last three jobs of a batch always get a 500, after all others have succeeded. No success follows them, so they
+ * look like an outage, but it is only *suspected*. After ten minutes, it expires, and they spend their attempts.
+ */
+function review(outage: Outage, { nowMs, row, lane }: Call): Step {
+  const witnesses = witnessesOf(outage.failures);
+  const isSuspected = witnesses.length < row.outage!.failures && witnesses.every(({ blame }) => blame === 'likely');
+  if (!isSuspected) return { outage: { ...outage, suspectedSinceMs: undefined }, verdict: 'down' };
+  const areAllNew = outage.failures.every(({ firstMs }) => firstMs > (outage.suspectedSinceMs ?? 0));
+  const suspected = { ...outage, suspectedSinceMs: areAllNew ? nowMs : outage.suspectedSinceMs! };
+  // A job that was never called can still show whether the API works.
+  const mayGetProof = witnesses.length > 0 && lane.hasUncalled;
+  if (nowMs < suspected.suspectedSinceMs + maxSuspicionMs || mayGetProof) return { outage: suspected, verdict: 'down' };
+  return { outage: noOutage(suspected, outage.isSmall), verdict: 'expired' };
+}
+
+function goDown(before: Outage, call: Call): Step {
+  const sinceMs = before.is === 'down' ? before.sinceMs : call.nowMs;
+  // These jobs have now got their attempts back.
+  const failures = before.failures.map((each) => ({ ...each, firstCall: null }));
+  return { outage: { ...before, is: 'down', sinceMs, failures, isSmall: isSmall(failures, call) }, verdict: 'down' };
+}
+
+/** With `retry.for_s`, a job loses nothing by a call into an outage. So while one broken path could explain it, other jobs pass. */
+function isSmall(failures: readonly Failure[], call: Call): boolean {
+  if (!call.lane.isPatient || isOnlyCall(call)) return false;
+  return witnessesOf(failures).length < call.row.outage!.failures && heldOf(failures, call).length < heldInRow;
+}

@@ -1,7 +1,7 @@
 /** Jobs that wait behind a real rate limit. The service would notice lanes that were closed by hand, and open them. */
-import { SluiceClient } from '../src/client/index.ts';
-import type { UpstreamProcess } from '../src/simulator/upstream-process.ts';
+import { SluiceClient } from '../src/clients/library/index.ts';
 import { systemClock as clock } from '../src/system/clock.ts';
+import type { UpstreamProcess } from '../src/testing/practice-api/upstream-process.ts';
 import { items } from './calls-to-make.ts';
 import { declareRateLimit, submitAll } from './service-client.ts';
 import type { BenchDatabase } from './stage.ts';

@@ -3,8 +3,9 @@
  * All contenders are measured alike: the calls from the first fetch to the last stored result, checked by the log of the
  * upstream, and the processor time by the kernel. Each run has a new process, which is warmed up first.
  */
-import type { UpstreamProcess } from '../src/simulator/upstream-process.ts';
+
 import { systemClock as clock } from '../src/system/clock.ts';
+import type { UpstreamProcess } from '../src/testing/practice-api/upstream-process.ts';
 import { cpuSeconds } from './cpu-time.ts';
 import type { Stage } from './stage.ts';
 import type { Store } from './store.ts';

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { text } from 'node:stream/consumers';
-import type { UpstreamProcess } from '../src/simulator/upstream-process.ts';
 import { systemClock as clock } from '../src/system/clock.ts';
+import type { UpstreamProcess } from '../src/testing/practice-api/upstream-process.ts';
 
 const arrivesWithinMs = 10_000;
 /** Pause before the next one: all have gone to sleep again, and what follows a call (its outcome) is over. */

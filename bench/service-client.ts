@@ -1,6 +1,6 @@
 /** What the benches ask of a running service, over its public API. */
 import { Client } from 'undici';
-import { SluiceClient } from '../src/client/index.ts';
+import { SluiceClient } from '../src/clients/library/index.ts';
 
 /** Declares an upstream on loopback, with its default retries and these other fields. */
 export async function declareUpstream(

@@ -3,8 +3,8 @@
  * then works them off. A loaded contender fills its database once, and keeps it for all rounds.
  */
 import { basename, join } from 'node:path';
-import type { UpstreamProcess } from '../src/simulator/upstream-process.ts';
 import { systemClock as clock } from '../src/system/clock.ts';
+import type { UpstreamProcess } from '../src/testing/practice-api/upstream-process.ts';
 import { batches } from './calls-to-make.ts';
 import { fillClosedLanes, settleDown } from './closed-lanes.ts';
 import { type Contender, type OpenContender, senders, slots } from './contender.ts';

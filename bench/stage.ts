@@ -10,9 +10,9 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Replica } from '../src/cli/demo/replica.ts';
 import { type Database, openDatabase } from '../src/db/database.ts';
 import { startEmbedded } from '../src/db/embedded/embedded.ts';
-import type { UpstreamOptions } from '../src/simulator/upstream.ts';
-import { startUpstreamProcess, type UpstreamProcess } from '../src/simulator/upstream-process.ts';
 import { createLogger } from '../src/system/logger.ts';
+import type { UpstreamOptions } from '../src/testing/practice-api/upstream.ts';
+import { startUpstreamProcess, type UpstreamProcess } from '../src/testing/practice-api/upstream-process.ts';
 
 export interface BenchDatabase {
   readonly name: string;

@@ -4,7 +4,7 @@
  * from the development packages, and fails without them. `npm run typecheck` checks the types.
  */
 import { spawnSync } from 'node:child_process';
-import { chmodSync, copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -18,11 +18,11 @@ const entryPoints = [
   'main.ts',
   'compose/openapi/thread.ts',
   'features/submit/reading-thread.ts',
-  'simulator/main.ts',
+  'testing/practice-api/main.ts',
   'testing/service-process.ts',
   // Tests and benchmarks start the processes of a build with these.
   'cli/demo/replica.ts',
-  'simulator/upstream-process.ts',
+  'testing/practice-api/upstream-process.ts',
 ];
 
 if (compiler === undefined) {
@@ -30,16 +30,32 @@ if (compiler === undefined) {
   process.exitCode = 1;
 } else {
   rmSync(dist, { recursive: true, force: true });
+  writeClientEntry();
   const project = join(root, 'tsconfig.build.json');
   const { status } = spawnSync(process.execPath, [compiler, '-p', project], { stdio: 'inherit' });
   if (status === 0) {
     await bundleProgram(join(root, 'src'));
     chmodSync(join(dist, 'main.js'), 0o755);
     const pages = join(dist, 'dashboard');
-    const packages = [...(await bundleDashboard(join(root, 'src', 'dashboard'), pages)), copySwaggerUi(pages)];
+    const packages = [
+      ...(await bundleDashboard(join(root, 'src', 'clients', 'dashboard'), pages)),
+      copySwaggerUi(pages),
+    ];
     writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), noticesOf(packages));
   }
   process.exitCode = status ?? 1;
+}
+
+/** Programs import the library from dist/client. */
+function writeClientEntry() {
+  mkdirSync(join(dist, 'client'), { recursive: true });
+  for (const file of ['index.js', 'index.d.ts'])
+    writeFileSync(join(dist, 'client', file), "export * from '../clients/library/index.js';\n");
+}
+
+/** Without its ending. Scripts start the practice API as dist/simulator/main.js. */
+function builtName(path) {
+  return path.replace(/^testing\/practice-api\//, 'simulator/').replace(/\.ts$/, '');
 }
 
 function findCompiler() {
@@ -57,8 +73,7 @@ function findCompiler() {
 async function bundleProgram(source) {
   const { build } = await import('esbuild');
   await build({
-    entryPoints: entryPoints.map((path) => join(source, path)),
-    outbase: source,
+    entryPoints: entryPoints.map((path) => ({ in: join(source, path), out: builtName(path) })),
     outdir: dist,
     chunkNames: '[name]-[hash]',
     bundle: true,
@@ -80,7 +95,7 @@ function keepModuleUrls(source) {
     name: 'keep-module-urls',
     setup({ onLoad }) {
       onLoad({ filter: /\.ts$/ }, ({ path }) => {
-        const builtPath = relative(source, path).replaceAll('\\', '/').replace(/ts$/, 'js');
+        const builtPath = `${builtName(relative(source, path).replaceAll('\\', '/'))}.js`;
         const text = readFileSync(path, 'utf8');
         return {
           loader: 'ts',

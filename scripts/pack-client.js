@@ -1,5 +1,5 @@
 /**
- * `npm run pack:client [FOLDER]`: builds the package `sluice-client` from src/client, writes its tarball into the folder, and prints
+ * `npm run pack:client [FOLDER]`: builds the package `sluice-client` from src/clients/library, writes its tarball into the folder, and prints
  * the path. The package has no dependencies: the bundle contains what the client imports. It neither reads nor changes dist.
  */
 import { execFileSync, execSync } from 'node:child_process';
@@ -12,7 +12,7 @@ import { noticesOf, packagesIn } from './notices.js';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const { version, license, engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-const entry = { types: './types/client/index.d.ts', default: './index.js' };
+const entry = { types: './types/clients/library/index.d.ts', default: './index.js' };
 const manifest = {
   name: 'sluice-client',
   version,
@@ -43,7 +43,7 @@ try {
   execFileSync(process.execPath, [compiler, ...options], { stdio: 'inherit' });
   const { metafile } = buildSync({
     absWorkingDir: root,
-    entryPoints: ['src/client/index.ts'],
+    entryPoints: ['src/clients/library/index.ts'],
     outfile: join(folder, 'index.js'),
     bundle: true,
     platform: 'neutral',

@@ -3,7 +3,7 @@
  * used.
  */
 
-import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
+import type { UpstreamProcess } from '../../src/testing/practice-api/upstream-process.ts';
 import { batches } from '../calls-to-make.ts';
 import { inPercent, inWords } from '../figures.ts';
 import { quotaUsed } from './quota-used.ts';

@@ -4,8 +4,8 @@
  */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
+import type { UpstreamProcess } from '../../src/testing/practice-api/upstream-process.ts';
 import { TestClient } from '../../test/support/client.ts';
 import { startPgBouncer } from '../../test/system/real/pgbouncer.ts';
 import { inWords, mean } from '../figures.ts';

@@ -2,8 +2,9 @@
  * Calls that share no claim and no settle, under a rate limit far above their speed. The number in a row's name is the
  * length of a call in milliseconds. A second table has Graphile Worker, which has no limit.
  */
-import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
+
 import { systemClock as clock } from '../../src/system/clock.ts';
+import type { UpstreamProcess } from '../../src/testing/practice-api/upstream-process.ts';
 import { batches, items } from '../calls-to-make.ts';
 import { startPeer } from '../peer-process.ts';
 import { missingPackages } from '../peers.ts';

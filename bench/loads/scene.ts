@@ -5,9 +5,9 @@
 
 import { setPriority } from 'node:os';
 import type { Replica } from '../../src/cli/demo/replica.ts';
-import type { UpstreamOptions } from '../../src/simulator/upstream.ts';
-import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
+import type { UpstreamOptions } from '../../src/testing/practice-api/upstream.ts';
+import type { UpstreamProcess } from '../../src/testing/practice-api/upstream-process.ts';
 import { TestClient } from '../../test/support/client.ts';
 import type { Scope } from '../../test/support/scope.ts';
 import { startTcpProxy } from '../../test/support/tcp-proxy.ts';

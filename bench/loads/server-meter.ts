@@ -1,7 +1,7 @@
 /** Measures a whole PostgreSQL server, and the processes that use it. It needs Linux. */
 import { readFile } from 'node:fs/promises';
-import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
 import { systemClock as clock } from '../../src/system/clock.ts';
+import type { UpstreamProcess } from '../../src/testing/practice-api/upstream-process.ts';
 import { cpuSeconds } from '../cpu-time.ts';
 import { mean } from '../figures.ts';
 import { findServer, processesOf } from '../part-of-core.ts';

@@ -4,8 +4,8 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Replica } from '../../src/cli/demo/replica.ts';
-import type { UpstreamProcess } from '../../src/simulator/upstream-process.ts';
 import { groupBy } from '../../src/system/group-by.ts';
+import type { UpstreamProcess } from '../../src/testing/practice-api/upstream-process.ts';
 import { TestClient } from '../../test/support/client.ts';
 import { startTcpProxy } from '../../test/support/tcp-proxy.ts';
 import { inWords, mean, pairRatios, spread, spreadInWords } from '../figures.ts';

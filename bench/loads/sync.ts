@@ -5,13 +5,13 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Command } from 'commander';
-import { SluiceClient } from '../../src/client/index.ts';
-import { type SyncOptions, syncOptions } from '../../src/sync/options.ts';
-import { Requests } from '../../src/sync/requests.ts';
-import { openSource, readRows } from '../../src/sync/source.ts';
-import { newState, writeState } from '../../src/sync/state-file.ts';
-import { readTarget } from '../../src/sync/target.ts';
-import { readTemplates } from '../../src/sync/templates.ts';
+import { SluiceClient } from '../../src/clients/library/index.ts';
+import { type SyncOptions, syncOptions } from '../../src/clients/sync/options.ts';
+import { Requests } from '../../src/clients/sync/requests.ts';
+import { openSource, readRows } from '../../src/clients/sync/source.ts';
+import { newState, writeState } from '../../src/clients/sync/state-file.ts';
+import { readTarget } from '../../src/clients/sync/target.ts';
+import { readTemplates } from '../../src/clients/sync/templates.ts';
 import { type Cost, measure } from './measure-command.ts';
 import { adminKey, type Options, type Scene } from './scene.ts';
 

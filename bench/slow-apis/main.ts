@@ -6,8 +6,8 @@
 import { resolve } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { Command } from 'commander';
-import type { ArrivedRequest } from '../../src/simulator/request-log.ts';
-import { startUpstream } from '../../src/simulator/upstream.ts';
+import type { ArrivedRequest } from '../../src/testing/practice-api/request-log.ts';
+import { startUpstream } from '../../src/testing/practice-api/upstream.ts';
 import { inPercent } from '../figures.ts';
 import { watchCores } from '../limiters/cores.ts';
 import { among, wholeNumber } from '../plan.ts';

@@ -1,12 +1,12 @@
 /**
- * Writes `src/client/api-types.ts`, the types of the client, from `openapi/openapi.json`: `npm run openapi`. With `--check` it
+ * Writes `src/clients/library/generated/api-types.ts`, the types of the client, from `openapi/openapi.json`: `npm run openapi`. With `--check` it
  * writes nothing and exits 1 if the file differs.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import '../../tools/install.js';
 
 const { generateApi } = await import('../../tools/exports/swagger-typescript-api.js');
-const typesFile = new URL('../../src/client/api-types.ts', import.meta.url);
+const typesFile = new URL('../../src/clients/library/generated/api-types.ts', import.meta.url);
 
 /** Leaves out the null that means "not given": TypeScript has undefined for that, and programs that read an item rely on it. */
 function withoutAbsentNull(schema) {
@@ -55,7 +55,7 @@ ${files[0].fileContent}`;
 if (!process.argv.includes('--check')) writeFileSync(typesFile, text);
 else if (readFileSync(typesFile, 'utf8') !== text) {
   process.stderr.write(
-    'src/client/api-types.ts differs from openapi/openapi.json; run `npm run openapi` and commit it\n',
+    'src/clients/library/generated/api-types.ts differs from openapi/openapi.json; run `npm run openapi` and commit it\n',
   );
   process.exitCode = 1;
 }

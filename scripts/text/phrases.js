@@ -14,7 +14,7 @@ const rules = [
   [
     /\b(?:[a-z]\w*)?Faults?\b(?=[^ ]| [={(])|\bfaults?(?:Of|In)\w*/,
     'an error in the input is an `Issue`; a fault is an injected crash',
-    /^src\/(?!simulator|cli\/demo)/,
+    /^src\/(?!testing\/practice-api|cli\/demo)/,
   ],
 ];
 
@@ -24,7 +24,7 @@ const files = execFileSync('git', ['ls-files', '*.md', 'src', 'sql', 'scripts', 
   encoding: 'utf8',
 });
 // This file has to name the phrases.
-const skipped = /^scripts\/text\/|\.(json|png|svg)$|^src\/client\/api-types\.ts$/;
+const skipped = /^scripts\/text\/|\.(json|png|svg)$|\/generated\//;
 
 for (const file of files.trim().split('\n')) {
   if (skipped.test(file)) continue;

@@ -1,5 +1,5 @@
 -- Keeps a local `sluice run` from sending the jobs that earlier runs have left in its database
--- (src/spreadsheet/commands/local/earlier-runs.ts). They are postponed by a hundred years, so each keeps its
+-- (src/clients/spreadsheet/commands/local/earlier-runs.ts). They are postponed by a hundred years, so each keeps its
 -- position, its counts of attempts and its Retry-After until a run submits it again. No worker claims while jobs
 -- are being postponed.
 

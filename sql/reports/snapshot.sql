@@ -254,7 +254,7 @@ language sql stable as $$
     select d.*, j.tenant, j.upstream, j.table_batch
       from (select * from sluice.done_jobs x where x.state = 'failed' and x.state <> 'succeeded' and x.dismissed_at is null
              order by x.job_id desc limit 1000) d
-     -- The pattern matches the keys that src/spreadsheet gives to the rows of a table without a key column.
+     -- The pattern matches the keys that src/clients/spreadsheet gives to the rows of a table without a key column.
      cross join lateral (select y.tenant, y.upstream, case when y.idempotency_key ~ '^row-[0-9a-f]{32}(~|$)' then y.batch_id end as table_batch
                            from sluice.jobs y where y.id = d.job_id offset 0) j
      where d.ended_at > p_now - interval '1 hour'),

@@ -8,12 +8,12 @@ import { Command } from 'commander';
 import type { Environment } from '../config/variables.ts';
 import { inheritedEnvironment, loadConfig } from '../config.ts';
 import { currentUrl } from '../db/database-url.ts';
+import { integerOption } from '../system/integer-option.ts';
 import { interruptedCode, listenForInterrupt } from '../system/interrupt.ts';
 import { print } from '../system/terminal.ts';
 import { play, playPacks } from './demo/play.ts';
 import type { Scenario } from './demo/scenario.ts';
 import { Stage } from './demo/stage.ts';
-import { integerOption } from './integer-option.ts';
 
 interface DemoOptions {
   readonly replicas: number;

@@ -6,11 +6,11 @@ import { constants } from 'node:os';
 import { Command } from 'commander';
 import { type Config, inheritedEnvironment, loadConfig } from '../config.ts';
 import { systemClock } from '../system/clock.ts';
+import { integerOption } from '../system/integer-option.ts';
 import { hangUpAdvice, stopOnSignals } from '../system/interrupt.ts';
 import { createLogger, type Logger } from '../system/logger.ts';
 import { isTerminal, printLog } from '../system/terminal.ts';
 import { version } from '../system/version.ts';
-import { integerOption } from './integer-option.ts';
 
 const parentPollMs = 500;
 /** npm forwards the Ctrl-C that the terminal has already sent to this process. */

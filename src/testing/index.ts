@@ -11,8 +11,8 @@ import {
   type RateLimitDefinitionInput,
   SluiceClient,
   type UpstreamDefinitionInput,
-} from '../client/index.ts';
-import { checkNames } from '../client/known-options.ts';
+} from '../clients/library/index.ts';
+import { checkNames } from '../clients/library/known-options.ts';
 import type { Command, Reply, Values } from './messages.ts';
 
 /** The content of a config file. */

@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, rmdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { buildSync } from 'esbuild';
-import type * as UpstreamProcess from '../../src/simulator/upstream-process.ts';
+import type * as UpstreamProcess from '../../src/testing/practice-api/upstream-process.ts';
 import { eventually, hangMs } from './eventually.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));

@@ -1,6 +1,6 @@
 /** The bulk endpoint of the simulator, declared as an upstream with `packs`. */
 import { bulkPath, packEntry } from '../../src/cli/demo/packs.ts';
-import type { BulkOptions } from '../../src/simulator/bulk.ts';
+import type { BulkOptions } from '../../src/testing/practice-api/bulk.ts';
 import type { TestClient } from './client.ts';
 import type { Scope } from './scope.ts';
 import { type FaultMix, type Upstream, useUpstream } from './upstream.ts';

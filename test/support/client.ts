@@ -1,7 +1,7 @@
 /**
  * The API as tests speak it: typed answers for what they look at, and waiting by polling for a condition.
  */
-import { SluiceClient } from '../../src/client/index.ts';
+import { SluiceClient } from '../../src/clients/library/index.ts';
 import { wantsLongDeadlines } from '../../src/config.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import { hangMs, pauseAfterProbe } from './eventually.ts';

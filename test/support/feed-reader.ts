@@ -1,5 +1,5 @@
 /** A reader of the feed of results that keeps its cursor. */
-import type { Result, ResultPage } from '../../src/client/index.ts';
+import type { Result, ResultPage } from '../../src/clients/library/index.ts';
 import type { Intake } from './intake.ts';
 
 /** The returned function reads up to the first empty page. After a 410 it returns `gone`, and drops its cursor. */

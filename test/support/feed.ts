@@ -1,7 +1,7 @@
 /** The feed of results without a worker: a test submits items, ends their jobs and reads pages. */
 import type { Test } from 'tap';
 import type { AppDependencies } from '../../src/app.ts';
-import type { ResultPage } from '../../src/client/index.ts';
+import type { ResultPage } from '../../src/clients/library/index.ts';
 import { createTestApp } from './app.ts';
 import { useClaims } from './claims.ts';
 import type { BatchAnswer } from './client.ts';

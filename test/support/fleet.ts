@@ -3,7 +3,7 @@
  * (so that what the test does cannot delay the arrival times in its books), with the upstream `api` declared.
  */
 import type { Test } from 'tap';
-import type { RequestLog } from '../../src/simulator/request-log.ts';
+import type { RequestLog } from '../../src/testing/practice-api/request-log.ts';
 import { type TestClient, waitFor } from './client.ts';
 import { createTestDatabase, type TestDatabase } from './database.ts';
 import { hangMs } from './eventually.ts';

@@ -1,5 +1,5 @@
 /** The same random cases in every run, so that a failure can be repeated. FUZZ_SEED gives others. */
-import { draw } from '../../src/simulator/draw.ts';
+import { draw } from '../../src/testing/practice-api/draw.ts';
 
 export const seed = Number(process.env.FUZZ_SEED ?? 1);
 

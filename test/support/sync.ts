@@ -1,10 +1,10 @@
 /** `sluice sync` in the process of the test. An aborted signal acts like a kill. */
 import { Command, CommanderError } from 'commander';
-import type { ProgressView } from '../../src/cli/progress-view.ts';
-import { failureOf } from '../../src/cli/run-client-command.ts';
-import { type ClientOptions, SluiceClient } from '../../src/client/index.ts';
-import { type SyncOptions, syncOptions } from '../../src/sync/options.ts';
-import { syncFile } from '../../src/sync/sync-file.ts';
+import type { ProgressView } from '../../src/clients/commands/progress-view.ts';
+import { failureOf } from '../../src/clients/commands/run-client-command.ts';
+import { type ClientOptions, SluiceClient } from '../../src/clients/library/index.ts';
+import { type SyncOptions, syncOptions } from '../../src/clients/sync/options.ts';
+import { syncFile } from '../../src/clients/sync/sync-file.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import type { Ended } from './program.ts';
 

@@ -1,6 +1,6 @@
 /** Plans the calls of a text or of bytes, for the tests of this folder. */
 import { Readable } from 'node:stream';
-import { type PlanOptions, planCalls } from '../../src/spreadsheet/calls/plan-calls.ts';
+import { type PlanOptions, planCalls } from '../../src/clients/spreadsheet/calls/plan-calls.ts';
 import type { Bytes } from '../../src/system/text-file/bytes.ts';
 import { FileError } from '../../src/system/text-file/file-error.ts';
 

@@ -1,9 +1,9 @@
 /** Builds files in memory, and reads and writes them as tables. */
 
-import { openTable } from '../../src/spreadsheet/table/open-table.ts';
-import type { TableOptions } from '../../src/spreadsheet/table/table.ts';
-import { writeTable } from '../../src/spreadsheet/table/write-table.ts';
-import { openArchive } from '../../src/spreadsheet/table/xlsx/archive.ts';
+import { openTable } from '../../src/clients/spreadsheet/table/open-table.ts';
+import type { TableOptions } from '../../src/clients/spreadsheet/table/table.ts';
+import { writeTable } from '../../src/clients/spreadsheet/table/write-table.ts';
+import { openArchive } from '../../src/clients/spreadsheet/table/xlsx/archive.ts';
 import type { Bytes } from '../../src/system/text-file/bytes.ts';
 import { zipSync } from './zip.ts';
 

@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
-import type { UpstreamOptions } from '../../src/simulator/upstream.ts';
+import type { UpstreamOptions } from '../../src/testing/practice-api/upstream.ts';
 import { builtFile } from './built.ts';
 import { waitFor } from './client.ts';
 import { type Fence, withRealAddresses } from './documents.ts';

@@ -39,32 +39,33 @@ function importsOf(path: string, code: string): string[] {
 const src = sourcesUnder('src');
 const bySource = new Map(src.map((source) => [source.path, source]));
 
-/** What each part may import besides itself and `system`. */
+/** What each part may import besides itself and `system`. Each imports only later ones, so they form no circle. */
 const allowed: Readonly<Record<string, readonly string[]>> = {
   main: ['program', 'compose', 'config', 'db'],
-  sync: ['spreadsheet', 'cli', 'client', 'engine'],
-  program: ['sync', 'spreadsheet', 'cli', 'compose', 'config', 'db'],
+  program: ['cli', 'clients/sync', 'clients/spreadsheet', 'clients/commands', 'compose', 'config', 'db'],
+  cli: ['testing/practice-api', 'clients/library', 'compose', 'config', 'features', 'engine', 'db'],
+  testing: ['clients/library', 'compose', 'config', 'features', 'engine', 'db'],
+  'testing/practice-api': [],
+  // Runs in a browser, and is a client like any other.
+  'clients/dashboard': ['clients/spreadsheet', 'clients/library'],
+  'clients/sync': ['clients/spreadsheet', 'clients/commands', 'clients/library', 'engine'],
   // Its commands can run the service in their own process.
-  spreadsheet: ['cli', 'compose', 'config', 'client', 'features', 'engine', 'db'],
-  cli: ['compose', 'config', 'client', 'simulator', 'features', 'engine', 'db'],
+  'clients/spreadsheet': ['clients/commands', 'clients/library', 'compose', 'config', 'features', 'engine', 'db'],
+  'clients/commands': ['clients/library', 'config', 'engine'],
+  // What a user's program imports: of the service it knows the OpenAPI document, and no code.
+  'clients/library': [],
   compose: ['app', 'config', 'features', 'http', 'engine', 'db'],
   app: ['features', 'http', 'engine', 'db'],
   features: ['http', 'engine', 'db'],
   http: ['engine', 'db'],
+  config: ['engine', 'db'],
   engine: ['db'],
   db: [],
-  // What a user's program imports: of the service it knows the OpenAPI document, and no code.
-  client: [],
-  // Runs in a browser, and is a client like any other.
-  dashboard: ['client', 'spreadsheet'],
-  testing: ['compose', 'config', 'client', 'features', 'engine', 'db'],
-  simulator: [],
-  config: ['engine', 'db'],
   system: [],
 };
 
 function partOf(path: string): string {
-  return path.split('/')[1]!.replace(/\.tsx?$/, '');
+  return /^src\/(clients\/[^/]+|testing\/practice-api|[^/.]+)/.exec(path)![1]!;
 }
 
 t.test('no file that `npm test` loads imports the tools, which `npm ci` does not install', async (t) => {
@@ -78,6 +79,12 @@ t.test('no file that `npm test` loads imports the tools, which `npm ci` does not
 });
 
 t.test('imports go down only', async (t) => {
+  const parts = Object.keys(allowed);
+  t.same(
+    parts.filter((part, at) => allowed[part]!.some((lower) => parts.indexOf(lower) <= at)),
+    [],
+    'the parts are in order',
+  );
   for (const { path, imports } of src) {
     const part = partOf(path);
     const may = allowed[part];
@@ -134,7 +141,8 @@ t.test('between features, imports go down only', async (t) => {
 });
 
 t.test('the dashboard, and the code for spreadsheets that it shares, import nothing of the service', async (t) => {
-  const isForBrowsers = (path: string) => /^src\/(dashboard|client|system|spreadsheet(?!\/commands))\//.test(path);
+  const isForBrowsers = (path: string) =>
+    /^src\/(system|clients\/(dashboard|library|spreadsheet(?!\/commands)))\//.test(path);
   for (const { path, imports } of src.filter((source) => isForBrowsers(source.path))) {
     t.same(
       imports.filter((each) => !isForBrowsers(each)),
@@ -222,9 +230,9 @@ t.test('every database function that is called exists, and each is called', asyn
 t.test('the client brings nothing of the service along but the clock and the values of jobs', async (t) => {
   const shared = ['src/system/clock.ts', 'src/system/job-values.ts'];
   t.same(bySource.get('src/system/job-values.ts')?.imports, []);
-  for (const { path, imports } of src.filter((source) => partOf(source.path) === 'client')) {
+  for (const { path, imports } of src.filter((source) => partOf(source.path) === 'clients/library')) {
     t.same(
-      imports.filter((each) => partOf(each) !== 'client' && !shared.includes(each)),
+      imports.filter((each) => partOf(each) !== 'clients/library' && !shared.includes(each)),
       [],
       path,
     );
@@ -288,15 +296,15 @@ t.test('every file of the code is used by the program', async (t) => {
   const entries = [
     'src/main.ts',
     // What a user's program imports.
-    'src/client/index.ts',
+    'src/clients/library/index.ts',
     // What a user's tests import, and the process that it starts.
     'src/testing/index.ts',
     'src/testing/service-process.ts',
     // Bundled for the browser.
-    'src/dashboard/main.tsx',
-    'src/dashboard/run/worker/main.ts',
+    'src/clients/dashboard/main.tsx',
+    'src/clients/dashboard/run/worker/main.ts',
     // A process of its own in the demo.
-    'src/simulator/main.ts',
+    'src/testing/practice-api/main.ts',
     // The table that tests hold the stores and the rules against; the moves themselves are SQL.
     'src/engine/model/jobs/state-machine.ts',
   ];

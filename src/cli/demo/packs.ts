@@ -2,9 +2,9 @@
  * The content and the proof of `sluice demo --packs`: each job has one record, and the upstream takes many records in a call.
  * The proof is a pure function, so that tests can also show a failed one.
  */
-import type { Answer, BatchInput, UpstreamDefinitionInput } from '../../client/index.ts';
-import type { RequestLog } from '../../simulator/request-log.ts';
-import type { UpstreamOptions } from '../../simulator/upstream.ts';
+import type { Answer, BatchInput, UpstreamDefinitionInput } from '../../clients/library/index.ts';
+import type { RequestLog } from '../../testing/practice-api/request-log.ts';
+import type { UpstreamOptions } from '../../testing/practice-api/upstream.ts';
 import { type Scenario, seed } from './scenario.ts';
 import { type Check, checkStarts, type QuotaTerms } from './starts.ts';
 

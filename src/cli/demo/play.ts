@@ -10,13 +10,13 @@ import {
   type BatchItem,
   SluiceClient,
   type UpstreamDefinitionInput,
-} from '../../client/index.ts';
+} from '../../clients/library/index.ts';
 import type { Environment } from '../../config/variables.ts';
-import type { UpstreamOptions } from '../../simulator/upstream.ts';
-import type { UpstreamProcess } from '../../simulator/upstream-process.ts';
 import { systemClock } from '../../system/clock.ts';
 import { counted } from '../../system/counted.ts';
 import { print } from '../../system/terminal.ts';
+import type { UpstreamOptions } from '../../testing/practice-api/upstream.ts';
+import type { UpstreamProcess } from '../../testing/practice-api/upstream-process.ts';
 import { bulkUpstream, bulkUpstreamInWords, packEntry, provePacks, recordBatch } from './packs.ts';
 import { displayFor, watchBatch } from './progress.ts';
 import { prove } from './proof.ts';

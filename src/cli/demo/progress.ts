@@ -3,7 +3,7 @@
  * batch and the state of the rate window, which any user can read.
  */
 
-import type { SluiceClient } from '../../client/index.ts';
+import type { SluiceClient } from '../../clients/library/index.ts';
 import { systemClock } from '../../system/clock.ts';
 import { isTerminal, openBar, print } from '../../system/terminal.ts';
 

@@ -2,7 +2,7 @@
  * Compares two independent records: what the service reports for every item, and what arrived at the upstream. A pure function,
  * so that tests can also show a failed proof.
  */
-import type { RequestLog } from '../../simulator/request-log.ts';
+import type { RequestLog } from '../../testing/practice-api/request-log.ts';
 import { type Check, checkStarts, type QuotaTerms } from './starts.ts';
 
 /** An item of a batch, as the service reports it at the end. */

@@ -1,7 +1,7 @@
 /**
  * Formats the results of the demo: the table of verdicts and the proof.
  */
-import type { RequestLog } from '../../simulator/request-log.ts';
+import type { RequestLog } from '../../testing/practice-api/request-log.ts';
 import type { Proof } from './proof.ts';
 import type { Replica } from './replica.ts';
 import type { Check } from './starts.ts';

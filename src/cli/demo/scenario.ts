@@ -2,8 +2,8 @@
  * The content of the demo: number of calls, limit, faults, definitions and items. The demo ends within 40 seconds on two cores,
  * including the start.
  */
-import type { BatchInput, RateLimitDefinitionInput, UpstreamDefinitionInput } from '../../client/index.ts';
-import type { FaultMix } from '../../simulator/answers.ts';
+import type { BatchInput, RateLimitDefinitionInput, UpstreamDefinitionInput } from '../../clients/library/index.ts';
+import type { FaultMix } from '../../testing/practice-api/answers.ts';
 
 export interface Scenario {
   readonly items: number;

@@ -1,5 +1,5 @@
 /** Counts the calls of each worker from the stored attempts. */
-import type { SluiceClient } from '../../client/index.ts';
+import type { SluiceClient } from '../../clients/library/index.ts';
 
 interface JobWithAttempts {
   readonly attempts: ReadonlyArray<{ readonly worker_id: string }>;

@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { destination, pino } from 'pino';
 import type { Environment } from '../../config/variables.ts';
 import { startEmbedded } from '../../db/embedded/embedded.ts';
-import type { UpstreamOptions } from '../../simulator/upstream.ts';
-import { startUpstreamProcess, type UpstreamProcess } from '../../simulator/upstream-process.ts';
 import { systemClock } from '../../system/clock.ts';
+import type { UpstreamOptions } from '../../testing/practice-api/upstream.ts';
+import { startUpstreamProcess, type UpstreamProcess } from '../../testing/practice-api/upstream-process.ts';
 import { type Freeze, watchFreezes } from './freezes.ts';
 import { type Replica, startReplica } from './replica.ts';
 

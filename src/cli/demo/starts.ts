@@ -2,7 +2,7 @@
  * Judges the quota by the upstream's own records. A pause of a process can crowd calls together that started within the limit.
  * So the limit counts as broken only if too many calls have certainly arrived within one period.
  */
-import type { ArrivedRequest, RequestLog } from '../../simulator/request-log.ts';
+import type { ArrivedRequest, RequestLog } from '../../testing/practice-api/request-log.ts';
 import type { Freeze } from './freezes.ts';
 
 export interface QuotaTerms {

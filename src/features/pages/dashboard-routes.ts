@@ -1,4 +1,4 @@
-/** The dashboard at `/`: a few files that `npm run build` bundles from src/dashboard. */
+/** The dashboard at `/`: a few files that `npm run build` bundles from src/clients/dashboard. */
 import type { FastifyInstance } from 'fastify';
 import { z } from 'zod';
 import { sendPageFile, sendScripts } from './page-files.ts';

@@ -2,8 +2,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
-import { runFile } from '../../../src/spreadsheet/commands/run.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
+import { runFile } from '../../../src/clients/spreadsheet/commands/run.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
 import { containing } from '../../support/patterns.ts';
 import { startProgram } from '../../support/program.ts';

@@ -1,6 +1,6 @@
 /** `sluice jobs`, as an operator uses it for an application's tenant. */
 import t from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 import { adminKey, useComposedService } from '../../support/composed-service.ts';
 import { strictly } from '../../support/patterns.ts';
 import { startNode } from '../../support/program.ts';

@@ -1,8 +1,8 @@
 /** The options that `run` proposes survive a shell, and never advise a plain retry of a call that may have taken effect. */
 import { execFileSync } from 'node:child_process';
 import t from 'tap';
-import { failureRuleAdvice, suspectAdvice } from '../../../src/cli/rule-advice.ts';
-import type { FailureGroup, SuspectGroup } from '../../../src/client/index.ts';
+import { failureRuleAdvice, suspectAdvice } from '../../../src/clients/commands/rule-advice.ts';
+import type { FailureGroup, SuspectGroup } from '../../../src/clients/library/index.ts';
 import { containing } from '../../support/patterns.ts';
 
 const local = { batchId: 'B', isLocal: true };

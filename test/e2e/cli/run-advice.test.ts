@@ -1,11 +1,11 @@
 /** What `run` and `watch` say about jobs without an answer, held jobs and rejected lines is true, and its advice is safe. */
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { endOf, followBatch } from '../../../src/cli/follow-batch.ts';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { endOf, followBatch } from '../../../src/clients/commands/follow-batch.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
+import { runFile } from '../../../src/clients/spreadsheet/commands/run.ts';
 import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
-import { runFile } from '../../../src/spreadsheet/commands/run.ts';
 import { heldUnknown, newWorker, settleRow } from '../../support/claims.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
 import { containing, strictly } from '../../support/patterns.ts';

@@ -2,12 +2,12 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import type { Answer, AnswerText } from '../../../src/client/index.ts';
+import type { Answer, AnswerText } from '../../../src/clients/library/index.ts';
+import { AnswerFile } from '../../../src/clients/spreadsheet/commands/answer-file.ts';
+import { openaiForm, plainForm } from '../../../src/clients/spreadsheet/commands/answer-form.ts';
+import { runFile } from '../../../src/clients/spreadsheet/commands/run.ts';
 import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../src/engine/io/settle/settle-jobs.ts';
-import { AnswerFile } from '../../../src/spreadsheet/commands/answer-file.ts';
-import { openaiForm, plainForm } from '../../../src/spreadsheet/commands/answer-form.ts';
-import { runFile } from '../../../src/spreadsheet/commands/run.ts';
 import { heldUnknown, newWorker, settleRow } from '../../support/claims.ts';
 import { eventually } from '../../support/eventually.ts';
 import { defaults, useIntake } from '../../support/intake.ts';

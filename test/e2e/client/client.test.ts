@@ -2,7 +2,12 @@
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
-import { type ClientOptions, SluiceClient, SluiceConnectionError, SluiceError } from '../../../src/client/index.ts';
+import {
+  type ClientOptions,
+  SluiceClient,
+  SluiceConnectionError,
+  SluiceError,
+} from '../../../src/clients/library/index.ts';
 import { type Intake, useIntake } from '../../support/intake.ts';
 import { strictly } from '../../support/patterns.ts';
 

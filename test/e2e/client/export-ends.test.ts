@@ -1,7 +1,7 @@
 /** The check for responses that a proxy has cut must not change what a whole response means. */
 import { createServer } from 'node:http';
 import t from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { defaults, useIntake } from '../../support/intake.ts';
 import { listen } from '../../support/listen.ts';

@@ -7,7 +7,7 @@ import {
   SluiceClient,
   type SluiceError,
   SluiceLostLinesError,
-} from '../../../src/client/index.ts';
+} from '../../../src/clients/library/index.ts';
 import { droppingProxy, type Loss } from '../../support/dropping-proxy.ts';
 import { eventually } from '../../support/eventually.ts';
 import { useIntake } from '../../support/intake.ts';

@@ -3,7 +3,7 @@
 import type { AddressInfo } from 'node:net';
 import { connect, createServer } from 'node:net';
 import t, { type Test } from 'tap';
-import { type LineVerdict, SluiceClient } from '../../../src/client/index.ts';
+import { type LineVerdict, SluiceClient } from '../../../src/clients/library/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { useIntake } from '../../support/intake.ts';
 import { strictly } from '../../support/patterns.ts';

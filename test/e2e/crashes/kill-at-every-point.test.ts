@@ -8,8 +8,8 @@
  */
 import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
-import { RequestLog } from '../../../src/simulator/request-log.ts';
 import { type FaultPoint as AnyPoint, faultPointSpecs } from '../../../src/system/fault-points.ts';
+import { RequestLog } from '../../../src/testing/practice-api/request-log.ts';
 import { type BatchAnswer, type BatchStatus, numberedItems, type VerdictItem } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';

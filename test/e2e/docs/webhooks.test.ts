@@ -1,7 +1,7 @@
 /** The definitions and the code of docs/guides/webhooks.md, against receivers on loopback. */
 import { randomBytes } from 'node:crypto';
 import t, { type Test } from 'tap';
-import { SluiceClient } from '../../../src/client/client.ts';
+import { SluiceClient } from '../../../src/clients/library/client.ts';
 import { Webhook } from '../../../tools/exports/standard-webhooks.ts';
 import { useComposedService } from '../../support/composed-service.ts';
 import { eventually } from '../../support/eventually.ts';

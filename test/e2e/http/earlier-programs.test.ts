@@ -1,6 +1,6 @@
 /** What programs that were written against earlier releases send and expect. */
 import t, { type Test } from 'tap';
-import type { BatchProgress } from '../../../src/client/index.ts';
+import type { BatchProgress } from '../../../src/clients/library/index.ts';
 import { applyConfigFile } from '../../../src/features/config-file/apply-config-file.ts';
 import { numberedItems, waitFor } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';

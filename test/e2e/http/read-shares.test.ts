@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import t, { type Test } from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 import { DatabaseUnavailableError } from '../../../src/db/database.ts';
 import type { ReadLimits } from '../../../src/http/read-shares.ts';
 import { type Clock, systemClock } from '../../../src/system/clock.ts';

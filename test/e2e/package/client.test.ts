@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
-import * as source from '../../../src/client/index.ts';
+import * as source from '../../../src/clients/library/index.ts';
 import { adminKey, useComposedService } from '../../support/composed-service.ts';
 import { startRecordingApi } from '../../support/recording-api.ts';
 

@@ -45,7 +45,7 @@ t.test('the dependencies are the packages that the program imports', async (t) =
 t.test('each package in the pages has its notice', async (t) => {
   const { metafile } = buildSync({
     absWorkingDir: root,
-    entryPoints: ['src/dashboard/main.tsx', 'src/dashboard/run/worker/main.ts'],
+    entryPoints: ['src/clients/dashboard/main.tsx', 'src/clients/dashboard/run/worker/main.ts'],
     outdir: 'unused',
     format: 'esm',
     bundle: true,

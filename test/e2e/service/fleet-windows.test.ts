@@ -1,7 +1,7 @@
 /** Rate limits over several replicas, counted by the workers and at the upstream. */
 import t, { type Test } from 'tap';
-import { fullestInterval } from '../../../src/simulator/fullest-interval.ts';
-import type { RequestLog } from '../../../src/simulator/request-log.ts';
+import { fullestInterval } from '../../../src/testing/practice-api/fullest-interval.ts';
+import type { RequestLog } from '../../../src/testing/practice-api/request-log.ts';
 import { type Job, numberedItems, type TestClient } from '../../support/client.ts';
 import { addUpstream, assertOneEffectEach, startFleet, waitForLog } from '../../support/fleet.ts';
 import { crash, type Service, shortLease, startService } from '../../support/service.ts';

@@ -1,6 +1,6 @@
 /** One scripted run of a real service, in which every metric changes as its description says. */
 import t from 'tap';
-import type { History } from '../../../src/client/api-types.ts';
+import type { History } from '../../../src/clients/library/generated/api-types.ts';
 import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { counters, gauges, histograms } from '../../../src/system/metrics.ts';
 import { newWorker } from '../../support/claims.ts';

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap';
-import { Upstream, type UpstreamOptions } from '../../../src/simulator/upstream.ts';
 import { systemClock } from '../../../src/system/clock.ts';
+import { Upstream, type UpstreamOptions } from '../../../src/testing/practice-api/upstream.ts';
 
 async function setup(t: Test, options: UpstreamOptions) {
   const time = { nowMs: 0 };

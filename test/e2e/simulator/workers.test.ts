@@ -1,5 +1,5 @@
 import t, { type Test } from 'tap';
-import { Upstream, type UpstreamOptions } from '../../../src/simulator/upstream.ts';
+import { Upstream, type UpstreamOptions } from '../../../src/testing/practice-api/upstream.ts';
 import { eventually } from '../../support/eventually.ts';
 import { SteppedClock } from '../../support/stepped-clock.ts';
 

@@ -1,9 +1,9 @@
 /** The entries of a batch that has fewer items than its file has rows. */
 import t from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
-import { type EntryText, entriesOf } from '../../../src/spreadsheet/result/entries.ts';
-import { type Input, rowsByKey, rowsByLabel } from '../../../src/spreadsheet/result/match-rows.ts';
-import { keyNotSent, withKey } from '../../../src/spreadsheet/submission/item-keys.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
+import { type EntryText, entriesOf } from '../../../src/clients/spreadsheet/result/entries.ts';
+import { type Input, rowsByKey, rowsByLabel } from '../../../src/clients/spreadsheet/result/match-rows.ts';
+import { keyNotSent, withKey } from '../../../src/clients/spreadsheet/submission/item-keys.ts';
 import { useIntake } from '../../support/intake.ts';
 import { plan } from '../../support/table-plan.ts';
 import { all } from '../../support/table-samples.ts';

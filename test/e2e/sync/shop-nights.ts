@@ -6,7 +6,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import type { ClientOptions } from '../../../src/client/index.ts';
+import type { ClientOptions } from '../../../src/clients/library/index.ts';
 import { retentionRound } from '../../../src/features/retention/retention.ts';
 import { useComposedService } from '../../support/composed-service.ts';
 import { eventually, hangMs } from '../../support/eventually.ts';

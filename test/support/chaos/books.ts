@@ -2,8 +2,9 @@
  * What a run left behind, read from the three who know: the service (over HTTP, as any client), its database (attempts and
  * answers) and the upstream (what arrived, and what took effect). Nothing is judged here.
  */
-import type { RequestLog } from '../../../src/simulator/request-log.ts';
+
 import { systemClock as clock } from '../../../src/system/clock.ts';
+import type { RequestLog } from '../../../src/testing/practice-api/request-log.ts';
 import type { BatchStatus, TestClient } from '../client.ts';
 import { type BrokenInvariant, brokenInvariants } from '../invariants.ts';
 import type { Stage } from '../stage.ts';

@@ -8,7 +8,7 @@
  * the write. Late calls are counted, told apart by whether their worker stood still in between, and not held against the bound;
  * of one standstill there may be one frozen call, since check and write are one turn of the event loop.
  */
-import { fullestInterval } from '../../../src/simulator/fullest-interval.ts';
+import { fullestInterval } from '../../../src/testing/practice-api/fullest-interval.ts';
 import type { Books, RecordedCall } from './books.ts';
 
 export interface Terms {

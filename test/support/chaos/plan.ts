@@ -3,8 +3,9 @@
  * The times and victims are those of the plan; what a replica is in the midst of at that moment is the machine's business,
  * so a run that is repeated meets the same faults, not the same instructions.
  */
-import { draw } from '../../../src/simulator/draw.ts';
+
 import type { FaultPoint } from '../../../src/system/fault-points.ts';
+import { draw } from '../../../src/testing/practice-api/draw.ts';
 
 /** The kinds that are planned, in the words of the report. */
 export const plannedKinds = {

@@ -4,8 +4,9 @@
  * the same answer again. Each batch repeats an item of the one before it, so that keys meet across batches and replicas; but for
  * every other one, which is a new item alone, as most clients send them: a worker at rest has such a job in the commit that stores it.
  */
-import { draw } from '../../../src/simulator/draw.ts';
+
 import { systemClock as clock } from '../../../src/system/clock.ts';
+import { draw } from '../../../src/testing/practice-api/draw.ts';
 import type { BatchAnswer } from '../client.ts';
 import type { Stage } from '../stage.ts';
 import { withDeadline } from './with-deadline.ts';

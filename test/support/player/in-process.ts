@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { Command } from 'commander';
 import type { Test } from 'tap';
+import { type RunOptions, runOptions } from '../../../src/clients/spreadsheet/commands/run/options.ts';
+import { runFile } from '../../../src/clients/spreadsheet/commands/run.ts';
 import type { Sender } from '../../../src/engine/io/outbound/send-request.ts';
-import { type RunOptions, runOptions } from '../../../src/spreadsheet/commands/run/options.ts';
-import { runFile } from '../../../src/spreadsheet/commands/run.ts';
 import { createTestDatabase } from '../database.ts';
 import { eventually } from '../eventually.ts';
 import { type Intake, useIntake } from '../intake.ts';

@@ -1,7 +1,7 @@
 /** What a recording holds from data format 3 on, and the environment that opens it. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Rule } from '../../../src/simulator/answers.ts';
+import type { Rule } from '../../../src/testing/practice-api/answers.ts';
 import type { TestClient } from '../client.ts';
 import { adminKey } from './recordings.ts';
 

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Test } from 'tap';
-import type { SluiceClient } from '../../../src/client/index.ts';
+import type { SluiceClient } from '../../../src/clients/library/index.ts';
 import { numberedItems, TestClient } from '../client.ts';
 import { eventually, hangMs } from '../eventually.ts';
 import { startNode } from '../program.ts';

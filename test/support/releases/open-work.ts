@@ -1,5 +1,5 @@
 /** What a recording holds from 1.2.0 on: a job that waits for its lookup, an open operation and a sealed pack. */
-import type { Rule } from '../../../src/simulator/answers.ts';
+import type { Rule } from '../../../src/testing/practice-api/answers.ts';
 import type { TestClient } from '../client.ts';
 
 /** The queue of these jobs, which is paused in the recording. */

@@ -3,7 +3,7 @@
  * only if a `when` asks for that. Where the program stops, `#actAsPerson` plays its user, and the program then runs again.
  */
 import assert from 'node:assert/strict';
-import type { AdvisedRequest } from '../../../src/client/api-types.ts';
+import type { AdvisedRequest } from '../../../src/clients/library/generated/api-types.ts';
 import { loadFinish, type User } from '../../support/advice-program.ts';
 import { databaseNowMs } from '../../support/counted-clock.ts';
 import { following } from '../../support/operations.ts';

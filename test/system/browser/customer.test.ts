@@ -1,6 +1,6 @@
 /** An operator, whose own tenant is empty, removes one customer of an application in Chromium. */
 import t from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 import { adminKey, useComposedService } from '../../support/composed-service.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { openBrowser } from './browser.ts';

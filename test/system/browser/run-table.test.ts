@@ -6,7 +6,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 import type { Page } from '../../../tools/exports/playwright.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { droppingProxy } from '../../support/dropping-proxy.ts';

@@ -1,6 +1,6 @@
 /** Each condition is staged against a real service. Every page that shows the object has to show the same state and cause. */
 import t, { type Test } from 'tap';
-import type { Condition } from '../../../src/client/api-types.ts';
+import type { Condition } from '../../../src/clients/library/generated/api-types.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { expectError } from '../../support/log.ts';

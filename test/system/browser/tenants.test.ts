@@ -1,6 +1,6 @@
 /** An operator gives an application its key, and later handles that tenant's failures in Chromium and on the command line. */
 import t from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { strictly } from '../../support/patterns.ts';

@@ -3,7 +3,7 @@
  * A record has one sender at a time, so the numbers are the order of acceptance.
  */
 import type { Test } from 'tap';
-import { SluiceError } from '../../../src/client/index.ts';
+import { SluiceError } from '../../../src/clients/library/index.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { shortLease } from '../../support/service.ts';

@@ -1,5 +1,5 @@
 /** Judges a history of packs by the API's own log. Pure. */
-import type { Answer } from '../../../src/client/index.ts';
+import type { Answer } from '../../../src/clients/library/index.ts';
 import type { ArrivedRequest } from '../../support/upstream.ts';
 
 export interface Sent {

@@ -5,7 +5,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
-import { SluiceClient, SluiceError } from '../../../src/client/index.ts';
+import { SluiceClient, SluiceError } from '../../../src/clients/library/index.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { addBulkApi, itemOf } from '../../support/bulk-api.ts';
 import { createTestDatabase } from '../../support/database.ts';

@@ -5,7 +5,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import type { ServerResponse } from 'node:http';
 import t, { type Test } from 'tap';
-import type { ResultPage } from '../../../src/client/index.ts';
+import type { ResultPage } from '../../../src/clients/library/index.ts';
 import { TestClient } from '../../support/client.ts';
 import { eventually, hangMs } from '../../support/eventually.ts';
 import { containing } from '../../support/patterns.ts';

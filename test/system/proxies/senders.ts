@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 import { hangMs } from '../../support/eventually.ts';
 import { inherited } from '../../support/program.ts';
 import { programFile } from '../../support/quick-program.ts';

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { fullestInterval } from '../../../src/simulator/fullest-interval.ts';
+import { fullestInterval } from '../../../src/testing/practice-api/fullest-interval.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';

@@ -1,6 +1,6 @@
 /** Many clients follow the README: each submits a batch, and polls it once a second. nginx's log judges the calls. */
 import t from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { TestClient } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';

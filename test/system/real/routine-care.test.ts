@@ -6,7 +6,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import type { ResultPage } from '../../../src/client/index.ts';
+import type { ResultPage } from '../../../src/clients/library/index.ts';
 import { numberedItems, type TestClient } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { addUpstream, assertOneEffectEach } from '../../support/fleet.ts';

@@ -6,7 +6,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually, hangMs } from '../../support/eventually.ts';
 import { freePort } from '../../support/free-port.ts';

@@ -1,5 +1,5 @@
 /** The circumstances under which a lane must keep sending: drawn from a seed, or named because they once stopped a lane. */
-import { draw } from '../../../src/simulator/draw.ts';
+import { draw } from '../../../src/testing/practice-api/draw.ts';
 
 export interface Quota {
   readonly limit: number;

@@ -10,7 +10,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import t, { type Test } from 'tap';
-import type { Result, ResultPage } from '../../../src/client/index.ts';
+import type { Result, ResultPage } from '../../../src/clients/library/index.ts';
 import { selectOldestVersion } from '../../../src/db/program-version.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { version } from '../../../src/system/version.ts';

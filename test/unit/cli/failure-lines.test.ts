@@ -1,6 +1,6 @@
 import t from 'tap';
-import { failuresOf } from '../../../src/cli/failure-lines.ts';
-import { nextSteps } from '../../../src/spreadsheet/commands/run/next-steps.ts';
+import { failuresOf } from '../../../src/clients/commands/failure-lines.ts';
+import { nextSteps } from '../../../src/clients/spreadsheet/commands/run/next-steps.ts';
 
 async function linesOf(advice?: string, advised_requests?: object[]): Promise<string[]> {
   const group = { jobs: 2, upstream: 'api', state: 'held', reason: 'x', status: 504, message: null, job_id: 'J' };

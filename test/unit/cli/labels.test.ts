@@ -1,8 +1,8 @@
 /** The commands name a call by its label, and by its key if it has none. */
 import t from 'tap';
-import { explanationLines } from '../../../src/cli/explain.ts';
-import { failureLines } from '../../../src/cli/failure-lines.ts';
-import type { Explanation, FailureGroup, Job } from '../../../src/client/index.ts';
+import { explanationLines } from '../../../src/clients/commands/explain.ts';
+import { failureLines } from '../../../src/clients/commands/failure-lines.ts';
+import type { Explanation, FailureGroup, Job } from '../../../src/clients/library/index.ts';
 
 t.test('a cause ends with the label of its example', async (t) => {
   const group = { jobs: 1, upstream: 'crm', reason: 'rejected_by_upstream', status: 422, message: 'No', job_id: 'j' };

@@ -1,7 +1,7 @@
 /** What the client makes of a proxy's pages, of broken uploads, and of responses that a proxy has ended early. */
 import { buffer } from 'node:stream/consumers';
 import t from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 
 type Respond = (url: URL, init: RequestInit) => Response | Promise<Response>;
 

@@ -1,6 +1,6 @@
 /** The client's loop over the cursor of an action, against scripted responses. */
 import t from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 
 const filter = { state: 'held', metadata: { buyer: 17 } } as const;
 

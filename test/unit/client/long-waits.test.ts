@@ -1,8 +1,8 @@
 /** Waits that last longer than the client's patience or a proxy's. All times are the defaults, on a stepped clock. */
 import { once } from 'node:events';
 import t, { type Test } from 'tap';
-import { followBatch } from '../../../src/cli/follow-batch.ts';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { followBatch } from '../../../src/clients/commands/follow-batch.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { SteppedClock } from '../../support/stepped-clock.ts';
 

@@ -13,7 +13,7 @@ t.test('the name leads to what is built from the client, with its types, and bot
   t.equal(import.meta.resolve('sluice/client'), new URL('dist/client/index.js', root).href);
   const { types = '', default: program = '' } = exports['./client'] ?? {};
   t.equal(types, program.replace(/\.js$/, '.d.ts'));
-  t.ok(existsSync(new URL(program.replace('./dist/', 'src/').replace(/\.js$/, '.ts'), root)));
+  t.ok(existsSync(new URL(program, root)) && existsSync(new URL(types, root)));
   t.ok(existsSync(new URL(bin.sluice!.replace('dist/', 'src/').replace(/\.js$/, '.ts'), root)));
   // What the program reads beside its own code, and what the README links to.
   t.same([...files].sort(), [

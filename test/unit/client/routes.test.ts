@@ -1,7 +1,7 @@
 /** A method for every route: each is called, and what was asked for is compared with the OpenAPI document. */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
-import { SluiceClient } from '../../../src/client/index.ts';
+import { SluiceClient } from '../../../src/clients/library/index.ts';
 
 /** For probes and Prometheus; and those that do what `?key=` does, for fewer keys. */
 const left = new Set(['GET /livez', 'GET /readyz', 'GET /metrics', 'GET /v1/receipts/{}', 'PUT /v1/receipts/{}']);

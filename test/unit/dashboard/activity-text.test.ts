@@ -1,7 +1,7 @@
 /** The text alternatives of the charts of the last hour and day. */
 import t from 'tap';
-import type { History } from '../../../src/client/api-types.ts';
-import { backlogSummary, callsSummary, periodText } from '../../../src/dashboard/activity-text.ts';
+import { backlogSummary, callsSummary, periodText } from '../../../src/clients/dashboard/activity-text.ts';
+import type { History } from '../../../src/clients/library/generated/api-types.ts';
 
 type Figures = readonly [successes: number, failures: number, throttles: number, backlog: number] | null;
 

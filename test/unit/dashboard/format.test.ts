@@ -8,7 +8,7 @@ import {
   shortCount,
   splitAtTimes,
   timeOfDay,
-} from '../../../src/dashboard/format.ts';
+} from '../../../src/clients/dashboard/format.ts';
 
 t.test('times and figures read well at every size', async (t) => {
   const seconds = 1000;

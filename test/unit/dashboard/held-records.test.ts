@@ -1,8 +1,8 @@
 import t from 'tap';
-import { readAnswer } from '../../../src/dashboard/held/answer.ts';
-import { addFile, answerFor, choose, noEvidence } from '../../../src/dashboard/held/evidence.ts';
-import { listAsCsv } from '../../../src/dashboard/held/own-list.ts';
-import { readExport } from '../../../src/dashboard/held/read-export.ts';
+import { readAnswer } from '../../../src/clients/dashboard/held/answer.ts';
+import { addFile, answerFor, choose, noEvidence } from '../../../src/clients/dashboard/held/evidence.ts';
+import { listAsCsv } from '../../../src/clients/dashboard/held/own-list.ts';
+import { readExport } from '../../../src/clients/dashboard/held/read-export.ts';
 
 // cspell:ignore müller mueller ller
 const job = (job_id, ref, more = {}) => ({

@@ -1,6 +1,6 @@
 /** How the edits in a form combine with changes that others have made since the form was shown. */
 import t from 'tap';
-import { merge } from '../../../src/dashboard/forms/merge.ts';
+import { merge } from '../../../src/clients/dashboard/forms/merge.ts';
 
 t.test('members that the user has not changed come from the newest version', async (t) => {
   const shown = { paused: false, timeout_ms: 1, retry: { base_ms: 1, cap_ms: 1 }, removed: 1 };

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { buildReplacement, draftReplacement } from '../../../src/dashboard/pages/replacement.ts';
+import { buildReplacement, draftReplacement } from '../../../src/clients/dashboard/pages/replacement.ts';
 
 const nowMs = Date.parse('2026-06-01T00:00:00Z');
 const submitted = (fields: string) => buildReplacement(draftReplacement(`{"job_id":"7",${fields}}`, nowMs), 'old');

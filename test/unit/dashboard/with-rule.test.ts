@@ -1,5 +1,5 @@
 import t from 'tap';
-import { maxRules, withRule } from '../../../src/dashboard/with-rule.ts';
+import { maxRules, withRule } from '../../../src/clients/dashboard/with-rule.ts';
 import { rulesSchema } from '../../../src/engine/model/definitions/rule.ts';
 
 const other = { status: '5xx', then: 'retry' } as const;

@@ -5,9 +5,9 @@ import type { Client } from '../../../src/db/client.ts';
 import { type Loan, Pool } from '../../../src/db/pool.ts';
 import { PoolRule, type Purpose } from '../../../src/db/pool-rule.ts';
 import { DatabaseUnavailableError } from '../../../src/db/unavailable.ts';
-import { draw } from '../../../src/simulator/draw.ts';
 import { endOfTurn } from '../../../src/system/clock.ts';
 import { deadlines } from '../../../src/system/deadlines.ts';
+import { draw } from '../../../src/testing/practice-api/draw.ts';
 import { expectError, testLogger } from '../../support/log.ts';
 import { seed } from '../../support/seed.ts';
 

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import t from 'tap';
-import { Upstream } from '../../../src/simulator/upstream.ts';
 import { endOfTurn } from '../../../src/system/clock.ts';
+import { Upstream } from '../../../src/testing/practice-api/upstream.ts';
 import { eventually } from '../../support/eventually.ts';
 
 t.test('calls that waited during a pause can be as old as the pause, and a later call cannot', async (t) => {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { fullestInterval } from '../../../src/simulator/fullest-interval.ts';
+import { fullestInterval } from '../../../src/testing/practice-api/fullest-interval.ts';
 
 t.test('no starts make an empty interval', async (t) => {
   t.same(fullestInterval([], 1000), { count: 0, startMs: null });

@@ -1,7 +1,7 @@
 /** Which listed values equal those of an update's body. Each rule has controls that must differ. */
 import t from 'tap';
-import { compareValues } from '../../../src/sync/list/equal-values.ts';
-import { type JsonObject, parseExactly } from '../../../src/sync/list/exact-json.ts';
+import { compareValues } from '../../../src/clients/sync/list/equal-values.ts';
+import { type JsonObject, parseExactly } from '../../../src/clients/sync/list/exact-json.ts';
 
 function compare(body: string, record: string, unchecked: string[] = []) {
   const exclusions = { key: 'mug', keyPointer: '/sku', unchecked };

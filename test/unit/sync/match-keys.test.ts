@@ -1,7 +1,7 @@
 /** What a list shows of each key in the file or in the state. */
 import t from 'tap';
-import { matchKeys } from '../../../src/sync/list/match-keys.ts';
-import { indexWithoutCase } from '../../../src/sync/source.ts';
+import { matchKeys } from '../../../src/clients/sync/list/match-keys.ts';
+import { indexWithoutCase } from '../../../src/clients/sync/source.ts';
 
 /** A record is written as `key:id`, and has no key in `:id`. */
 function match(file: string, state: string, list: string, unfinished = '') {

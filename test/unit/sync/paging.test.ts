@@ -1,7 +1,7 @@
 /** The path of each page of a list, for each kind of paging. */
 import t from 'tap';
-import { parseExactly } from '../../../src/sync/list/exact-json.ts';
-import { nextPath, parsePaging } from '../../../src/sync/list/paging.ts';
+import { parseExactly } from '../../../src/clients/sync/list/exact-json.ts';
+import { nextPath, parsePaging } from '../../../src/clients/sync/list/paging.ts';
 
 /** The path after two pages with 150 records. */
 function after(list: string, next: string | undefined, { body = '{}', ...page }: Record<string, unknown> = {}) {

@@ -5,6 +5,8 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
+import { type LocalRequest, planLocal } from '../../../../src/clients/spreadsheet/commands/local/plan.ts';
+import { type Local, startLocal } from '../../../../src/clients/spreadsheet/commands/local/start-local.ts';
 import { startService } from '../../../../src/compose.ts';
 import { loadConfig } from '../../../../src/config.ts';
 import { isDatabaseOfRuns } from '../../../../src/db/database-of-runs.ts';
@@ -12,8 +14,6 @@ import { startEmbedded } from '../../../../src/db/embedded/embedded.ts';
 import { needsMigration } from '../../../../src/db/migrate.ts';
 import type { Method } from '../../../../src/engine/model/jobs/job.ts';
 import { putDefinition } from '../../../../src/features/definitions/manage-definitions.ts';
-import { type LocalRequest, planLocal } from '../../../../src/spreadsheet/commands/local/plan.ts';
-import { type Local, startLocal } from '../../../../src/spreadsheet/commands/local/start-local.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { eventually } from '../../../support/eventually.ts';

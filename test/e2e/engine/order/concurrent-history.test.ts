@@ -1,6 +1,6 @@
 /** Senders, workers, a person and readers race on six ordering keys. The calls and the readers judge the history. */
 import t from 'tap';
-import type { Result } from '../../../../src/client/index.ts';
+import type { Result } from '../../../../src/clients/library/index.ts';
 import { neverLeft } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { createFeedReader } from '../../../support/feed-reader.ts';

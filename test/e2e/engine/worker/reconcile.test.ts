@@ -1,6 +1,6 @@
 /** A worker and an upstream that can be asked: what was lost on the way is found out, and nothing is done twice. */
 import t from 'tap';
-import { fullestInterval } from '../../../../src/simulator/fullest-interval.ts';
+import { fullestInterval } from '../../../../src/testing/practice-api/fullest-interval.ts';
 import { type Claims, useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { strictly } from '../../../support/patterns.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import t from 'tap';
-import { SluiceClient } from '../../../../src/client/index.ts';
+import { SluiceClient } from '../../../../src/clients/library/index.ts';
 import type { VerdictItem } from '../../../support/client.ts';
 import { codesOf } from '../../../support/intake.ts';
 import { writtenJson } from '../../../support/json-texts.ts';

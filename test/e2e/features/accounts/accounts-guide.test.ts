@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { SluiceClient } from '../../../../src/client/index.ts';
+import { SluiceClient } from '../../../../src/clients/library/index.ts';
 import { waitFor } from '../../../support/client.ts';
 import { adminKey, useComposedService } from '../../../support/composed-service.ts';
 import { expectError } from '../../../support/log.ts';

@@ -7,7 +7,7 @@ import { createServer } from 'node:https';
 import { text } from 'node:stream/consumers';
 import type { TLSSocket } from 'node:tls';
 import t, { type Test } from 'tap';
-import type { Account } from '../../../../src/client/index.ts';
+import type { Account } from '../../../../src/clients/library/index.ts';
 import { createAuthority } from '../../../support/certificates.ts';
 import { waitFor } from '../../../support/client.ts';
 import { adminKey, useComposedService } from '../../../support/composed-service.ts';

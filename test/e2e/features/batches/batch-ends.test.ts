@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import pg from 'pg';
 import t, { type Test } from 'tap';
-import type { BatchProgress, EndedCallback } from '../../../../src/client/index.ts';
+import type { BatchProgress, EndedCallback } from '../../../../src/clients/library/index.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import type { SettleRow } from '../../../../src/engine/decisions/outcome/settle-row.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';

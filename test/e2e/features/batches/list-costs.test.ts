@@ -1,6 +1,6 @@
 /** Lists of batches and items read little, however many jobs wait. */
 import t from 'tap';
-import type { BatchItem, BatchProgress, BatchSummary } from '../../../../src/client/api-types.ts';
+import type { BatchItem, BatchProgress, BatchSummary } from '../../../../src/clients/library/generated/api-types.ts';
 import { findBatches } from '../../../../src/features/batches/list-matches.ts';
 import { multiplyBatches } from '../../../support/multiply-batches.ts';
 import { refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';

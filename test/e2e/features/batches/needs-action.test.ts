@@ -3,7 +3,7 @@ import { createHmac, randomBytes } from 'node:crypto';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
-import { type BatchProgress, type NeedsActionCallback, SluiceClient } from '../../../../src/client/index.ts';
+import { type BatchProgress, type NeedsActionCallback, SluiceClient } from '../../../../src/clients/library/index.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import { storeCallbacks } from '../../../../src/features/submit/callbacks.ts';

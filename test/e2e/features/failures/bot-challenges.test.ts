@@ -1,8 +1,8 @@
 /** A bot filter that refuses calls with a 4xx: the group names it, and its rule makes the jobs wait. */
 import { createServer } from 'node:http';
 import t from 'tap';
-import { failureRuleAdvice } from '../../../../src/cli/rule-advice.ts';
-import type { BatchProgress, FailureGroups } from '../../../../src/client/api-types.ts';
+import { failureRuleAdvice } from '../../../../src/clients/commands/rule-advice.ts';
+import type { BatchProgress, FailureGroups } from '../../../../src/clients/library/generated/api-types.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { listen } from '../../../support/listen.ts';
 import { expectError } from '../../../support/log.ts';

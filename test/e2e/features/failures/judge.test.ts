@@ -2,8 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import { createServer } from 'node:http';
 import t, { type Test } from 'tap';
-import type { Answer } from '../../../../src/client/answers.ts';
-import { messageOf } from '../../../../src/spreadsheet/result/entries.ts';
+import type { Answer } from '../../../../src/clients/library/answers.ts';
+import { messageOf } from '../../../../src/clients/spreadsheet/result/entries.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { type Item, useIntake } from '../../../support/intake.ts';
 import { listen } from '../../../support/listen.ts';

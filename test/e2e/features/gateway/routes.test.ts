@@ -4,7 +4,7 @@ import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:ht
 import { buffer } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import type { AppDependencies } from '../../../../src/app.ts';
-import { SluiceClient } from '../../../../src/client/index.ts';
+import { SluiceClient } from '../../../../src/clients/library/index.ts';
 import type { LiveSide } from '../../../../src/features/gateway/live-call.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { createTestApp, unreachableDatabase } from '../../../support/app.ts';

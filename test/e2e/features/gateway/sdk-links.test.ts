@@ -6,7 +6,7 @@
 // cspell:ignore genai vertexai
 
 import t from 'tap';
-import { SluiceClient } from '../../../../src/client/index.ts';
+import { SluiceClient } from '../../../../src/clients/library/index.ts';
 import { findPreset, forGateway } from '../../../../src/features/definitions/presets.ts';
 import { Anthropic } from '../../../../tools/exports/anthropic.ts';
 import { createPartFromUri, GoogleGenAI } from '../../../../tools/exports/gemini.ts';

@@ -5,7 +5,7 @@
  */
 
 import t from 'tap';
-import { SluiceClient } from '../../../../src/client/index.ts';
+import { SluiceClient } from '../../../../src/clients/library/index.ts';
 import { findPreset } from '../../../../src/features/definitions/presets.ts';
 import { Anthropic } from '../../../../tools/exports/anthropic.ts';
 import { Octokit } from '../../../../tools/exports/github.ts';

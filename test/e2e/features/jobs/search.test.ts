@@ -1,6 +1,6 @@
 /** Finding a call, and the calls that belong to it. */
 import t from 'tap';
-import type { BatchProgress, BatchSummary, JobSummary } from '../../../../src/client/api-types.ts';
+import type { BatchProgress, BatchSummary, JobSummary } from '../../../../src/clients/library/generated/api-types.ts';
 import { storeCallbacks } from '../../../../src/features/submit/callbacks.ts';
 import { defaults, type Intake, useIntake } from '../../../support/intake.ts';
 import { testLogger } from '../../../support/log.ts';

@@ -1,7 +1,7 @@
 /** The feed of results over time and at size: waits, retention, restores, bounds, and the client. */
 import { deflateRawSync } from 'node:zlib';
 import t from 'tap';
-import { type ResultPage, SluiceClient } from '../../../../src/client/index.ts';
+import { type ResultPage, SluiceClient } from '../../../../src/clients/library/index.ts';
 import type { Database } from '../../../../src/db/database.ts';
 import { storeCallbacks } from '../../../../src/features/submit/callbacks.ts';
 import { createTestApp } from '../../../support/app.ts';

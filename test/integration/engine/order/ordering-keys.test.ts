@@ -1,7 +1,7 @@
 /** The rules of ordering keys and of `supersede`, case by case. */
 import t from 'tap';
-import { exitCodeOf } from '../../../../src/cli/follow-batch.ts';
-import type { BatchProgress } from '../../../../src/client/index.ts';
+import { exitCodeOf } from '../../../../src/clients/commands/follow-batch.ts';
+import type { BatchProgress } from '../../../../src/clients/library/index.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
 import { newSweepCursor, sweepOrders } from '../../../../src/engine/io/claim/sweep.ts';

@@ -1,6 +1,6 @@
 /** The list of accounts, by their trouble. */
 import t from 'tap';
-import type { ListedAccount } from '../../../../src/client/index.ts';
+import type { ListedAccount } from '../../../../src/clients/library/index.ts';
 import { accountsOf } from '../../../support/accounts.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { stopLaneOf } from '../../../support/stops.ts';

@@ -1,8 +1,8 @@
 /** Each report on calls whose upload has timed out names the two settings that cure it. */
 import t from 'tap';
-import { notesOf } from '../../../../src/cli/batch-notes.ts';
+import { notesOf } from '../../../../src/clients/commands/batch-notes.ts';
+import { errorAdvice } from '../../../../src/clients/spreadsheet/commands/local/error-advice.ts';
 import { slowUploadText } from '../../../../src/engine/model/jobs/slow-upload.ts';
-import { errorAdvice } from '../../../../src/spreadsheet/commands/local/error-advice.ts';
 import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
 import { order } from '../../../support/looked-up-jobs.ts';
 

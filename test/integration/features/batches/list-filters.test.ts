@@ -1,15 +1,15 @@
 /** Names of batches, and the filters of the lists of batches, jobs and dead letters. */
 
 import t from 'tap';
-import type { BatchSummary, JobSummary } from '../../../../src/client/api-types.ts';
-import type { BatchListOptions } from '../../../../src/client/client.ts';
-import { SluiceClient } from '../../../../src/client/index.ts';
-import { headerKey } from '../../../../src/client/request-key.ts';
+import type { BatchListOptions } from '../../../../src/clients/library/client.ts';
+import type { BatchSummary, JobSummary } from '../../../../src/clients/library/generated/api-types.ts';
+import { SluiceClient } from '../../../../src/clients/library/index.ts';
+import { headerKey } from '../../../../src/clients/library/request-key.ts';
+import { batchName } from '../../../../src/clients/spreadsheet/commands/submission-options.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { listBatches } from '../../../../src/features/batches/list-batches.ts';
 import type { BatchFilter } from '../../../../src/features/batches/list-matches.ts';
-import { batchName } from '../../../../src/spreadsheet/commands/submission-options.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';

@@ -1,6 +1,10 @@
 /** One read of a batch says whether all went well, whether it waits for a person, and what to do. */
 import t, { type Test } from 'tap';
-import type { BatchProgress, BatchSummary, FailureGroups } from '../../../../src/client/api-types.ts';
+import type {
+  BatchProgress,
+  BatchSummary,
+  FailureGroups,
+} from '../../../../src/clients/library/generated/api-types.ts';
 import { heldUnknown, stoppedLane } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import type { Item } from '../../../support/intake.ts';

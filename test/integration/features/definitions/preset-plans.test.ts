@@ -1,7 +1,13 @@
 /** The definitions that the first run makes of the presets. They are only stored: no call is made. */
 import t from 'tap';
-import type { Preset } from '../../../../src/client/api-types.ts';
-import { caveatsOf, planOfPreset, secretHeaders, takesToken, withToken } from '../../../../src/dashboard/forms/plan.ts';
+import {
+  caveatsOf,
+  planOfPreset,
+  secretHeaders,
+  takesToken,
+  withToken,
+} from '../../../../src/clients/dashboard/forms/plan.ts';
+import type { Preset } from '../../../../src/clients/library/generated/api-types.ts';
 import { presetNames } from '../../../../src/features/definitions/presets.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { useClaims } from '../../../support/claims.ts';

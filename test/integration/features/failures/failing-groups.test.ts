@@ -1,6 +1,6 @@
 /** The member `failing` of a batch's failures: unfinished jobs whose calls fail. */
 import t, { type Test } from 'tap';
-import { failingLines } from '../../../../src/cli/failure-lines.ts';
+import { failingLines } from '../../../../src/clients/commands/failure-lines.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { response, usePackedJobs } from '../../../support/packed-jobs.ts';

@@ -1,6 +1,6 @@
 /** An overtaken job, as the job, the groups, the overview and the verdicts show it. */
 import t, { type Test } from 'tap';
-import type { Overview } from '../../../../src/client/api-types.ts';
+import type { Overview } from '../../../../src/clients/library/generated/api-types.ts';
 import { refreshSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { heldUnknown } from '../../../support/claims.ts';
 import { defaults } from '../../../support/intake.ts';

@@ -1,6 +1,6 @@
 /** The history over HTTP, written by several processes, on a database whose clock the test moves. */
 import t, { type Test } from 'tap';
-import type { History } from '../../../../src/client/api-types.ts';
+import type { History } from '../../../../src/clients/library/generated/api-types.ts';
 import type { Database } from '../../../../src/db/database.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { CallCounts } from '../../../../src/engine/io/journal/call-counts.ts';

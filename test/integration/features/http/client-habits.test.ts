@@ -7,7 +7,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
-import { planCalls } from '../../../../src/spreadsheet/calls/plan-calls.ts';
+import { planCalls } from '../../../../src/clients/spreadsheet/calls/plan-calls.ts';
 import { defaults, type Problem, useIntake } from '../../../support/intake.ts';
 import { bytesOf } from '../../../support/table-plan.ts';
 

@@ -1,6 +1,6 @@
 /** What `explain` and the groups of failures say about a job whose call may have taken effect. */
 import t from 'tap';
-import { failuresOf } from '../../../../src/cli/failure-lines.ts';
+import { failuresOf } from '../../../../src/clients/commands/failure-lines.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { lost, response, usePackedJobs } from '../../../support/packed-jobs.ts';
 

@@ -1,8 +1,8 @@
 /** What the reports say about a job whose call the API has accepted. */
 import t from 'tap';
-import { explanationLines } from '../../../../src/cli/explain.ts';
-import { failureLines } from '../../../../src/cli/failure-lines.ts';
-import { lookupAdvice } from '../../../../src/cli/rule-advice.ts';
+import { explanationLines } from '../../../../src/clients/commands/explain.ts';
+import { failureLines } from '../../../../src/clients/commands/failure-lines.ts';
+import { lookupAdvice } from '../../../../src/clients/commands/rule-advice.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { document, following, task, useOperations } from '../../../support/operations.ts';

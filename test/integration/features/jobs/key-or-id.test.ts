@@ -1,7 +1,7 @@
 /** Commands name a job by its key or its id. */
 import t, { type Test } from 'tap';
-import { findJob, fullJobId } from '../../../../src/cli/short-ids.ts';
-import { SluiceClient } from '../../../../src/client/index.ts';
+import { findJob, fullJobId } from '../../../../src/clients/commands/short-ids.ts';
+import { SluiceClient } from '../../../../src/clients/library/index.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { printedBy } from '../../../support/printed.ts';

@@ -1,7 +1,7 @@
 /** A job that keeps failing, as the job, its explanation, its batch, the overview and the metrics show it. */
 
 import t, { type Test } from 'tap';
-import { explanationLines } from '../../../../src/cli/explain.ts';
+import { explanationLines } from '../../../../src/clients/commands/explain.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { heldUnknown, jobIds, useClaims } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';

@@ -1,6 +1,6 @@
 /** One outage of many accounts, as the overview, the metrics and the list of accounts show it. */
 import t, { type Test } from 'tap';
-import type { ListedAccount, Overview } from '../../../../src/client/api-types.ts';
+import type { ListedAccount, Overview } from '../../../../src/clients/library/generated/api-types.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { heldUnknown, useClaims } from '../../../support/claims.ts';
 import { strictly } from '../../../support/patterns.ts';

@@ -1,7 +1,7 @@
 /** The starts of a limit by period: a limit that was kept is never above its bound, and one that was exceeded is. */
 
 import t from 'tap';
-import type { RateWindowPeriods } from '../../../../src/client/api-types.ts';
+import type { RateWindowPeriods } from '../../../../src/clients/library/generated/api-types.ts';
 import { findFixedWindows } from '../../../../src/features/rate-windows/find-fixed-windows.ts';
 import { readLimitHistory } from '../../../../src/features/rate-windows/limit-history.ts';
 import { createTestApp } from '../../../support/app.ts';

@@ -1,6 +1,6 @@
 /** What enters the feed of results, and that a reader misses none of it. The service has one connection. */
 import t from 'tap';
-import { type ResultOptions, type ResultPage, SluiceClient } from '../../../../src/client/index.ts';
+import { type ResultOptions, type ResultPage, SluiceClient } from '../../../../src/clients/library/index.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { withOwnClient } from '../../../../src/db/own-client.ts';
 import { heldUnknown, waitsForALock } from '../../../support/claims.ts';

@@ -1,6 +1,6 @@
 /** A label is shown with its item and its job, and does not decide whether two requests are the same. */
 import t from 'tap';
-import { SluiceClient } from '../../../../src/client/index.ts';
+import { SluiceClient } from '../../../../src/clients/library/index.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { readLine } from '../../../../src/features/submit/ndjson/read-line.ts';

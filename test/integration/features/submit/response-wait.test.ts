@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import t, { type Test } from 'tap';
-import type { BatchSummary } from '../../../../src/client/api-types.ts';
+import type { BatchSummary } from '../../../../src/clients/library/generated/api-types.ts';
 import { endOfTurn, systemClock } from '../../../../src/system/clock.ts';
 import { MemoryBudget } from '../../../../src/system/memory-budget.ts';
 import { eventually } from '../../../support/eventually.ts';

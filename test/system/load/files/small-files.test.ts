@@ -1,7 +1,7 @@
 /** A small file cannot cause much work, and the error message of a program is no table. */
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
-import { planCalls } from '../../../../src/spreadsheet/calls/plan-calls.ts';
+import { planCalls } from '../../../../src/clients/spreadsheet/calls/plan-calls.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { plan, refusal } from '../../../support/table-plan.ts';
 import { bytesOf, read, textRow, workbook, zip } from '../../../support/table-samples.ts';

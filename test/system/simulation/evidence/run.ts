@@ -1,5 +1,5 @@
 /** What the judge knows after a scenario: the API's log and records, and what the users have read. It reads no table of Sluice. */
-import type { Result } from '../../../../src/client/index.ts';
+import type { Result } from '../../../../src/clients/library/index.ts';
 import { play, type Service } from '../service/story.ts';
 import { firstMs } from '../service/world.ts';
 import { type Operation, RecordApi, type Request } from './api.ts';

@@ -3,7 +3,7 @@
  * results, and a person comes whenever Sluice has nothing more to do. This file knows no kind of API, and checks nothing.
  */
 import type { Test } from 'tap';
-import type { Result } from '../../../../src/client/index.ts';
+import type { Result } from '../../../../src/clients/library/index.ts';
 import { type Clock, systemClock } from '../../../../src/system/clock.ts';
 import { createTestApp } from '../../../support/app.ts';
 import type { Claims } from '../../../support/claims.ts';

@@ -1,5 +1,5 @@
 /** An application that follows docs/guides/webhooks.md, through the client. This file checks nothing. */
-import { SluiceClient } from '../../../../src/client/client.ts';
+import { SluiceClient } from '../../../../src/clients/library/client.ts';
 import { refreshSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { groupBy } from '../../../../src/system/group-by.ts';
 import { definitions, disableDeadEndpoints, EndpointTable } from '../../../support/webhook-guide.ts';

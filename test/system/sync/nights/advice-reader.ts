@@ -3,8 +3,8 @@
  * not wait for `search_after`.
  */
 import { randomUUID } from 'node:crypto';
-import type { AdvisedRequest } from '../../../../src/client/api-types.ts';
-import { type JobSummary, SluiceError } from '../../../../src/client/index.ts';
+import type { AdvisedRequest } from '../../../../src/clients/library/generated/api-types.ts';
+import { type JobSummary, SluiceError } from '../../../../src/clients/library/index.ts';
 import type { Dice } from '../../simulation/dice.ts';
 import { type Fields, textOf } from './catalog.ts';
 import { senderHeader } from './model-api.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { JobSummary } from '../../../../src/client/index.ts';
+import type { JobSummary } from '../../../../src/clients/library/index.ts';
 import type { TestClient } from '../../../support/client.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { startRecordingApi } from '../../../support/recording-api.ts';

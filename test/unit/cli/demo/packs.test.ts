@@ -1,6 +1,6 @@
 import t from 'tap';
 import { provePacks } from '../../../../src/cli/demo/packs.ts';
-import { RequestLog } from '../../../../src/simulator/request-log.ts';
+import { RequestLog } from '../../../../src/testing/practice-api/request-log.ts';
 
 const [one, two] = [1, 2].map((value) => ({ id: `record-${value}`, value }));
 const right = [one, two].map((body, index) => ({ index, state: 'succeeded', body }));

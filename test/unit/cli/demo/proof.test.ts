@@ -1,6 +1,6 @@
 import t from 'tap';
 import { prove, type ReportedItem } from '../../../../src/cli/demo/proof.ts';
-import { type ArrivedRequest, RequestLog } from '../../../../src/simulator/request-log.ts';
+import { type ArrivedRequest, RequestLog } from '../../../../src/testing/practice-api/request-log.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const terms = { limit: 2, periodMs: 1000, freezes: [] };

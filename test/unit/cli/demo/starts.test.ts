@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { checkStarts } from '../../../../src/cli/demo/starts.ts';
-import { RequestLog } from '../../../../src/simulator/request-log.ts';
+import { RequestLog } from '../../../../src/testing/practice-api/request-log.ts';
 
 /** Under two calls a second. A call is its exact time, or its earliest and latest time. */
 function check(calls, ...freezes) {

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { longerRetryAdvice } from '../../../../src/cli/rule-advice.ts';
-import type { FailureGroup as Shown } from '../../../../src/client/index.ts';
+import { longerRetryAdvice } from '../../../../src/clients/commands/rule-advice.ts';
+import type { FailureGroup as Shown } from '../../../../src/clients/library/index.ts';
 import { longerRetryFor } from '../../../../src/features/failures/longer-retry.ts';
 import type { FailureGroup } from '../../../../src/features/failures/queries.ts';
 

@@ -2,13 +2,13 @@
 import { readFileSync } from 'node:fs';
 import fastify from 'fastify';
 import t from 'tap';
-import type { BatchInput, StreamLineInput } from '../../../../src/client/api-types.ts';
+import type { BatchInput, StreamLineInput } from '../../../../src/clients/library/generated/api-types.ts';
+import { planCalls } from '../../../../src/clients/spreadsheet/calls/plan-calls.ts';
 import { givenCredentialsIssues } from '../../../../src/engine/decisions/definitions/given-credentials.ts';
 import { readLine } from '../../../../src/features/submit/ndjson/read-line.ts';
 import { readSubmission } from '../../../../src/features/submit/read-submission.ts';
 import { itemSchema } from '../../../../src/features/submit/schemas.ts';
 import { addJsonParser } from '../../../../src/http/json-parser.ts';
-import { planCalls } from '../../../../src/spreadsheet/calls/plan-calls.ts';
 import { bytesOf } from '../../../support/table-plan.ts';
 
 const target = { upstream: 'api', path: '/charges' };

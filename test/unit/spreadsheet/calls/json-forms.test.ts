@@ -2,10 +2,10 @@
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
-import type { Calls } from '../../../../src/spreadsheet/calls/calls.ts';
-import { planCalls } from '../../../../src/spreadsheet/calls/plan-calls.ts';
-import { JsonSplitter } from '../../../../src/spreadsheet/json/split-json.ts';
-import { firstRequestLines } from '../../../../src/spreadsheet/submission/dry-run.ts';
+import type { Calls } from '../../../../src/clients/spreadsheet/calls/calls.ts';
+import { planCalls } from '../../../../src/clients/spreadsheet/calls/plan-calls.ts';
+import { JsonSplitter } from '../../../../src/clients/spreadsheet/json/split-json.ts';
+import { firstRequestLines } from '../../../../src/clients/spreadsheet/submission/dry-run.ts';
 import { sha256 } from '../../../../src/system/sha256.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { plan, refusal } from '../../../support/table-plan.ts';

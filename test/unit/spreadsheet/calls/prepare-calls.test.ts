@@ -1,8 +1,8 @@
 /** What the preparation of a table needs from the service. */
 import { createServer } from 'node:http';
 import t from 'tap';
-import { SluiceClient } from '../../../../src/client/index.ts';
-import { prepareCalls } from '../../../../src/spreadsheet/calls/prepare-calls.ts';
+import { SluiceClient } from '../../../../src/clients/library/index.ts';
+import { prepareCalls } from '../../../../src/clients/spreadsheet/calls/prepare-calls.ts';
 import { listen } from '../../../support/listen.ts';
 import { plan } from '../../../support/table-plan.ts';
 

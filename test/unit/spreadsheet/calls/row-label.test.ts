@@ -1,11 +1,11 @@
 /** Which cell the label of a row shows, and that labels do not decide whether two files are the same. */
 import t from 'tap';
-import { SluiceClient } from '../../../../src/client/index.ts';
-import type { CallOptions } from '../../../../src/spreadsheet/calls/calls.ts';
-import { prepareCalls } from '../../../../src/spreadsheet/calls/prepare-calls.ts';
-import { RowItems } from '../../../../src/spreadsheet/calls/row-items.ts';
-import { withLabel } from '../../../../src/spreadsheet/calls/row-label.ts';
-import { callsWithout } from '../../../../src/spreadsheet/submission/dry-run.ts';
+import { SluiceClient } from '../../../../src/clients/library/index.ts';
+import type { CallOptions } from '../../../../src/clients/spreadsheet/calls/calls.ts';
+import { prepareCalls } from '../../../../src/clients/spreadsheet/calls/prepare-calls.ts';
+import { RowItems } from '../../../../src/clients/spreadsheet/calls/row-items.ts';
+import { withLabel } from '../../../../src/clients/spreadsheet/calls/row-label.ts';
+import { callsWithout } from '../../../../src/clients/spreadsheet/submission/dry-run.ts';
 import { labelIssue } from '../../../../src/system/request/item-label.ts';
 import { plan } from '../../../support/table-plan.ts';
 

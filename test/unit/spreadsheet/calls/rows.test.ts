@@ -1,11 +1,11 @@
 /** Rows become requests: templates, types, keys, and the check before anything is sent. */
 import fc from 'fast-check';
 import t from 'tap';
+import { FirstIndexes } from '../../../../src/clients/spreadsheet/calls/first-indexes.ts';
+import { itemFields } from '../../../../src/clients/spreadsheet/json/json-object.ts';
 import { encodeForm } from '../../../../src/engine/decisions/requests/request-body/form.ts';
 import { readItem } from '../../../../src/features/submit/read-item.ts';
 import { itemSchema } from '../../../../src/features/submit/schemas.ts';
-import { FirstIndexes } from '../../../../src/spreadsheet/calls/first-indexes.ts';
-import { itemFields } from '../../../../src/spreadsheet/json/json-object.ts';
 import { FileError } from '../../../../src/system/text-file/file-error.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { plan, refusal } from '../../../support/table-plan.ts';

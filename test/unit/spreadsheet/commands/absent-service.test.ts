@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
-import { targetOf } from '../../../../src/spreadsheet/commands/run/target.ts';
+import { targetOf } from '../../../../src/clients/spreadsheet/commands/run/target.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { containing } from '../../../support/patterns.ts';
 

@@ -1,7 +1,7 @@
 /** The lines that `sluice run` writes. */
 import t from 'tap';
+import { openaiForm, plainForm } from '../../../../src/clients/spreadsheet/commands/answer-form.ts';
 import { writeAnswer } from '../../../../src/features/answer-text/answer-lines.ts';
-import { openaiForm, plainForm } from '../../../../src/spreadsheet/commands/answer-form.ts';
 
 t.test('both formats find the body behind headers with any names', async (t) => {
   const headers = { link: '<a>; rel="next"}', body: 'x', cursor: 'y' };

@@ -1,7 +1,7 @@
 /** How lines that were not taken are told: alike ones folded, the field named, never more than a bound. */
 import t from 'tap';
-import type { LineVerdict } from '../../../../src/client/index.ts';
-import { IssueLines } from '../../../../src/spreadsheet/commands/issue-lines.ts';
+import type { LineVerdict } from '../../../../src/clients/library/index.ts';
+import { IssueLines } from '../../../../src/clients/spreadsheet/commands/issue-lines.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 type Issue = NonNullable<LineVerdict['errors']>[number];

@@ -2,8 +2,8 @@
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
-import { openPipe } from '../../../../src/spreadsheet/commands/item-pipe.ts';
-import { spool } from '../../../../src/spreadsheet/commands/spool.ts';
+import { openPipe } from '../../../../src/clients/spreadsheet/commands/item-pipe.ts';
+import { spool } from '../../../../src/clients/spreadsheet/commands/spool.ts';
 
 const pipeOf = (content: string) => Readable.from([...Buffer.from(content)].map((byte) => Buffer.of(byte)));
 

@@ -1,7 +1,7 @@
 /** What it costs to choose the keys of items that arrive in parts. */
 import t from 'tap';
-import type { SluiceClient } from '../../../../src/client/index.ts';
-import { ownKeysChooser } from '../../../../src/spreadsheet/commands/run/own-keys.ts';
+import type { SluiceClient } from '../../../../src/clients/library/index.ts';
+import { ownKeysChooser } from '../../../../src/clients/spreadsheet/commands/run/own-keys.ts';
 import { plan } from '../../../support/table-plan.ts';
 
 t.test('a key that a pipe repeats does not read the growing batch again', async (t) => {

@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import { Command } from 'commander';
 import t from 'tap';
-import { checkOptions, type RunOptions, runOptions } from '../../../../src/spreadsheet/commands/run/options.ts';
-import { submitCommand } from '../../../../src/spreadsheet/commands/submit.ts';
+import { checkOptions, type RunOptions, runOptions } from '../../../../src/clients/spreadsheet/commands/run/options.ts';
+import { submitCommand } from '../../../../src/clients/spreadsheet/commands/submit.ts';
 
 function parse(...args: string[]) {
   const command = runOptions(new Command('run').argument('<file>'));

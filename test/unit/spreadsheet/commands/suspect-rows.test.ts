@@ -1,5 +1,5 @@
 import t from 'tap';
-import { suspectRows } from '../../../../src/spreadsheet/commands/run/suspect-rows.ts';
+import { suspectRows } from '../../../../src/clients/spreadsheet/commands/run/suspect-rows.ts';
 
 t.test('suspect elements of packs are found, although their rule has no status', async (t) => {
   const answers = [

@@ -1,9 +1,9 @@
 /** Doubts about the rows of a table, and what the command line does with them. */
 import { Readable } from 'node:stream';
 import t from 'tap';
-import { confirmDoubts, type DoubtOptions } from '../../../../src/spreadsheet/commands/run/doubts.ts';
-import { doubtLine } from '../../../../src/spreadsheet/doubts/doubt.ts';
-import { writeTable } from '../../../../src/spreadsheet/table/write-table.ts';
+import { confirmDoubts, type DoubtOptions } from '../../../../src/clients/spreadsheet/commands/run/doubts.ts';
+import { doubtLine } from '../../../../src/clients/spreadsheet/doubts/doubt.ts';
+import { writeTable } from '../../../../src/clients/spreadsheet/table/write-table.ts';
 import { plan, refusal } from '../../../support/table-plan.ts';
 import { all, read, textRow, workbook } from '../../../support/table-samples.ts';
 

@@ -1,6 +1,6 @@
 /** Cells that can be read in two ways, and headers between the rows. */
 import t from 'tap';
-import { doubtLine } from '../../../../src/spreadsheet/doubts/doubt.ts';
+import { doubtLine } from '../../../../src/clients/spreadsheet/doubts/doubt.ts';
 import { plan, refusal } from '../../../support/table-plan.ts';
 import { all, textRow, workbook } from '../../../support/table-samples.ts';
 

@@ -1,9 +1,9 @@
 /** A result as input: which columns are Sluice's own, and how they are updated. */
 import t from 'tap';
-import type { PlanOptions } from '../../../../src/spreadsheet/calls/plan-calls.ts';
-import { addedColumn } from '../../../../src/spreadsheet/result/added-cells.ts';
-import type { Entry } from '../../../../src/spreadsheet/result/entries.ts';
-import { writeResult } from '../../../../src/spreadsheet/result/write-result.ts';
+import type { PlanOptions } from '../../../../src/clients/spreadsheet/calls/plan-calls.ts';
+import { addedColumn } from '../../../../src/clients/spreadsheet/result/added-cells.ts';
+import type { Entry } from '../../../../src/clients/spreadsheet/result/entries.ts';
+import { writeResult } from '../../../../src/clients/spreadsheet/result/write-result.ts';
 import { plan, refusal } from '../../../support/table-plan.ts';
 import { all } from '../../../support/table-samples.ts';
 

@@ -1,7 +1,7 @@
 /** Which run wrote a result that has no record. */
 import t from 'tap';
-import type { MatchedJob } from '../../../../src/spreadsheet/result/matched-jobs.ts';
-import { originOf } from '../../../../src/spreadsheet/result/result-origin.ts';
+import type { MatchedJob } from '../../../../src/clients/spreadsheet/result/matched-jobs.ts';
+import { originOf } from '../../../../src/clients/spreadsheet/result/result-origin.ts';
 
 t.test('a call whose cell has slashes belongs to a path with {column:path}', async (t) => {
   const sent = { method: 'POST', upstream: 'api', partition_key: null, state: 'succeeded', response: { status: 201 } };

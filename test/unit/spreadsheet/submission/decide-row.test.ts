@@ -1,12 +1,12 @@
 /** What happens to a row, for each kind of earlier call and each option. */
 import t from 'tap';
-import { membersByPath, overlap } from '../../../../src/spreadsheet/submission/body-members.ts';
+import { membersByPath, overlap } from '../../../../src/clients/spreadsheet/submission/body-members.ts';
 import {
   decideRow,
   type KnownCall,
   type RowFacts,
   type Wishes,
-} from '../../../../src/spreadsheet/submission/decide-row.ts';
+} from '../../../../src/clients/spreadsheet/submission/decide-row.ts';
 
 function said(row: RowFacts, wishes: Wishes): string {
   const decision = decideRow(row, wishes);

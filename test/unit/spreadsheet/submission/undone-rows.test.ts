@@ -1,9 +1,14 @@
 /** The search for undone rows against a list of calls in memory: which values are ids, and how many requests it takes. */
 import t from 'tap';
-import type { SluiceClient } from '../../../../src/client/index.ts';
-import { keyedItems } from '../../../../src/spreadsheet/commands/run/keyed-items.ts';
-import { planSubmission } from '../../../../src/spreadsheet/submission/plan-submission.ts';
-import { collectionOf, parseAsTexts, recordOf, valuesIn } from '../../../../src/spreadsheet/submission/record-ids.ts';
+import type { SluiceClient } from '../../../../src/clients/library/index.ts';
+import { keyedItems } from '../../../../src/clients/spreadsheet/commands/run/keyed-items.ts';
+import { planSubmission } from '../../../../src/clients/spreadsheet/submission/plan-submission.ts';
+import {
+  collectionOf,
+  parseAsTexts,
+  recordOf,
+  valuesIn,
+} from '../../../../src/clients/spreadsheet/submission/record-ids.ts';
 import { plan } from '../../../support/table-plan.ts';
 
 t.test('a record and its collection differ only by the last segment', async (t) => {

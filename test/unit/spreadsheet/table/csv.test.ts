@@ -1,8 +1,8 @@
 /** CSV as people save it: each form gives the same table, or an error that names the cause. */
 import { gunzipSync, gzipSync } from 'node:zlib';
 import t from 'tap';
-import { openTable } from '../../../../src/spreadsheet/table/open-table.ts';
-import type { TableOptions } from '../../../../src/spreadsheet/table/table.ts';
+import { openTable } from '../../../../src/clients/spreadsheet/table/open-table.ts';
+import type { TableOptions } from '../../../../src/clients/spreadsheet/table/table.ts';
 import type { Bytes } from '../../../../src/system/text-file/bytes.ts';
 import { maxCellCharacters, maxRowCharacters, mebi } from '../../../../src/system/text-file/size-limits.ts';
 import { openText } from '../../../../src/system/text-file/text.ts';

@@ -1,7 +1,7 @@
 /** The number formats of dates, times and durations. */
 // cspell:ignore mmss
 import t from 'tap';
-import { openTable } from '../../../../src/spreadsheet/table/open-table.ts';
+import { openTable } from '../../../../src/clients/spreadsheet/table/open-table.ts';
 import { all, bytesOf, textRow, workbook } from '../../../support/table-samples.ts';
 
 type Format = number | string;

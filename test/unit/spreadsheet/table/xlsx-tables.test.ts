@@ -1,8 +1,8 @@
 /** Workbooks with Excel tables, filters and several sheets, and results that are written again. */
 // cspell:ignore Ergebnis xlnm
 import t from 'tap';
-import { openTable } from '../../../../src/spreadsheet/table/open-table.ts';
-import type { TableOptions } from '../../../../src/spreadsheet/table/table.ts';
+import { openTable } from '../../../../src/clients/spreadsheet/table/open-table.ts';
+import type { TableOptions } from '../../../../src/clients/spreadsheet/table/table.ts';
 import { containing } from '../../../support/patterns.ts';
 import { refusal } from '../../../support/table-plan.ts';
 import { all, bytesOf, type File, read, textRow, unzip, workbook } from '../../../support/table-samples.ts';

@@ -1,7 +1,7 @@
 /** Workbooks in the forms that spreadsheets and libraries write. */
 import t from 'tap';
-import { openTable } from '../../../../src/spreadsheet/table/open-table.ts';
-import { openArchive } from '../../../../src/spreadsheet/table/xlsx/archive.ts';
+import { openTable } from '../../../../src/clients/spreadsheet/table/open-table.ts';
+import { openArchive } from '../../../../src/clients/spreadsheet/table/xlsx/archive.ts';
 import { mebi } from '../../../../src/system/text-file/size-limits.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 import { all, bytesOf, read, textRow, workbook, write, zip } from '../../../support/table-samples.ts';

@@ -1,6 +1,6 @@
 /** The judge of a run of chaos finds what it is there to find: each fault is put into books that are otherwise right. */
 import t from 'tap';
-import { type ArrivedRequest, RequestLog } from '../../../../src/simulator/request-log.ts';
+import { type ArrivedRequest, RequestLog } from '../../../../src/testing/practice-api/request-log.ts';
 import type { Books, RecordedCall } from '../../../support/chaos/books.ts';
 import { judge, type Terms } from '../../../support/chaos/judge.ts';
 import { strictly } from '../../../support/patterns.ts';

@@ -1,11 +1,15 @@
 /** From the options of a run without a service to its definitions. */
 import { join } from 'node:path';
 import t from 'tap';
+import { parseRate, parseTimeout } from '../../../../../src/clients/spreadsheet/commands/local/options.ts';
+import {
+  type LocalPlan,
+  type LocalRequest,
+  planLocal,
+} from '../../../../../src/clients/spreadsheet/commands/local/plan.ts';
+import { variableReader } from '../../../../../src/clients/spreadsheet/commands/local/variables.ts';
 import { checkDefinitions } from '../../../../../src/engine/decisions/definitions/check-definitions.ts';
 import { hasCredentials, listPresets } from '../../../../../src/features/definitions/presets.ts';
-import { parseRate, parseTimeout } from '../../../../../src/spreadsheet/commands/local/options.ts';
-import { type LocalPlan, type LocalRequest, planLocal } from '../../../../../src/spreadsheet/commands/local/plan.ts';
-import { variableReader } from '../../../../../src/spreadsheet/commands/local/variables.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
 const origin = 'http://127.0.0.1:1';

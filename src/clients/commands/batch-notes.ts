@@ -1,0 +1,105 @@
+/**
+ * What the states of a batch do not say: suspect successes, refusals in disguise, repeated calls, refused items, and calls that
+ * may have taken effect. All commands print the same notes, and none of them changes an exit code.
+ */
+
+import { signsOfEffect } from '../../system/effect-question.ts';
+import { refusedWords } from '../library/advice/refused-words.ts';
+import { cancelledInDoubtNote, inDoubtNote } from '../library/held-jobs.ts';
+import { type BatchProgress, type Job, type SluiceClient, SluiceError, type SuspectGroup } from '../library/index.ts';
+import { isRedirected, labelNote, shortMessage } from './failure-lines.ts';
+import {
+  type AdviceContext,
+  failureRuleAdvice,
+  longerRetryAdvice,
+  lookupAdvice,
+  suspectAdvice,
+  uploadAdvice,
+} from './rule-advice.ts';
+
+export interface NoteOptions {
+  readonly signal: AbortSignal;
+  /** The name of the API in a run without a service. */
+  readonly localApi?: string | undefined;
+  /** `run` names its own options instead of the advice of each group. */
+  readonly isRun?: boolean;
+  /** For each group: its rows, in words. */
+  readonly rowsOf?: (groups: readonly SuspectGroup[]) => Promise<string[]>;
+}
+
+/** The number of groups of suspects to print. Further ones are counted. */
+const maxGroups = 10;
+
+/** A service of an earlier release has neither `suspects` nor `repeated`, and gets no notes about them. */
+export async function notesOf(client: SluiceClient, batch: BatchProgress, options: NoteOptions): Promise<string[]> {
+  const { batch_id: batchId, jobs, suspects, repeated } = batch;
+  const { signal, localApi } = options;
+  const context = { batchId, tenant: client.tenant, isLocal: localApi !== undefined };
+  const failures = jobs.failed + jobs.held + jobs.cancelled > 0 ? await client.batchFailures(batchId, { signal }) : [];
+  return [
+    ...(suspects > 0 ? await suspectLines(client, context, options) : []),
+    ...new Set(failures.flatMap((group) => failureRuleAdvice(group, context))),
+    ...new Set(failures.flatMap((group) => longerRetryAdvice(group, context))),
+    ...(failures.some(isRedirected) ? [redirectNote] : []),
+    ...(failures.some((group) => group.cancelled_in_doubt) ? [`${cancelledInDoubtNote} ${signsOfEffect()}`] : []),
+    ...new Set(failures.flatMap((group) => uploadAdvice(group, context))),
+    ...new Set(failures.flatMap((group) => lookupAdvice(group, context))),
+    ...(options.isRun &&
+    failures.some(({ step, state }) => step === 'search' && state !== 'held' && state !== 'cancelled')
+      ? [`${inDoubtNote} ${signsOfEffect()}`]
+      : []),
+    ...(repeated > 0 ? [repeatedNote(repeated)] : []),
+  ];
+}
+
+/** For commands that have not seen the verdicts. Empty: every item has a job. */
+export function refusedNote({ batch_id, counts }: BatchProgress): string[] {
+  const words = refusedWords(counts);
+  if (words === '') return [];
+  const verdicts = (['rejected', 'conflict'] as const).filter((verdict) => counts[verdict] > 0);
+  const lists = verdicts.map((verdict) => `GET /v1/batches/${batch_id}/items?verdict=${verdict}`).join(', ');
+  return [`Items that were not accepted, and have no job: ${words}. To list them: ${lists}`];
+}
+
+const redirectNote =
+  'Many APIs answer 302 or 303 after they have applied a call. Check that at the API before you send such a call again.';
+
+function repeatedNote(calls: number): string {
+  const were = calls === 1 ? 'call (POST or PATCH) was' : 'calls (POST or PATCH) were';
+  return `${calls} ${were} sent again after a lost response or a 5xx. If the API ignores idempotency keys, each may have taken effect twice.`;
+}
+
+async function suspectLines(client: SluiceClient, context: AdviceContext, { signal, localApi, rowsOf }: NoteOptions) {
+  const all = await client.batchSuspects(context.batchId, { signal });
+  const groups = all.slice(0, maxGroups);
+  const rows = (await rowsOf?.(groups)) ?? [];
+  const lines: string[] = [];
+  for (const [at, group] of groups.entries()) {
+    const { jobs, upstream, status, message, pointer, job_id, label } = group;
+    const example = await exampleOf(client, job_id, signal);
+    const answer = example?.response?.excerpt;
+    const details = [
+      ...(rows[at] ? [rows[at]] : []),
+      ...(answer
+        ? [
+            `One answer${context.isLocal ? '' : ` (job ${job_id})`}${rows[at] ? '' : labelNote(label)}: ${shortMessage(answer)}`,
+          ]
+        : []),
+      ...suspectAdvice(group, example?.method, context),
+    ];
+    lines.push(
+      `${jobs} suspect ${jobs === 1 ? 'success' : 'successes'}: ${localApi ?? upstream} answered ${status}, but ${shortMessage(pointer) || 'the body'} looks like an error: ${shortMessage(message)}`,
+      ...details.map((line) => `  ${line}`),
+    );
+  }
+  const rest = all.slice(maxGroups).reduce((sum, { jobs }) => sum + jobs, 0);
+  return rest === 0 ? lines : [...lines, `Suspect successes of other forms: ${rest}`];
+}
+
+/** undefined: the job has been deleted in the meantime. */
+function exampleOf(client: SluiceClient, jobId: string, signal: AbortSignal): Promise<Job | undefined> {
+  return client.getJob(jobId, { signal }).catch((error: unknown) => {
+    if (error instanceof SluiceError && error.status === 404) return undefined;
+    throw error;
+  });
+}

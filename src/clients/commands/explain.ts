@@ -1,0 +1,86 @@
+/** `sluice explain KEY`: shows the state of one call, and what it waits for. */
+
+import { Command } from 'commander';
+import { print } from '../../system/terminal.ts';
+import { type Explanation, type Job, SluiceError } from '../library/index.ts';
+import { adviceLines, type Caller } from './advice-commands.ts';
+import { shortMessage } from './failure-lines.ts';
+import {
+  clientCommand,
+  clientHelp,
+  exitCodes,
+  openClient,
+  runClientCommand,
+  type ServiceOptions,
+} from './run-client-command.ts';
+import { findJob } from './short-ids.ts';
+import { tenantAdvice } from './tenant-advice.ts';
+
+const help = `
+Exit codes:
+  ${exitCodes.ok}    shown
+  ${exitCodes.usage}    wrong arguments or environment
+  ${exitCodes.unreachable}    the service could not be reached or is not ready
+  ${exitCodes.refused}    refused: the job does not exist, or the API key has no access
+${clientHelp}`;
+
+export function explainCommand(): Command {
+  return clientCommand(
+    new Command('explain')
+      .description('show the state of one call, and what it waits for')
+      .argument('<key>', 'idempotency key of the item, or id of the job'),
+  )
+    .addHelpText('after', help)
+    .action((key: string, service: ServiceOptions) =>
+      runClientCommand(async (signal) => {
+        const client = openClient(service);
+        const jobId = await findJob(client, key, signal);
+        const [job, explanation] = await Promise.all([
+          client.getJob(jobId, { signal }),
+          client.explainJob(jobId, { signal }),
+        ]).catch(async (error: unknown) => {
+          if (error instanceof SluiceError && error.status === 404) print(await tenantAdvice(client, signal), 'stderr');
+          throw error;
+        });
+        print(explanationLines(job, explanation, client));
+        return exitCodes.ok;
+      }),
+    );
+}
+
+export function explanationLines(job: Job, explanation: Explanation, caller: Caller = {}): string[] {
+  const { waiting_on, failing, pack, cancelled_in_doubt, advice } = explanation;
+  const { job_id, idempotency_key, label, state, reason, upstream, method, path, attempts } = job;
+  const lines = [
+    `${label || idempotency_key}: ${state}${reason === null ? '' : `, ${reason}`}`,
+    `job ${job_id} of batch ${job.batch_id}: ${method} ${job.erased_at ? '(erased)' : path} at ${upstream}`,
+    ...(label ? [`key ${idempotency_key}`] : []),
+  ];
+  const last = attempts.at(-1);
+  if (last !== undefined) {
+    const outcome = reason === 'following' || job.retry_polls ? 'accepted' : last.outcome;
+    const text = last.message ?? last.error;
+    const said = [text?.startsWith(`${last.status} `) ? null : last.status, text]
+      .filter((part) => part != null)
+      .join(' ');
+    lines.push(`call ${last.number} at ${last.started_at}: ${outcome}${said === '' ? '' : `, ${shortMessage(said)}`}`);
+    if (last.pack_id) lines.push(`pack ${last.pack_id}, size ${last.pack_size}`);
+  }
+  // An earlier release has no such fields.
+  if (job.erased_at) lines.push(`erased at ${job.erased_at}`);
+  if (pack) lines.push(pack);
+  if (cancelled_in_doubt)
+    lines.push(`Its call may have taken effect${job.erased_at ? '' : ', so a retry can apply it twice'}.`);
+  if (state === 'cancelled' && job.retry_polls)
+    lines.push('The API had accepted its call, so the work may go on. A retry polls again.');
+  if (failing) lines.push(failing.replace(/\s+/g, ' '));
+  if (job.replaced_by !== null) lines.push(`replaced by job ${job.replaced_by}`);
+  else if (job.superseded_by) lines.push(`superseded by job ${job.superseded_by}`);
+  else if (job.dismissed_at !== null) lines.push(`dismissed at ${job.dismissed_at}`);
+  for (const { kind, detail, until } of waiting_on) {
+    // The detail of a held job ends with the advice.
+    const why = detail.replace(advice ?? '', '').trimEnd();
+    if (kind !== 'ended') lines.push(`waits: ${why}${until === null ? '' : `, until ${until}`}`);
+  }
+  return [...lines, ...adviceLines(explanation, caller)];
+}

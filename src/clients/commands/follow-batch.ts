@@ -1,0 +1,184 @@
+/**
+ * Follows a batch to its end for `watch` and `submit --wait`. It uses Server-Sent Events, and polls if they do not arrive. It
+ * shows the progress and returns the final state.
+ */
+
+import { credentialsRequest } from '../../engine/decisions/credentials/credentials-request.ts';
+import { statedLimitAdvice } from '../../engine/decisions/reports/stated-limit.ts';
+import { systemClock } from '../../system/clock.ts';
+import type { BatchProgress, Outage, SluiceClient } from '../library/index.ts';
+import { SluiceConnectionError, SluiceError } from '../library/index.ts';
+import { longPollSeconds, Patience } from '../library/patience.ts';
+import { batchArguments } from './batch-arguments.ts';
+import type { NamedBatch } from './batch-command.ts';
+import { progressIn, type ShowBatch, stateWords } from './batch-progress.ts';
+import { areHeldForPolls, areHeldOvertaken, failuresOf, heldInDoubt, shortMessage } from './failure-lines.ts';
+import type { ProgressView } from './progress-view.ts';
+import { exitCodes } from './run-client-command.ts';
+
+/** The number of ready jobs to check for one that can continue. */
+const maxLookedAt = 1_000;
+
+export interface Following extends NamedBatch {
+  readonly view: ProgressView;
+  readonly onProgress?: ShowBatch;
+}
+
+/** If the first event or an outage takes this long, it polls, because a proxy may hold back the events. */
+const eventPatienceMs = 15_000;
+
+/** Resolves when the batch has ended, or when the remaining jobs are held or stopped and need a person. */
+export async function followBatch(following: Following): Promise<BatchProgress> {
+  const { client, batchId, view, signal } = following;
+  const showInView = progressIn(view);
+  const show: ShowBatch = (batch) => {
+    following.onProgress?.(batch);
+    showInView(batch);
+  };
+  const onOutage = sayOnce(view);
+  try {
+    const first = await client.getBatch(batchId, { signal });
+    show(first);
+    if (await isOver(first, following)) return first;
+    return (await byEvents(following, show, onOutage)) ?? (await byAsking(following, show, onOutage));
+  } finally {
+    view.end();
+  }
+}
+
+/** The views that have reported an outage. A run from a pipe sends and follows at once, and both notice it. */
+const reported = new WeakSet<ProgressView>();
+
+/** Reports once that the service does not respond. */
+export function sayOnce(view: ProgressView): (error: Outage) => void {
+  return ({ message }) => {
+    if (!reported.has(view)) view.say(`${message}; trying again for up to 5 minutes`);
+    reported.add(view);
+  };
+}
+
+type OnOutage = (error: Outage) => void;
+
+/** Returns undefined if no events arrive. */
+async function byEvents(following: Following, show: ShowBatch, onOutage: OnOutage): Promise<BatchProgress | undefined> {
+  const { client, batchId, signal } = following;
+  const timer = new AbortController();
+  const heldBack = new AbortController();
+  void systemClock.sleep(eventPatienceMs, timer.signal).then(() => timer.signal.aborted || heldBack.abort());
+  try {
+    const options = {
+      jobs: false,
+      signal: AbortSignal.any([signal, heldBack.signal]),
+      onOutage,
+      patienceMs: eventPatienceMs,
+    };
+    for await (const event of client.events(batchId, options)) {
+      timer.abort();
+      if (event.type !== 'progress' && event.type !== 'done') continue;
+      show(event.data);
+      if (event.type === 'done' || (await isStuck(event.data, following))) return event.data;
+    }
+  } catch (error) {
+    signal.throwIfAborted();
+    // A proxy may block this request, and an earlier release refuses `jobs`. The next read shows whether the service is there.
+    if (!(heldBack.signal.aborted || error instanceof SluiceError || error instanceof SluiceConnectionError))
+      throw error;
+  } finally {
+    timer.abort();
+  }
+  return undefined;
+}
+
+async function byAsking(following: Following, show: ShowBatch, onOutage: OnOutage): Promise<BatchProgress> {
+  const { client, batchId, signal } = following;
+  const patience = new Patience({ signal, onOutage });
+  for (;;) {
+    try {
+      const batch = await client.getBatch(batchId, { wait: longPollSeconds, signal });
+      patience.restored();
+      show(batch);
+      if (await isOver(batch, following)) return batch;
+    } catch (error) {
+      await patience.wait(error);
+    }
+  }
+}
+
+/** The exit code for scripts. */
+export function exitCodeOf(batch: BatchProgress): number {
+  if (batch.status !== 'completed' && batch.status !== 'cancelled') return exitCodes.held;
+  const { jobs, status, superseded = 0, abandoned } = batch;
+  const failures = jobs.failed + jobs.expired + jobs.cancelled - superseded;
+  return status === 'completed' && failures === 0 && !abandoned ? exitCodes.ok : exitCodes.notAll;
+}
+
+/** The advice for a batch whose stream Sluice has closed by itself. Its counts do not show that items are missing. */
+export function abandonedNote({ abandoned, advice }: BatchProgress): string[] {
+  return abandoned && advice !== undefined ? [advice] : [];
+}
+
+/** `completed: 5 succeeded, 1 failed`, why jobs failed, and what to do. */
+export async function endOf(
+  client: SluiceClient,
+  batch: BatchProgress,
+  signal: AbortSignal,
+  advice?: readonly string[],
+): Promise<string[]> {
+  return [
+    ...(await resultOf(client, batch, signal)),
+    ...abandonedNote(batch),
+    ...(await failuresOf(client, batch, signal, advice)),
+  ];
+}
+
+async function resultOf(client: SluiceClient, batch: BatchProgress, signal: AbortSignal): Promise<string[]> {
+  const { batch_id, status, held_by } = batch;
+  const states = stateWords(batch);
+  const line = `batch ${batch_id} ${status}: ${states || 'no jobs'}`;
+  if (exitCodeOf(batch) !== exitCodes.held) return [line];
+  if (held_by !== null) {
+    const { upstream, partition_key, status: answered, message, job_id, rule } = held_by;
+    const why = `${upstream} answered ${answered}${message === null ? '' : ` (${shortMessage(message)})`} to job ${job_id}`;
+    return [
+      line,
+      ...(rule ? [statedLimitAdvice(upstream, rule)] : []),
+      `The remaining jobs are stopped: ${why}. Correct the cause, then run: sluice resume ${batchArguments(batch_id, client)} (or POST /v1/batches/${batch_id}/resume)`,
+      ...(partition_key === null
+        ? []
+        : [
+            `If ${shortMessage(partition_key)} is an account, new credentials continue its jobs: ${credentialsRequest(upstream, partition_key)}`,
+            `For an application's own account: ${credentialsRequest(upstream, partition_key, 'application')}`,
+          ]),
+    ];
+  }
+  const groups = await client.batchFailures(batch_id, { signal });
+  if (areHeldOvertaken(groups)) return [line, 'The remaining jobs are held and overtaken, so they cannot be retried.'];
+  const inDoubt = heldInDoubt(groups, batch);
+  if (inDoubt === 'none' || areHeldForPolls(groups)) return [line, 'The remaining jobs are held.'];
+  const why = inDoubt === 'some' ? 'and some of their calls' : 'because their calls';
+  return [line, `The remaining jobs are held, ${why} may have taken effect.`];
+}
+
+async function isOver(batch: BatchProgress, following: Following): Promise<boolean> {
+  return batch.status === 'completed' || batch.status === 'cancelled' || isStuck(batch, following);
+}
+
+/** Whether all remaining jobs wait for a person. */
+async function isStuck(
+  { status, jobs, held_by }: BatchProgress,
+  { client, batchId, signal }: Following,
+): Promise<boolean> {
+  if (status !== 'processing' || jobs.scheduled + jobs.running > 0) return false;
+  if (jobs.ready === 0) return jobs.held > 0;
+  if (held_by === null) return false;
+  // A job in a stopped lane has no time at which it could continue. Jobs in other lanes have one.
+  let looked = 0;
+  for await (const job of client.listJobs({ batch_id: batchId, state: 'ready' }, { signal })) {
+    if (job.next_eligible_at !== null) return false;
+    looked += 1;
+    if (looked === maxLookedAt) break;
+  }
+  // Check again, because a job may have started in the meantime.
+  const now = await client.getBatch(batchId, { signal });
+  return JSON.stringify(now.jobs) === JSON.stringify(jobs);
+}

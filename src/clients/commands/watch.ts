@@ -1,0 +1,37 @@
+/** `sluice watch BATCH`: follows a batch to its end. The exit code tells whether it succeeded. */
+
+import { Command } from 'commander';
+import { endWithReader } from '../../system/exit.ts';
+import { print, printData } from '../../system/terminal.ts';
+import { batchCommand } from './batch-command.ts';
+import { notesOf, refusedNote } from './batch-notes.ts';
+import { endOf, exitCodeOf, followBatch } from './follow-batch.ts';
+import { openProgressView } from './progress-view.ts';
+import { exitCodes } from './run-client-command.ts';
+
+const help = `
+Progress goes to stderr, the result to stdout. The result counts unsuccessful jobs by cause. Notes on stderr show suspect successes,
+repeated calls, and items that were not accepted.
+
+Exit codes:
+  ${exitCodes.ok}    every job of the batch succeeded
+  ${exitCodes.notAll}    the batch ended, but some jobs failed, were cancelled or expired, or Sluice has closed its broken stream
+  ${exitCodes.usage}    wrong arguments or environment
+  ${exitCodes.unreachable}    the service could not be reached or is not ready
+  ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access
+  ${exitCodes.held}    the remaining jobs are held or stopped: a person has to decide
+  ${exitCodes.interrupted}  interrupted; the batch continues`;
+
+export function watchCommand(): Command {
+  const command = new Command('watch')
+    .description('show the progress of a batch until it ends; the exit code tells whether it succeeded')
+    .option('--json', 'write the batch as JSON to stdout, as GET /v1/batches/{batch_id} returns it');
+  return batchCommand(command, help, async ({ client, batchId, signal }, { json }: { readonly json?: true }) => {
+    endWithReader('stderr');
+    const batch = await followBatch({ client, batchId, view: openProgressView(), signal });
+    if (json) printData(JSON.stringify(batch));
+    else print(await endOf(client, batch, signal));
+    print([...refusedNote(batch), ...(await notesOf(client, batch, { signal }))], 'stderr');
+    return exitCodeOf(batch);
+  });
+}

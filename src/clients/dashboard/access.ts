@@ -1,0 +1,46 @@
+/** What the visitor's key allows. The dashboard shows only pages and buttons that the key can use; the service enforces it. */
+import { signal } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
+import { defaultTenant } from '../../system/access.ts';
+import type { Me } from '../library/generated/api-types.ts';
+import { apiKey, baseUrl, chosenTenant, needsKey, storeKey } from './api.ts';
+import { type Polled, usePolled } from './poll.ts';
+import { link, route } from './route.ts';
+
+export type Scope = Me['scopes'][number];
+
+const isOpen = apiKey.value === undefined && !needsKey.value;
+/** undefined: the service has not accepted a key yet, so the tab holds no data. */
+const scopes = signal<readonly Scope[] | 'all' | undefined>(isOpen ? 'all' : undefined);
+/** The tenant whose data the pages show. */
+export const shownTenant = signal(chosenTenant ?? defaultTenant);
+
+export function may(...needed: readonly Scope[]): boolean {
+  const { value } = scopes;
+  return value !== undefined && (value === 'all' || needed.every((scope) => value.includes(scope)));
+}
+
+/** Asks the service once. It has data as soon as `may` can answer. */
+export function useAccess(): Polled<true> {
+  const isKnown = scopes.value !== undefined;
+  const { data, error } = usePolled<Me>(isKnown || needsKey.value ? undefined : '/v1/me');
+  useEffect(() => {
+    if (data === undefined) return;
+    shownTenant.value = data.tenant;
+    scopes.value = data.scopes;
+  }, [data]);
+  return isKnown ? { data: true } : { ...(error && { error }) };
+}
+
+/** Another key may belong to another tenant. A reload drops all that the tab holds, and ends its workers and requests. */
+export function enterKey(key: string): void {
+  storeKey(key);
+  if (scopes.value === undefined || key === apiKey.value) {
+    apiKey.value = key;
+    needsKey.value = false;
+    return;
+  }
+  // The address can name a tenant, a batch, an upstream or a search.
+  history.replaceState(null, '', baseUrl + link(route.value.page === 'run' ? 'run' : ''));
+  location.reload();
+}

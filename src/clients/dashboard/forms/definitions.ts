@@ -1,0 +1,55 @@
+/** Where the admin API keeps definitions, and the requests that several forms share. */
+import { SluiceError } from '../../library/errors.ts';
+import { call } from '../api.ts';
+import { InvalidInput } from './form.tsx';
+import { type Definition, merge } from './merge.ts';
+
+export const upstreams = '/admin/upstreams';
+export const rateLimits = '/admin/rate-limits';
+
+export function pathOf(collection: string, name: string): string {
+  return `${collection}/${encodeURIComponent(name)}`;
+}
+
+export function accountsOf(upstream: string): string {
+  return `${pathOf(upstreams, upstream)}/accounts`;
+}
+
+/** Throws InvalidInput for a name that a browser cannot send in a path. The service checks all other names. */
+export function checkName(name: string, pointer: string): void {
+  if (name === '') throw new InvalidInput({ pointer, message: 'is required' });
+  if (/^\.\.?$/.test(name)) throw new InvalidInput({ pointer, message: 'must not be “.” or “..”' });
+}
+
+export async function exists(path: string): Promise<boolean> {
+  try {
+    await call('GET', path);
+    return true;
+  } catch (error) {
+    if (isNotFound(error)) return false;
+    throw error;
+  }
+}
+
+export function isNotFound(error: unknown): boolean {
+  return error instanceof SluiceError && error.status === 404;
+}
+
+export interface Saved {
+  readonly warnings?: readonly string[];
+}
+
+/**
+ * Stores the differences between `shown` and `edited`. A PUT replaces the whole definition, so this reads the rest first.
+ * A change by another user between that read and the PUT is lost.
+ * @param credentials undefined: the stored ones stay
+ */
+export async function saveEdits(
+  path: string,
+  shown: Definition,
+  edited: Definition,
+  credentials: unknown,
+): Promise<Saved> {
+  const merged = merge(shown, edited, await call('GET', path)) as Definition;
+  return call<Saved>('PUT', path, { body: { ...merged, credentials } });
+}

@@ -1,0 +1,68 @@
+/** Converts between the members of a definition and the texts of their fields. */
+
+import { isObject } from '../../../system/json/members.ts';
+import type { FieldLook } from './field.tsx';
+import { InvalidInput } from './form.tsx';
+import type { Definition } from './merge.ts';
+
+export interface Member extends FieldLook {
+  /** Its name, or `outer/inner` for a member of an object. */
+  readonly member: string;
+  /** An empty field means null. Otherwise, it omits the member. */
+  readonly nullable?: boolean;
+  /** Whether the definition has this member, given its other members. Default: always. */
+  readonly when?: (definition: Definition) => boolean;
+}
+
+export function valueAt(definition: Definition, member: string): unknown {
+  const [outer, inner] = member.split('/') as [string, string?];
+  const value = definition[outer];
+  if (inner === undefined) return value;
+  return isObject(value) ? value[inner] : undefined;
+}
+
+/** An outer member that is no object stays, so that the service reports the error. */
+export function withValue(definition: Definition, member: string, value: unknown): Definition {
+  const [outer, inner] = member.split('/') as [string, string?];
+  if (inner === undefined) return { ...definition, [outer]: value };
+  const object = definition[outer] ?? {};
+  if (!isObject(object) || object[inner] === value) return definition;
+  return { ...definition, [outer]: { ...object, [inner]: value } };
+}
+
+export function textOf(value: unknown): string {
+  if (typeof value === 'boolean') return value ? 'on' : '';
+  if (Array.isArray(value)) return value.join(' ');
+  return isObject(value) ? JSON.stringify(value, null, 2) : String(value ?? '');
+}
+
+/** Throws InvalidInput for a field of JSON. Other invalid input is passed on, so that the service reports the error. */
+export function memberOf({ kind, nullable }: Member, typed: string, pointer: string): unknown {
+  const text = typed.trim();
+  if (kind === 'tick') return text !== '';
+  if (kind === 'names') return text.split(' ').filter((name) => name !== '');
+  if (text === '') return nullable ? null : undefined;
+  if (kind === 'json') return objectIn(text, pointer);
+  return kind === 'number' ? numberIn(text) : text;
+}
+
+/** `1,000` and `1.000` stay texts, because they mean different numbers in different countries. */
+export function numberIn(text: string): number | string {
+  return /^\s*-?\d+\s*$/.test(text) ? Number(text) : text;
+}
+
+/** Throws InvalidInput. An empty text is an empty object. */
+export function objectIn(text: string, pointer: string): Definition {
+  const value = text.trim() === '' ? {} : jsonIn(text, pointer);
+  if (isObject(value)) return value;
+  throw new InvalidInput({ pointer, message: 'must be a JSON object: { … }' });
+}
+
+/** Throws InvalidInput. */
+export function jsonIn(text: string, pointer: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw new InvalidInput({ pointer, message: `is not valid JSON: ${(error as Error).message}` });
+  }
+}

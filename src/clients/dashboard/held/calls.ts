@@ -1,0 +1,69 @@
+/** What the page knows about a held call without its body: the values that can name its record, and its kind. Pure. */
+import type { JobSummary } from '../../library/generated/api-types.ts';
+
+/** By the name of the field. The ordering key is none of them, because earlier calls have it too. */
+export function listReferences({ label, idempotency_key, last_call, metadata }: JobSummary): Map<string, string> {
+  // The browser has rounded such a number, so it could fit the record of another call.
+  const losesDigits = (value: unknown) => Number.isInteger(value) && !Number.isSafeInteger(value);
+  const fields = Object.entries<unknown>({ label, idempotency_key, request_id: last_call?.request_id });
+  for (const [name, value] of Object.entries(metadata ?? {})) {
+    if (!losesDigits(value)) fields.push([`metadata.${name}`, value]);
+  }
+  return new Map(fields.map(([name, value]) => [name, toText(value)]));
+}
+
+function toText(value: unknown): string {
+  if (value == null) return '';
+  return typeof value === 'string' ? value.trim() : JSON.stringify(value);
+}
+
+/** No record of the call is older. */
+export function firstCallAt(job: JobSummary): string {
+  return job.first_sent_at ?? job.created_at;
+}
+
+/**
+ * Such as `POST /orders at shop`, with `*` for each id in the path. An export has the records of one kind.
+ * null: the call may change a record, which exists whether or not the call has arrived.
+ */
+export function kindOfCreate(job: JobSummary): string | null {
+  if (job.method !== 'POST' || job.supersede) return null;
+  const isId = (part: string) =>
+    [job.ordering_key, job.partition_key].includes(part) || (/[\d@]/.test(part) && !/^v\d+$/.test(part));
+  const parts = splitPath(job).map((part) => (isId(part) ? '*' : part));
+  // A query can name the operation, as in `?operation=update`.
+  const query = (/\?.*/.exec(job.path)?.[0] ?? '').replace(/(?<==)[^&]+/g, (part) => (isId(decode(part)) ? '*' : part));
+  return parts.at(-1) === '*' ? null : `POST /${parts.join('/')}${query} at ${job.upstream}`;
+}
+
+/** The jobs with the latest call of each kind, the latest first. A job without a call has the time of the job that it replaces. */
+export function latestOfEachKind(jobs: readonly JobSummary[]): JobSummary[] {
+  const endOf = (job: JobSummary) => job.last_call?.ended_at ?? job.created_at;
+  const latest = new Map<string, JobSummary>();
+  for (const job of [...jobs].sort((a, b) => Date.parse(endOf(b)) - Date.parse(endOf(a)))) {
+    const kind = job.last_call ? (kindOfCreate(job) ?? `${job.method} at ${job.upstream}`) : job.job_id;
+    if (!latest.has(kind)) latest.set(kind, job);
+  }
+  return [...latest.values()];
+}
+
+const verbOfChange = /^(update|upsert|edit|modify|patch|set|save|merge|cancel|close|void|archive|delete|remove)$/i;
+
+/** Many APIs change a record with a POST that has its id in the body, such as `/contacts/batch/update`. */
+export function namesChange(path: string): boolean {
+  return path.split(/[^A-Za-z]+|(?<=[a-z])(?=[A-Z])/).some((word) => verbOfChange.test(word));
+}
+
+/** The decoded segments, without the query and without `.json`. */
+export function splitPath({ path }: JobSummary): string[] {
+  const parts = path.replace(/(\.json)?(\?.*)?$/, '').split('/');
+  return parts.filter((part) => part !== '').map(decode);
+}
+
+function decode(part: string): string {
+  try {
+    return decodeURIComponent(part);
+  } catch {
+    return part;
+  }
+}

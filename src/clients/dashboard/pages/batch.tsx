@@ -1,0 +1,323 @@
+/** One batch: progress, finish time and what determines it; what stands in its way; its failures; its items. */
+
+import { refusedWords } from '../../library/advice/refused-words.ts';
+import type { BatchItem, BatchProgress, HeldBy } from '../../library/generated/api-types.ts';
+import { may } from '../access.ts';
+import { Action } from '../action.tsx';
+import { call, download } from '../api.ts';
+import { count, counted, percent, shortId } from '../format.ts';
+import { List } from '../list.tsx';
+import { Loaded } from '../notice.tsx';
+import { onDemand } from '../on-demand.tsx';
+import { usePolled } from '../poll.ts';
+import { Problem } from '../problem.tsx';
+import { hasUnsentItems, jobCount, ProgressBar, sharesOf } from '../progress.tsx';
+import type { Page } from '../read-page.ts';
+import { link } from '../route.ts';
+import { DownloadTable } from '../run/download-table.tsx';
+import { State, type StateName, StateOf } from '../state.tsx';
+import type { Column } from '../table.tsx';
+import { Ago, At, Sentence, Until } from '../time.tsx';
+import { Callbacks } from './callbacks.tsx';
+import { FailureGroups } from './failure-groups.tsx';
+import { nameOf } from './label.tsx';
+import { Cure, useAllProblems } from './problems.tsx';
+import { JudgeAgain, ProposedRule } from './proposed-rule.tsx';
+import { isSingleCall } from './single-call.ts';
+
+const Job = onDemand(async () => (await import('./job.tsx')).Job);
+
+export function Batch({ id, filter }: { readonly id: string; readonly filter: Readonly<Record<string, string>> }) {
+  const path = `/v1/batches/${id}`;
+  const polled = usePolled<BatchProgress>(path);
+  if (polled.data !== undefined && isSingleCall(polled.data)) return <OnlyJob path={path} />;
+  return (
+    <>
+      <p class="crumb">
+        <a href={link('batches')}>Batches</a>
+      </p>
+      <Loaded from={polled}>
+        {(batch) => (
+          <>
+            <div class="heading">
+              <h1>{batch.name ?? batch.correlation_id ?? `Batch ${shortId(id)}`}</h1>
+              <div class="buttons">
+                <DownloadTable batch={batch} />
+                <Download path={path} batch={batch} />
+                {batch.suspects > 0 && <JudgeAgain batchId={id} />}
+                <Cancel path={path} batch={batch} />
+              </div>
+            </div>
+            <Progress batch={batch} />
+            {batch.condition.state === 'completed' && batch.advice && <p>{batch.advice}</p>}
+            {batch.held_by !== null && <Stopped path={path} batch={batch} stop={batch.held_by} />}
+          </>
+        )}
+      </Loaded>
+      <FailureGroups batchId={id} />
+      {polled.data !== undefined && <Callbacks batch={polled.data} />}
+      <section>
+        <div class="heading">
+          <h2>
+            {filter.failed === 'true' ? 'Failed items' : 'Items'}
+            {filter.state !== undefined && ` in the state ${filter.state}`}
+            {filter.verdict !== undefined && ` with the verdict ${filter.verdict}`}
+          </h2>
+          {(filter.state ?? filter.verdict ?? filter.failed) === undefined ? (
+            <a href={link('batches', id, { failed: 'true' })}>Only failed items</a>
+          ) : (
+            <a href={link('batches', id)}>All items</a>
+          )}
+        </div>
+        <List
+          path={`${path}/items`}
+          query={filter}
+          caption="Items"
+          columns={itemColumns}
+          keyOf={(item) => item.index}
+          empty="No such item."
+        />
+      </section>
+    </>
+  );
+}
+
+function OnlyJob({ path }: { readonly path: string }) {
+  return (
+    <Loaded from={usePolled<Page<BatchItem>>(`${path}/items`)}>
+      {({ items: [item] }) => item?.job_id && <Job id={item.job_id} />}
+    </Loaded>
+  );
+}
+
+function Progress({ batch }: { readonly batch: BatchProgress }) {
+  const { batch_id, condition, upstreams, progress, jobs, counts, eta, created_at, completed_at } = batch;
+  const refused = refusedWords(counts, count);
+  const total = jobCount(jobs);
+  const ended = jobs.succeeded + jobs.failed + jobs.cancelled + jobs.expired;
+  const states = (Object.keys(jobs) as StateName[]).filter((state) => jobs[state as keyof typeof jobs] > 0);
+  return (
+    <>
+      <div class="lead">
+        <p>
+          <StateOf
+            state={condition}
+            detail={isStopped(batch) ? 'brief' : 'full'}
+            isFlawed={batch.suspects > 0 || hasUnsentItems(batch)}
+          />
+        </p>
+        <Replaced batch={batch} />
+        {batch.waits_for_person && (
+          <p>
+            <State is="held" word="This batch waits for you." />
+          </p>
+        )}
+        <ProgressBar {...sharesOf(batch)} />
+        <p>
+          {batch.status === 'cancelled'
+            ? `${count(jobs.cancelled)} of ${counted(total, 'job')} cancelled.`
+            : `${count(ended)} of ${counted(total, 'job')}, ${percent(progress)}.`}{' '}
+          {eta !== null && (
+            <>
+              Ends at about <Until time={eta.at} />
+              {eta.limited_by !== null && (
+                <>
+                  , limited by <a href={link('limits')}>{eta.limited_by}</a>
+                </>
+              )}
+              .
+            </>
+          )}
+          {completed_at !== null && (
+            <>
+              Ended at <At time={completed_at} />.
+            </>
+          )}
+        </p>
+        {refused !== '' && <p>Items that were not accepted, and have no job: {refused}.</p>}
+        {batch.repeated > 0 && (
+          <p>
+            {counted(batch.repeated, 'call')} (POST or PATCH) {batch.repeated === 1 ? 'was' : 'were'} sent again after a
+            lost response or a 5xx.
+            <span class="under">If the API ignores idempotency keys, each may have taken effect twice.</span>
+          </p>
+        )}
+      </div>
+      <dl class="figures">
+        {states.map((state) => (
+          <div key={state}>
+            <dt>
+              <State is={state} word={state === 'scheduled' && batch.following ? 'scheduled, or at the API' : state} />
+            </dt>
+            <dd>
+              <a href={link('batches', batch_id, { state })}>{count(jobs[state as keyof typeof jobs])}</a>
+            </dd>
+          </div>
+        ))}
+        {batch.suspects > 0 && (
+          <div>
+            <dt>suspect</dt>
+            <dd>{count(batch.suspects)}</dd>
+          </div>
+        )}
+        {(['rejected', 'conflict'] as const)
+          .filter((verdict) => counts[verdict] > 0)
+          .map((verdict) => (
+            <div key={verdict}>
+              <dt>{verdict === 'conflict' ? 'in conflict' : verdict}</dt>
+              <dd>
+                <a href={link('batches', batch_id, { verdict })}>{count(counts[verdict])}</a>
+              </dd>
+            </div>
+          ))}
+        {upstreams != null && upstreams.length > 0 && (
+          <div>
+            <dt>sent to</dt>
+            <dd>
+              {upstreams.map((name, at) => (
+                <span key={name}>
+                  {at > 0 && ', '}
+                  <a href={link('upstreams', name)}>{name}</a>
+                </span>
+              ))}
+            </dd>
+          </div>
+        )}
+        <div>
+          <dt>id</dt>
+          <dd>{shortId(batch_id)}</dd>
+        </div>
+        <div>
+          <dt>submitted</dt>
+          <dd>
+            <Ago time={created_at} />
+          </dd>
+        </div>
+      </dl>
+    </>
+  );
+}
+
+/** A batch with failures has the condition `completed` only if each of them was replaced. */
+function Replaced({ batch: { condition, conclusion, jobs } }: { readonly batch: BatchProgress }) {
+  const failed = jobs.failed + jobs.expired;
+  if (condition.state !== 'completed' || failed === 0) return null;
+  const [were, replacements] = failed === 1 ? ['was', 'replacement has'] : ['were', 'replacements have'];
+  return (
+    <p>
+      {counted(failed, 'unsuccessful job')} {were} replaced
+      {conclusion === 'success' && `, and the ${replacements} succeeded`}.
+    </p>
+  );
+}
+
+/** The card of the stop then tells the cause. */
+function isStopped({ held_by, condition }: BatchProgress): boolean {
+  return held_by !== null && condition.state === 'stopped';
+}
+
+interface StoppedProps {
+  readonly path: string;
+  readonly batch: BatchProgress;
+  readonly stop: HeldBy;
+}
+
+/** An administrator gets the same cure as on the overview. A problem has no `fix` if a resume cannot help. */
+function Stopped({ path, batch, stop: { upstream, partition_key, job_id, at, rule } }: StoppedProps) {
+  const { data, error } = useAllProblems();
+  const problem = data?.problems.find(
+    (each) =>
+      each.kind === 'stopped' && each.upstream === upstream && [null, partition_key].includes(each.partition_key),
+  );
+  if (may('admin') && (data ?? error) === undefined) return null;
+  const cause = (isStopped(batch) && batch.condition.cause) || `Calls to ${upstream} are stopped.`;
+  const advice = problem?.cure?.advice ?? 'The jobs continue when an administrator corrects the cause.';
+  const title = problem !== undefined && cause.startsWith(problem.title) ? problem.title : cause;
+  const canResume = problem === undefined || problem.fix !== null;
+  const resume = async () => {
+    await call('POST', `${path}/resume`);
+    return `Resumed ${upstream}. One call is tried first.`;
+  };
+  return (
+    <Problem
+      state="stopped"
+      title={title}
+      action={
+        <div class="buttons">
+          {canResume && <Action run={resume}>Resume</Action>}
+          {problem !== undefined && <Cure problem={{ ...problem, fix: null }} />}
+        </div>
+      }
+    >
+      <p>
+        <Sentence text={cause.slice(title.length) || advice} /> <a href={link('jobs', job_id)}>This job</a> met the stop
+        at <At time={at} />.
+      </p>
+      {rule && <ProposedRule upstream={upstream} rule={rule} next="Resume to continue the jobs." />}
+    </Problem>
+  );
+}
+
+function Download({ path, batch: { batch_id, jobs } }: { readonly path: string; readonly batch: BatchProgress }) {
+  if (jobs.succeeded + jobs.failed === 0) return null;
+  return (
+    <Action
+      run={async () => {
+        await download(`${path}/answers`, `answers-${batch_id}.ndjson`, 'application/x-ndjson');
+        return 'Saved the answers, one JSON line for each item.';
+      }}
+    >
+      Download answers
+    </Action>
+  );
+}
+
+function Cancel({ path, batch: { status, jobs, counts } }: { readonly path: string; readonly batch: BatchProgress }) {
+  const left = jobs.scheduled + jobs.ready + jobs.held;
+  if (status === 'completed' || status === 'cancelled' || !may('submit')) return null;
+  return (
+    <Action
+      ask={async () => (
+        <p>
+          {counts.duplicate > 0 && 'Up to '}
+          {counted(left, 'job')} will not start. Running calls finish. This cannot be undone.
+          {jobs.held > 0 &&
+            ` This includes ${counted(jobs.held, 'held job')}, for which you can then record no answer.`}
+        </p>
+      )}
+      run={async () => {
+        await call('POST', `${path}/cancel`);
+        return 'Cancelled the batch.';
+      }}
+    >
+      Cancel the batch
+    </Action>
+  );
+}
+
+const itemColumns: Column<BatchItem>[] = [
+  [
+    'Item',
+    (item) => {
+      const name = nameOf(item) ?? `item ${item.index}`;
+      return item.job_id === null ? name : <a href={link('jobs', item.job_id)}>{name}</a>;
+    },
+    'long',
+  ],
+  ['Verdict', ({ verdict }) => verdict, 'trend wide'],
+  [
+    'State',
+    ({ job_state: state, errors, message, ignored }) =>
+      state === null ? (
+        errors[0]?.message
+      ) : (
+        <>
+          <State is={state} />
+          {ignored && <span class="under">Duplicate; its {ignored.join(', ')} had no effect</span>}
+          {state === 'failed' && message != null && <span class="under clipped">{message}</span>}
+        </>
+      ),
+    'sentence',
+  ],
+  ['Response', ({ response_status: status }) => status ?? '–', 'number'],
+];

@@ -1,0 +1,69 @@
+/** Retries or dismisses all jobs that a filter selects, after a dry run has counted them. */
+import type { AdvisedRequest, BatchRetried } from '../../library/generated/api-types.ts';
+import { doubtNotes } from '../../library/held-jobs.ts';
+import { Action } from '../action.tsx';
+import { call } from '../api.ts';
+import { counted, words } from '../format.ts';
+
+interface GroupActionProps {
+  readonly children: string;
+  readonly request: Pick<AdvisedRequest, 'path' | 'headers' | 'body'>;
+  /** What happens to the jobs, such as `will run again`. */
+  readonly effect: string;
+  readonly main?: boolean;
+  /** A further effect, for the dialog. */
+  readonly note?: string | undefined;
+}
+
+interface Changed extends Pick<BatchRetried, 'in_doubt' | 'warnings'> {
+  readonly redriven?: number;
+  readonly retried?: number;
+  readonly dismissed?: number;
+  readonly skipped: number;
+  /** A part of `skipped`. */
+  readonly overtaken?: number;
+}
+
+export const runsAgain = 'will run again, with the same idempotency keys';
+
+export function overtakenNote(jobs: number): string {
+  return `${counted(jobs, 'overtaken job')} cannot be retried, because that could overwrite a newer value.`;
+}
+
+export function GroupAction({ children, request, effect, note, main = false }: GroupActionProps) {
+  const headers = { ...request.headers } as Record<string, string>;
+  const send = async (dryRun: boolean) => {
+    const answer = await call<Changed>('POST', request.path, { headers, body: { ...request.body, dry_run: dryRun } });
+    const changed = answer.redriven ?? answer.retried ?? answer.dismissed ?? 0;
+    const { skipped, overtaken = 0 } = answer;
+    return { changed, skipped: skipped - overtaken, overtaken, doubts: doubtNotes(answer) };
+  };
+  const ask = async () => {
+    const { changed, skipped, overtaken, doubts } = await send(true);
+    if (changed === 0 && doubts.length > 0) throw new Error(doubts.join(' '));
+    if (changed === 0)
+      throw new Error(overtaken > 0 ? overtakenNote(overtaken) : 'None of these jobs can be changed now.');
+    return (
+      <>
+        <p>
+          {counted(changed, 'job')} {effect}.{skipped > 0 && ` ${counted(skipped, 'job')} cannot be changed now.`}
+        </p>
+        {note !== undefined && <p>{note}</p>}
+        {overtaken > 0 && <p>{overtakenNote(overtaken)}</p>}
+        <p class="under">
+          This applies to all jobs with{' '}
+          {Object.entries(request.body.filter ?? {})
+            .map(([name, value]) => (name === 'like_job' ? 'this cause' : `${name} “${words(String(value))}”`))
+            .join(', ')}
+          .
+        </p>
+        {doubts.length > 0 && <p>{doubts}</p>}
+      </>
+    );
+  };
+  return (
+    <Action main={main} ask={ask} run={async () => `${counted((await send(false)).changed, 'job')} ${effect}.`}>
+      {children}
+    </Action>
+  );
+}

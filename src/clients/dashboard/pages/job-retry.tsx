@@ -1,0 +1,43 @@
+/** A person may always retry one job. Unless the service advises exactly that, the button first shows the risk and the advice. */
+import { type Advised, advisedRetry, allowsPlainRetry } from '../../library/advice/advised-retry.ts';
+import type { Job } from '../../library/generated/api-types.ts';
+import { Action } from '../action.tsx';
+import { call } from '../api.ts';
+import { asksIfWanted, NextStep } from '../next-step.tsx';
+import { AdvisedAction } from './advised-action.tsx';
+import { MayRepeat } from './held-calls.tsx';
+
+interface RetryProps {
+  readonly path: string;
+  readonly job: Job;
+  readonly advised: Advised;
+}
+
+export function Retry({ path, job, advised }: RetryProps) {
+  const isOfPack = job.attempts.at(-1)?.pack_id != null;
+  const isSafe = allowsPlainRetry(advised);
+  // The page has its own button for a fresh key.
+  const needsFreshKey = advised.step !== 'look_only' && advisedRetry(advised)?.body.fresh_key === true;
+  const isAdvised = isSafe && !needsFreshKey && !asksIfWanted(advised);
+  const mayRepeat = !isSafe && job.in_doubt && !job.retry_polls;
+  const ask = async () => (
+    <>
+      {mayRepeat && <MayRepeat jobs={1} state={job.state} />}
+      {mayRepeat && isOfPack && <p>A retry of this job alone does not keep the key of its pack.</p>}
+      <NextStep advised={advised} />
+    </>
+  );
+  const run = async () => {
+    await call('POST', `${path}/retry`);
+    if (job.retry_polls) return 'Sluice polls again.';
+    return `The job will run again${isOfPack ? '' : ', with the same idempotency key'}.`;
+  };
+  return (
+    <>
+      {!isSafe && !needsFreshKey && <AdvisedAction advised={advised} state={job.state} />}
+      <Action main={isAdvised && advised.step !== 'correct'} ask={isAdvised ? undefined : ask} run={run}>
+        Retry
+      </Action>
+    </>
+  );
+}

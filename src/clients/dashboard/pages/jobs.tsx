@@ -1,0 +1,115 @@
+/** Jobs that fit a filter, newest first: where a person investigates, and where the search and the figures of other pages lead. */
+import { useEffect, useState } from 'preact/hooks';
+import { jobStates } from '../../../system/job-values.ts';
+import type { JobSummary } from '../../library/generated/api-types.ts';
+import { may } from '../access.ts';
+import { Filters, useNames } from '../filters.tsx';
+import { List } from '../list.tsx';
+import { InOtherTenants } from '../other-tenants.tsx';
+import { namedPeriods, PeriodFilter } from '../period-filter.tsx';
+import { readPage } from '../read-page.ts';
+import { link, type Route } from '../route.ts';
+import { hasSeveralTenants } from '../tenants.tsx';
+import { isActionable } from './job-actions.ts';
+import { headlineOf, jobColumns } from './job-columns.tsx';
+import { JobCounts } from './job-counts.tsx';
+import { FilterActions, SelectionActions } from './list-actions.tsx';
+
+export function Jobs({ filter }: { readonly filter: Route['query'] }) {
+  return (
+    <>
+      <div class="heading">
+        <h1>Jobs</h1>
+        <div class="buttons">
+          <FailedOn day="today" />
+          <FailedOn day="yesterday" />
+        </div>
+      </div>
+      <JobCounts filter={filter} />
+      <section class="filtered jobs">
+        <Filters
+          of={[
+            { name: 'status', label: 'HTTP status' },
+            { name: 'state', label: 'State', options: jobStates },
+            { name: 'upstream', label: 'API (upstream)', options: useNames('upstreams') },
+            { name: 'queue', label: 'Queue', options: useNames('queues') },
+            { name: 'partition_key', label: 'Account' },
+            { name: 'path_contains', label: 'Part of the path' },
+            { name: 'ordering_key', label: 'Ordering key' },
+            { name: 'metadata', label: 'Metadata (JSON)' },
+          ]}
+          custom={{ names: ['since', 'until'], fields: <PeriodFilter /> }}
+        />
+        <SelectableJobs key={JSON.stringify(filter)} filter={filter} />
+      </section>
+    </>
+  );
+}
+
+/** The shortcuts of a day come from this many of its latest failures. */
+const sampledFailures = 200;
+
+/** A shortcut for each status. They are read once, so that they do not move under the hand. The list below shows an error. */
+function FailedOn({ day }: { readonly day: 'today' | 'yesterday' }) {
+  const query = { state: 'failed', ...namedPeriods()[day] };
+  const [statuses, setStatuses] = useState<readonly number[]>([]);
+  useEffect(() => {
+    readPage<JobSummary>('/v1/jobs', { query: { ...query, limit: sampledFailures } }).then(
+      ({ items }) => setStatuses([...new Set(items.flatMap((job) => job.last_call?.status ?? []))].sort()),
+      () => undefined,
+    );
+  }, [query.since]);
+  return (
+    <>
+      {statuses.map((status) => (
+        <a key={status} class="button" href={link('jobs', null, { ...query, status: String(status) })}>
+          HTTP {status} {day}
+        </a>
+      ))}
+    </>
+  );
+}
+
+function SelectableJobs({ filter }: { readonly filter: Route['query'] }) {
+  const [selected, setSelected] = useState<readonly string[]>([]);
+  const toggle = (id: string) =>
+    setSelected((ids) => (ids.includes(id) ? ids.filter((each) => each !== id) : [...ids, id]));
+  // The overview counts such jobs for all tenants, so even a full list may show only a part of that number.
+  const isCounted =
+    hasSeveralTenants.value &&
+    'state' in filter &&
+    Object.keys(filter).every((name) => ['state', 'upstream'].includes(name));
+  const elsewhere = <InOtherTenants path="/v1/jobs" query={filter} />;
+  const checkbox = (job: JobSummary) =>
+    isActionable(job) && (
+      <input
+        type="checkbox"
+        aria-label={`Select ${headlineOf(job)}`}
+        checked={selected.includes(job.job_id)}
+        onChange={() => toggle(job.job_id)}
+      />
+    );
+  return (
+    <>
+      {selected.length === 0 ? (
+        <FilterActions filter={filter} />
+      ) : (
+        <SelectionActions ids={selected} clear={() => setSelected([])} />
+      )}
+      {isCounted && <p class="soft">{elsewhere}</p>}
+      <List
+        path="/v1/jobs"
+        query={filter}
+        caption="Jobs, newest first"
+        columns={jobColumns(may('submit') ? checkbox : undefined)}
+        keyOf={(job) => job.job_id}
+        empty={
+          <>
+            {Object.keys(filter).length > 0 ? 'No job fits these filters.' : 'No job yet.'}
+            {!isCounted && elsewhere}
+          </>
+        }
+      />
+    </>
+  );
+}

@@ -1,0 +1,92 @@
+/** The last step: what would be sent, the upload, and what it did. */
+
+import type { ComponentChildren } from 'preact';
+import { useEffect, useRef } from 'preact/hooks';
+import { textOf } from '../../../system/text-file/sentence.ts';
+import { counted, duration } from '../format.ts';
+import { Failure } from '../notice.tsx';
+import { FailureGroups } from '../pages/failure-groups.tsx';
+import { link } from '../route.ts';
+import { forgetSent, hasQuestions, isSending, send } from './draft.ts';
+import { inPageWords } from './option-words.ts';
+import { Questions } from './questions.tsx';
+import { Status } from './status.tsx';
+import type { Preview, Sent } from './tasks.ts';
+
+export function SendStep({ plan, calls, packedCalls, notes, doubts, requests, seconds }: Preview) {
+  const sending =
+    packedCalls === undefined
+      ? counted(calls, 'call')
+      : `${counted(calls, 'row')} in about ${counted(packedCalls, 'call')}`;
+  return (
+    <Appearing title="3. Check and send">
+      <p class="plan">{plan}</p>
+      <p>
+        {calls === 0
+          ? 'There is nothing to send. Continue to get the table with the answers of earlier calls. '
+          : seconds === undefined
+            ? 'The expected time is unknown. '
+            : `Expected time: ${duration(Math.max(1, seconds) * 1000)}. `}
+        {!isSending() && 'This preview has sent nothing.'}
+      </p>
+      {notes.map((note) => (
+        <p key={textOf(note)}>{inPageWords([note]).lines.join(' ')}</p>
+      ))}
+      <Questions doubts={doubts} />
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
+      {requests.length > 0 && <pre tabIndex={0}>{requests.join('\n')}</pre>}
+      <button type="button" class="main" aria-disabled={isSending() || hasQuestions()} onClick={send}>
+        {calls === 0 ? 'Continue without a call' : `Send ${sending}`}
+      </button>
+      {hasQuestions() && <p class="under">Answer the questions above first.</p>}
+      <Status of="send" />
+    </Appearing>
+  );
+}
+
+export function SentStep({ batchId, newCalls, knownRows, reportedRows, refusedRows, firstRefusals, isPacked }: Sent) {
+  useEffect(() => forgetSent, []);
+  const doing = isPacked ? `sending ${counted(newCalls, 'row')} in packs` : `making ${counted(newCalls, 'call')}`;
+  return (
+    <Appearing title={newCalls === 0 ? 'Nothing new was sent' : `Sluice is ${doing}`}>
+      {knownRows > 0 && (
+        <p>
+          {counted(knownRows, 'row')} had a call already, from an earlier upload or an equal row. No call is made twice.
+        </p>
+      )}
+      {reportedRows > 0 && (
+        <p>The plan has left out {counted(reportedRows, 'row')}. The download gives the cause for each.</p>
+      )}
+      {refusedRows > 0 && (
+        <Failure>
+          <p>Sluice refused {counted(refusedRows, 'row')}. The download gives the cause for each.</p>
+          {firstRefusals.map((line) => (
+            <p key={line}>{line}</p>
+          ))}
+        </Failure>
+      )}
+      <p>You can close this page. The batch's page shows the progress, and has the table with the answers.</p>
+      <a class="button" href={link('batches', batchId)}>
+        Follow the batch
+      </a>
+      <FailureGroups batchId={batchId} />
+    </Appearing>
+  );
+}
+
+/** Takes the focus, because it appears some time after the button was pressed. */
+function Appearing({ title, children }: { readonly title: string; readonly children: ComponentChildren }) {
+  const heading = useRef<HTMLHeadingElement>(null);
+  useEffect(() => {
+    heading.current?.focus();
+    heading.current?.scrollIntoView();
+  }, []);
+  return (
+    <section>
+      <h2 ref={heading} tabIndex={-1}>
+        {title}
+      </h2>
+      {children}
+    </section>
+  );
+}

@@ -1,0 +1,101 @@
+/** Everything before a row is sent: reads the table, checks all rows, and compares them with what the service has. */
+
+import { largestFileBytes } from '../../../../system/file-limit.ts';
+import { blobBytes } from '../../../../system/text-file/bytes.ts';
+import { FileError } from '../../../../system/text-file/file-error.ts';
+import { textOf } from '../../../../system/text-file/sentence.ts';
+import type { Calls } from '../../../spreadsheet/calls/calls.ts';
+import { planCalls } from '../../../spreadsheet/calls/plan-calls.ts';
+import { prepareCalls } from '../../../spreadsheet/calls/prepare-calls.ts';
+import type { Doubt } from '../../../spreadsheet/doubts/doubt.ts';
+import { openFile } from '../../../spreadsheet/open-file.ts';
+import { callsWithout, firstRequestLines } from '../../../spreadsheet/submission/dry-run.ts';
+import { notSentWords } from '../../../spreadsheet/submission/not-sent.ts';
+import { planSubmission } from '../../../spreadsheet/submission/plan-submission.ts';
+import { type PlanSummary, planLine } from '../../../spreadsheet/submission/plan-summary.ts';
+import { nameOfBatch } from '../../../spreadsheet/submission/submission.ts';
+import type { Row, Table } from '../../../spreadsheet/table/table.ts';
+import type { Glance, Preview, Upload } from '../tasks.ts';
+import { forecast } from './forecast.ts';
+import { compareOptions, lineDefaults, planOptions, tableOptions } from './options.ts';
+import type { Context } from './steps.ts';
+
+const [shownRows, shownCharacters] = [5, 200];
+const noTable = 'This file is JSON, and the page runs tables. Use "sluice run" for it.';
+
+export async function glance({ file, settings }: Upload): Promise<Glance> {
+  const opened = await openFile(bytesOf(file), { ...tableOptions(settings), fileName: file.name });
+  if (!('table' in opened)) throw new FileError(noTable);
+  return glanceAt(opened.table);
+}
+
+export async function preview(upload: Upload, context: Context): Promise<Preview> {
+  const { calls, table } = await checkRows(upload, context);
+  const plan = await compare(calls, upload, context);
+  const sending = plan.sending();
+  const { seconds, rejected, notes, packedCalls } = await forecast(sending, upload, context);
+  const asked = columnDoubts(plan.summary);
+  // The question says the same.
+  const planNotes = plan.notes.filter((note) => !asked.some(({ remedy }) => textOf(note).endsWith(textOf(remedy))));
+  return {
+    glance: await glanceAt(table),
+    plan: planLine(plan.summary, packedCalls),
+    packedCalls,
+    plannedCalls: plan.summary.calls,
+    calls: await callsWithout(sending, rejected),
+    notes: [...(calls.result?.notes ?? []), ...planNotes, ...(calls.warnings ?? []), ...notes],
+    doubts: [...calls.doubts, ...plan.doubts, ...asked],
+    requests: await firstRequestLines(sending, {
+      target: lineDefaults(upload.settings).upstream!,
+      ...(rejected && { rejected }),
+    }),
+    seconds,
+  };
+}
+
+/** Throws a FileError. */
+export async function checkRows({ file, settings }: Upload, { client, signal, step }: Context) {
+  step('Checking the rows');
+  const read = await planCalls(bytesOf(file), { ...planOptions(settings), fileName: file.name });
+  if (read.table === undefined) throw new FileError(noTable);
+  const submission = { client, calls: read, defaults: lineDefaults(settings), signal };
+  const calls = await prepareCalls(submission, { name: nameOfBatch(file.name), updates: settings.updates });
+  return { calls, table: calls.table! };
+}
+
+/** Compares the rows with the calls that the service has. Throws a FileError. Stores nothing. */
+export function compare(calls: Calls, { file, settings }: Upload, { client, signal, step }: Context) {
+  async function* items() {
+    let index = 0;
+    for await (const text of calls.items()) {
+      step('Comparing the rows with earlier calls', index / calls.total);
+      const fields = JSON.parse(text) as { idempotency_key: string };
+      yield { index: index++, text, fields, key: fields.idempotency_key };
+    }
+  }
+  const options = { ...planOptions(settings), name: nameOfBatch(file.name), ...compareOptions(settings) };
+  const submission = { client, calls, defaults: lineDefaults(settings), signal };
+  return planSubmission(submission, { items, changed: 'none' }, options);
+}
+
+/** The command line reports these rows and names `--columns`. The page asks. */
+function columnDoubts({ notSent: { reshaped } }: PlanSummary): Doubt[] {
+  const { cause, remedy } = notSentWords.reshaped;
+  return reshaped ? [{ ...reshaped, cause, remedy, option: { name: 'columns', values: ['same', 'new'] } }] : [];
+}
+
+function bytesOf(file: File) {
+  if (file.size === 0) throw new FileError('The file is empty.');
+  if (file.size <= largestFileBytes) return blobBytes(file);
+  const max = largestFileBytes / 1_048_576;
+  throw new FileError(`The page takes files of up to ${max} MiB. Pack a CSV file with gzip, or use "sluice run".`);
+}
+
+async function glanceAt(table: Table): Promise<Glance> {
+  const rows: Row[] = [];
+  for await (const { number, cells } of table.rows()) {
+    const cut = cells.map((cell) => (cell.length > shownCharacters ? `${cell.slice(0, shownCharacters)}…` : cell));
+    if (rows.push({ number, cells: cut }) === shownRows) break;
+  }
+  return { columns: table.columns, headerRow: table.headerRow, dialect: table.dialect, rows };
+}

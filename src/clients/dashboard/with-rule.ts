@@ -1,0 +1,22 @@
+/** Puts a proposed rule into the rules of an upstream. The first rule that matches decides, so the position matters. Pure. */
+
+import { canonicalJson } from '../../system/json/canonical-json.ts';
+import type { Rule } from '../library/advice/harmless-rule.ts';
+
+/** The service refuses more. */
+export const maxRules = 50;
+
+export type Insertion =
+  | { readonly is: 'added' | 'replaced'; readonly rules: readonly Rule[] }
+  | { readonly is: 'present' | 'full' };
+
+/** A new rule goes last, because no rule has decided its responses. It replaces one with the same conditions. */
+export function withRule(rules: readonly Rule[], rule: Rule): Insertion {
+  const at = rules.findIndex((each) => conditionsOf(each) === conditionsOf(rule));
+  if (at === -1) return rules.length < maxRules ? { is: 'added', rules: [...rules, rule] } : { is: 'full' };
+  return rules[at]!.then === rule.then ? { is: 'present' } : { is: 'replaced', rules: rules.with(at, rule) };
+}
+
+function conditionsOf({ method, status, header = {}, body = {}, contains = '' }: Rule): string {
+  return canonicalJson([[method ?? []].flat(), [status ?? []].flat(), header, body, contains]);
+}

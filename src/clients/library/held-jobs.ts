@@ -1,0 +1,53 @@
+/** Which jobs a retry could apply twice. The command line and the dashboard say so before they send one again. */
+import { holdsBeforeCall } from '../../system/job-values.ts';
+import type { BatchRetried } from './generated/api-types.ts';
+
+/** @param reason why the job is held */
+export function mayHaveTakenEffect(reason: string | null | undefined): boolean {
+  return !holdsBeforeCall.includes(reason ?? '');
+}
+
+const checkFirst = 'Check that at the API first.';
+
+export const cancelledInDoubtNote = `Some cancelled calls may have taken effect, so a retry can apply them twice. ${checkFirst}`;
+
+export const inDoubtNote = `A call that is in doubt may have taken effect, so a retry can apply it twice. ${checkFirst}`;
+
+export const retryPollsNote =
+  'The API has accepted these calls. A retry polls for their results again, and repeats no call.';
+
+/** What the response to a retry of many jobs says about jobs in doubt, and about jobs that it skips. Empty: nothing. */
+export function doubtNotes({ in_doubt = 0, warnings = [] }: Pick<BatchRetried, 'in_doubt' | 'warnings'>): string[] {
+  return in_doubt === 0 ? warnings : [`In doubt: ${in_doubt}. ${warnings.join(' ')}`];
+}
+
+interface Selection {
+  readonly state?: string;
+  readonly reason?: string;
+  readonly in_doubt?: boolean | string;
+}
+
+/** The warning before a retry of all jobs that a filter selects; undefined: it needs none. */
+export function repeatWarning({ state, reason, in_doubt }: Selection): string | undefined {
+  if (String(in_doubt) === 'false') return undefined;
+  if (state === 'cancelled') return cancelledInDoubtNote;
+  if (state !== 'held' && in_doubt !== undefined) return inDoubtNote;
+  if (state !== 'held' || !mayHaveTakenEffect(reason)) return undefined;
+  return `Held calls may have taken effect, so a retry can apply them twice. ${checkFirst}`;
+}
+
+/**
+ * How many of the jobs that a filter selects are held, and may have taken effect.
+ * @param count the dry run of a retry
+ */
+export async function countInDoubt<F extends Selection>(
+  filter: F,
+  count: (filter: F) => Promise<number>,
+): Promise<number> {
+  if ((filter.state ?? 'held') !== 'held' || !mayHaveTakenEffect(filter.reason) || filter.in_doubt === false) return 0;
+  let jobs = await count({ ...filter, state: 'held' });
+  for (const reason of filter.reason === undefined ? holdsBeforeCall : []) {
+    if (jobs > 0) jobs -= await count({ ...filter, state: 'held', reason });
+  }
+  return Math.max(0, jobs);
+}

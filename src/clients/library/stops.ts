@@ -1,0 +1,47 @@
+/** Notices when jobs of a batch wait for a person. It reads the events of the batch, so the service decides what is stopped. */
+
+import { followEvents } from './events.ts';
+import type { BatchProgress } from './generated/api-types.ts';
+import type { PatienceOptions } from './patience.ts';
+import type { Transport } from './transport.ts';
+
+export interface StopOptions {
+  /**
+   * Called when jobs begin to wait for a person: once for each stop in `held_by`, and when the first job is held.
+   * If it throws, the wait ends with that error.
+   */
+  readonly onStop?: ((batch: BatchProgress) => unknown) | undefined;
+  /** true: ends when all remaining jobs wait for a person. The batch is then still `processing`. */
+  readonly endOnStop?: boolean | undefined;
+}
+
+export function watchesStops({ onStop, endOnStop = false }: StopOptions): boolean {
+  return onStop !== undefined || endOnStop;
+}
+
+/** Returns the batch when it has ended, or with `endOnStop` when it can go no further. */
+export async function followStops(
+  transport: Transport,
+  batchId: string,
+  { onStop, endOnStop = false, patienceMs, onOutage, signal }: StopOptions & PatienceOptions,
+): Promise<BatchProgress> {
+  const path = `/v1/batches/${encodeURIComponent(batchId)}`;
+  const events = followEvents(transport, `${path}/events?jobs=false`, 'done', { patienceMs, onOutage, signal });
+  const seenStops = new Set<string>();
+  let last: BatchProgress | undefined;
+  for await (const { type, data } of events) {
+    const batch = data as BatchProgress;
+    if (type === 'done') return batch;
+    // This event counts stopped jobs as held. The `progress` before it has the true counts.
+    if (type === 'stopped' && endOnStop && last !== undefined) return last;
+    if (type !== 'progress') continue;
+    const { held_by: stop, jobs, status } = batch;
+    const knownStops = seenStops.size;
+    if (stop !== null) seenStops.add(JSON.stringify([stop.upstream, stop.partition_key, stop.at]));
+    if (seenStops.size > knownStops || (jobs.held > 0 && !last?.jobs.held)) await onStop?.(batch);
+    const isOnlyHeld = jobs.held > 0 && jobs.scheduled + jobs.ready + jobs.running === 0;
+    if (endOnStop && status === 'processing' && isOnlyHeld) return batch;
+    last = batch;
+  }
+  return transport.call('GET', path, { signal });
+}

@@ -1,0 +1,37 @@
+/** A table as its calls see it. Rows that make no call are left out, and stay untouched in its copy. */
+import { withoutMarks } from '../../../system/csv-cell.ts';
+import { isBlank, type Row, type Table } from '../table/table.ts';
+
+export interface CallTable extends Table {
+  /** The names of the columns that only a placeholder can send. */
+  readonly unsent?: ReadonlySet<string> | undefined;
+  /** The numbers of the rows that an earlier release has sent with those columns. They keep that request. */
+  readonly sentWhole?: ReadonlySet<number> | undefined;
+  /** The indexes of the columns that are sent without the apostrophes that Sluice has added. */
+  readonly plain?: readonly number[] | undefined;
+}
+
+export function plainCell({ dialect }: Table, cell: string): string {
+  return withoutMarks(cell, dialect.kind === 'csv' ? dialect.delimiter : undefined);
+}
+
+/** @param own the indexes of Sluice's own columns. A row that has only such cells is empty. */
+export function callTable(file: Table, rows: 'visible' | 'all' | undefined, own: readonly number[] = []): Table {
+  if (own.length === 0 && rows !== 'visible') return file;
+  const isCall = ({ cells, hidden }: Row) =>
+    !(hidden && rows === 'visible') && cells.some((cell, at) => !isBlank(cell) && !own.includes(at));
+  return {
+    ...file,
+    async *rows() {
+      for await (const row of file.rows()) if (isCall(row)) yield row;
+    },
+    async *copyWith(names, nextCells, at) {
+      const all = file.rows()[Symbol.asyncIterator]();
+      try {
+        yield* file.copyWith(names, async () => (isCall((await all.next()).value as Row) ? nextCells() : null), at);
+      } finally {
+        await all.return?.();
+      }
+    },
+  };
+}

@@ -1,0 +1,137 @@
+/** The calls of a file: exactly one item for each row or line, in the order of the file. So the index of a verdict finds its row. */
+
+import type { Sentence } from '../../../system/text-file/sentence.ts';
+import type { Doubt } from '../doubts/doubt.ts';
+import type { ResultInput } from '../result/own-columns.ts';
+import type { CallTable } from './call-table.ts';
+import type { Reading } from './cell-readings.ts';
+import type { Template, Values } from './template.ts';
+
+export const emptyModes = ['omit', 'null', 'keep'] as const;
+export type EmptyMode = (typeof emptyModes)[number];
+
+export interface CallOptions extends Reading {
+  /** The origin or the name of the upstream. It is part of each key that is made from a row or a batch line. */
+  readonly scope: string;
+  /** Also part of these keys, because an account can have a host and data of its own. */
+  readonly partitionKey?: string | undefined;
+  readonly method?: string | undefined;
+  /** Whether the POSTs update records. */
+  readonly updates?: boolean | undefined;
+  /** For rows, a template. For batch lines, it replaces their `url`. */
+  readonly path?: string | undefined;
+  /** Like `path`, but it never replaces a `url`. */
+  readonly defaultPath?: string | undefined;
+  /** Each is `Name: value`. For rows, the value is a template. */
+  readonly headers?: readonly string[] | undefined;
+  /** A JSON template. */
+  readonly body?: string | undefined;
+  /** The caller fills these itself, from a row's `values`. Their cells are found and checked like the others. */
+  readonly otherTemplates?: readonly Template[] | undefined;
+  /** Without `body`, the body also has the columns that the URL uses. */
+  readonly hasAllColumns?: boolean | undefined;
+  /** What an empty cell becomes where it is the whole value of a member. Default: `keep`. */
+  readonly empty?: EmptyMode | undefined;
+  /** A write whose query has only empty cells is meant, and is no doubt. */
+  readonly emptyQuery?: 'send' | undefined;
+  /** Rows with different values for one URL add to its record, and are no doubt. */
+  readonly sameUrl?: 'send' | undefined;
+  /** The apostrophes that keep the cells of a result from being formulas. Default: they are sent, and are a doubt. */
+  readonly apostrophes?: 'remove' | 'keep' | undefined;
+  /** The columns of the file, once it is open. One of them may be named like `a:path`. */
+  readonly columnNames?: readonly string[];
+  readonly keyColumn?: string | undefined;
+  /** false: the command never merges rows, so no message offers it. */
+  readonly mergeEqual?: boolean | undefined;
+  /** Whether the hidden rows of a workbook make calls. Default: all rows do, and hidden rows are a doubt. */
+  readonly rows?: 'visible' | 'all' | undefined;
+  /** The columns of `--add`. If the table is a result that has them, they are not sent. */
+  readonly add?: ReadonlyArray<{ readonly name: string }> | undefined;
+  /** The decimal mark of all `:number` cells. Default: each column shows its own. */
+  readonly decimal?: '.' | ',' | undefined;
+  /** `openai`: every line must be a batch line. Otherwise the content decides. */
+  readonly format?: 'openai' | 'sluice' | undefined;
+}
+
+/** Where the calls go, as their keys have it. */
+export function destinationOf({ scope, partitionKey }: CallOptions): string {
+  return partitionKey ? JSON.stringify([scope, partitionKey]) : scope;
+}
+
+export interface RowItem {
+  readonly text: string;
+  readonly key: string;
+  /** The cell of the key column. */
+  readonly keyCell: string | undefined;
+  /** Identifies the request without its body. */
+  readonly target: string;
+  /** Whether a member of the body has an empty cell. */
+  readonly hasEmpty: boolean;
+  /** What `text` is made of. The bodies are JSON texts, and empty if the call has none. */
+  readonly parts: {
+    readonly path: string;
+    readonly headers: Readonly<Record<string, string>> | undefined;
+    readonly body: string;
+    readonly canonicalBody: string;
+    readonly values: Values;
+  };
+}
+
+interface EmptyVariant {
+  readonly index: number;
+  readonly key: string;
+  /** No option is given, and the row also had this key if the table has gained its empty columns since. */
+  readonly mayBeReshaped: boolean;
+}
+
+export interface Calls {
+  /** `rows`: JSON objects that are no items. `openai`: the batch lines of any provider. */
+  readonly kind: 'table' | 'rows' | 'items' | 'openai';
+  /** Only the rows that make calls. */
+  readonly table?: CallTable;
+  /** For a table that has Sluice's own columns. */
+  readonly result?: ResultInput;
+  /** For a table that looks like a result whose own columns were changed. It is also among `doubts`. */
+  readonly resultDoubt?: Doubt;
+  /** For a table: what made calls of its rows. */
+  readonly options?: CallOptions;
+  readonly doubts: readonly Doubt[];
+  /** The doubts that compare bodies, and so depend on which columns are sent. They are also among `doubts`. */
+  readonly conflicts?: readonly Doubt[];
+  readonly warnings?: readonly Sentence[];
+  /** For POSTs: the keys that their rows have with another `--empty`, `--nulls` or `--merged-cells`. */
+  readonly emptyVariants?: () => AsyncIterable<EmptyVariant>;
+  /** The writes whose query has only empty cells, unless an option says that they are meant. */
+  readonly lostFilters?: { readonly indexes: ReadonlySet<number>; readonly isWithheld: boolean };
+  /** With a key column: its cell for each index. */
+  readonly keyCells?: () => AsyncIterable<string>;
+  /** The start of that cell, for messages. It needs no file, which the output may have replaced. */
+  readonly shortKeyOf?: (index: number) => string;
+  /** The `state` that a result shows for this row, if its own columns belong to this method and path. */
+  readonly shownState?: (index: number) => string | undefined;
+  readonly total: number;
+  /** Equal rows are one call. */
+  readonly distinct: number;
+  /** The options of the submission that a batch file contains. */
+  readonly defaults: { readonly derive_keys?: boolean | 'with_partition'; readonly correlation_id?: string };
+  /** Identifies the lines, in hex. */
+  readonly sha256: string;
+  /** What `numberOf` counts. */
+  readonly unit: 'row' | 'line';
+  /** For the client: the items, or the bytes of a file of items. */
+  readonly lines: () => AsyncIterable<string | Uint8Array>;
+  /** One text for each index. In a file of items, the text can be invalid. */
+  readonly items: () => AsyncIterable<string>;
+  /** For rows: the same items in their parts, each with the number of its row. */
+  readonly numberedItems?: () => AsyncIterable<readonly [number, RowItem]>;
+  /** For rows: the same items, each with its label. */
+  readonly labelledItems?: () => AsyncIterable<string>;
+  /** The position in the file, from 1. */
+  readonly numberOf: (index: number) => number;
+  /** As JSON text, so that a number stays a number. undefined: the file has no batch lines. */
+  readonly customIdOf: (index: number) => string | undefined;
+  /** For each batch line, its key without a scope, as earlier releases stored it. null: they refused such a line. */
+  readonly formerKeys?: () => AsyncIterable<string | null>;
+  /** The `sha256` under which earlier releases submitted the lines with their former keys. */
+  readonly formerSha256?: string;
+}

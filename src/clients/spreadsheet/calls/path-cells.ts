@@ -1,0 +1,40 @@
+/**
+ * Encodes the cell of `{column:path}`, which keeps its slashes.
+ *
+ * Invariant: the result stays below the text before the placeholder, however often a server decodes it. It has no `$`, so it
+ * cannot name a secret.
+ */
+import { quoted } from '../../../system/errors.ts';
+import { decodePath, hasParentSegment } from '../../../system/request/path-segments.ts';
+import { splitQuery } from '../../../system/request/request-rules.ts';
+import { RowProblem } from './problems.ts';
+
+interface PathSlot {
+  readonly column: string;
+  /** The origin or the name of the upstream, and the path up to the placeholder. */
+  readonly prefix: string;
+  readonly endsUrl: boolean;
+}
+
+const wholeUrl = /^\s*[a-z][a-z\d+.-]*:\/\//i;
+/** Servers drop an empty segment and `.`, and URL parsers drop tabs and line breaks. A remaining escape can hide any of them. */
+const unsafe = /^\s*$|(?:^|[/\\])(?:\.?[/\\]|\.$)|\p{Cc}|%[\da-f]{2}/iu;
+
+/** Throws a RowProblem. */
+export function encodePathCell(cell: string, { column, prefix, endsUrl }: PathSlot): string {
+  const refused = (problem: string) => new RowProblem(`${quoted(cell)} ${problem}`, column);
+  const isUrl = wholeUrl.test(cell);
+  if (isUrl && !wholeUrl.test(prefix))
+    throw refused('is a whole URL, but the upstream sets the address. Keep only the path');
+  if (isUrl && !cell.startsWith(prefix)) throw refused(`does not begin with ${prefix}`);
+  if (cell.includes('?') && !endsUrl) throw refused('has a query, but its placeholder does not end the URL');
+  const [pathname, query] = splitQuery(isUrl ? cell.slice(prefix.length) : cell);
+  // A URL and a query have their own escapes. In any other cell, % is a character.
+  const path = pathname.replace(isUrl ? /[^/%]+|%(?![\da-f]{2})/gi : /[^/]+/g, encodeURIComponent);
+  if (hasParentSegment(path) || unsafe.test(decodePath(path))) {
+    throw refused(
+      'could lead to another path. It cannot be empty, begin with /, or have //, a segment . or .., or a control character',
+    );
+  }
+  return query === '' ? path : `${path}?${query.replace(/[^&=+%]+|%(?![\da-f]{2})/gi, encodeURIComponent)}`;
+}

@@ -1,0 +1,130 @@
+/**
+ * Converts the batch lines of OpenAI (`custom_id`, `method`, `url`, `body`), of providers that omit `method` and `url`, and of
+ * Anthropic (`params`) to items. Files often reuse a `custom_id` for another request, so a key also has a digest of the request.
+ */
+
+import { quoted } from '../../../system/errors.ts';
+import { exactCanonicalJson } from '../../../system/json/canonical-json.ts';
+import { JsonReader } from '../../../system/json/json-reader.ts';
+import type { Bytes } from '../../../system/text-file/bytes.ts';
+import { option, sentence } from '../../../system/text-file/sentence.ts';
+import { type Members, membersOf, objectProblem, objectText } from '../json/json-object.ts';
+import type { JsonFile } from '../json/open-json.ts';
+import { type CallOptions, type Calls, destinationOf } from './calls.ts';
+import { Digest, digestOf, digestOfAll } from './digest.ts';
+import { FirstIndexes } from './first-indexes.ts';
+import { NumberList, TextList } from './packed-lists.ts';
+import { Problems, RowProblem } from './problems.ts';
+import { constantHeaders } from './request-template.ts';
+
+/** Hex digits of the digest, enough to distinguish the requests with one `custom_id`. */
+const digestLength = 16;
+
+/** All but `id` are JSON texts. The service checks the method and the path. */
+interface BatchLine {
+  readonly id: string;
+  readonly customId: string;
+  readonly method: string;
+  readonly path: string;
+  readonly body: string | undefined;
+  /** Earlier releases read only lines with a `url` and a text as `custom_id`, and ignored `params`. */
+  readonly isFormer: boolean;
+}
+
+/** Throws a FileError that lists the lines without a request, and the repeated ids. */
+export async function planBatchLines(
+  file: JsonFile,
+  bytes: Bytes,
+  options: CallOptions,
+  signal?: AbortSignal,
+): Promise<Calls> {
+  const headers = constantHeaders(options.headers);
+  const destination = destinationOf(options);
+  const [problems, numbers, digest] = [new Problems(), new NumberList(), new Digest()];
+  const [firstLines, customIds] = [new FirstIndexes(), new TextList()];
+  for await (const records of file.records()) {
+    signal?.throwIfAborted();
+    for (const { line, text } of records) {
+      try {
+        const read = readLine(text, options);
+        const first = firstLines.add(read.id, line);
+        if (first !== undefined)
+          problems.add(`line ${first} and line ${line} both have the custom_id ${quoted(read.id)}`);
+        numbers.push(line);
+        customIds.push(read.customId);
+        digest.add(`${itemOf(read, destination, headers)}\n`);
+      } catch (error) {
+        if (!(error instanceof RowProblem)) throw error;
+        problems.add(sentence`line ${line} ${error.sentence}`);
+      }
+    }
+  }
+  problems.throwIfAny();
+  async function* each<T>(convert: (line: BatchLine) => T): AsyncGenerator<T> {
+    for await (const records of file.records()) for (const { text } of records) yield convert(readLine(text, options));
+  }
+  const items = () => each((line) => itemOf(line, destination, headers));
+  return {
+    kind: 'openai',
+    total: file.total,
+    distinct: file.total,
+    defaults: {},
+    doubts: [],
+    sha256: digest.hex(),
+    unit: 'line',
+    lines: items,
+    items,
+    numberOf: (index) => numbers.at(index),
+    customIdOf: (index) => customIds.at(index),
+    formerKeys: () => each(formerKey),
+    ...(file.isPlain ? { formerSha256: await digestOfAll(bytes.read(), signal) } : {}),
+  };
+}
+
+function readLine(text: string, options: CallOptions): BatchLine {
+  const members = membersOf(text);
+  if (members === undefined) throw new RowProblem(objectProblem(text));
+  const customId = members.get('custom_id') ?? '';
+  if (!/^["\d-]/.test(customId)) throw new RowProblem('has no custom_id, which each line of a batch needs');
+  const isText = customId.startsWith('"');
+  const url = members.get('url')?.startsWith('"') ? members.get('url') : undefined;
+  const given = options.path ?? (url === undefined ? options.defaultPath : undefined);
+  const path = given === undefined ? url : JSON.stringify(given);
+  if (path === undefined)
+    throw new RowProblem(sentence`has no url. Give the path with ${option('--path')}, or in the URL of --to`);
+  const body = members.get('body') ?? members.get('params');
+  return {
+    id: isText ? (JSON.parse(customId) as string) : customId,
+    customId,
+    method: members.get('method') ?? JSON.stringify((url === undefined ? options.method : undefined) ?? 'POST'),
+    path,
+    body,
+    isFormer: isText && url !== undefined && body === members.get('body'),
+  };
+}
+
+function itemOf({ id, method, path, body }: BatchLine, destination: string, headers: Members): string {
+  const request = exactCanonicalJson(
+    `[${JSON.stringify(destination)},${method},${path}${body === undefined ? '' : `,${body}`}]`,
+  );
+  return objectText([
+    ['idempotency_key', JSON.stringify(keyOf(id, request))],
+    ['method', method],
+    ['path', path],
+    ...(headers.size === 0 ? [] : [['headers', objectText(headers)] as const]),
+    ...(body === undefined ? [] : [['body', body] as const]),
+  ]);
+}
+
+function formerKey({ id, method, path, body, isFormer }: BatchLine): string | null {
+  if (!isFormer) return null;
+  const parsed: unknown = body === undefined ? undefined : JSON.parse(body);
+  // These keys come from the parsed body. Only a number that parsing would damage enters them as it was written.
+  const isUnsafe = body !== undefined && new JsonReader(body).written().rounding === 'unsafe';
+  const request = { method: JSON.parse(method), path: JSON.parse(path), body: isUnsafe ? [parsed, body] : parsed };
+  return keyOf(id, JSON.stringify(request));
+}
+
+function keyOf(id: string, request: string): string {
+  return `${id}#${digestOf(request).slice(0, digestLength)}`;
+}

@@ -1,0 +1,55 @@
+/** From the bytes of a file to its calls: decides whether it has rows, items or batch lines, and checks it. */
+import type { Bytes } from '../../../system/text-file/bytes.ts';
+import { FileError } from '../../../system/text-file/file-error.ts';
+import type { JsonFile } from '../json/open-json.ts';
+import { type OpenOptions, openFile } from '../open-file.ts';
+import type { CallOptions, Calls } from './calls.ts';
+import { planBatchLines } from './plan-batch-lines.ts';
+import { planItems } from './plan-items.ts';
+import { planRows } from './plan-rows.ts';
+import { planTable } from './plan-table.ts';
+import { RowItems } from './row-items.ts';
+import { objectRows } from './row-sources.ts';
+
+export type PlanOptions = CallOptions & Omit<OpenOptions, 'wanted'>;
+
+const nothing = 'it has no lines: there is nothing to submit';
+
+/** Throws a FileError. Each line of its message is one problem. */
+export async function planCalls(bytes: Bytes, options: PlanOptions, signal?: AbortSignal): Promise<Calls> {
+  if (bytes.size === 0) throw new FileError(nothing);
+  const file = await openFile(bytes, { ...options, wanted: wantedColumns(options) }, signal);
+  if ('table' in file) {
+    if (options.format === 'openai') throw new FileError('it is not JSON, so it cannot be read with --format openai');
+    return planTable(file.table, { ...options, columnNames: file.table.columns }, signal);
+  }
+  const { json } = file;
+  if (json.total === 0) throw new FileError(nothing);
+  const kind = kindOf(json.content, options);
+  if (kind === 'items') return planItems(json, bytes, options, signal);
+  if (kind === 'openai') return planBatchLines(json, bytes, options, signal);
+  const maker = new RowItems({ ...options, columnNames: json.names });
+  maker.refuseDoubleBraces(json.names);
+  return { kind, ...(await planRows(objectRows(json), maker, options, signal)) };
+}
+
+/** Without a path, an object cannot be a row. It is then an item, and the service says what is wrong with it. */
+export function kindOf(
+  content: JsonFile['content'],
+  { format, defaultPath, path = defaultPath, body, keyColumn }: CallOptions,
+): 'rows' | 'items' | 'openai' {
+  if (format === 'openai') return 'openai';
+  if (body !== undefined || keyColumn !== undefined) return 'rows';
+  if (content === 'batch-lines') return 'openai';
+  return content === 'objects' && path !== undefined ? 'rows' : 'items';
+}
+
+/** For a file of items, the path is no template. So an error in it counts only once the file turns out to have rows. */
+function wantedColumns(options: CallOptions): string[] {
+  try {
+    return [...new Set(new RowItems(options).placeholders.map(({ column }) => column))];
+  } catch (error) {
+    if (error instanceof FileError) return [];
+    throw error;
+  }
+}

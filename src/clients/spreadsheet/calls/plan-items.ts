@@ -1,0 +1,102 @@
+/**
+ * A file of items. The service judges each line, so nothing is checked here. Lines in UTF-8 are sent byte for byte, and their
+ * hash is the hash of the file, so that an interrupted submission continues under its key. Labels are no part of the hash.
+ * A file that has null for members that are not given is sent and hashed without them.
+ */
+import { ownItemFields } from '../../../system/request/absent-members.ts';
+import type { Bytes } from '../../../system/text-file/bytes.ts';
+import { FileError } from '../../../system/text-file/file-error.ts';
+import { itemFields, type Members, membersOf, objectText, withoutAbsentMembers } from '../json/json-object.ts';
+import { envelopeFields, type JsonFile } from '../json/open-json.ts';
+import type { CallOptions, Calls } from './calls.ts';
+import { Digest, digestOfAll } from './digest.ts';
+import { NumberList } from './packed-lists.ts';
+import { constantHeaders } from './request-template.ts';
+import { withoutLabel } from './row-label.ts';
+
+export async function planItems(
+  file: JsonFile,
+  bytes: Bytes,
+  options: CallOptions,
+  signal?: AbortSignal,
+): Promise<Calls> {
+  const headers = constantHeaders(options.headers);
+  const { fields, defaults } = readEnvelope(file.envelope ?? new Map());
+  const isPlain = file.isPlain && headers.size === 0;
+  const itemOf = (written: string): string => {
+    const text = withoutAbsentMembers(written);
+    const members = fields.size + headers.size === 0 ? undefined : membersOf(text);
+    // A line end within a string is invalid. A tab is invalid there too, but is white space everywhere else.
+    return members === undefined ? text.replace(/[\r\n]/g, '\t') : completed(members, fields, headers);
+  };
+  const [numbers, digest] = [new NumberList(), new Digest()];
+  let hasLabels = false;
+  let hasAbsent = false;
+  for await (const records of file.records()) {
+    signal?.throwIfAborted();
+    for (const { line, text } of records) {
+      numbers.push(line);
+      if (isPlain) {
+        hasLabels ||= withoutLabel(text) !== text;
+        hasAbsent ||= withoutAbsentMembers(text) !== text;
+      } else digest.add(`${withoutLabel(itemOf(text))}\n`);
+    }
+  }
+  const items = async function* () {
+    for await (const records of file.records()) for (const { text } of records) yield itemOf(text);
+  };
+  const isVerbatim = isPlain && !hasAbsent;
+  if (hasLabels || hasAbsent) for await (const text of items()) digest.add(`${withoutLabel(text)}\n`);
+  return {
+    kind: 'items',
+    total: file.total,
+    distinct: file.total,
+    defaults,
+    doubts: [],
+    sha256: isVerbatim && !hasLabels ? await digestOfAll(bytes.read(), signal) : digest.hex(),
+    unit: 'line',
+    lines: isVerbatim ? () => bytes.read() : items,
+    items,
+    numberOf: (index) => numbers.at(index),
+    customIdOf: () => undefined,
+  };
+}
+
+const onlyOverHttp = ['callback', 'name'];
+
+/** A stream has no `defaults` for every field, so `fields` go into each item. */
+function readEnvelope(envelope: Members): { readonly fields: Members; readonly defaults: Calls['defaults'] } {
+  const unsent = onlyOverHttp.find((name) => (envelope.get(name) ?? 'null') !== 'null');
+  if (unsent !== undefined) throw new FileError(`a batch with a ${unsent} can only be sent with POST /v1/batches`);
+  const written = mapOf(withoutAbsentMembers(envelope.get('defaults') ?? '{}'));
+  if (written === undefined) throw new FileError('the defaults of the batch are not an object');
+  const given = new Map([...written].filter(([name, json]) => json !== 'null' || !ownItemFields.includes(name)));
+  const unknown =
+    [...envelope.keys()].find((name) => !envelopeFields.includes(name) && !onlyOverHttp.includes(name)) ??
+    [...given.keys()].find((name) => !itemFields.has(name) || ownItemFields.includes(name));
+  if (unknown !== undefined) throw new FileError(`a batch and its defaults have no field ${JSON.stringify(unknown)}`);
+  const defaults = [...envelope].filter(
+    ([name, json]) => ['derive_keys', 'correlation_id'].includes(name) && json !== 'null',
+  );
+  return {
+    fields: new Map([...[...envelope].filter(([name]) => name === 'queue'), ...given]),
+    defaults: JSON.parse(objectText(defaults)) as Calls['defaults'],
+  };
+}
+
+function completed(item: Members, fields: Members, headers: Members): string {
+  const isBody = (name: string) => name.startsWith('body');
+  const hasBody = [...item.keys()].some(isBody);
+  const members = new Map([...[...fields].filter(([name]) => !(hasBody && isBody(name))), ...item]);
+  const own = mapOf(members.get('headers') ?? '{}');
+  if (headers.size > 0 && own !== undefined) {
+    const names = new Set([...own.keys()].map((name) => name.toLowerCase()));
+    members.set('headers', objectText([...own, ...[...headers].filter(([name]) => !names.has(name))]));
+  }
+  return objectText(members);
+}
+
+/** Go writes an empty map as null, and PHP as `[]`. */
+function mapOf(json: string): Members | undefined {
+  return json === 'null' || json === '[]' ? new Map() : membersOf(json);
+}

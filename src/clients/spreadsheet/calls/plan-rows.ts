@@ -1,0 +1,169 @@
+/** Checks all rows before any is sent: each must make a request that the service accepts, and no POST may occur twice. */
+
+import { quoted } from '../../../system/errors.ts';
+import { option, type Sentence, sentence, textOf } from '../../../system/text-file/sentence.ts';
+import { ConflictingRows } from '../doubts/conflicting-rows.ts';
+import { RowWarnings } from '../doubts/row-warnings.ts';
+import { type CallOptions, type Calls, emptyModes, type RowItem } from './calls.ts';
+import { isExactNumber } from './cell-values.ts';
+import { Digest } from './digest.ts';
+import { FirstIndexes } from './first-indexes.ts';
+import { type DecimalMark, MarkFinder } from './number-cells.ts';
+import { NumberList, TextList } from './packed-lists.ts';
+import { Problems, RowProblem } from './problems.ts';
+import type { RowItems } from './row-items.ts';
+import { withLabel } from './row-label.ts';
+import type { RowSource } from './row-sources.ts';
+import type { Placeholder } from './template.ts';
+
+/** More than `quoted` shows, so that it marks a cut. */
+const shortKeyLength = 81;
+
+/** Throws a FileError that lists the problems. */
+export async function planRows(
+  source: RowSource,
+  maker: RowItems,
+  options: CallOptions,
+  signal?: AbortSignal,
+): Promise<Omit<Calls, 'kind'>> {
+  const { unit } = source;
+  const marks = await decimalMarks(source, maker.placeholders, options.decimal, signal);
+  const [problems, numbers, digest] = [new Problems(), new NumberList(), new Digest()];
+  const [keys, keyCells] = [new FirstIndexes(), new FirstIndexes()];
+  const warnings = new RowWarnings(maker);
+  const conflicting = new ConflictingRows(maker, options);
+  const shortKeys = new TextList();
+  const unfiltered = new Set<number>();
+  let hasVariants = false;
+
+  /** Why the row cannot be sent beside an earlier one; null: it can. */
+  const clashOf = ({ key, keyCell }: RowItem, number: number): Sentence | null => {
+    const equal = keys.add(key, number);
+    const sameCell = keyCell === undefined ? undefined : keyCells.add(keyCell, number);
+    if (equal !== undefined && (maker.method !== 'POST' || options.mergeEqual)) return null;
+    if (sameCell !== undefined) {
+      const mayMerge = equal !== undefined && options.mergeEqual !== false;
+      const merge = !mayMerge ? '' : sentence`, or ${option('--merge-equal')} sends one call for both`;
+      return sentence`${unit} ${sameCell} and ${unit} ${number} both have ${quoted(keyCell!)} in column ${quoted(options.keyColumn!)}. ${option('--key-column')} needs another value in each row${merge}`;
+    }
+    if (equal === undefined) return null;
+    return sentence`${unit} ${equal} and ${unit} ${number} make the same POST. To send both, name a column that differs with ${option('--key-column')}. To send one call, use ${option('--merge-equal')}`;
+  };
+
+  for await (const row of source.rows()) {
+    signal?.throwIfAborted();
+    numbers.push(row.number);
+    try {
+      const item = maker.itemOf(row, marks);
+      digest.add(`${item.text}\n`);
+      if (item.keyCell !== undefined) shortKeys.push(item.keyCell.slice(0, shortKeyLength));
+      warnings.look(row, item);
+      conflicting.look(item);
+      const gaps = options.emptyQuery === undefined ? maker.emptyFilterCells(row) : [];
+      if (gaps.length === maker.filter?.cells.length) unfiltered.add(numbers.length - 1);
+      else for (const column of new Set(gaps.map((gap) => gap.column))) warnings.addFilterGap(row, column);
+      hasVariants ||= maker.method === 'POST' && (item.hasEmpty || Boolean(row.otherReadings?.().length));
+      const clash = clashOf(item, row.number);
+      if (clash !== null) problems.add(clash);
+    } catch (error) {
+      if (!(error instanceof RowProblem)) throw error;
+      problems.add(
+        sentence`${unit} ${row.number}${error.column === undefined ? '' : `, column ${quoted(error.column)}`}: ${error.sentence}`,
+      );
+    }
+  }
+  problems.throwIfAny();
+  const items = async function* () {
+    for await (const row of source.rows()) yield maker.itemOf(row, marks).text;
+  };
+  async function* numberedItems() {
+    for await (const row of source.rows()) yield [row.number, maker.itemOf(row, marks)] as const;
+  }
+  async function* readKeyCells() {
+    for await (const row of source.rows()) yield maker.keyCellOf(row)!;
+  }
+  async function* emptyVariants() {
+    const { empty = 'keep' } = options;
+    const others = emptyModes.filter((mode) => mode !== empty);
+    let index = 0;
+    for await (const row of source.rows()) {
+      for (const read of [row, ...(row.otherReadings?.() ?? [])]) {
+        for (const mode of read === row ? others : [empty, ...others]) {
+          const item = possibleItem(() => maker.itemOf(read, marks, mode));
+          if (item === undefined || (mode !== empty && !item.hasEmpty)) break;
+          yield {
+            index,
+            key: item.key,
+            mayBeReshaped: mode === 'omit' && options.empty === undefined && unit === 'row',
+          };
+        }
+      }
+      index += 1;
+    }
+  }
+  const conflicts = await conflicting.doubts(numberedItems());
+  return {
+    total: numbers.length,
+    distinct: keys.size,
+    defaults: {},
+    doubts: conflicts,
+    conflicts,
+    // In JSON, an empty value is written on purpose.
+    warnings: warnings.warnings(options.empty !== undefined || unit === 'line'),
+    ...(hasVariants && { emptyVariants }),
+    ...(unfiltered.size > 0 && { lostFilters: { indexes: unfiltered, isWithheld: maker.filter!.isWholeDelete } }),
+    ...(options.keyColumn !== undefined && { keyCells: readKeyCells, shortKeyOf: (index) => shortKeys.at(index) }),
+    sha256: digest.hex(),
+    unit,
+    lines: items,
+    items,
+    numberedItems,
+    async *labelledItems() {
+      for await (const row of source.rows()) yield withLabel(maker.itemOf(row, marks).text, maker.labelOf(row, unit));
+    },
+    numberOf: (index) => numbers.at(index),
+    customIdOf: () => undefined,
+  };
+}
+
+/** undefined: the row makes no call in this form, so it cannot have been sent so. */
+function possibleItem(make: () => RowItem): RowItem | undefined {
+  try {
+    return make();
+  } catch (error) {
+    if (error instanceof RowProblem) return undefined;
+    throw error;
+  }
+}
+
+/** Reads the rows once more, if there is a `:number` and no option has decided. */
+async function decimalMarks(
+  source: RowSource,
+  placeholders: readonly Placeholder[],
+  given: DecimalMark | undefined,
+  signal: AbortSignal | undefined,
+): Promise<ReadonlyMap<Placeholder, DecimalMark>> {
+  const finders = placeholders
+    .filter(({ type }) => type === 'number')
+    .map((placeholder) => [placeholder, new MarkFinder()] as const);
+  if (given === undefined && finders.length > 0) {
+    for await (const row of source.rows()) {
+      signal?.throwIfAborted();
+      for (const [placeholder, finder] of finders) {
+        try {
+          const cell = row.cell(placeholder);
+          if (!isExactNumber(cell)) finder.look(cell.text, `${source.unit} ${row.number}`);
+        } catch (error) {
+          // The check of the rows reports it.
+          if (!(error instanceof RowProblem)) throw error;
+        }
+      }
+    }
+  }
+  const problems = new Problems();
+  const found = finders.flatMap(([{ column }, finder]) => finder.problem(column) ?? []);
+  // Several placeholders can name one column.
+  for (const problem of new Map(found.map((each) => [textOf(each), each])).values()) problems.add(problem);
+  problems.throwIfAny();
+  return new Map(finders.map(([placeholder, finder]) => [placeholder, given ?? finder.mark]));
+}

@@ -1,0 +1,79 @@
+/** The calls of a table, and the doubts about its rows. If the table is a result, `prepareCalls` finds out which run wrote it. */
+
+import { FileError } from '../../../system/text-file/file-error.ts';
+import { doubtSentence } from '../doubts/doubt.ts';
+import { RowDoubts } from '../doubts/row-doubts.ts';
+import { findOwnColumns, type OwnColumns, type ResultInput, shownStates, stateIn } from '../result/own-columns.ts';
+import { columnKey, type Table } from '../table/table.ts';
+import { type CallTable, callTable } from './call-table.ts';
+import type { CallOptions, Calls } from './calls.ts';
+import { NumberList } from './packed-lists.ts';
+import { planRows } from './plan-rows.ts';
+import { RowItems } from './row-items.ts';
+import { tableRows } from './row-sources.ts';
+
+/** Throws a FileError. */
+export async function planTable(file: Table, options: CallOptions, signal?: AbortSignal): Promise<Calls> {
+  const { own, doubts } = await findOwnColumns(file, options.add ?? [], signal);
+  const rows = callTable(file, options.rows, own?.all);
+  const plain = options.apostrophes === 'remove' ? own?.written : undefined;
+  const table = own === undefined ? rows : { ...rows, plain, unsent: new Set(own.all.map((at) => file.columns[at]!)) };
+  const calls = await planCallTable(table, options, own, signal);
+  return { ...calls, doubts: [...doubts, ...calls.doubts], ...(doubts[0] && { resultDoubt: doubts[0] }) };
+}
+
+export async function planCallTable(
+  table: CallTable,
+  options: CallOptions,
+  own: OwnColumns | undefined,
+  signal?: AbortSignal,
+): Promise<Calls> {
+  const maker = new RowItems(options);
+  maker.refuseDoubleBraces(table.columns);
+  const doubts = new RowDoubts(table, usedColumns(table, maker), options.apostrophes ? [] : own?.written);
+  const states = new NumberList();
+  let readings = 0;
+  async function* firstReading() {
+    for await (const row of table.rows()) {
+      doubts.look(row);
+      if (own !== undefined) states.push(shownStates.indexOf(stateIn(row.cells[own.start]!)));
+      yield row;
+    }
+  }
+  const watched = { ...table, rows: () => (readings++ === 0 ? firstReading() : table.rows()) };
+  const source = tableRows(watched, maker.placeholders, options.hasAllColumns ? [] : maker.inUrl, options);
+  const rows = await planRows(source, maker, options, signal).catch((cause: unknown) => {
+    if (!(cause instanceof FileError)) throw cause;
+    // They can be why a row is refused, and deleting that row would hide them.
+    throw new FileError([...cause.sentences, ...doubts.readingDoubts(options).map(doubtSentence)], { cause });
+  });
+  if (rows.total === 0) {
+    const which = options.rows === 'visible' ? 'visible rows' : 'rows';
+    throw new FileError(`it has no ${which} below its header in row ${table.headerRow}`);
+  }
+  const calls: Calls = { kind: 'table', table, options, ...rows, doubts: [...doubts.doubts(options), ...rows.doubts] };
+  if (own === undefined) return calls;
+  const shownState = (index: number) => shownStates[states.at(index)] || undefined;
+  return { ...calls, shownState, result: resultInput(own, maker.method, own.hasStates ? 'unknown' : 'same') };
+}
+
+/**
+ * If the origin is unknown, the columns may be the only record of POSTs. So a POST obeys them and fills only the rows that it
+ * sends, and any other run adds new columns.
+ */
+export function resultInput(
+  own: OwnColumns,
+  method: string,
+  origin: ResultInput['origin'],
+  again = false,
+): ResultInput {
+  const isUpdated = origin === 'same' || (origin === 'unknown' && method === 'POST' && !again);
+  return { ...own, method, origin, isUpdated, notes: [] };
+}
+
+/** The indexes of the columns that the calls use. */
+export function usedColumns({ columns, unsent }: CallTable, maker: RowItems): number[] {
+  const named = new Set(maker.placeholders.map(({ column }) => columnKey(column)));
+  const isUsed = (name: string) => named.has(columnKey(name)) || (maker.sendsWholeRow && !unsent?.has(name));
+  return [...columns.keys()].filter((at) => isUsed(columns[at]!));
+}

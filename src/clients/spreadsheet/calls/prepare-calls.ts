@@ -1,0 +1,36 @@
+/** The step between reading a file and planning its submission. It adds to the calls what depends on the service. */
+import type { LineDefaults, SluiceClient } from '../../library/index.ts';
+import { unlessUnreadable } from '../expected-errors.ts';
+import { type ResultSearch, settleResult } from '../result/settle-result.ts';
+import type { Calls } from './calls.ts';
+import { errorsOfOrderedSample } from './ordered-sample.ts';
+
+export interface Preparation {
+  /** undefined: no calls are known, and none will be sent. */
+  readonly client: SluiceClient | undefined;
+  readonly calls: Calls;
+  readonly defaults: LineDefaults;
+  readonly signal: AbortSignal;
+}
+
+/** Stores nothing. The keys and `sha256` do not depend on labels. */
+export async function prepareCalls(
+  { client, calls, defaults, signal }: Preparation,
+  { name, again, updates }: Pick<ResultSearch, 'name' | 'again' | 'updates'> = {},
+): Promise<Calls> {
+  const read = await settleResult(calls, { client, upstream: defaults.upstream, name, again, updates, signal });
+  const settled = await withoutOrderedConflicts({ client, calls: read, defaults, signal });
+  const { labelledItems } = settled;
+  if (labelledItems === undefined || !(await client?.knowsLabels({ signal }))) return settled;
+  return { ...settled, lines: labelledItems, items: labelledItems };
+}
+
+/** A FIFO queue sends the rows in their order, so the last of two values for one record stays. */
+async function withoutOrderedConflicts({ client, calls, defaults, signal }: Preparation): Promise<Calls> {
+  const { conflicts = [] } = calls;
+  if (client === undefined || conflicts.length === 0) return calls;
+  const errors = await errorsOfOrderedSample(client, defaults, signal).catch(unlessUnreadable);
+  if (!errors?.some(({ pointer, message }) => pointer?.endsWith('/ordering_key') && /fifo/i.test(message)))
+    return calls;
+  return { ...calls, conflicts: [], doubts: calls.doubts.filter((doubt) => !conflicts.includes(doubt)) };
+}

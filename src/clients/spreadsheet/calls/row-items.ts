@@ -1,0 +1,164 @@
+/**
+ * Makes the item of one row, and its key. The key comes from the destination, the method, the path, the body, the cells in the
+ * headers, and the key column. It does not depend on the position of the row, the order of the columns, or any other option.
+ */
+
+import { exactCanonicalJson } from '../../../system/json/canonical-json.ts';
+import { exceededLimit } from '../../../system/json/json-source.ts';
+import { FileError } from '../../../system/text-file/file-error.ts';
+import { option, sentence } from '../../../system/text-file/sentence.ts';
+import { jsonLimits } from '../json/json-object.ts';
+import { maxItemBytes } from '../json/split-json.ts';
+import { columnKey } from '../table/table.ts';
+import { type CallOptions, destinationOf, type EmptyMode, type RowItem } from './calls.ts';
+import { cellJson, cellText } from './cell-values.ts';
+import { digestOf } from './digest.ts';
+import type { DecimalMark } from './number-cells.ts';
+import { RowProblem } from './problems.ts';
+import {
+  type BodyTemplate,
+  type Filter,
+  fillBody,
+  fillHeader,
+  fillPath,
+  fillWholeBody,
+  filterOf,
+  type HeaderTemplate,
+  idsOf,
+  parseBody,
+  parseHeaders,
+  parsePath,
+  templatesIn,
+} from './request-template.ts';
+import { type LabelCells, labelCells, labelOf } from './row-label.ts';
+import type { SourceRow } from './row-sources.ts';
+import { type Placeholder, placeholdersOf, type Template, type Values } from './template.ts';
+
+/** Hex digits of a digest in a key: 128 bits. */
+const digestLength = 32;
+/** Bytes that stay free in an item, for a longer key and for `replaces`. */
+const spareBytes = 1_024;
+
+export class RowItems {
+  readonly method: string;
+  /** Whether the body has all columns that the URL does not use. */
+  readonly sendsWholeRow: boolean;
+  readonly inUrl: readonly Placeholder[];
+  readonly placeholders: readonly Placeholder[];
+  readonly ids: readonly Placeholder[];
+  readonly filter: Filter | undefined;
+  readonly #scope: string;
+  readonly #empty: EmptyMode;
+  readonly #destination: string;
+  readonly #path: Template;
+  readonly #headers: readonly HeaderTemplate[];
+  readonly #inHeaders: readonly Placeholder[];
+  readonly #body: BodyTemplate | undefined;
+  readonly #bodyTemplates: readonly Template[];
+  readonly #keyColumn: Placeholder | undefined;
+  readonly #labelCells: LabelCells;
+
+  /** Throws a FileError for a template that is wrong. */
+  constructor(options: CallOptions) {
+    const { method = 'POST', defaultPath, path = defaultPath, headers = [], body, keyColumn } = options;
+    if (path === undefined)
+      throw new FileError(sentence`its rows need a path, such as ${option('--path')} '/customers/{id}'`);
+    this.method = method;
+    this.sendsWholeRow = body === undefined && method !== 'GET' && method !== 'DELETE';
+    this.#destination = destinationOf(options);
+    this.#scope = options.scope;
+    this.#empty = options.empty ?? 'keep';
+    this.#path = parsePath(path, options.columnNames);
+    this.ids = idsOf(this.#path);
+    this.filter = filterOf(method, this.#path);
+    this.#headers = parseHeaders(headers);
+    this.#body = body === undefined ? undefined : parseBody(body);
+    this.#keyColumn =
+      keyColumn === undefined ? undefined : { column: keyColumn.trim(), type: 'text', followsDollar: false };
+    this.inUrl = placeholdersOf(this.#path);
+    this.#inHeaders = this.#headers.flatMap(({ value }) => placeholdersOf(value));
+    this.#bodyTemplates = [...templatesIn(this.#body), ...(options.otherTemplates ?? [])];
+    const inBody = this.#bodyTemplates.flatMap(placeholdersOf);
+    this.placeholders = [...this.inUrl, ...this.#inHeaders, ...inBody, ...(this.#keyColumn ? [this.#keyColumn] : [])];
+    this.#labelCells = labelCells({
+      path: this.#path,
+      headers: this.#headers,
+      body: this.sendsWholeRow ? 'whole' : this.#body,
+      keyColumn: this.#keyColumn,
+    });
+  }
+
+  /** Such as "row 17: ada@example.com". For a row that `itemOf` has taken. */
+  labelOf(row: SourceRow, unit: 'row' | 'line'): string {
+    return labelOf(row, this.#labelCells, unit);
+  }
+
+  /** undefined: there is no key column. */
+  keyCellOf(row: SourceRow): string | undefined {
+    return this.#keyColumn && row.cell(this.#keyColumn).text.trim();
+  }
+
+  emptyFilterCells(row: SourceRow): Placeholder[] {
+    return this.filter?.cells.filter((placeholder) => row.cell(placeholder).text.trim() === '') ?? [];
+  }
+
+  /** Throws a FileError for `{{column}}`, which other tools read as a placeholder. */
+  refuseDoubleBraces(columns: readonly string[]): void {
+    const parts = [this.#path, ...this.#headers.map(({ value }) => value), ...this.#bodyTemplates];
+    const literals = parts.flat().filter((part) => typeof part === 'string');
+    for (const [, name] of literals.flatMap((literal) => [...literal.matchAll(/\{([^{}]+)\}/g)])) {
+      if (!columns.some((column) => columnKey(column) === columnKey(name!))) continue;
+      throw new FileError(
+        sentence`{{${name}}} would be sent as the text {${name}}. For the cell, write {${name}}. For the text, write the brace as %7B in a path, or as \\u007b in ${option('--body')}`,
+      );
+    }
+  }
+
+  /** Throws a RowProblem. @param marks the decimal mark of each `:number`; default: a point */
+  itemOf(row: SourceRow, marks: ReadonlyMap<Placeholder, DecimalMark>, empty: EmptyMode = this.#empty): RowItem {
+    const values: Values = {
+      text: (placeholder) => cellText(row.cell(placeholder), placeholder, marks.get(placeholder) ?? '.'),
+      json: (placeholder) => cellJson(row.cell(placeholder), placeholder, marks.get(placeholder) ?? '.'),
+    };
+    const { method } = this;
+    const path = fillPath(this.#path, values, this.#scope);
+    const headers = this.#headers.map((header) => [header.name, fillHeader(header, values)]);
+    const filled = this.sendsWholeRow
+      ? fillWholeBody(row.wholeBody(), empty)
+      : this.#body && fillBody(this.#body, values, empty);
+    const { body, hasEmpty = false } = filled ?? {};
+    const keyCell = this.keyCellOf(row);
+    if (keyCell === '')
+      throw new RowProblem(
+        sentence`is empty, but ${option('--key-column')} needs a value in each row`,
+        this.#keyColumn!.column,
+      );
+
+    const headersByName = headers.length > 0 ? Object.fromEntries(headers) : undefined;
+    const call = JSON.stringify({ method, path, headers: headersByName });
+    const rest = body === undefined ? call.slice(1) : `${call.slice(1, -1)},"body":${body}}`;
+    refuseLarge(`{${rest}`);
+    const target = JSON.stringify([this.#destination, method, path, this.#inHeaders.map(values.text)]);
+    const canonicalBody = body === undefined ? '' : exactCanonicalJson(body);
+    const digest = digestOf(target + canonicalBody).slice(0, digestLength);
+    const key = keyCell === undefined ? `row-${digest}` : `row-${digestOf(keyCell).slice(0, digestLength)}#${digest}`;
+    const parts = { path, headers: headersByName, body: body ?? '', canonicalBody, values };
+    return { key, keyCell, target, hasEmpty, parts, text: `{"idempotency_key":"${key}",${rest}` };
+  }
+}
+
+function refuseLarge(item: string): void {
+  // A character has at most three bytes.
+  const limit = maxItemBytes - spareBytes;
+  if (item.length * 3 > limit && new TextEncoder().encode(item).length > limit) {
+    throw new RowProblem('its request is longer than the limit of 16 MiB for one call');
+  }
+  if (
+    item.length > jsonLimits.levels &&
+    exceededLimit(item, { ...jsonLimits, values: jsonLimits.values - 2 }) !== null
+  ) {
+    throw new RowProblem(
+      `its body nests deeper than ${jsonLimits.levels} levels, or has more than ${jsonLimits.values} values`,
+    );
+  }
+}

@@ -1,0 +1,130 @@
+/** Tables and JSON objects as rows: each row gives the cell of a placeholder, and the body for a call without `--body`. */
+import { quoted } from '../../../system/errors.ts';
+import { didYouMean } from '../../../system/near-name.ts';
+import { FileError } from '../../../system/text-file/file-error.ts';
+import { maxRowCharacters } from '../../../system/text-file/size-limits.ts';
+import { type Members, membersOf, objectProblem, objectText } from '../json/json-object.ts';
+import type { JsonFile } from '../json/open-json.ts';
+import { columnKey, type Row } from '../table/table.ts';
+import { type CallTable, plainCell } from './call-table.ts';
+import { otherReadings, type Reading, readAs } from './cell-readings.ts';
+import type { Cell } from './cell-values.ts';
+import { RowProblem } from './problems.ts';
+import type { Placeholder } from './template.ts';
+
+/** `cell` and `wholeBody` can throw a RowProblem. */
+export interface SourceRow {
+  readonly number: number;
+  cell(placeholder: Placeholder): Cell;
+  wholeBody(): string;
+  /** The same row with another `--nulls` or `--merged-cells`, if that can change its cells. */
+  otherReadings?(): SourceRow[];
+}
+
+export interface RowSource {
+  readonly unit: 'row' | 'line';
+  rows(): AsyncIterable<SourceRow>;
+}
+
+/** The number of names that an error lists. */
+const maxNames = 20;
+
+/**
+ * Throws a FileError for a placeholder without a column.
+ * @param inUrl the placeholders whose columns are left out of the whole body
+ */
+export function tableRows(
+  table: CallTable,
+  all: readonly Placeholder[],
+  inUrl: readonly Placeholder[],
+  reading: Reading = {},
+): RowSource {
+  const { plain } = table;
+  const keys = table.columns.map(columnKey);
+  const positions = new Map(all.map((placeholder) => [placeholder, keys.indexOf(columnKey(placeholder.column))]));
+  const unknown = all.filter((placeholder) => positions.get(placeholder) === -1);
+  if (unknown.length > 0) {
+    const lines = new Set(unknown.map((placeholder) => `there is no ${missing('column', placeholder, table.columns)}`));
+    throw new FileError([...lines, `the columns in row ${table.headerRow} are ${listOf(table.columns)}`]);
+  }
+  const used = new Set(inUrl.map((placeholder) => positions.get(placeholder)));
+  const whole = [...table.columns.entries()].filter(([position]) => !used.has(position));
+  const rest = whole.filter(([, name]) => !table.unsent?.has(name));
+  const inBody = (number: number) => (table.sentWhole?.has(number) ? whole : rest);
+  function sourceRow(row: Row, chosen: Reading): SourceRow {
+    const { number, cells: read, numeric } = readAs(row, chosen);
+    const cells = plain ? read.map((cell, at) => (plain.includes(at) ? plainCell(table, cell) : cell)) : read;
+    return {
+      number,
+      cell(placeholder) {
+        const position = positions.get(placeholder)!;
+        const text = cells[position]!;
+        return {
+          text,
+          json: numeric?.[position] && /^-?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i.test(text) ? text : undefined,
+        };
+      },
+      wholeBody() {
+        if (row.merged && cells.reduce((sum, cell) => sum + cell.length, 0) > maxRowCharacters)
+          throw new RowProblem('it is too long if each of its merged cells repeats their value');
+        return objectText(inBody(number).map(([position, name]) => [name, JSON.stringify(cells[position])]));
+      },
+      otherReadings: () => otherReadings(row, chosen).map((other) => sourceRow(row, other)),
+    };
+  }
+  return {
+    unit: 'row',
+    async *rows() {
+      for await (const row of table.rows()) yield sourceRow(row, reading);
+    },
+  };
+}
+
+export function objectRows(file: JsonFile): RowSource {
+  return {
+    unit: 'line',
+    async *rows() {
+      for await (const records of file.records()) {
+        for (const { line, text } of records) {
+          let members: Members | undefined;
+          const read = (): Members => {
+            members ??= membersOf(text);
+            if (members === undefined) throw new RowProblem(`it ${objectProblem(text)}`);
+            return members;
+          };
+          yield {
+            number: line,
+            cell: (placeholder) => memberCell(read(), placeholder),
+            wholeBody: () => objectText(read()),
+          };
+        }
+      }
+    },
+  };
+}
+
+function memberCell(members: Members, placeholder: Placeholder): Cell {
+  const json = members.get(placeholder.column) ?? members.get(similarName(members, placeholder))!;
+  return { json, text: json.startsWith('"') ? (JSON.parse(json) as string) : json === 'null' ? '' : json };
+}
+
+function similarName(members: Members, placeholder: Placeholder): string {
+  const names = [...members.keys()];
+  const found = names.filter((name) => columnKey(name) === columnKey(placeholder.column));
+  if (found.length === 0) throw new RowProblem(`it has no ${missing('member', placeholder, names)}`);
+  if (found.length > 1) throw new RowProblem(`it could mean each of ${listOf(found)}`, placeholder.column);
+  return found[0]!;
+}
+
+function missing(what: string, { column, followsDollar }: Placeholder, names: readonly string[]): string {
+  const advice = followsDollar
+    ? '. A secret works only in a header without cells, or in the query of --to'
+    : column.includes(':')
+      ? '. The types are :number, :boolean and :json, and :path after a / of the path. For a brace, write {{ or }}'
+      : '';
+  return `${what} ${quoted(column)}${didYouMean(column, names)}${advice}`;
+}
+
+function listOf(names: readonly string[]): string {
+  return `${names.slice(0, maxNames).map(quoted).join(', ')}${names.length > maxNames ? ', …' : ''}`;
+}

@@ -1,0 +1,192 @@
+/**
+ * The lines of answers that `sluice run` writes as they arrive. Only the last line can be unfinished, after the command was killed.
+ * A whole line is removed only after a newer line with the same id was written, so lines from other inputs stay. A line
+ * without an answer never replaces the success of another job.
+ */
+
+import { once } from 'node:events';
+import { createReadStream, createWriteStream, type WriteStream } from 'node:fs';
+import { appendFile } from 'node:fs/promises';
+import { text } from 'node:stream/consumers';
+import { finished } from 'node:stream/promises';
+import { parseJson } from '../../../system/json/json-pointer.ts';
+import { dataFor, isTerminal } from '../../../system/terminal.ts';
+import { UsageError } from '../../commands/run-client-command.ts';
+import { textLines } from '../../library/ndjson.ts';
+import { withRoomFor } from '../calls/packed-lists.ts';
+import { HashIndex, hashOf } from '../submission/hash-index.ts';
+import type { AnswerForm } from './answer-form.ts';
+import { asWriteError, isPlainFile, replaceFile, statOf } from './run/replace-file.ts';
+
+/** The lines of a file, as hashes. */
+interface Content {
+  /** The id of each line. */
+  readonly ids: number[];
+  /** The position of each line of earlier runs, by its text. */
+  readonly positions: HashIndex;
+  /** The position of the last success of earlier runs, by its id. */
+  readonly successes: HashIndex;
+  /** The jobs of all successes of earlier runs. */
+  readonly succeededJobs: HashIndex;
+}
+
+/** Stands for the id of a refused line without a key. Such a line describes only the run that wrote it. */
+const noId = 1;
+
+export class AnswerFile {
+  readonly #path: string;
+  readonly #form: AnswerForm;
+  readonly #stream: WriteStream;
+  readonly #content: Content;
+  readonly #isTerminal: boolean;
+  /** By item: the position of its newest line, plus 1. 0: it has none yet. */
+  #current: Uint32Array;
+  /** By item: the hash of its newest line. */
+  #texts: Float64Array;
+  /** The ids of earlier successes for which this run has an answer. */
+  readonly #answered = new HashIndex();
+  readonly #replaced = new HashIndex();
+  #failure: Error | undefined;
+
+  private constructor(
+    path: string,
+    form: AnswerForm,
+    stream: WriteStream,
+    fd: number,
+    content: Content,
+    items: number,
+  ) {
+    this.#isTerminal = isTerminal(fd);
+    this.#path = path;
+    this.#form = form;
+    this.#content = content;
+    this.#stream = stream;
+    this.#current = new Uint32Array(items);
+    this.#texts = new Float64Array(items);
+    stream.on('error', (error) => {
+      this.#failure = error;
+    });
+  }
+
+  /** Throws a UsageError if the file contains anything except answers, or cannot be written. */
+  static async open(path: string, form: AnswerForm, items: number): Promise<AnswerFile> {
+    const content = await tidy(path, form);
+    const stream = createWriteStream(path, { flags: 'a' });
+    const [fd] = await once(stream, 'open').catch((cause: unknown) => {
+      throw asWriteError(path, cause);
+    });
+    return new AnswerFile(path, form, stream, fd, content, items);
+  }
+
+  /** The number of earlier successes whose id now has the answer of another job. */
+  get replacedSuccesses(): number {
+    return this.#replaced.size;
+  }
+
+  /** Makes this the line of an item. Writes it unless the file has it already. */
+  async put(index: number, line: string, hasAnswer = true): Promise<void> {
+    const { ids, positions, successes, succeededJobs } = this.#content;
+    const hash = hashOf(line);
+    this.#texts = withRoomFor(this.#texts, index);
+    this.#current = withRoomFor(this.#current, index);
+    if (this.#texts[index] === hash) return;
+    this.#texts[index] = hash;
+    const earlier = positions.get(hash);
+    const json = earlier === undefined || successes.size > 0 ? parseJson(line) : undefined;
+    const id = earlier === undefined ? idHash(this.#form, line, json)! : ids[earlier]!;
+    const success = successes.get(id);
+    // A job that had succeeded may have been judged again.
+    const isSameJob = success !== undefined && succeededJobs.get(jobOf(this.#form, json).hash) !== undefined;
+    if (success !== undefined && (hasAnswer || isSameJob)) {
+      this.#answered.set(id);
+      if (!isSameJob) this.#replaced.set(id);
+    } else if (success !== undefined && this.#answered.get(id) === undefined) {
+      this.#current[index] = success + 1;
+      return;
+    }
+    this.#current[index] = earlier === undefined ? ids.push(id) : earlier + 1;
+    if (earlier !== undefined) return;
+    try {
+      if (this.#failure !== undefined) throw this.#failure;
+      if (!this.#stream.write(dataFor(this.#isTerminal, `${line}\n`))) await once(this.#stream, 'drain');
+    } catch (error) {
+      throw asWriteError(this.#path, error);
+    }
+  }
+
+  /** Removes the replaced lines. After a kill, the next run removes them. @param items their final number */
+  async close(items = this.#current.length): Promise<void> {
+    this.#stream.end();
+    await finished(this.#stream).catch((cause: unknown) => {
+      throw asWriteError(this.#path, cause);
+    });
+    const { ids } = this.#content;
+    const isCurrent = new Uint8Array(ids.length);
+    const written = new HashIndex();
+    const current = this.#current.filter((each) => each > 0).map((each) => each - 1);
+    if (current.length >= items) written.set(noId);
+    for (const position of current) {
+      isCurrent[position] = 1;
+      written.set(ids[position]!);
+    }
+    const stays = (position: number) => isCurrent[position] === 1 || written.get(ids[position]!) === undefined;
+    if (!ids.every((_, position) => stays(position))) await rewrite(this.#path, stays);
+  }
+}
+
+/** undefined: the line is no answer. */
+function idHash(form: AnswerForm, line: string, json: unknown): number | undefined {
+  const id = form.idOf((json ?? {}) as Readonly<Record<string, unknown>>, line);
+  return id === null ? noId : id === undefined ? id : hashOf(id);
+}
+
+function jobOf(form: AnswerForm, json: unknown): { readonly hash: number; readonly hasSucceeded: boolean } {
+  const { id, hasSucceeded } = form.jobOf(json as Readonly<Record<string, unknown>>);
+  return { hash: hashOf(String(id)), hasSucceeded };
+}
+
+/** Reads the file, and repairs an unfinished last line. */
+async function tidy(path: string, form: AnswerForm): Promise<Content> {
+  const content: Content = {
+    ids: [],
+    positions: new HashIndex(),
+    successes: new HashIndex(),
+    succeededJobs: new HashIndex(),
+  };
+  const { ids, positions, successes, succeededJobs } = content;
+  const size = (await statOf(path))?.size ?? 0;
+  if (size === 0) return content;
+  const endsLine = (await text(createReadStream(path, { start: size - 1 }))) === '\n';
+  let isCut = false;
+  for await (const line of textLines(createReadStream(path))) {
+    const json = parseJson(line);
+    if (!isCut && !endsLine && json === undefined && form.start.startsWith(line.slice(0, form.start.length))) {
+      isCut = true;
+      continue;
+    }
+    const id = idHash(form, line, json);
+    if (isCut || id === undefined) {
+      throw new UsageError(
+        `${path} is not a file of answers: see its line ${ids.length + 1}. Give another name for --out`,
+      );
+    }
+    positions.set(hashOf(line), ids.push(id) - 1);
+    const job = jobOf(form, json);
+    if (!job.hasSucceeded || id === noId) continue;
+    successes.set(id, ids.length - 1);
+    succeededJobs.set(job.hash);
+  }
+  if (isCut) await rewrite(path, (position) => position < ids.length);
+  else if (!endsLine) await appendFile(path, '\n');
+  return content;
+}
+
+async function rewrite(path: string, stays: (position: number) => boolean): Promise<void> {
+  // A pipe or a terminal cannot take lines back.
+  if (!(await isPlainFile(path))) return;
+  async function* remaining() {
+    let position = 0;
+    for await (const line of textLines(createReadStream(path))) if (stays(position++)) yield `${line}\n`;
+  }
+  await replaceFile(path, remaining());
+}

@@ -1,0 +1,142 @@
+/**
+ * A pipe can be read only once, and may never end. If it starts with one item on a line, its bytes are passed on unchanged while
+ * they arrive. Anything else must be read as a whole first.
+ */
+import { isUtf8 } from 'node:buffer';
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { addAbortSignal, type Readable } from 'node:stream';
+import { UsageError } from '../../commands/run-client-command.ts';
+import { membersOf } from '../json/json-object.ts';
+import { contentOf, type JsonFile } from '../json/open-json.ts';
+import { maxReadLength, tooLong } from '../json/split-json.ts';
+
+export interface ItemPipe {
+  /** What the first line is. undefined: it is not one JSON object in UTF-8, or it is a batch. */
+  readonly content: JsonFile['content'] | undefined;
+  readonly lines: AsyncIterable<Uint8Array>;
+  readonly total: null;
+  readonly sha256: null;
+  readonly defaults: Record<string, never>;
+  readonly unit: 'line';
+  /** The number of items that have been read. */
+  count(): number;
+  /** The line number, from 1, for the index of a verdict. Only for lines that were sent. */
+  numberOf(index: number): number;
+}
+
+/** stdin for `-`, or a named pipe; undefined: it is no pipe. */
+export async function pipeOf(file: string): Promise<Readable | undefined> {
+  if (file === '-') return process.stdin;
+  const found = await stat(file).catch(() => undefined);
+  return found === undefined || found.isFile() || found.isDirectory() ? undefined : createReadStream(file);
+}
+
+/** Waits for the first line that is not blank. */
+export async function openPipe(name: string, stream: Readable, signal?: AbortSignal): Promise<ItemPipe> {
+  const pieces = readable(name, signal === undefined ? stream : addAbortSignal(signal, stream));
+  const held: Buffer[] = [];
+  const start = new LineCounter();
+  for (let size = 0; start.count === 0 && size < maxReadLength; ) {
+    const { value, done } = await pieces.next();
+    if (done) break;
+    held.push(value);
+    start.push(value.subarray(0, maxReadLength - size));
+    size += value.length;
+  }
+  const content = contentOfFirstLine(Buffer.concat(held));
+  const numbers = new LineCounter();
+  const lines = (async function* () {
+    for (const source of [held.splice(0), pieces]) {
+      for await (const piece of source) {
+        // The other forms can have long lines, such as an array.
+        if (content !== undefined) numbers.push(piece);
+        yield piece;
+      }
+    }
+    numbers.push(Buffer.of(lineFeed));
+  })();
+  return {
+    content,
+    lines,
+    total: null,
+    sha256: null,
+    defaults: {},
+    unit: 'line',
+    count: () => numbers.count,
+    numberOf: (index) => numbers.lineNumber(index),
+  };
+}
+
+function contentOfFirstLine(head: Buffer): ItemPipe['content'] {
+  const end = head.indexOf(lineFeed, Math.max(0, head.indexOf('{')));
+  const first = head.subarray(0, end === -1 ? head.length : end);
+  const text = first.toString().trim();
+  const members = isUtf8(first) ? membersOf(text) : undefined;
+  return members?.has('items') ? undefined : contentOf(members);
+}
+
+/** Turns read errors of the stream into errors that the user can fix. */
+async function* readable(name: string, stream: Readable): AsyncGenerator<Buffer> {
+  try {
+    yield* stream;
+  } catch (cause) {
+    throw new UsageError(`cannot read ${name}: ${(cause as Error).message}`, { cause });
+  }
+}
+
+const lineFeed = 0x0a;
+const blanks: ReadonlySet<number> = new Set([0x20, 0x09, 0x0d]);
+/** Further blank lines are not remembered: no real file has so many. */
+const maxGaps = 100_000;
+
+/** The service skips blank lines, so its indexes differ from line numbers. This stores only the gaps. */
+class LineCounter {
+  /** The number of lines that are not blank. */
+  count = 0;
+  /** [index of the first line after a gap, blank lines before it] */
+  #gaps: Array<readonly [number, number]> = [];
+  #blank = 0;
+  #onlyBlanks = true;
+  /** Of the current line, in bytes. */
+  #length = 0;
+
+  push(piece: Buffer): void {
+    let from = 0;
+    for (let at = piece.indexOf(lineFeed); at !== -1; at = piece.indexOf(lineFeed, from)) {
+      this.#look(piece, from, at);
+      this.#endLine();
+      from = at + 1;
+    }
+    this.#look(piece, from, piece.length);
+  }
+
+  lineNumber(index: number): number {
+    let low = 0;
+    let high = this.#gaps.length;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#gaps[middle]![0] <= index) low = middle + 1;
+      else high = middle;
+    }
+    return index + 1 + (this.#gaps[low - 1]?.[1] ?? 0);
+  }
+
+  #look(piece: Buffer, from: number, to: number): void {
+    this.#length += to - from;
+    if (this.#length > maxReadLength) throw tooLong(this.count + this.#blank + 1);
+    for (let at = from; at < to && this.#onlyBlanks; at += 1) this.#onlyBlanks = blanks.has(piece[at]!);
+  }
+
+  #endLine(): void {
+    if (this.#onlyBlanks) {
+      this.#blank += 1;
+      if (this.#gaps.at(-1)?.[0] === this.count) this.#gaps.pop();
+      if (this.#gaps.length < maxGaps) this.#gaps.push([this.count, this.#blank]);
+    } else {
+      this.count += 1;
+    }
+    this.#onlyBlanks = true;
+    this.#length = 0;
+  }
+}

@@ -1,0 +1,46 @@
+/** Replaces the definitions that earlier runs to the same origin have stored. Windows, paces and waits for a quota continue. */
+import { isDeepStrictEqual } from 'node:util';
+import { listStored, readStored } from '../../../../engine/io/definitions/stored-definitions.ts';
+import { resumeUpstreamNow } from '../../../../engine/io/jobs/stopped-lanes.ts';
+import {
+  type DefinitionDependencies,
+  deleteDefinition,
+  listCooldowns,
+  putDefinition,
+} from '../../../../features/definitions/manage-definitions.ts';
+import { keepStoredEntries } from './keep-stored-entries.ts';
+import type { LocalPlan } from './plan.ts';
+
+const maxLimits = 1_000_000;
+
+export async function applyPlan(deps: DefinitionDependencies, plan: LocalPlan): Promise<void> {
+  const { database } = deps;
+  const { upstream, rateLimits, secretVersions } = plan;
+  const before = await readStored(database, 'upstreams', upstream);
+  const definition = await keepStoredEntries(database, plan, before?.definition.packs ?? []);
+  // This also ends stops, so each run tries its credentials.
+  await putDefinition(deps, 'upstreams', upstream, definition);
+  const stored = await listStored(database, 'rate_limits', '', maxLimits);
+  for (const { name, definition: limit } of stored) {
+    if (limit.upstreams.includes(upstream) && !rateLimits.has(name)) await deleteDefinition(deps, 'rate_limits', name);
+  }
+  for (const [name, limit] of rateLimits) {
+    const isStored = stored.some((each) => each.name === name && isDeepStrictEqual(each.definition, limit));
+    if (!isStored) await putDefinition(deps, 'rate_limits', name, limit);
+  }
+  if (before === undefined) return;
+  // A Retry-After for other credentials says nothing about these, and an outage may be over.
+  const hasOtherSecrets = !isDeepStrictEqual(secretsOf(before.definition, secretVersions), secretsOf(definition, []));
+  const cooldowns = await listCooldowns(deps, [upstream]);
+  if (hasOtherSecrets || cooldowns.some(({ reason }) => reason === 'outage'))
+    await resumeUpstreamNow(database, upstream, null);
+}
+
+/** The names of secrets differ whenever their values do. */
+function secretsOf(
+  { headers, account_secrets }: LocalPlan['definition'],
+  renamed: LocalPlan['secretVersions'],
+): unknown {
+  const stored = JSON.stringify([headers, account_secrets ?? []]);
+  return JSON.parse(renamed.reduce((text, { name, formerName }) => text.replaceAll(formerName, name), stored));
+}

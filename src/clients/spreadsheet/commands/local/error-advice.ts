@@ -1,0 +1,23 @@
+/** What cures the error of a call in a run without a service, whose user has options instead of definitions. */
+import { lastingFailure, untrustedCertificate } from '../../../../engine/model/jobs/connection-failure.ts';
+import { isSlowUpload } from '../../../../engine/model/jobs/slow-upload.ts';
+import { storedPhrases } from '../../../../system/stored-phrases.ts';
+
+export const certificateAdvice =
+  'If a private authority has signed the certificate, set NODE_EXTRA_CA_CERTS to the PEM file of that authority.';
+
+/** @param errors the messages of calls that did not succeed */
+export function errorAdvice(errors: readonly string[]): string[] {
+  const advice: string[] = [];
+  if (errors.some(isSlowUpload)) {
+    advice.push(
+      'Uploads did not finish in time. Concurrent calls share the network, so lower --concurrency, or raise --timeout.',
+    );
+  } else if (errors.some((error) => new RegExp(`${storedPhrases.timeout} \\d+ ms`).test(error))) {
+    advice.push(
+      'If the API needs longer to answer, raise --timeout, like --timeout 90s. If it takes one call at a time, add --concurrency 1.',
+    );
+  }
+  if (errors.some((error) => lastingFailure(error)?.cause === untrustedCertificate)) advice.push(certificateAdvice);
+  return advice;
+}

@@ -1,0 +1,102 @@
+/**
+ * Lets the first calls of a run through with care, because a wrong address or body fails for every row. The first call goes alone.
+ * Until one succeeds, at most ten may have failed or be in flight. Throttled calls do not count.
+ *
+ * A call that begins an operation is in flight until that has ended. It gives its room back whenever its poll is due. The poll then
+ * takes that room, because it goes before the new calls of its lane.
+ */
+
+import { messageOfRow, type SettleRow } from '../../../../engine/decisions/outcome/settle-row.ts';
+import { conclusionOf } from '../../../../engine/decisions/outcome/step-result.ts';
+import type { Valve } from '../../../../engine/worker/outcomes.ts';
+import type { Clock } from '../../../../system/clock.ts';
+
+/** The number of failed calls, and the last of them. */
+export interface FirstFailures {
+  readonly calls: number;
+  readonly status: number | null;
+  readonly message: string | null;
+}
+
+const maxFailures = 10;
+
+interface FirstCallsOptions {
+  readonly keepGoing: boolean;
+  readonly clock: Clock;
+  readonly notifyWorkers: () => void;
+}
+
+export class FirstCalls implements Valve {
+  /** No call leaves before `begin`. */
+  maxJobs = 0;
+  readonly #options: FirstCallsOptions;
+  readonly #ended = new AbortController();
+  readonly #gaveUp = new AbortController();
+  #failures = 0;
+  #betweenPolls = 0;
+
+  constructor(options: FirstCallsOptions) {
+    this.#options = options;
+  }
+
+  /** Aborts with FirstFailures. */
+  get gaveUp(): AbortSignal {
+    return this.#gaveUp.signal;
+  }
+
+  begin(): void {
+    this.maxJobs = 1;
+  }
+
+  /** Ends its timers. */
+  end(): void {
+    this.#ended.abort();
+  }
+
+  settled(rows: readonly SettleRow[]): void {
+    const pauses = rows.flatMap((row) => pauseBeforePoll(row) ?? []);
+    const calls = rows.filter((row) => pauseBeforePoll(row) === null && isResult(row));
+    if (calls.length + pauses.length === 0) return;
+    if (this.#options.keepGoing || calls.some((row) => (conclusionOf(row) ?? row.outcome) === 'success')) {
+      this.maxJobs = Infinity;
+      this.end();
+      return;
+    }
+    this.#failures += calls.length;
+    for (const pauseMs of pauses) void this.#keepRoom(pauseMs);
+    this.#resize();
+    const last = calls.at(-1);
+    if (last === undefined || this.#failures < maxFailures) return;
+    const message = messageOfRow(last) ?? last.error;
+    this.#gaveUp.abort({ calls: this.#failures, status: last.status, message } satisfies FirstFailures);
+  }
+
+  async #keepRoom(pauseMs: number): Promise<void> {
+    const { clock, notifyWorkers } = this.#options;
+    this.#betweenPolls += 1;
+    // One signal warns of more than ten listeners.
+    await clock.sleep(pauseMs, AbortSignal.any([this.#ended.signal]));
+    if (this.#ended.signal.aborted) return;
+    this.#betweenPolls -= 1;
+    this.#resize();
+    notifyWorkers();
+  }
+
+  #resize(): void {
+    this.maxJobs = Math.max(0, maxFailures - this.#failures - this.#betweenPolls);
+  }
+}
+
+function pauseBeforePoll({ next }: SettleRow): number | null {
+  return next.kind === 'scheduled' && next.reason === 'following' ? next.delayMs : null;
+}
+
+function isResult(row: SettleRow): boolean {
+  const { outcome, next, inPack } = row;
+  const concludes = conclusionOf(row);
+  if (next.kind === 'held' && next.reason === 'operation_unknown') return true;
+  // Such a pack is from an earlier run, and one bad row can fail all its jobs.
+  if (concludes !== undefined && (inPack?.size ?? 1) > 1) return concludes === 'success';
+  const result = concludes ?? outcome;
+  return result !== null && result !== 'throttled';
+}

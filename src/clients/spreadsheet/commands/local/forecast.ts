@@ -1,0 +1,107 @@
+/**
+ * The expected time of a run without a service. A dry run must neither create a database nor store its limits, so this file gives
+ * the engine's estimate the limits of the plan, and the calls as one lane.
+ */
+
+import { type CountedCalls, countCalls, type PackRules } from '../../../../engine/decisions/items/count-calls.ts';
+import { type BodyRules, examineBody } from '../../../../engine/decisions/items/examine-body.ts';
+import type { StoredWindow } from '../../../../engine/io/windows/read-rate-windows.ts';
+import { type BatchLane, projectEnd } from '../../../../features/batches/eta.ts';
+import { readItem } from '../../../../features/submit/read-item.ts';
+import { systemClock } from '../../../../system/clock.ts';
+import { parseJson } from '../../../../system/json/json-pointer.ts';
+import { JsonReader, writtenMember } from '../../../../system/json/json-reader.ts';
+import type { LineDefaults } from '../../../library/index.ts';
+import type { Calls } from '../../calls/calls.ts';
+import type { Forecast } from '../../submission/dry-run.ts';
+import { HashIndex, hashOf } from '../../submission/hash-index.ts';
+import { hasRows } from '../../submission/submission.ts';
+import { invalidItems } from '../invalid-items.ts';
+import { itemContext } from '../run/keyed-items.ts';
+import type { LocalPlan } from './plan.ts';
+
+type Rules = PackRules & Pick<BodyRules, 'limits'>;
+
+/** @param used what earlier runs have used of the limits */
+export async function forecastLocal(
+  { upstream, definition, rateLimits }: LocalPlan,
+  calls: Calls,
+  defaults: LineDefaults,
+  used: readonly StoredWindow[],
+): Promise<Forecast> {
+  const rejected = await invalidItems(calls, defaults);
+  const rules = [...rateLimits].map(([name, limit]) => ({ ...limit, name }));
+  const windowsOf = (name: string) => ({ '': { state: used.find(({ limit }) => limit === name)?.state ?? null } });
+  const work = await countWork(calls, defaults, rejected, { packs: definition.packs ?? null, limits: rules });
+  const packedCalls = definition.packs && work.calls < work.jobs ? work.calls : undefined;
+  const lane: BatchLane = {
+    ready: { count: work.calls, cost: work.cost },
+    costFactors: Object.fromEntries(Object.entries(work.costs).map(([name, sum]) => [name, sum / work.cost])),
+    id: 0,
+    tenant: '',
+    queue: '',
+    upstream,
+    partitionKey: '',
+    weight: 1,
+    limits: [...rateLimits.keys()],
+    fifo: false,
+    isEven: definition.pace === 'even',
+    hasOwnHost: false,
+    paces: [],
+    quota: null,
+    scheduled: null,
+  };
+  const nowUs = used[0]?.nowUs ?? Math.round(systemClock.wallMs() * 1_000);
+  // The estimate applies `max_in_flight` only after a call has ended, so the lowest one becomes the slots. A plan has at least one.
+  const slots = Math.min(...rules.flatMap(({ max_in_flight }) => max_in_flight ?? []));
+  const inFlight = lane.ready.count > slots ? rules.find(({ max_in_flight }) => max_in_flight === slots) : undefined;
+  const end = projectEnd({
+    nowUs,
+    lanes: lane.ready.count === 0 ? [] : [lane],
+    limits: new Map(rules.map((rule) => [rule.name, { rule, windows: windowsOf(rule.name) }])),
+    slots,
+    obstacles: [],
+    busy: [],
+    totals: [],
+    orders: [],
+    running: 0,
+    observed: { callsPerJob: 1, callMs: null, perSecond: null },
+  });
+  if (end === null) return { rejected, packedCalls };
+  return { rejected, packedCalls, seconds: (end.atUs - nowUs) / 1e6, limitedBy: end.limitedBy ?? inFlight?.name };
+}
+
+async function countWork(
+  calls: Calls,
+  defaults: LineDefaults,
+  rejected: Uint8Array,
+  rules: Rules,
+): Promise<CountedCalls> {
+  // A row names no cost, so the table need not be read again.
+  if (hasRows(calls) && !rules.packs && !rules.limits.some(({ cost_from }) => cost_from)) {
+    return { jobs: calls.distinct, calls: calls.distinct, cost: calls.distinct, costs: {} };
+  }
+  return countCalls(distinctJobs(calls, defaults, rejected, rules), rules);
+}
+
+/** Also marks in `rejected` the items that lack the key of their pack. */
+async function* distinctJobs(calls: Calls, defaults: LineDefaults, rejected: Uint8Array, rules: Rules) {
+  const context = itemContext(defaults);
+  const keys = new HashIndex();
+  let index = -1;
+  for await (const text of calls.items()) {
+    if (rejected[++index] === 1) continue;
+    const item = parseJson(text);
+    if (typeof item !== 'object' || item === null || Array.isArray(item)) continue;
+    const { job } = readItem(item, writtenMember(new JsonReader(text), 'body', item), index, context);
+    if (job === null) continue;
+    const { costs, issue } = examineBody(job, { ...rules, contentType: null });
+    if (issue?.code === 'missing_pack_key') {
+      rejected[index] = 1;
+      continue;
+    }
+    const known = keys.size;
+    keys.set(hashOf(job.key));
+    if (keys.size > known) yield { ...job, costs };
+  }
+}

@@ -1,0 +1,220 @@
+/** Turns the options of a run without a service into the definitions of its upstream and rate limits. Needs no database. */
+
+import type { Environment } from '../../../../config/variables.ts';
+import { inheritedEnvironment } from '../../../../config.ts';
+import { findUnspread } from '../../../../engine/decisions/definitions/unspread.ts';
+import { largestCost } from '../../../../engine/model/definitions/costs.ts';
+import {
+  type RateLimit,
+  rateLimitSchema,
+  type Upstream,
+  upstreamSchema,
+} from '../../../../engine/model/definitions/definitions.ts';
+import type { RunTerms } from '../../../../engine/model/definitions/run-terms.ts';
+import {
+  findPreset,
+  forPacks,
+  hasCredentials,
+  type Preset,
+  packsProblem,
+  presetNames,
+} from '../../../../features/definitions/presets.ts';
+import { quoted } from '../../../../system/errors.ts';
+import { didYouMean } from '../../../../system/near-name.ts';
+import { sha256 } from '../../../../system/sha256.ts';
+import { UsageError } from '../../../commands/run-client-command.ts';
+import { type LocalFlags, maxInFlight, type PresetLimit, type Rate } from './options.ts';
+import { checkExpected, joinRules, readPacks, readRules } from './rule-options.ts';
+import { type Header, hideSecrets, keyHeader, type SecretVersion, variablesIn, versionOf } from './secret-headers.ts';
+import { hideQuerySecrets } from './secret-query.ts';
+import { variableReader } from './variables.ts';
+
+export interface LocalRequest extends LocalFlags {
+  /** Default: that of the preset. */
+  readonly origin?: string | undefined;
+  /** Default: POST. */
+  readonly method?: string | undefined;
+  /** The template of the path and the query in `--to`, as the user wrote it. */
+  readonly path?: string | undefined;
+  /** The headers that all calls have, as the user wrote them. */
+  readonly headers: readonly Header[];
+}
+
+export interface LocalPlan {
+  readonly origin: string;
+  /** The name of the upstream. It is part of a call's fingerprint, so it depends only on the origin. */
+  readonly upstream: string;
+  /** The template of the path and the query, without secrets. */
+  readonly path: string | undefined;
+  readonly maskedHeaders: Readonly<Record<string, string>>;
+  readonly definition: Upstream;
+  /** How many entries at the end of `packs` are from the preset. */
+  readonly presetEntries: number;
+  readonly terms: RunTerms;
+  readonly rateLimits: ReadonlyMap<string, RateLimit>;
+  /** For people, in the words of the options. */
+  readonly warnings: readonly string[];
+  readonly secrets: ReadonlyMap<string, string>;
+  readonly secretVersions: readonly SecretVersion[];
+  readonly concurrency: number;
+  readonly database: string | undefined;
+  readonly environment: Environment;
+}
+
+const unspreadWarning =
+  'warning: --pace even spreads no call, because no limit has a period of a minute or less. If the API refuses bursts, add --rate N/min with the calls that it accepts in a minute';
+const usualConcurrency = 32;
+const calendarSeconds = { hour: 3_600, day: 86_400, month: 2_678_400 };
+
+/** Throws a UsageError. */
+export function planLocal(request: LocalRequest, environment: Environment = inheritedEnvironment()): LocalPlan {
+  const { rate = [], rule = [], expect = [], onUnknown, timeout, concurrency = usualConcurrency, database } = request;
+  if (request.packs && request.preset === undefined)
+    throw new UsageError('--packs needs --preset. Without a preset, describe the bulk endpoint with --pack');
+  const preset = request.preset === undefined ? undefined : readPreset(request.preset, request);
+  const origin = new URL(request.origin ?? ownAddress(preset)).origin;
+  const upstream = `run-${sha256(origin).slice(0, 16)}`;
+  const given = new Set(request.headers.map(([name]) => name.toLowerCase()));
+  const ofPreset = Object.entries(preset?.upstream.headers ?? {}).filter(([name]) => !given.has(name.toLowerCase()));
+  const rules = readRules(rule);
+  checkExpected(expect);
+  const readVariable = variableReader(environment);
+  const { templates, secrets, masked, version } = hideSecrets([...ofPreset, ...request.headers], readVariable);
+  const query = request.path === undefined ? undefined : hideQuerySecrets(request.path, readVariable);
+  const querySecrets = query?.secrets.length ? query.secrets : undefined;
+  // A run has no accounts. This list only shows the next run that a secret of the query has changed.
+  const versions = querySecrets === undefined ? [] : [`QUERY_${versionOf(querySecrets)}`];
+  const definition = upstreamSchema.parse({
+    rate_headers: rate.length === 0 ? 'auto' : 'off',
+    ...preset?.upstream,
+    ...(onUnknown === undefined ? {} : { on_unknown: onUnknown }),
+    ...(request.pace === undefined ? {} : { pace: request.pace }),
+    ...(timeout === undefined ? {} : { timeout_ms: timeout }),
+    // Neither changes for an origin, because that would hold its unfinished jobs.
+    base_url: origin,
+    idempotency_header: keyHeader,
+    headers: templates,
+    rules: joinRules(rules, preset?.upstream.rules ?? []),
+    packs: readPacks(request.pack ?? [], preset?.upstream.packs ?? []),
+    account_secrets: versions,
+    allow_private_addresses: true,
+  });
+  const limits = limitsOf(upstream, rate, concurrency, resizeLimits(preset, request.presetLimit ?? [], rate));
+  const isUnspread = definition.pace === 'even' && findUnspread([{ name: upstream }], limits).size > 0;
+  return {
+    origin,
+    upstream,
+    path: query?.path,
+    maskedHeaders: masked,
+    definition,
+    presetEntries: preset?.upstream.packs?.length ?? 0,
+    terms: {
+      querySecrets,
+      expectation: expect.length === 0 ? undefined : { pointers: expect, ownRules: rules.length },
+    },
+    rateLimits: limits,
+    warnings: isUnspread ? [unspreadWarning] : [],
+    secrets: new Map([...secrets, ...versions.map((name) => [name, ''] as const)]),
+    secretVersions: [
+      version,
+      ...versions.map((name) => ({ name, formerName: name, sources: variablesIn(request.path!) })),
+    ],
+    concurrency,
+    database,
+    environment,
+  };
+}
+
+/** One upstream of a preset, and the limits that cover it. */
+interface PresetPart {
+  readonly name: string;
+  readonly upstream: Preset['definitions']['upstreams'][string];
+  readonly limits: ReadonlyArray<readonly [string, RateLimit]>;
+}
+
+/** Takes the upstream with this origin, or else the first one. */
+function readPreset(name: string, { origin, packs, method, path }: LocalRequest): PresetPart {
+  const found = findPreset(name);
+  if (found === undefined) {
+    const hint = `${didYouMean(name, presetNames())}; \`sluice presets\` lists them`;
+    throw new UsageError(`--preset: there is no preset ${quoted(name)}${hint}`);
+  }
+  if (hasCredentials(found))
+    throw new UsageError(
+      `--preset ${name} signs its calls, which needs a service; \`sluice presets ${name}\` prints its config file`,
+    );
+  const problem = packs ? packsProblem(found) : undefined;
+  if (problem !== undefined) throw new UsageError(`--packs: ${problem}`);
+  // All rows wait from the start, so a bucket would only slow them down.
+  const preset = packs ? forPacks(found, { spreads: false }) : found;
+  const upstreams = Object.entries(preset.definitions.upstreams);
+  const [chosen, upstream] = upstreams.find(([, { base_url }]) => base_url === origin) ?? upstreams[0]!;
+  const { writes } = preset;
+  const ofWrites = writes && method?.toUpperCase() !== 'GET' && !path?.endsWith(writes.except) ? writes.limit : null;
+  const limits = Object.entries(preset.definitions.rate_limits)
+    .filter(([limitName, limit]) => limit.upstreams?.includes(chosen) || limitName === ofWrites)
+    .map(([limitName, limit]) => [limitName, rateLimitSchema.parse(limit)] as const);
+  return { name, upstream, limits };
+}
+
+function ownAddress(preset: PresetPart | undefined): string {
+  if (preset === undefined) throw new UsageError('give the address of the API with --to');
+  const { base_url } = preset.upstream;
+  // The owner of the example's host would get the secret.
+  if (!base_url.includes('//your-')) return base_url;
+  throw new UsageError(
+    `--preset ${preset.name}: each account has its own address, like ${base_url}; give yours with --to`,
+  );
+}
+
+function resizeLimits(
+  preset: PresetPart | undefined,
+  sizes: readonly PresetLimit[],
+  rates: readonly Rate[],
+): PresetPart['limits'] {
+  const limits = new Map(preset?.limits);
+  for (const [name, size] of new Map(sizes)) {
+    if (preset === undefined) throw new UsageError('--preset-limit needs --preset. Without a preset, use --rate');
+    const limit = limits.get(name);
+    if (limit === undefined) {
+      const names = [...limits.keys()].join(', ') || 'none';
+      throw new UsageError(`--preset-limit: ${preset.name} has no limit ${quoted(name)}. It has ${names}`);
+    }
+    if (isReplaced(limit, rates))
+      throw new UsageError(`--preset-limit and --rate both set ${name}. Leave out one of them`);
+    limits.set(name, resize(limit, size));
+  }
+  return [...limits];
+}
+
+function resize(limit: RateLimit, size: number): RateLimit {
+  if (limit.limit === null) return { ...limit, max_in_flight: Math.min(size, maxInFlight) };
+  if (limit.burst == null) return { ...limit, limit: size };
+  // The preset's burst would exceed a lower quota at once.
+  const burst = Math.floor((limit.burst * size) / limit.limit);
+  return { ...limit, limit: size, burst: Math.min(Math.max(1, burst), largestCost) };
+}
+
+/** A window belongs to the name of its limit. The names depend only on origin and period, so windows count across runs. */
+function limitsOf(
+  upstream: string,
+  rates: readonly Rate[],
+  concurrency: number,
+  ofPreset: PresetPart['limits'],
+): Map<string, RateLimit> {
+  const limits = new Map<string, RateLimit>();
+  const add = (name: string, limit: object) =>
+    limits.set(name, rateLimitSchema.parse({ ...limit, upstreams: [upstream] }));
+  for (const [name, limit] of ofPreset) {
+    add(name, isReplaced(limit, rates) ? { limit: null, max_in_flight: limit.max_in_flight } : limit);
+  }
+  for (const { limit, per } of [...rates].sort((a, b) => b.limit - a.limit)) add(`${upstream}-${per}s`, { limit, per });
+  add(`${upstream}-in-flight`, { limit: null, max_in_flight: concurrency });
+  return limits;
+}
+
+/** A rate replaces a limit on calls with its period, but no limit on something else, such as tokens. */
+function isReplaced({ limit, per, calendar, cost_from, settle_from }: RateLimit, rates: readonly Rate[]): boolean {
+  if (limit === null || cost_from !== null || settle_from !== null) return false;
+  return rates.some((rate) => rate.per === (calendar ? calendarSeconds[calendar] : per));
+}

@@ -1,0 +1,99 @@
+/**
+ * Turns the constant headers of a run into templates that may be stored. A shell may have expanded "$TOKEN" already, so every value
+ * is a secret, except in headers that are known to have none. Secrets stay in memory, and the engine redacts them from answers.
+ */
+import { scryptSync } from 'node:crypto';
+import { quoted } from '../../../../system/errors.ts';
+import { headerIssue, secretPattern } from '../../../../system/request/request-rules.ts';
+import { UsageError } from '../../../commands/run-client-command.ts';
+
+export type Header = readonly [name: string, value: string];
+
+/** Secrets that share one digest. A digest for each would reveal more about them. */
+export interface SecretVersion {
+  /** Has the digest, and is stored in the definition. */
+  readonly name: string;
+  /** What earlier releases stored for the same values. */
+  readonly formerName: string;
+  /** For people: the variables, and the headers whose values were given as text. */
+  readonly sources: readonly string[];
+}
+
+export interface SecretHeaders {
+  readonly version: SecretVersion;
+  /** By name in lower case. They differ whenever a value does. */
+  readonly templates: Readonly<Record<string, string>>;
+  /** The values of the `${NAME}` in the templates. */
+  readonly secrets: ReadonlyMap<string, string>;
+  /** For people. */
+  readonly masked: Readonly<Record<string, string>>;
+}
+
+export const keyHeader = 'Idempotency-Key';
+
+const harmless =
+  /^(accept(-.+)?|content-(type|language|encoding)|cache-control|prefer|user-agent|x-requested-with|(.+-)?(version|revision))$/;
+const scheme = /^(?:bearer|basic|token|[a-z]+-api-key) +/i;
+/** An API may repeat one part of such a header, for example the value of one cookie. */
+const ofParts = /^(authorization|cookie)$/;
+const part = /[^\s;,"=]+(?:=+(?=$|[\s;,"]))?/g;
+const mask = '********';
+
+/** Throws a UsageError, which never repeats a value. */
+export function hideSecrets(headers: readonly Header[], readVariable: (name: string) => string): SecretHeaders {
+  const seen = new Set<string>();
+  const expanded = headers.map(([name, value]): Header => {
+    if (value.replace(secretPattern, '').includes('${')) {
+      throw new UsageError(
+        `the header ${quoted(name)} has \${ that does not begin a \${NAME} (letters, digits, underscore)`,
+      );
+    }
+    const text = value.replace(secretPattern, (_whole, variable: string) => readVariable(variable));
+    const issue = headerIssue(name, text, keyHeader, seen);
+    if (issue !== null) throw new UsageError(`the header ${quoted(name)} ${issue[1]}`);
+    return [name.toLowerCase(), text];
+  });
+  const sources = headers.map(sourcesOf);
+  const version = {
+    name: `HEADER_${versionOf(expanded.filter((_header, at) => sources[at]!.length > 0))}`,
+    formerName: `HEADER_${versionOf(expanded)}`,
+    sources: sources.flat(),
+  };
+  const secrets = new Map<string, string>();
+  const hide = (text: string) => {
+    const name = `${version.name}_${secrets.size}`;
+    secrets.set(name, text);
+    return `\${${name}}`;
+  };
+  const templates = headers.map(([given, value]): Header => {
+    const name = given.toLowerCase();
+    // The names of variables are at the odd indexes.
+    const pieces = value.split(secretPattern).map((piece, at) => {
+      if (at % 2 === 1) return hideText(name, readVariable(piece), hide);
+      return harmless.test(name) ? piece : hideText(name, piece, hide);
+    });
+    return [name, pieces.join('')];
+  });
+  const masked = templates.map(([name, template]) => [name, template.replace(secretPattern, mask)]);
+  return { version, templates: Object.fromEntries(templates), secrets, masked: Object.fromEntries(masked) };
+}
+
+function sourcesOf([given, value]: Header): string[] {
+  const [name, variables] = [given.toLowerCase(), variablesIn(value)];
+  return variables.length > 0 || value === '' || harmless.test(name) ? variables : [`the header ${name}`];
+}
+
+export function variablesIn(text: string): string[] {
+  return [...text.matchAll(secretPattern)].map(([, name]) => name!);
+}
+
+function hideText(header: string, text: string, hide: (text: string) => string): string {
+  const [start = ''] = scheme.exec(text) ?? [];
+  const rest = text.slice(start.length);
+  return start + rest.replace(ofParts.test(header) ? part : /.+/, (secret) => hide(secret));
+}
+
+/** Shows the next run that a value has changed. It is slow to compute and too short to identify a value. */
+export function versionOf(values: readonly unknown[]): string {
+  return scryptSync(JSON.stringify(values), 'sluice run', 3, { N: 4_096 }).toString('hex');
+}

@@ -1,0 +1,159 @@
+/**
+ * Runs the service inside the process of `sluice run`, for one plan. It listens on loopback, and its key exists only in memory.
+ * It deletes nothing, so a run after any time sends nothing twice.
+ */
+import { randomBytes } from 'node:crypto';
+import { setFlagsFromString } from 'node:v8';
+import { type Embedding, startService } from '../../../../compose.ts';
+import { type Config, ConfigError, loadConfig } from '../../../../config.ts';
+import { noticeRestore, resumeRestored } from '../../../../engine/io/definitions/restored.ts';
+import { readWindows, type StoredWindow } from '../../../../engine/io/windows/read-rate-windows.ts';
+import type { Chores } from '../../../../engine/worker/maintenance.ts';
+import { droppedOutcomes } from '../../../../engine/worker/settler.ts';
+import type { DefinitionDependencies } from '../../../../features/definitions/manage-definitions.ts';
+import { type Judged, judgeJobs } from '../../../../features/failures/judge-jobs.ts';
+import { defaultTenant } from '../../../../system/access.ts';
+import { systemClock } from '../../../../system/clock.ts';
+import { createLogger, type Logger } from '../../../../system/logger.ts';
+import { UsageError } from '../../../commands/run-client-command.ts';
+import { SluiceClient } from '../../../library/index.ts';
+import { applyPlan } from './apply-plan.ts';
+import { changedSecretsWarning } from './changed-secrets.ts';
+import { forgetConnectionErrors, keepOnlyJobsOf, takeOver } from './earlier-runs.ts';
+import { FirstCalls } from './first-calls.ts';
+import { hasLocalDatabase, openLocalDatabase, openToRead } from './local-database.ts';
+import type { LocalPlan } from './plan.ts';
+
+export interface LocalOptions {
+  /** Continue even if the first calls all fail. */
+  readonly keepGoing?: boolean | undefined;
+  /** Leave the definitions of the last run, and the version of the data, as they are. Do not call `send` then. */
+  readonly onlyReads?: boolean;
+  /** Receives warnings for people. */
+  readonly say: (line: string) => void;
+}
+
+export interface Local {
+  readonly client: SluiceClient;
+  readonly upstream: string;
+  /** Applies the rules and the expectation of this run to the stored answers of these jobs. */
+  judge(jobIds: AsyncIterable<readonly string[]>): Promise<Judged>;
+  /** Says that earlier answers may be from another account. */
+  readonly secretsWarning: string | undefined;
+  /** What earlier runs have used of the plan's limits. Empty without `onlyReads`. */
+  readonly windows: readonly StoredWindow[];
+  /** Starts the calls of this batch, and no others. Call it once, after the batch has all its lines. */
+  send(batchId: string): Promise<void>;
+  /** Aborts when the first calls have all failed, and no more leave. The reason is a FirstFailures. */
+  readonly gaveUp: AbortSignal;
+  /** Starts no more calls, and waits until those in flight are stored. The client still works. */
+  halt(): Promise<void>;
+  /** Waits for the calls in flight, and stops the database. */
+  stop(): Promise<void>;
+}
+
+/** The variables that apply without a service. The others may be meant for a service or another application. */
+const applies = /^(SLUICE_DATA_DIR|PG[A-Z_]+|(https?|no)_proxy)$/i;
+
+const noChores: Chores = () => [];
+
+/** Throws a UsageError or a ConfigError, or the reason of `signal`. */
+export async function startLocal(
+  plan: LocalPlan,
+  { keepGoing = false, onlyReads = false, say }: LocalOptions,
+  signal: AbortSignal,
+): Promise<Local> {
+  // By default, V8 lets the heap of a long run grow to four times its live data before it collects the garbage.
+  setFlagsFromString('--heap-growing-percent=50');
+  const config = configOf(plan);
+  const database = await (onlyReads ? openToRead : openLocalDatabase)(config, plainLogger('warn', say));
+  try {
+    let deps!: DefinitionDependencies;
+    const valve = new FirstCalls({ keepGoing, clock: systemClock, notifyWorkers: () => deps.notifyWorkers?.() });
+    let secretsWarning: string | undefined;
+    let windows: StoredWindow[] = [];
+    const windowNames = [...plan.rateLimits.keys()].map((limit) => ({ limit, partitionKey: '' }));
+    const runTerms = new Map([[plan.upstream, plan.terms]]);
+    const embedding: Embedding = {
+      worker: { chores: noChores, mayIgnoreKeys: true, runTerms, valve },
+      async prepare(given) {
+        deps = given;
+        if (!onlyReads && (await noticeRestore(deps.database, false))) {
+          say('the database was restored from a backup; calls that were made after the backup are sent again');
+          await resumeRestored(deps.database);
+        }
+        await takeOver(deps);
+        secretsWarning = await changedSecretsWarning(deps.database, plan);
+        if (onlyReads) windows = await readWindows(deps.database, windowNames);
+        else await applyPlan(deps, plan);
+      },
+    };
+    const databaseUrl = database.connectionString;
+    const service = await startService({ ...config, databaseUrl }, plainLogger('error', say), signal, embedding);
+    if (service === undefined) throw signal.reason;
+    let stopped: Promise<void> | undefined;
+    return {
+      client: new SluiceClient({ baseUrl: service.address, apiKey: config.adminKey }),
+      upstream: plan.upstream,
+      gaveUp: valve.gaveUp,
+      judge: (jobIds) => judgeJobs(deps, jobIds, { tenant: defaultTenant, dryRun: false, runTerms }),
+      secretsWarning,
+      windows,
+      async send(batchId) {
+        await keepOnlyJobsOf(deps.database, batchId);
+        await forgetConnectionErrors(deps.database);
+        valve.begin();
+        deps.notifyWorkers?.();
+      },
+      halt: service.drainWorker,
+      stop() {
+        valve.end();
+        stopped ??= service.stop().finally(() => database.stop());
+        return stopped;
+      },
+    };
+  } catch (error) {
+    await database.stop();
+    throw error;
+  }
+}
+
+/** false: `startLocal` would create the database. */
+export function hasData(plan: LocalPlan): boolean {
+  return hasLocalDatabase(configOf(plan));
+}
+
+function configOf({ environment, database, secrets, concurrency }: LocalPlan): Config {
+  const variables = Object.fromEntries(Object.entries(environment).filter(([name]) => applies.test(name)));
+  try {
+    return {
+      ...loadConfig({ ...variables, DATABASE_URL: database }),
+      port: 0,
+      adminKey: randomBytes(32).toString('hex'),
+      secrets: new Set(secrets.keys()),
+      readSecret: (name) => secrets.get(name),
+      // A worker keeps an eighth of its slots for other upstreams. A rate limit of the plan has the exact number.
+      concurrency: Math.ceil((concurrency * 8) / 7) + 1,
+      shedDelayMs: undefined,
+    };
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    throw new UsageError(
+      error.issues.map((issue) => issue.replace(/^DATABASE_URL/, '--database')),
+      { cause: error },
+    );
+  }
+}
+
+/** Says each message once, as text. Before the shutdown, errors without a cause are about calls, which the command reports itself. */
+function plainLogger(level: string, say: LocalOptions['say']): Logger {
+  const said = new Set<string>();
+  return createLogger(level, {
+    write(line) {
+      const { msg, err } = JSON.parse(line) as { msg: string; err?: { message: string } };
+      if (said.has(msg) || (level === 'error' && err === undefined && msg !== droppedOutcomes)) return;
+      say(err === undefined ? msg : `${msg}: ${err.message}`);
+      said.add(msg);
+    },
+  });
+}

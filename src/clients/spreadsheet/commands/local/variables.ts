@@ -1,0 +1,36 @@
+/** The values of `${NAME}`: from the environment, or else from `.env` in the current folder. */
+import { readFileSync } from 'node:fs';
+import { parse } from 'dotenv';
+import type { Environment } from '../../../../config/variables.ts';
+import { codeOf } from '../../../../system/error-code.ts';
+import { UsageError } from '../../../commands/run-client-command.ts';
+
+/** Reads `.env` only if the environment lacks a name. The reader throws a UsageError for a missing or empty value. */
+export function variableReader(environment: Environment, file = '.env'): (name: string) => string {
+  let ofFile: Environment | undefined;
+  return (name) => {
+    let value = own(environment, name);
+    if (!value) {
+      ofFile ??= readFile(file);
+      value = own(ofFile, name);
+    }
+    if (value) return value;
+    throw new UsageError(`\${${name}} has no value: set ${name} in the environment, or write ${name}=… into ${file}`);
+  };
+}
+
+function own(variables: Environment, name: string): string | undefined {
+  return Object.hasOwn(variables, name) ? variables[name]?.trim() : undefined;
+}
+
+function readFile(file: string): Environment {
+  try {
+    const bytes = readFileSync(file);
+    // Windows PowerShell writes UTF-16.
+    return parse(new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8').decode(bytes));
+  } catch (cause) {
+    // Python's virtual environments are often folders of this name.
+    if (['ENOENT', 'EISDIR'].includes(codeOf(cause))) return {};
+    throw new UsageError(`${file} cannot be read (${codeOf(cause)})`, { cause });
+  }
+}

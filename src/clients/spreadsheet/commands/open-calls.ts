@@ -1,0 +1,132 @@
+/** Shared by `submit`, `run` and `sync`: the options for files and templates, and the calls of the file that the user names. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { Bytes } from '../../../system/text-file/bytes.ts';
+import { FileError } from '../../../system/text-file/file-error.ts';
+import { openText } from '../../../system/text-file/text.ts';
+import { UsageError } from '../../commands/run-client-command.ts';
+import { type CallOptions, type Calls, emptyModes } from '../calls/calls.ts';
+import { mergedModes, nullModes, type Reading } from '../calls/cell-readings.ts';
+import { kindOf, type PlanOptions, planCalls } from '../calls/plan-calls.ts';
+import type { TableOptions } from '../table/table.ts';
+import { fileBytes } from './file-bytes.ts';
+import { type ItemPipe, openPipe, pipeOf } from './item-pipe.ts';
+import { spool } from './spool.ts';
+
+export interface FileOptions extends Omit<TableOptions, 'wanted'>, Reading {
+  readonly body?: string | undefined;
+  readonly empty?: CallOptions['empty'];
+  readonly emptyQuery?: CallOptions['emptyQuery'];
+  readonly sameUrl?: CallOptions['sameUrl'];
+  readonly apostrophes?: CallOptions['apostrophes'];
+  readonly header?: readonly string[] | undefined;
+  readonly keyColumn?: string | undefined;
+  readonly mergeEqual?: CallOptions['mergeEqual'];
+  readonly rows?: CallOptions['rows'];
+  readonly decimal?: string | undefined;
+  readonly dryRun?: true | undefined;
+}
+
+export type OpenOptions = FileOptions &
+  Pick<
+    CallOptions,
+    'scope' | 'partitionKey' | 'method' | 'updates' | 'path' | 'defaultPath' | 'format' | 'add' | 'hasAllColumns'
+  > &
+  Pick<CallOptions, 'otherTemplates'>;
+
+const decimalMarks: Readonly<Record<string, CallOptions['decimal']>> = { point: '.', comma: ',', '.': '.', ',': ',' };
+
+export function fileOptions(command: Command): Command {
+  return command
+    .option('--body <json>', 'JSON template with {column}, or @file (default: the columns that the path does not use)')
+    .option(
+      '--header <header>',
+      "'Name: value', with {column} for a cell; repeatable",
+      (header, earlier: string[] = []) => [...earlier, header],
+    )
+    .addOption(new Option('--empty <value>', 'an empty cell in the body (default: keep)').choices(emptyModes))
+    .addOption(new Option('--empty-query <what>', 'send a write whose query has only empty cells').choices(['send']))
+    .addOption(new Option('--same-url <what>', 'send rows that add different values to one URL').choices(['send']))
+    .addOption(
+      new Option('--apostrophes <what>', "the ' that Sluice has put into a result's cell").choices(['remove', 'keep']),
+    )
+    .option('--key-column <column>', 'the column that identifies a row')
+    .option('--merge-equal', 'send one call for rows with the same POST')
+    .addOption(new Option('--decimal <mark>', 'decimal mark of {column:number}').choices(Object.keys(decimalMarks)))
+    .option('--sheet <name>', 'sheet of a workbook, by name or number (default: the first)')
+    .addOption(new Option('--rows <which>', 'whether to send rows that a filter hides').choices(['visible', 'all']))
+    .option('--delimiter <character>', 'separator of cells, or "tab" (default: from the content)')
+    .addOption(
+      new Option('--quotes <kind>', 'csv: quotes enclose cells; text: they are ordinary characters').choices([
+        'csv',
+        'text',
+      ]),
+    )
+    .option('--encoding <name>', 'encoding of the file, such as windows-1250 (default: from the content)')
+    .option('--header-row <number>', 'the row with the names of the columns (default: from the content)', wholeNumber)
+    .addOption(new Option('--nulls <what>', 'what a cell with \\N or NULL is').choices(nullModes))
+    .addOption(new Option('--merged-cells <what>', 'whether merged cells repeat their value').choices(mergedModes))
+    .option('--dry-run', 'print the first requests, the number of calls and the expected time; send nothing');
+}
+
+export function wholeNumber(text: string): number {
+  if (!/^[1-9]\d{0,8}$/.test(text)) throw new InvalidArgumentError('It must be a whole number from 1.');
+  return Number(text);
+}
+
+/** Reads and checks the whole file, or stdin for `-`. Throws a UsageError. */
+export async function openCalls(file: string, options: OpenOptions, signal?: AbortSignal): Promise<Calls> {
+  return (await open(file, options, false, signal)) as Calls;
+}
+
+/** Like `openCalls`, but items from a pipe are sent while they arrive. */
+export function openCallsOrPipe(file: string, options: OpenOptions, signal?: AbortSignal): Promise<Calls | ItemPipe> {
+  const changesLines = (options.header?.length ?? 0) > 0 || options.encoding !== undefined;
+  return open(file, options, !options.dryRun && !changesLines, signal);
+}
+
+async function open(
+  file: string,
+  options: OpenOptions,
+  mayStream: boolean,
+  signal: AbortSignal | undefined,
+): Promise<Calls | ItemPipe> {
+  const name = file === '-' ? 'stdin' : file;
+  const plan: PlanOptions = {
+    ...options,
+    fileName: file,
+    headers: options.header,
+    body: await readBodyOption('--body', options.body),
+    decimal: decimalMarks[options.decimal ?? ''],
+  };
+  const stream = await pipeOf(file);
+  let bytes: Bytes;
+  if (stream === undefined) bytes = await usage(undefined, () => fileBytes(file));
+  else {
+    const pipe = await usage(`${name} was not sent`, () => openPipe(name, stream, signal));
+    if (mayStream && pipe.content !== undefined && kindOf(pipe.content, plan) === 'items') return pipe;
+    bytes = await usage(`${name} was not sent`, () => spool(pipe.lines));
+  }
+  return usage(`${name} was not sent`, () => planCalls(bytes, plan, signal));
+}
+
+/** The template itself, or the content of its `@file`. Throws a UsageError. */
+export async function readBodyOption(name: string, body: string | undefined): Promise<string | undefined> {
+  if (!body?.startsWith('@')) return body;
+  return usage(name, async () => {
+    let text = '';
+    for await (const chunk of (await openText(await fileBytes(body.slice(1)))).chunks()) text += chunk;
+    return text;
+  });
+}
+
+/** Turns a FileError into a UsageError. @param title what comes before the problems */
+async function usage<T>(title: string | undefined, read: () => Promise<T>): Promise<T> {
+  try {
+    return await read();
+  } catch (cause) {
+    if (!(cause instanceof FileError)) throw cause;
+    const { lines } = cause;
+    if (title === undefined) throw new UsageError(lines, { cause });
+    throw new UsageError(lines.length === 1 ? `${title}: ${lines[0]}` : [`${title}:`, ...lines], { cause });
+  }
+}

@@ -1,0 +1,32 @@
+/**
+ * Applies `--rule` and `--expect` to the answers that the rows of a file already have. It comes before the plan, which depends on
+ * their states. The calls of other files stay as they are.
+ */
+import type { Judged } from '../../../../features/failures/judge-jobs.ts';
+import { counted } from '../../../../system/counted.ts';
+import { type GatherOptions, KnownCalls } from '../../submission/known-calls.ts';
+import { inLookups } from '../../submission/receipts.ts';
+import type { OwnKeys, Submission } from '../../submission/submission.ts';
+
+/** The newest job of each row, in groups. For an edited row, also the job that it would replace. */
+export async function* earlierJobs(
+  submission: Submission,
+  own: OwnKeys,
+  options: GatherOptions,
+): AsyncGenerator<string[]> {
+  const known = await KnownCalls.gather(submission, own, { ...options, namesAll: true });
+  for await (const indexes of inLookups(known.rows.first.keys())) {
+    yield [...new Set(indexes.flatMap((index) => known.callOf(index)?.name?.jobId ?? []))];
+  }
+}
+
+/** Empty: nothing has changed. */
+export function judgedLines({ succeeded, failed, held, unclear }: Judged): string[] {
+  const changes = Object.entries({ failed, held, succeeded }).filter(([, count]) => count > 0);
+  const words = changes.map(([state, count]) => `${counted(count, 'call')} now ${state}`).join(', ');
+  const why = 'a rule needs a body that is cut, or a header that is not kept';
+  return [
+    ...(changes.length > 0 ? [`The answers of earlier runs were judged again: ${words}.`] : []),
+    ...(unclear > 0 ? [`${counted(unclear, 'earlier answer')} could not be judged again: ${why}.`] : []),
+  ];
+}

@@ -1,0 +1,135 @@
+/** The options of `sluice run`, and the rules for combining them. */
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { clientCommand, type ServiceOptions, UsageError } from '../../../commands/run-client-command.ts';
+import { type AddedColumn, addedColumn } from '../../result/added-cells.ts';
+import { numbersIn, type RowChoice } from '../../submission/held-lists.ts';
+import { type LocalFlags, localOptions } from '../local/options.ts';
+import { type FileOptions, fileOptions, wholeNumber } from '../open-calls.ts';
+import { groupOptions } from '../option-groups.ts';
+import { type LineOptions, lineOptions } from '../submission-options.ts';
+import { allowFileAfter, parseRowNumbers } from './row-numbers.ts';
+
+export interface RunOptions extends LineOptions, FileOptions, LocalFlags, ServiceOptions {
+  readonly to?: string;
+  readonly out?: string;
+  readonly add?: readonly AddedColumn[];
+  readonly format?: 'sluice' | 'openai';
+  readonly undone?: 'send' | 'keep';
+  readonly retry?: boolean;
+  readonly retryHeld?: RowChoice;
+  readonly heldDone?: RowChoice;
+  readonly columns?: 'same' | 'new';
+  readonly spelling?: 'new';
+  readonly updates?: boolean;
+  readonly first?: number;
+  readonly strict?: boolean;
+  readonly yes?: boolean;
+  readonly again?: boolean;
+  readonly keepGoing?: boolean;
+}
+
+export function runOptions(command: Command): Command {
+  command
+    .option('--to <request>', "'[METHOD] URL' of the calls, with {column} for a cell; needs no service")
+    .option('--out <file>', 'the file of answers; a result that is run again can name itself')
+    .option('--add <name=pointer>', 'a column from each answer, like id=/data/id or url=header:location', addColumn)
+    .option('--strict', 'exit with 2 and send nothing if there is a doubt, such as hidden rows')
+    .option('--yes', 'after a doubt, do not wait 10 seconds for Ctrl-C')
+    .addOption(
+      new Option('--columns <rows>', 'whether rows that gained or lost columns are the same rows').choices([
+        'same',
+        'new',
+      ]),
+    )
+    .addOption(new Option('--spelling <rows>', 'send a row with the key 007 although 7 was sent').choices(['new']))
+    .addOption(new Option('--undone <what>', 'a DELETE or POST that a later call has undone').choices(['send', 'keep']))
+    .option('--updates', 'the POSTs update records: send a changed row again, as with PATCH')
+    .option('--first <calls>', 'send at most this many calls, and leave the other rows to a later run', wholeNumber)
+    .option('--retry', 'send the failed rows again, although they are unchanged')
+    .option(
+      '--held-done [rows]',
+      'record that the held rows took effect; all, or a list like 20,47 or 3-9',
+      parseRowNumbers,
+    )
+    .option(
+      '--retry-held [rows]',
+      'send the held rows again, although they may have taken effect; all, or a list',
+      parseRowNumbers,
+    )
+    .option('--again', 'send everything anew')
+    .option('--keep-going', 'do not stop if the first 10 calls all fail');
+  clientCommand(lineOptions(fileOptions(localOptions(command)))).addOption(
+    new Option('--format <format>', 'form of the lines (default: by their content)').choices(['sluice', 'openai']),
+  );
+  return groupOptions(allowFileAfter(['--retry-held', '--held-done'], command));
+}
+
+function addColumn(text: string, earlier: readonly AddedColumn[] = []): AddedColumn[] {
+  try {
+    return [...earlier, addedColumn(text, earlier)];
+  } catch (error) {
+    throw new InvalidArgumentError((error as Error).message);
+  }
+}
+
+export function isLocal({ to, preset }: RunOptions): boolean {
+  return to !== undefined || preset !== undefined;
+}
+
+type Name = keyof RunOptions;
+
+const withoutService: Partial<Record<Name, string>> = {
+  rate: 'A service has its limits in its definitions',
+  concurrency: 'A service has its limits in its definitions',
+  presetLimit: 'A service has its limits in its definitions',
+  packs: 'A service has packs in the definition of the upstream',
+  pack: 'A service has packs in the definition of the upstream',
+  pace: 'A service has pace in the definition of the upstream',
+  timeout: 'A service has timeout_ms in the definition of the upstream',
+  onUnknown: 'A service has on_unknown in the definition of the upstream',
+  rule: 'A service has its rules in the definition of the upstream',
+  expect: 'With a service, give the upstream a rule with { "empty": true }',
+  database: 'A service has its own database',
+  keepGoing: 'A service does not stop after the first failures',
+};
+const withService: readonly Name[] = ['url', 'tenant', 'upstream', 'queue'];
+
+/** Throws a UsageError with one line for each option that does not fit. */
+export function checkOptions(options: RunOptions): void {
+  const given = (names: readonly Name[]) => names.filter((name) => options[name] !== undefined);
+  const issues = isLocal(options)
+    ? given(withService).map(
+        (name) => `${flagOf(name)} is for a service, but ${options.to ? '--to' : '--preset'} runs without one`,
+      )
+    : given(Object.keys(withoutService) as Name[]).map(
+        (name) => `${flagOf(name)} needs --to or --preset. ${withoutService[name]}`,
+      );
+  if (options.again) {
+    for (const name of given(['undone', 'retry', 'retryHeld', 'heldDone', 'columns', 'spelling', 'key'])) {
+      issues.push(`--again sends everything anew, so leave out ${flagOf(name)}`);
+    }
+  }
+  issues.push(...heldIssues(options));
+  if (!options.out && !options.dryRun) issues.push('--out is missing: name the file for the answers');
+  if (options.out === '-') issues.push('--out needs the name of a file');
+  if (issues.length > 0) throw new UsageError(issues);
+}
+
+/** A held row has either taken effect or not. */
+function heldIssues({ heldDone, retryHeld }: RunOptions): string[] {
+  if (!heldDone || !retryHeld) return [];
+  if (heldDone === true || retryHeld === true) {
+    return [
+      '--held-done and --retry-held each need a list of rows if you give both, like --held-done 3,4 --retry-held 7',
+    ];
+  }
+  const done = numbersIn(heldDone);
+  const both = [...numbersIn(retryHeld)].find((row) => done.has(row));
+  return both === undefined
+    ? []
+    : [`row ${both} is in the lists of both --held-done and --retry-held: remove it from one`];
+}
+
+function flagOf(name: Name): string {
+  return `--${name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+}

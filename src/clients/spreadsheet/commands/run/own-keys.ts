@@ -1,0 +1,160 @@
+/**
+ * Chooses the key of each line so that each API has its own answers. Keys are unique in a tenant, but two kinds of keys do not
+ * depend on the upstream: those that users give, and those that earlier releases made for batch lines.
+ */
+import type { Receipt } from '../../../library/index.ts';
+import type { Calls } from '../../calls/calls.ts';
+import { HashIndex, hashOf } from '../../submission/hash-index.ts';
+import { type KeyedItem, keyFor } from '../../submission/item-keys.ts';
+import { inLookups, receiptsOf } from '../../submission/receipts.ts';
+import type { OwnKeys, Submission } from '../../submission/submission.ts';
+import { aliasesOf } from './aliases.ts';
+import { keyedItems } from './keyed-items.ts';
+
+/** The returned function can be called for several parts of one input. It remembers what it has learned about earlier jobs. */
+export function ownKeysChooser(target: Omit<Submission, 'calls'>): (calls: Calls) => Promise<OwnKeys> {
+  const { client, defaults, signal } = target;
+  const { upstream } = defaults;
+  const known = new Map<string, readonly string[] | undefined>();
+  const aliases = async (name: string) => {
+    if (!known.has(name)) known.set(name, await aliasesOf(client, name, signal));
+    return known.get(name);
+  };
+  // In doubt it is the same API, because a conflict costs less than a second payment.
+  const wentElsewhere = jobTest(
+    target,
+    async (job) => job.upstream !== upstream && (await aliases(job.upstream))?.includes(upstream!) === false,
+  );
+  return async (calls) => {
+    const submission = { ...target, calls };
+    const items = () => keyedItems(calls.items(), defaults);
+    if (upstream !== undefined && calls.kind === 'items') {
+      const names = [upstream, ...((await aliases(upstream)) ?? [])];
+      return apartFromOthers(submission, names, wentElsewhere, items);
+    }
+    if (upstream !== undefined && calls.formerKeys !== undefined) return withFormerKeys(submission, upstream, items);
+    return { items, changed: 'none' };
+  };
+}
+
+type Items = () => AsyncIterable<KeyedItem>;
+/** undefined: the job is deleted. */
+type JobTest = (receipt: Receipt) => Promise<boolean | undefined>;
+
+/**
+ * An item keeps its key, unless a call to another API has it. If an alias has made the call, the item gets the key of that call,
+ * so that the service reports a conflict.
+ * @param names the upstream, and then its aliases
+ */
+async function apartFromOthers(
+  { client, calls, signal }: Submission,
+  names: readonly string[],
+  wentElsewhere: JobTest,
+  items: Items,
+): Promise<OwnKeys> {
+  /** By item: the position from 1 of the name in the suffix of its key. 0: it has no suffix. */
+  const suffixes = new Uint32Array(calls.total);
+  for await (const all of inLookups(items())) {
+    const group = all.filter(({ key, fields }) => key === fields.idempotency_key && key && !('upstream' in fields));
+    const keys = group.map(({ key }) => key!);
+    const given = await receiptsOf(client, keys, signal);
+    const apart: Array<Array<Receipt | undefined>> = [];
+    for (const name of names) {
+      const suffixed = keys.map((key) => keyFor(name, key));
+      apart.push([...(await receiptsOf(client, suffixed, signal))]);
+    }
+    for (const [at, { index }] of group.entries()) {
+      const found = apart.findIndex((receipts) => receipts[at] !== undefined) + 1;
+      if (found === 1 || given[at] === undefined) suffixes[index] = found;
+      else {
+        const isElsewhere = await wentElsewhere(given[at]);
+        if (isElsewhere !== false) suffixes[index] = found || Number(isElsewhere === true);
+      }
+    }
+  }
+  return {
+    changed: suffixes.some((each) => each > 0) ? 'some' : 'none',
+    async *items() {
+      for await (const item of items()) {
+        const { replaces } = item.fields;
+        const name = names[suffixes[item.index]! - 1];
+        if (name === undefined) yield { ...item, replaces };
+        else {
+          const earlier = typeof replaces === 'string' ? keyFor(name, replaces) : replaces;
+          yield { ...item, key: keyFor(name, item.key!), hasOtherKey: true, replaces: earlier };
+        }
+      }
+    },
+  };
+}
+
+/** A batch line keeps the key of an earlier release, if this upstream has a call with it, for this partition key if one is given. */
+async function withFormerKeys(submission: Submission, upstream: string, items: Items): Promise<OwnKeys> {
+  const { client, calls, signal } = submission;
+  async function* paired() {
+    const formerKeys = calls.formerKeys!()[Symbol.asyncIterator]();
+    try {
+      for await (const item of items()) yield { item, former: (await formerKeys.next()).value as string | null };
+    } finally {
+      await formerKeys.return?.();
+    }
+  }
+  const { partition_key: account } = submission.defaults;
+  const isOwn = jobTest(submission, (job) => job.upstream === upstream && (!account || job.partition_key === account));
+  const isFormer = new Uint8Array(calls.total);
+  let allFit = true;
+  for await (const all of inLookups(paired())) {
+    const group = all.filter(({ item, former }) => item.key !== null && former !== null);
+    const formers = await receiptsOf(
+      client,
+      group.map(({ former }) => former!),
+      signal,
+    );
+    const currents = await receiptsOf(
+      client,
+      group.map(({ item }) => item.key!),
+      signal,
+    );
+    if (group.length < all.length) allFit = false;
+    for (const [at, { item }] of group.entries()) {
+      const former = formers[at];
+      if (currents[at] !== undefined || (former !== undefined && (await isOwn(former)) === false)) allFit = false;
+      else if (former !== undefined) isFormer[item.index] = 1;
+    }
+  }
+  if (!isFormer.includes(1)) return { items, changed: 'none' };
+  // The same lines continue the same batch, which also has the answers of keys that are forgotten by now.
+  if (allFit) isFormer.fill(1);
+  return {
+    changed: allFit ? 'former' : 'some',
+    async *items() {
+      for await (const { item, former } of paired()) {
+        yield isFormer[item.index] === 1 ? { ...item, key: former, hasOtherKey: true } : item;
+      }
+    },
+  };
+}
+
+/** Applies a test to the job of a receipt. Reads each batch once. */
+function jobTest(
+  { client, signal }: Pick<Submission, 'client' | 'signal'>,
+  test: (job: { readonly upstream: string; readonly partition_key: string | null }) => boolean | Promise<boolean>,
+): JobTest {
+  const results = new HashIndex();
+  const readBatches = new Set<string>();
+  return async ({ job_id, idempotency_key }) => {
+    const hash = hashOf(job_id);
+    if (results.get(hash) === undefined) {
+      const { value: found } = await client.listJobs({ idempotency_key }, { signal }).next();
+      if (found === undefined) return undefined;
+      // The batch of a pipe grows after it was read.
+      const jobs = readBatches.has(found.batch_id)
+        ? [found]
+        : client.listJobs({ batch_id: found.batch_id }, { signal });
+      for await (const job of jobs) results.set(hashOf(job.job_id), Number(await test(job)));
+      readBatches.add(found.batch_id);
+    }
+    const result = results.get(hash);
+    return result === undefined ? undefined : result === 1;
+  };
+}

@@ -1,0 +1,22 @@
+/** Without a service, the upstream and its limits have made-up names. Texts for people show the address and the options instead. */
+import { endpointRemedy } from '../../../../engine/decisions/reports/remedies.ts';
+import { untrustedCertificate } from '../../../../engine/model/jobs/connection-failure.ts';
+import { certificateAdvice } from '../local/error-advice.ts';
+import type { RunOptions } from './options.ts';
+import type { Target } from './target.ts';
+
+export function ownNames(
+  { upstream, scope }: Pick<Target, 'upstream' | 'scope'>,
+  { concurrency }: Pick<RunOptions, 'concurrency'>,
+): (text: string) => string {
+  if (upstream === undefined || upstream === scope) return (text) => text;
+  const names = new RegExp(`${upstream}(-in-flight|-\\d+s)?`, 'g');
+  const inFlight = concurrency === undefined ? 'the number of calls in flight' : '--concurrency';
+  return (text) =>
+    text
+      .replace(`Setting "pace": "even" on ${upstream}`, '--pace even')
+      // A run has only one endpoint.
+      .replace(` ${endpointRemedy({ endpoint: null, shares_cooldown: false })}`, '')
+      .replace(names, (_name, limit?: string) => (!limit ? scope : limit === '-in-flight' ? inFlight : '--rate'))
+      .replace(`${untrustedCertificate}.`, `$& ${certificateAdvice}`);
+}

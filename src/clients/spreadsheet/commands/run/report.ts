@@ -1,0 +1,104 @@
+/** The result of a run for people: what went wrong, what to do next, and in the last line what was sent. Also its exit code. */
+
+import { counted } from '../../../../system/counted.ts';
+import { notesOf } from '../../../commands/batch-notes.ts';
+import { stateWords } from '../../../commands/batch-progress.ts';
+import { failureLines, shortMessage } from '../../../commands/failure-lines.ts';
+import { abandonedNote, endOf, exitCodeOf } from '../../../commands/follow-batch.ts';
+import { ruleOption } from '../../../commands/rule-advice.ts';
+import { exitCodes } from '../../../commands/run-client-command.ts';
+import type { BatchProgress, FailureGroup, SuspectGroup } from '../../../library/index.ts';
+import { keyWords } from '../../submission/held-lists.ts';
+import { holdsUnsentRows } from '../../submission/plan-summary.ts';
+import { hasRows } from '../../submission/submission.ts';
+import type { FirstFailures } from '../local/first-calls.ts';
+import { nextSteps } from './next-steps.ts';
+import { type Outcome, type Run, uninterrupted } from './send-calls.ts';
+import { maxRows, suspectRows } from './suspect-rows.ts';
+import { takenLines, tallyLine } from './tally.ts';
+
+export interface Report {
+  readonly exitCode: number;
+  /** The lines for stdout. */
+  readonly result: readonly string[];
+}
+
+const maxCauses = 10;
+
+/** @param api the name of the API for people */
+export async function reportOf(run: Run, outcome: Outcome, api: string): Promise<Report> {
+  const { calls, local, options, signal, view } = run;
+  const { batch, rows } = outcome;
+  const { good, incomplete, unanswered } = rows.counts;
+  if (incomplete > 0) {
+    const advice = local ? 'they are too long to be stored' : 'raise answers.max_bytes of the upstream';
+    view.say(`${incomplete} ${incomplete === 1 ? 'answer is' : 'answers are'} incomplete: ${advice}`);
+  }
+  if (unanswered > 0) {
+    const why = 'a receipt without a body ended the job, or its response is not stored';
+    view.say(`${counted(unanswered, 'job')} succeeded without an answer: ${why}. Do not send such a call again.`);
+  }
+  if (!signal.aborted) {
+    const rowsOf = (groups: readonly SuspectGroup[]) => suspectRows(run, batch.batch_id, groups);
+    const notes = await notesOf(run.client, batch, { signal, rowsOf, localApi: local && api, isRun: true });
+    for (const line of notes) view.say(line);
+  }
+  if (batch.suspects > 0) view.say(`Check ${counted(batch.suspects, 'suspect answer')} before you use ${options.out}.`);
+  const missing = calls.total - good - rows.count('superseded') - (run.plan.summary.notSent.later?.count ?? 0);
+  const written = `${counted(good, 'complete answer')} in ${options.out}`;
+  const last = [
+    ...takenLines(run.plan.summary.kept.count),
+    tallyLine({ ...outcome, unanswered, isPacked: run.plan.isPacked }, batch.counts.rejected > 0),
+  ];
+  if (missing === 0 && !signal.aborted) {
+    if (!batch.abandoned) return { exitCode: exitCodes.ok, result: [written, ...last] };
+    const newBatch = 'For a new batch, add --key with a new value. That repeats no call.';
+    return { exitCode: exitCodes.notAll, result: [...abandonedNote(batch), newBatch, written, ...last] };
+  }
+  const isAsked = !signal.aborted || batch.jobs.held > 0;
+  const groups = isAsked ? await run.client.batchFailures(batch.batch_id, { signal: uninterrupted }) : [];
+  const { hints, retry, held } = nextSteps(run, outcome, groups);
+  for (const hint of hints) view.say(hint);
+  const heldRows = rows.first(maxRows, 'held').map((index) => calls.numberOf(index));
+  const keys = keyWords(calls, heldRows).map((words) => `${words}.`);
+  const result = [
+    ...(signal.aborted
+      ? [`Interrupted${local ? '' : '; the service continues the calls'}. Run the same command again to continue.`]
+      : local
+        ? [...causesWithoutService(run, batch, groups, api), ...retry]
+        : await endOf(run.client, batch, signal, hasRows(calls) ? retry : undefined)),
+    ...held.toSpliced(1, 0, ...keys),
+    `${written}; ${missing} ${missing === 1 ? 'call has' : 'calls have'} no successful, complete answer`,
+    ...last,
+  ];
+  if (signal.aborted) return { exitCode: exitCodes.interrupted, result };
+  const needsPerson =
+    local?.gaveUp.aborted || exitCodeOf(batch) === exitCodes.held || holdsUnsentRows(run.plan.summary);
+  return { exitCode: needsPerson ? exitCodes.held : exitCodes.notAll, result };
+}
+
+function causesWithoutService({ local }: Run, batch: BatchProgress, groups: readonly FailureGroup[], api: string) {
+  const { held_by } = batch;
+  const cause = ({ status, message }: Pick<FirstFailures, 'status' | 'message'>) =>
+    `${api} ${status === null ? 'gave no answer' : `answered ${status}`}${message ? `: ${shortMessage(message)}` : ''}`;
+  const lines = [
+    stateWords(batch) || 'no calls',
+    // Job ids are of no use without a service, and the hints name the rows.
+    ...failureLines(
+      groups.map((group) => ({ ...group, upstream: api, label: null })),
+      maxCauses,
+    ).map((line) => line.replace(/ \(job [\da-f-]+\)/, '')),
+  ];
+  if (local!.gaveUp.aborted) {
+    const first = local!.gaveUp.reason as FirstFailures;
+    const areHeld = batch.jobs.failed === 0 && batch.jobs.held >= first.calls;
+    lines.push(
+      `Stopped, because the first ${first.calls} calls ${areHeld ? 'are all held' : 'all failed'}. ${cause(first)}`,
+      `${areHeld ? 'Check at the API what they did. If they worked, add a --rule that says so' : 'Correct the cause and run the command again'}. To send the other rows anyway, add --keep-going.`,
+    );
+  } else if (held_by !== null) {
+    lines.push(`Stopped, because ${cause(held_by)}`, 'Correct the cause and run the command again. It then continues.');
+    if (held_by.rule) lines.push(`If that is a rate limit, only add ${ruleOption(held_by.rule)} to slow down.`);
+  }
+  return lines;
+}

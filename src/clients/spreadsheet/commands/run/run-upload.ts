@@ -1,0 +1,74 @@
+/** The submission of a run: its progress, its refused rows, and what has arrived after an interrupt. */
+import { sayOnce } from '../../../commands/follow-batch.ts';
+import { usualPatienceMs } from '../../../library/patience.ts';
+import { type KnownRow, rowsByKey } from '../../result/match-rows.ts';
+import { plannedEntry } from '../../submission/not-sent.ts';
+import { IssueLines } from '../issue-lines.ts';
+import { CheckedUpload, type UploadOrder } from '../upload/checked-upload.ts';
+import type { CheckedLines } from './checked-lines.ts';
+import type { RunPlan } from './plan-run.ts';
+import type { Connection } from './target.ts';
+
+type Run = Omit<UploadOrder, 'lines' | 'idempotencyKey' | 'sending' | 'onRestart'> &
+  Connection & { readonly name: string | undefined; readonly plan: RunPlan };
+
+export class RunUpload {
+  readonly #run: Run;
+  readonly #checked: CheckedLines;
+  readonly #upload: CheckedUpload;
+  #issues: IssueLines;
+
+  constructor(run: Run, checked: CheckedLines, onBatch: (id: string) => void) {
+    const { calls, name, plan, view } = run;
+    this.#run = run;
+    this.#checked = checked;
+    this.#issues = new IssueLines(view, calls.unit);
+    this.#upload = new CheckedUpload({
+      ...run,
+      lines: plan.lines,
+      idempotencyKey: plan.idempotencyKey,
+      sending: { name, onBatch, onOutage: sayOnce(view), patienceMs: usualPatienceMs },
+      onRestart: () => {
+        this.#issues = new IssueLines(view, calls.unit);
+      },
+    });
+  }
+
+  async send(): Promise<void> {
+    const { calls, isPipe, local, view } = this.#run;
+    for await (const verdict of this.#upload.verdicts()) {
+      const stored = verdict.index + 1;
+      this.#checked.reach(stored);
+      if (!isPipe && stored % 1000 === 0) view.show(stored, null, `of ${calls.total} ${calls.unit}s stored`);
+      // The plan has reported these rows.
+      if (plannedEntry(verdict.idempotency_key) !== undefined) continue;
+      if (verdict.verdict !== 'accepted') this.#issues.tell(calls.numberOf(verdict.index), verdict);
+    }
+    const { batchId, warnings } = this.#upload.submission;
+    this.#issues.end(
+      local ? 'see the output' : `GET /v1/batches/${batchId}/items?verdict=rejected, or verdict=conflict`,
+      warnings,
+    );
+  }
+
+  /** After an interrupt, names the batch, or else its key. A response that waits has not named it yet. */
+  async findBatch(): Promise<void> {
+    const { calls, local, view } = this.#run;
+    const { submission } = this.#upload;
+    const batchId = await submission.findBatch();
+    if (local !== undefined) return;
+    const found =
+      batchId === undefined
+        ? `No batch with its key ${submission.idempotencyKey} was found`
+        : `Batch ${batchId} has the ${calls.unit}s that have arrived`;
+    view.say(`The upload has not ended. ${found}. The same command sends the rest.`);
+  }
+
+  /** To compare a batch with the lines, also with those that have derived keys. */
+  async *rows(): AsyncGenerator<KnownRow> {
+    const { derivedKeys } = this.#upload;
+    for await (const { name, owns } of rowsByKey(derivedKeys.noting(this.#run.plan.lines), this.#run.calls)) {
+      yield { name, owns: (item) => derivedKeys.fits(item) ?? owns(item) };
+    }
+  }
+}

@@ -1,0 +1,47 @@
+/** Finds the rows of each group of suspect successes. The service names only one job of a group, so this reads the answers. */
+import { isDeepStrictEqual } from 'node:util';
+import { findSuspect } from '../../../../engine/decisions/outcome/suspect.ts';
+import { asElementRule } from '../../../../features/advice/element-rule.ts';
+import type { Answer, SuspectGroup } from '../../../library/index.ts';
+import type { Run } from './send-calls.ts';
+
+/** The number of rows to name in one list. */
+export const maxRows = 20;
+
+/** For each group: `In rows 3, 4, 9`. */
+export async function suspectRows(
+  { client, calls, signal }: Run,
+  batchId: string,
+  groups: readonly SuspectGroup[],
+): Promise<string[]> {
+  const numbers = groups.map((): number[] => []);
+  for await (const answer of client.answers(batchId, { state: 'succeeded', signal })) {
+    const list = numbers[groupOf(answer, groups)];
+    if (list !== undefined && list.length <= maxRows) list.push(calls.numberOf(answer.index));
+    if (numbers.every(({ length }) => length > maxRows)) break;
+  }
+  return numbers.map((list) => (list.length === 0 ? '' : `In ${rowList(calls.unit, list)}`));
+}
+
+/** `rows 3, 4, 9`. @param numbers one more than `maxRows` shows that the list is incomplete */
+export function rowList(unit: string, numbers: readonly number[]): string {
+  const more = numbers.length > maxRows ? ' and more; the output has all of them' : '';
+  return `${unit}${numbers.length === 1 ? '' : 's'} ${numbers.slice(0, maxRows).join(', ')}${more}`;
+}
+
+/** Equal rules make a group. If only the start of the answer is stored, its pointer must do. -1: it is in none. */
+function groupOf({ suspect, status, body }: Answer, groups: readonly SuspectGroup[]): number {
+  if (suspect == null || status === null) return -1;
+  const text = typeof body === 'string' ? body : JSON.stringify(body ?? null);
+  if (suspect.pointer === '') return groupOfPage(text, groups);
+  const rule = findSuspect({ status, headers: {}, body: Buffer.from(text) })?.rule;
+  if (rule === undefined) return groups.findIndex(({ pointer }) => pointer === suspect.pointer);
+  const ofElement = asElementRule(rule);
+  return groups.findIndex((group) => isDeepStrictEqual(group.rule, rule) || isDeepStrictEqual(group.rule, ofElement));
+}
+
+/** A rule without `contains` is for the pages that no other group has. */
+function groupOfPage(page: string, groups: readonly SuspectGroup[]): number {
+  const named = groups.findIndex(({ rule }) => rule.contains !== undefined && page.includes(rule.contains));
+  return named !== -1 ? named : groups.findIndex(({ pointer, rule }) => pointer === '' && rule.contains === undefined);
+}

@@ -1,0 +1,176 @@
+/** Where the calls of a run go: to a service, or to the engine in this process. Both are used through the same client. */
+
+import { loadClientConfig } from '../../../../config.ts';
+import type { StoredWindow } from '../../../../engine/io/windows/read-rate-windows.ts';
+import { systemClock } from '../../../../system/clock.ts';
+import type { ProgressView } from '../../../commands/progress-view.ts';
+import { openClient, UsageError } from '../../../commands/run-client-command.ts';
+import { type LineDefaults, SluiceClient, SluiceConnectionError } from '../../../library/index.ts';
+import { usualPatienceMs } from '../../../library/patience.ts';
+import type { Calls } from '../../calls/calls.ts';
+import { hasPlaceholder } from '../../calls/template.ts';
+import { type Forecast, forecastOf } from '../../submission/dry-run.ts';
+import { invalidItems } from '../invalid-items.ts';
+import { forecastLocal } from '../local/forecast.ts';
+import { planLocal } from '../local/plan.ts';
+import type { Local } from '../local/start-local.ts';
+import { isLocal, type RunOptions } from './options.ts';
+import { parseTo } from './parse-to.ts';
+
+export interface Target {
+  /** The origin, or the name of the upstream. Empty: the items name their upstreams. */
+  readonly scope: string;
+  readonly upstream: string | undefined;
+  readonly method: LineDefaults['method'];
+  readonly path: string | undefined;
+  /** The headers that are stored with each item. */
+  readonly itemHeaders: readonly string[];
+  /** The headers that the engine adds, with their secrets masked. */
+  readonly maskedHeaders: readonly string[];
+  /** false: the calls are known to share no packs. */
+  readonly mayPack: boolean;
+  /** About the options. They are no doubts, so `--strict` goes on. */
+  readonly warnings: readonly string[];
+  /** Sends and stores nothing. Without a service, it knows the used quota only after `look`. */
+  forecast(calls: Calls, defaults: LineDefaults, signal: AbortSignal): Promise<Forecast>;
+  connect(view: ProgressView, signal: AbortSignal): Promise<Connection>;
+  /** Connects only to read, and does not wait. undefined: there is no data yet. Throws a UsageError if the data cannot be read. */
+  look(view: ProgressView, signal: AbortSignal): Promise<Connection | undefined>;
+}
+
+export interface Connection {
+  readonly client: SluiceClient;
+  /** undefined: a service makes the calls. */
+  readonly local?: Local;
+}
+
+/** How long to wait at the default address. A user who names no address may have forgotten `--to`. */
+const defaultAddressMs = 30_000;
+/** A service that has accepted the connection and is silent for so long counts as there. */
+const silenceMs = 5_000;
+const probeEveryMs = 250;
+
+/** Starts nothing. Throws a UsageError. */
+export function targetOf(options: RunOptions): Target {
+  return isLocal(options) ? localTarget(options) : serviceTarget(options);
+}
+
+function localTarget(options: RunOptions): Target {
+  const { header = [], keepGoing } = options;
+  const to = options.to === undefined ? undefined : parseTo(options.to);
+  for (const name of ['method', 'path'] as const) {
+    if (to?.[name] && options[name]) throw new UsageError(`--to has a ${name} already, so leave out --${name}`);
+  }
+  const headers = header.filter((each) => !hasPlaceholder(each)).map(nameAndValue);
+  const method = to?.method ?? options.method;
+  const plan = planLocal({ ...options, method, origin: to?.origin, path: to?.path, headers });
+  let used: readonly StoredWindow[] = [];
+  const connected = (local: Local, view: ProgressView): Connection => {
+    if (local.secretsWarning !== undefined && !options.again) view.say(local.secretsWarning);
+    return { client: local.client, local };
+  };
+  return {
+    scope: plan.origin,
+    upstream: plan.upstream,
+    method,
+    path: plan.path ?? options.path,
+    itemHeaders: header.filter((each) => hasPlaceholder(each)),
+    maskedHeaders: Object.entries(plan.maskedHeaders).map(([name, value]) => `${name}: ${value}`),
+    mayPack: plan.definition.packs !== undefined,
+    warnings: plan.warnings,
+    async forecast(calls, defaults) {
+      const forecast = await forecastLocal(plan, calls, defaults, used);
+      const rate = forecast.limitedBy?.startsWith(plan.upstream) && plan.rateLimits.get(forecast.limitedBy);
+      if (rate && rate.limit === null) return { ...forecast, limitedBy: `--concurrency ${plan.concurrency}` };
+      return rate ? { ...forecast, limitedBy: `--rate ${rate.limit}/${rate.per === 1 ? '' : rate.per}s` } : forecast;
+    },
+    async connect(view, signal) {
+      const { startLocal } = await import('../local/start-local.ts');
+      const local = await startLocal(plan, { keepGoing, say: view.say }, signal);
+      return connected(local, view);
+    },
+    async look(view, signal) {
+      const { hasData, startLocal } = await import('../local/start-local.ts');
+      if (!hasData(plan)) return undefined;
+      const local = await startLocal(plan, { onlyReads: true, say: view.say }, signal);
+      used = local.windows;
+      return connected(local, view);
+    },
+  };
+}
+
+function nameAndValue(header: string): [string, string] {
+  const colon = header.indexOf(':');
+  if (colon < 1) throw new UsageError("--header needs a name, a colon and a value, like 'Accept: application/json'");
+  return [header.slice(0, colon).trim(), header.slice(colon + 1).trim()];
+}
+
+function serviceTarget({ url, tenant, upstream, method, path, header = [] }: RunOptions): Target {
+  const { baseUrl } = openClient({ url });
+  // A proxy in front of several cells needs the upstream to route requests for receipts and jobs.
+  const route = upstream === undefined ? {} : { 'sluice-upstream': encodeURIComponent(upstream) };
+  const client = new SluiceClient({
+    baseUrl,
+    apiKey: loadClientConfig().apiKey,
+    tenant,
+    fetch: (address, init) =>
+      fetch(address, { ...init, headers: { ...route, ...init?.headers } as RequestInit['headers'] & object }),
+  });
+  return {
+    scope: upstream ?? '',
+    upstream,
+    method,
+    path,
+    itemHeaders: header,
+    maskedHeaders: [],
+    mayPack: true,
+    warnings: [],
+    forecast: async (calls, defaults, signal) =>
+      forecastOf(calls, client, defaults, await invalidItems(calls, defaults), signal),
+    async connect(view, signal) {
+      await waitForService(baseUrl, (url ?? loadClientConfig().url) !== undefined, view, signal);
+      return { client };
+    },
+    async look(_view, signal) {
+      await new SluiceClient({ baseUrl, attempts: 1 }).send('GET', '/livez', { signal }).catch((cause: unknown) => {
+        throw cause instanceof SluiceConnectionError
+          ? new UsageError(`no service answers at ${baseUrl}`, { cause })
+          : cause;
+      });
+      return { client };
+    },
+  };
+}
+
+/** Any response shows that a service is there. Throws a SluiceConnectionError. */
+async function waitForService(
+  baseUrl: string,
+  isGiven: boolean,
+  view: ProgressView,
+  signal: AbortSignal,
+): Promise<void> {
+  const probe = new SluiceClient({ baseUrl, attempts: 1 });
+  const untilMs = systemClock.monotonicMs() + (isGiven ? usualPatienceMs : defaultAddressMs);
+  for (let isFirst = true; ; isFirst = false) {
+    const answered = new AbortController();
+    const silence = new AbortController();
+    void systemClock.sleep(silenceMs, answered.signal).then(() => silence.abort());
+    try {
+      await probe.send('GET', '/livez', { signal: AbortSignal.any([signal, silence.signal]) });
+      return;
+    } catch (error) {
+      signal.throwIfAborted();
+      // A slow service gets the usual patience.
+      if (!(error instanceof SluiceConnectionError)) return;
+      if (isFirst) {
+        view.say(`No service answers at ${baseUrl}; waiting for up to ${isGiven ? '5 minutes' : '30 seconds'}.`);
+        view.say('Start one with "sluice serve", or give its address with --url.');
+        view.say("To run without a service, add --to 'POST https://api.example.com/path'.");
+      }
+      if (systemClock.monotonicMs() > untilMs) throw error;
+    } finally {
+      answered.abort();
+    }
+    await systemClock.sleep(probeEveryMs, signal);
+  }
+}

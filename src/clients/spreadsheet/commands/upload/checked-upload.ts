@@ -1,0 +1,193 @@
+/**
+ * The lines of `run` and `submit` on their way to a batch. A proxy can drop lines from the middle, so this passes on only the
+ * verdicts that belong to their lines, and says in the terms of the file where a gap is and how to go on.
+ */
+import type { ProgressView } from '../../../commands/progress-view.ts';
+import { CommandError, exitCodes } from '../../../commands/run-client-command.ts';
+import type { LineSubmission, Lines, LineVerdict, SubmitLinesOptions } from '../../../library/index.ts';
+import { SluiceError, SluiceLostLinesError } from '../../../library/index.ts';
+import { unlessUnreadable } from '../../expected-errors.ts';
+import type { Submission } from '../../submission/submission.ts';
+import type { LineOptions } from '../submission-options.ts';
+import { DerivedKeys } from './derived-keys.ts';
+import { obstacleOf } from './earlier-batch.ts';
+import { checkLine, type Gap, gapLines, type Numbering, nextKey, orderLines, wayOn, whereOf } from './gap-words.ts';
+import { mayFileBeOrdered } from './may-be-ordered.ts';
+
+export interface UploadOrder extends Omit<Submission, 'calls'> {
+  /** For a pipe, `total` is the number of lines so far. */
+  readonly calls: Numbering & { readonly total: number };
+  readonly isPipe: boolean;
+  readonly lines: Lines;
+  /** undefined: a random one. */
+  readonly idempotencyKey: string | undefined;
+  readonly options: LineOptions;
+  readonly view: ProgressView;
+  readonly sending: Pick<SubmitLinesOptions, 'name' | 'onBatch' | 'onBreak' | 'onOutage' | 'patienceMs'>;
+  /** Called if the verdicts begin again, for a new batch. */
+  readonly onRestart: () => void;
+}
+
+/** The code of a failure that says by itself how to go on. */
+export const lostLinesCode = 'lost_lines';
+
+/** What is known about the lines under one key. */
+interface Seen {
+  /** The newest verdict that fits its line. */
+  last?: LineVerdict;
+  hasBroken?: boolean;
+}
+
+export class CheckedUpload {
+  readonly derivedKeys: DerivedKeys;
+  readonly #order: UploadOrder;
+  #seen: Seen = {};
+  #submission: LineSubmission;
+
+  constructor(order: UploadOrder) {
+    this.#order = order;
+    this.derivedKeys = new DerivedKeys(order.defaults);
+    this.#submission = this.#open(order.idempotencyKey);
+  }
+
+  /** The one under the newest key. */
+  get submission(): LineSubmission {
+    return this.#submission;
+  }
+
+  /** Throws a CommandError if the batch lacks lines. */
+  async *verdicts(): AsyncGenerator<LineVerdict> {
+    for (;;) {
+      try {
+        return yield* this.#checked();
+      } catch (error) {
+        if (error instanceof SluiceLostLinesError) throw this.#lost(await this.#gap(error));
+        if (!(error instanceof SluiceError && error.code === 'resume_mismatch')) throw error;
+        await this.#leaveBatch(error);
+      }
+    }
+  }
+
+  #open(idempotencyKey: string | undefined): LineSubmission {
+    const { client, calls, defaults, isPipe, lines, options, sending, signal, view } = this.#order;
+    return client.submitLines(this.derivedKeys.noting(lines), {
+      ...sending,
+      defaults,
+      idempotencyKey,
+      signal,
+      respondAfterRequest: !isPipe || options.respondAfterRequest === true,
+      onUpload: (sent) => {
+        if (this.#seen.last !== undefined) return;
+        view.show(sent, null, `${isPipe ? '' : `of ${calls.total} `}${calls.unit}s uploaded`);
+      },
+      onBreak: (error, waitMs) => {
+        this.#seen.hasBroken = true;
+        sending.onBreak?.(error, waitMs);
+      },
+    });
+  }
+
+  /**
+   * A cut can leave a line its key, and give it the end of a later line. Only the next verdict shows that, so each verdict waits
+   * for the next. The newest line of a pipe does not wait: no later line exists, and its writer may need the verdict to go on.
+   */
+  async *#checked(): AsyncGenerator<LineVerdict> {
+    let waiting: LineVerdict | undefined;
+    try {
+      for await (const verdict of this.#submission) {
+        if (!verdict.replayed && this.derivedKeys.fits(verdict) === false) {
+          throw this.#lost(await this.#gap({ lastGoodIndex: this.#seen.last?.index ?? -1, isPlaceKnown: true }));
+        }
+        this.#seen.last = verdict;
+        if (waiting !== undefined) yield waiting;
+        waiting = verdict;
+        if (!this.#order.isPipe || verdict.index + 1 < this.#order.calls.total) continue;
+        waiting = undefined;
+        yield verdict;
+      }
+    } catch (error) {
+      if (waiting !== undefined && !(error instanceof CommandError || error instanceof SluiceLostLinesError))
+        yield waiting;
+      throw error;
+    }
+    if (waiting !== undefined) yield waiting;
+  }
+
+  /** @param found what is known about the gap so far */
+  async #gap(found?: Partial<Gap>): Promise<Gap & { readonly batchId: string }> {
+    const { client, defaults, isPipe, lines, signal } = this.#order;
+    const batchId = this.#submission.batchId!;
+    const known = found?.lastGoodIndex ?? this.#seen.last?.index ?? -1;
+    const isPlaceKnown = found?.isPlaceKnown ?? !defaults.derive_keys;
+    const lastGoodIndex = isPlaceKnown
+      ? known
+      : await this.derivedKeys.lastFitting(client.batchItems(batchId, {}, { signal }), known).catch(unlessUnreadable);
+    return {
+      batchId,
+      lastGoodIndex: lastGoodIndex ?? known,
+      isPlaceKnown: lastGoodIndex !== undefined,
+      isOrdered: isPipe ? (found?.isOrdered ?? true) : await mayFileBeOrdered(this.#order, lines),
+    };
+  }
+
+  get #keyOrigin(): 'random' | 'option' | 'file' {
+    const { idempotencyKey, options } = this.#order;
+    return idempotencyKey === undefined ? 'random' : idempotencyKey === options.key ? 'option' : 'file';
+  }
+
+  #lost(gap: Gap): CommandError {
+    const { calls, isPipe } = this.#order;
+    const needsKey = this.#keyOrigin === 'option' || (this.#keyOrigin === 'file' && gap.isOrdered);
+    const key = needsKey ? nextKey(this.#submission.idempotencyKey) : undefined;
+    const lines = [...gapLines(gap, calls), wayOn(calls, isPipe, key)];
+    return new CommandError({ exitCode: exitCodes.unreachable, code: lostLinesCode, lines });
+  }
+
+  /** The batch of the key has other lines. Goes on with the next key, or throws a CommandError. */
+  async #leaveBatch(mismatch: SluiceError): Promise<void> {
+    const { client, calls, isPipe, onRestart, signal, view } = this.#order;
+    const { idempotencyKey } = this.#submission;
+    const gap = await this.#gap();
+    const key = nextKey(idempotencyKey);
+    const refusal = (...lines: string[]) =>
+      new CommandError({
+        exitCode: exitCodes.refused,
+        code: mismatch.code,
+        lines: [`the service has refused the ${calls.unit}s: ${mismatch.problem.detail}`, ...lines],
+      });
+    const differs = `Batch ${gap.batchId} differs from the ${calls.unit}s of this command ${whereOf(gap, calls)}.`;
+    const advice = [checkLine(gap, calls), ...orderLines(gap, calls)];
+    if (this.#keyOrigin === 'option') {
+      throw refusal(
+        `${differs} If they are the same, a proxy has probably dropped some.`,
+        ...advice,
+        wayOn(calls, isPipe, key),
+      );
+    }
+    // This command has stored the other lines itself, so the next batch would fare no better.
+    if (this.#keyOrigin === 'random' || this.#seen.hasBroken) throw this.#lost(gap);
+    const cause = `${differs} A proxy has probably dropped some, or the batch was ended early.`;
+    const obstacle = await obstacleOf(client, gap, idempotencyKey, signal);
+    if (obstacle === 'cancelled')
+      throw refusal(`${differs} It was cancelled.`, ...orderLines(gap, calls), wayOn(calls, isPipe, key));
+    if (obstacle === 'ordered') throw refusal(cause, ...advice, wayOn(calls, isPipe, key));
+    if (obstacle === 'unreadable') {
+      const risk =
+        'This command cannot read it. If its keys are forgotten, by default after 7 days, a new batch repeats its calls.';
+      throw refusal(cause, ...advice, risk, wayOn(calls, isPipe, key));
+    }
+    if (obstacle === 'forgotten') {
+      const alone = `Send a file with only the ${calls.unit}s that GET /v1/batches/${gap.batchId}/items lacks.`;
+      throw refusal(
+        cause,
+        ...advice,
+        `The service has forgotten their keys, so a new batch would repeat calls. ${alone}`,
+      );
+    }
+    for (const line of [cause, checkLine(gap, calls), `A new batch sends only the missing ${calls.unit}s.`])
+      view.say(line);
+    this.#seen = {};
+    this.#submission = this.#open(key);
+    onRestart();
+  }
+}

@@ -1,0 +1,48 @@
+/** Finds rows that write different values to one member of a URL. Their calls have no order, so either value can stay. */
+
+import { option, sentence } from '../../../system/text-file/sentence.ts';
+import type { CallOptions, RowItem } from '../calls/calls.ts';
+import { FirstIndexes } from '../calls/first-indexes.ts';
+import type { RowItems } from '../calls/row-items.ts';
+import { membersByPath } from '../submission/body-members.ts';
+import { comparedMethod } from '../submission/decide-row.ts';
+import { type Doubt, DoubtfulRows } from './doubt.ts';
+
+export class ConflictingRows {
+  /** undefined: the URL names no record, or the calls add to it. */
+  readonly #method: string | undefined;
+  readonly #targets = new FirstIndexes();
+  readonly #sharedTargets = new FirstIndexes();
+
+  constructor({ method, inUrl }: RowItems, { updates, keyColumn, sameUrl, path = '' }: CallOptions) {
+    // In `POST /lists/{list}/members`, the URL names a collection, and the key column names the record.
+    const isCollection = method === 'POST' && keyColumn !== undefined && /^[^?]*\/[^/{?]+\/?(\?|$)/.test(path);
+    this.#method = inUrl.length > 0 && !isCollection && !sameUrl ? comparedMethod(method, updates) : undefined;
+  }
+
+  look({ target }: RowItem): void {
+    if (this.#method !== 'PUT' && this.#method !== 'PATCH') return;
+    if (this.#targets.add(target, 0) !== undefined) this.#sharedTargets.add(target, 0);
+  }
+
+  /** @param items with the numbers of their rows. They are read only if rows share a URL */
+  async doubts(items: AsyncIterable<readonly [number, RowItem]>): Promise<Doubt[]> {
+    if (this.#sharedTargets.size === 0) return [];
+    const [members, values, numbers] = [new FirstIndexes(), new FirstIndexes(), new Set<number>()];
+    for await (const [number, { target, text }] of items) {
+      if (this.#sharedTargets.get(target) === undefined) continue;
+      for (const [name, value] of membersByPath(JSON.parse(text).body, this.#method === 'PUT' ? 0 : Infinity)) {
+        const first = members.add(target + name, number);
+        const firstWithValue = values.add(target + JSON.stringify([name, value]), number);
+        if (first !== undefined && first !== firstWithValue) numbers.add(first).add(number);
+      }
+    }
+    const rows = new DoubtfulRows();
+    for (const number of numbers) rows.add(number);
+    return rows.doubts({
+      cause: 'the same URL gets different values, and the calls can arrive in any order',
+      remedy: sentence`Keep one row for each record. If the calls add values and overwrite none, say so with ${option('--same-url')} send`,
+      option: { name: 'sameUrl', values: ['send'] },
+    });
+  }
+}

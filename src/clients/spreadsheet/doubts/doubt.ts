@@ -1,0 +1,50 @@
+/** A doubt is something that makes the calls differ from what the owner of the table probably means. */
+import { type Sentence, sentence, textOf } from '../../../system/text-file/sentence.ts';
+
+export interface Doubt {
+  /** The numbers of the first few rows. */
+  readonly rows: readonly number[];
+  /** The number of all its rows. */
+  readonly count: number;
+  /** Follows the rows and a colon. It has no full stop. */
+  readonly cause: Sentence;
+  /** What settles it, as a sentence without a full stop. */
+  readonly remedy: Sentence;
+  /** The option that settles it, as code names it: `emptyQuery` for `--empty-query`. */
+  readonly option?: { readonly name: string; readonly values: string[] };
+  /** The index of a column of a result. The doubt holds only if a run has filled that column, and a call sends it. */
+  readonly column?: number;
+  /** The run goes on without its rows. */
+  readonly isWithheld?: true;
+}
+
+const maxListed = 5;
+
+export function doubtLine(doubt: Doubt): string {
+  return textOf(doubtSentence(doubt));
+}
+
+export function doubtSentence({ rows, count, cause, remedy }: Doubt): Sentence {
+  const more = count > rows.length ? ` and ${count - rows.length} more` : '';
+  const location = rows.length === 0 ? '' : `${count === 1 ? 'row' : 'rows'} ${rows.join(', ')}${more}: `;
+  return sentence`${location}${cause}. ${remedy}.`;
+}
+
+/** Collects the rows of one doubt. */
+export class DoubtfulRows {
+  readonly #rows: number[] = [];
+  #count = 0;
+
+  get count(): number {
+    return this.#count;
+  }
+
+  add(number: number): void {
+    if (this.#count++ < maxListed) this.#rows.push(number);
+  }
+
+  /** Empty if there are no rows. */
+  doubts(words: Omit<Doubt, 'rows' | 'count'>): Doubt[] {
+    return this.#count === 0 ? [] : [{ rows: this.#rows, count: this.#count, ...words }];
+  }
+}

@@ -1,0 +1,82 @@
+/** Reads the members of a JSON object as they were written, and tells items from other objects. */
+
+import { JsonReader } from '../../../system/json/json-reader.ts';
+import { exceededLimit } from '../../../system/json/json-source.ts';
+import { type SyntaxIssue, syntaxIssueIn } from '../../../system/json/syntax-issue.ts';
+import { withoutAbsent } from '../../../system/request/absent-members.ts';
+
+/** The values are JSON texts without white space. They keep their digits, and their members keep their order. */
+export type Members = ReadonlyMap<string, string>;
+
+/** The service's limits for one item. */
+export const jsonLimits = { levels: 512, values: 1_000_000 } as const;
+
+/** Why a text is not one JSON value within the limits; null: it is. */
+export function jsonProblem(text: string, describePlace = asCharacter): string | null {
+  const exceeded = exceededLimit(text, jsonLimits);
+  if (exceeded === 'levels') return `nests deeper than ${jsonLimits.levels} levels`;
+  if (exceeded !== null) return `has more than ${jsonLimits.values} arrays, objects and members`;
+  try {
+    JSON.parse(text);
+    return null;
+  } catch {
+    const issue = syntaxIssueIn(text);
+    return `is not valid JSON${issue === null ? '' : ` at ${describePlace(issue)}: ${issue.cause}`}`;
+  }
+}
+
+/** For a cell or an option. In the message about a cell, "column" means the column of the table. */
+function asCharacter({ position }: SyntaxIssue): string {
+  return `character ${position + 1}`;
+}
+
+/** For a record of a file. It counts from the first character of the record. */
+function asColumn({ line, column }: SyntaxIssue): string {
+  return line === 1 ? `column ${column}` : `column ${column} of its line ${line}`;
+}
+
+/** undefined: the text is not a JSON object. */
+export function membersOf(text: string): Members | undefined {
+  if (!text.startsWith('{') || jsonProblem(text) !== null) return undefined;
+  const members = new Map<string, string>();
+  const reader = new JsonReader(text);
+  reader.eachMember((name) => members.set(name, reader.written().text));
+  return members;
+}
+
+/** Why `membersOf` has no result. */
+export function objectProblem(text: string): string {
+  return jsonProblem(text, asColumn) ?? 'is not a JSON object';
+}
+
+export function objectText(members: Iterable<readonly [name: string, json: string]>): string {
+  return `{${Array.from(members, ([name, json]) => `${JSON.stringify(name)}:${json}`).join(',')}}`;
+}
+
+/** An item, or the defaults of a batch, without the members whose null means "not given". */
+export function withoutAbsentMembers(text: string): string {
+  return text.includes('null') ? withoutAbsent(text, { nil: 'null', membersOf, objectOf: objectText }) : text;
+}
+
+/** Other objects hardly have these members. An item with one of them is an item even if another member is misspelt. */
+const ownFields = ['idempotency_key', 'upstream', 'body_text', 'body_base64'];
+
+/** Released versions read an object with one of these as a row, unless it has one of `ownFields`. */
+const alsoInRows = ['label', 'duplicate_of', 'metadata', 'ordering_key', 'supersede'];
+
+export const itemFields: ReadonlySet<string> = new Set([
+  ...ownFields,
+  ...['method', 'path', 'headers', 'body', 'queue', 'partition_key', 'priority', 'run_at', 'expires_at'],
+  ...['cost', 'costs', 'max_attempts', 'timeout_ms', 'payload_version', 'replaces'],
+  ...alsoInRows,
+]);
+
+export function isItem(members: Members): boolean {
+  if (ownFields.some((name) => members.has(name))) return true;
+  return [...members.keys()].every((name) => itemFields.has(name) && !alsoInRows.includes(name));
+}
+
+/** A line in the batch format of OpenAI, Anthropic or a similar provider. */
+export function isBatchLine(members: Members): boolean {
+  return members.has('custom_id') && ['body', 'params', 'url'].some((name) => members.has(name));
+}

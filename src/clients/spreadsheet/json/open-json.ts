@@ -1,0 +1,147 @@
+/**
+ * Recognises the JSON forms of a file: lines, an array, objects over several lines, and a batch with `items`. All of them
+ * become a list of records that can be read again.
+ */
+
+import { FileError } from '../../../system/text-file/file-error.ts';
+import type { Text } from '../../../system/text-file/text.ts';
+import { checkExpansion } from '../expansion.ts';
+import { isBatchLine, isItem, type Members, membersOf } from './json-object.ts';
+import { type JsonRecord, JsonSplitter, type Layout, splitJson } from './split-json.ts';
+
+type JsonText = Pick<Text, 'chunks' | 'encoding' | 'gzip' | 'bom'>;
+
+export interface JsonFile {
+  /** What the first records look like. `objects`: they are objects, but none is an item or a batch line. */
+  readonly content: 'items' | 'batch-lines' | 'objects';
+  /** The members of the first object. */
+  readonly names: readonly string[];
+  /** The members of a batch, with empty `items`. */
+  readonly envelope: Members | undefined;
+  /** The service can read the bytes as they are: UTF-8, with one record on each line. */
+  readonly isPlain: boolean;
+  readonly total: number;
+  records(): AsyncIterable<readonly JsonRecord[]>;
+}
+
+interface JsonOptions {
+  readonly fileBytes: number;
+  /** Text of no known form is read as broken lines. */
+  readonly isJson: boolean;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** In characters. The start of a file decides its form. */
+const headLength = 65_536;
+/** The number of records that decide the content. The first ones may be broken. */
+const sampleSize = 100;
+export const envelopeFields = ['items', 'defaults', 'queue', 'correlation_id', 'derive_keys', 'callback'];
+/** Many rows start with a name too, so the member after it decides. */
+const leadingName = /(?:"name"\s*:\s*(?:null|"(?:[^"\\]|\\.)*")\s*,\s*)?/.source;
+const batchStart = new RegExp(`^\\{\\s*${leadingName}"(${envelopeFields.join('|')})"\\s*:`);
+/** If it were read as lines, its last item could be sent without the defaults. */
+const batchAfterComment = /^(?:(?:\/\/|\/\*|#|```).*[\r\n]\s*){1,100}\{\s*"(?:defaults|items)"\s*:/;
+
+/** Reads the whole text once. undefined: it is not JSON. */
+export async function openJson(
+  text: JsonText,
+  { fileBytes, isJson, signal }: JsonOptions,
+): Promise<JsonFile | undefined> {
+  const chunks = () => text.chunks();
+  const head = await headOf(chunks);
+  if (batchAfterComment.test(head)) throw new FileError('remove the comment or the code fence before the batch');
+  const layout = layoutOf(head) ?? (isJson ? 'lines' : undefined);
+  if (layout === undefined) return undefined;
+  const endsAtReturn = !head.includes('\n') && /\r./.test(head);
+  const survey = async (layout: Layout): Promise<JsonFile> => {
+    const splitter = new JsonSplitter(layout, endsAtReturn);
+    const found = new Set<JsonFile['content'] | undefined>();
+    let names: readonly string[] = [];
+    let total = 0;
+    let firstLine: number | undefined;
+    for await (const records of splitJson(chunks(), splitter)) {
+      signal?.throwIfAborted();
+      for (const record of records.slice(0, Math.max(0, sampleSize - total))) {
+        const members = membersOf(record.text);
+        if (names.length === 0) names = [...(members?.keys() ?? [])];
+        // An empty object can be an item or a row.
+        if (members?.size !== 0) found.add(contentOf(members));
+      }
+      total += records.length;
+      checkExpansion('rows', total, fileBytes);
+      firstLine ??= records[0]?.line;
+    }
+    return {
+      content:
+        (['items', 'batch-lines'] as const).find((content) => found.has(content)) ??
+        (found.has('objects') ? 'objects' : 'items'),
+      names,
+      envelope: membersOf(splitter.envelope),
+      // To the service, a byte order mark alone on its line would be an item.
+      isPlain:
+        layout === 'lines' &&
+        splitter.isOnePerLine &&
+        text.encoding === 'utf-8' &&
+        !text.gzip &&
+        (!text.bom || firstLine === 1),
+      total,
+      records: () => splitJson(chunks(), new JsonSplitter(layout, endsAtReturn)),
+    };
+  };
+  const batch = batchStart.test(head) ? await survey('batch').catch(notABatch) : undefined;
+  return batch !== undefined && isBatch(batch) ? batch : survey(layout);
+}
+
+async function headOf(chunks: Text['chunks']): Promise<string> {
+  let head = '';
+  for await (const chunk of chunks()) {
+    head = (head + chunk).trimStart();
+    if (head.length >= headLength) break;
+  }
+  return head.slice(0, headLength);
+}
+
+/** @param head the start of a text, without leading white space */
+function layoutOf(head: string): 'lines' | 'values' | undefined {
+  // A table can start with a bracket too: `[Export]`, or `{id}`.
+  if (/^\[\s*(?:[{["\]]|$)/.test(head)) return 'values';
+  const lines = head.split(/[\r\n]+/, sampleSize);
+  if (/^\{\s*(?:["}]|$)/.test(head)) return goesOn(lines[0]!) && lines.length > 1 ? 'values' : 'lines';
+  // The program that should have written the lines has failed. The commas of its message would make a table.
+  const traceback = lines.indexOf('Traceback (most recent call last):');
+  // After an open quote, it is the text of a cell.
+  if (traceback !== -1 && lines.slice(0, traceback).join('').split('"').length % 2 === 1) return 'lines';
+  // The first line can be broken like any other, or be a comment. In CSV, the quotes of an object would be doubled.
+  const isObject = (line: string) => line.startsWith('{"') && membersOf(line) !== undefined;
+  return lines.some((line) => isObject(line.trim())) || /^\{[^}]*$/.test(lines[0]!) ? 'lines' : undefined;
+}
+
+/** Whether a line is the start of an object over several lines. */
+function goesOn(line: string): boolean {
+  return (
+    /[{[,:]$/.test(line.trimEnd()) &&
+    !line
+      .replace(/\\./g, '')
+      .replace(/"[^"]*"/g, '')
+      .includes('"') &&
+    membersOf(line.trimEnd().slice(0, -1)) === undefined
+  );
+}
+
+/** undefined: the record is broken. */
+export function contentOf(members: Members | undefined): JsonFile['content'] | undefined {
+  if (members === undefined) return undefined;
+  return isItem(members) ? 'items' : isBatchLine(members) ? 'batch-lines' : 'objects';
+}
+
+function notABatch(error: unknown): undefined {
+  if (error instanceof FileError) return undefined;
+  throw error;
+}
+
+/** An order can have `items` too. It has other members, or its items are no items of Sluice. */
+function isBatch({ envelope, content }: JsonFile): boolean {
+  if (envelope?.get('items') !== '[]') return false;
+  if (envelope.has('defaults')) return true;
+  return content !== 'objects' && [...envelope.keys()].every((name) => envelopeFields.includes(name));
+}

@@ -1,0 +1,74 @@
+/**
+ * Recognises a file by its content: a table, or one of the JSON forms. Almost any text can be read as a table, also the error
+ * message of the program that should have written the file. So a file that is named as JSON must plainly be a table to count as one.
+ */
+
+import type { Bytes } from '../../system/text-file/bytes.ts';
+import { excerpt, FileError } from '../../system/text-file/file-error.ts';
+import { option, sentence } from '../../system/text-file/sentence.ts';
+import { openText } from '../../system/text-file/text.ts';
+import { type JsonFile, openJson } from './json/open-json.ts';
+import { isWorkbook, openTable } from './table/open-table.ts';
+import type { Table, TableOptions } from './table/table.ts';
+
+export type OpenedFile = { readonly table: Table } | { readonly json: JsonFile };
+
+export interface OpenOptions extends TableOptions {
+  readonly fileName?: string | undefined;
+}
+
+const jsonName = /\.(json|jsonl|ndjson)(\.gz)?$/i;
+const plainName = /^[\p{L}_][\p{L}\p{M}\p{N} _.-]*$/u;
+/** As in `Error: no such file`, `sh: jq: not found` and `/app/export.js:12`. */
+const messageLine = /:\s+\S+\s+\S|(error|exception):|\.\w+:\d+$|^node:/i;
+
+/** Throws a FileError. */
+export async function openFile(bytes: Bytes, options: OpenOptions = {}, signal?: AbortSignal): Promise<OpenedFile> {
+  if (await isWorkbook(bytes)) return { table: await openTable(bytes, options) };
+  const isTable = options.delimiter !== undefined || options.headerRow !== undefined;
+  const json = isTable ? undefined : await readJson(bytes, options, false, signal);
+  if (json !== undefined) return { json };
+  const hasWanted = (options.wanted?.length ?? 0) > 0;
+  if (!jsonName.test(options.fileName ?? '')) {
+    const table = await openTable(bytes, options);
+    if (!isTable && !hasWanted) refuseMessage(table);
+    return { table };
+  }
+  const table = await openTable(bytes, options).catch((error: unknown) => {
+    if (isTable || hasWanted || !(error instanceof FileError)) throw error;
+  });
+  if (table !== undefined && table.columns.length > 1) {
+    if (isTable || hasWanted || table.columns.every((name) => plainName.test(name))) return { table };
+  }
+  return { json: (await readJson(bytes, options, true, signal))! };
+}
+
+function refuseMessage({ columns, headerRow }: Table): void {
+  if (columns.length > 1 || !messageLine.test(columns[0]!.slice(0, 1_000))) return;
+  throw new FileError(
+    sentence`row ${headerRow} looks like an error message: ${excerpt(columns[0]!)}. If it is the name of a column, say so with ${option('--header-row')} ${headerRow}.`,
+  );
+}
+
+/** @param isJson text of no known form is read as broken lines */
+async function readJson(bytes: Bytes, { encoding }: TableOptions, isJson: boolean, signal?: AbortSignal) {
+  const options = { fileBytes: bytes.size, isJson, signal };
+  try {
+    return await openJson(await openText(bytes, { encoding }), options);
+  } catch (error) {
+    if (!(error instanceof FileError) || encoding !== undefined) throw error;
+    // In a file of items, damaged bytes affect only their own line. The service rejects that line.
+    const json = await openJson(damagedUtf8(bytes), { ...options, isJson: false }).catch(() => undefined);
+    if (json?.content === 'items' && json.isPlain) return json;
+    throw error;
+  }
+}
+
+function damagedUtf8(bytes: Bytes) {
+  async function* chunks(): AsyncGenerator<string> {
+    const decoder = new TextDecoder();
+    for await (const piece of bytes.read()) yield decoder.decode(piece, { stream: true });
+    yield decoder.decode();
+  }
+  return { chunks, encoding: 'utf-8', gzip: false, bom: false };
+}

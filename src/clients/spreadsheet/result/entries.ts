@@ -1,0 +1,125 @@
+/**
+ * One entry for each item of a batch, in order: its answer, or why it was refused. The service lists answers only for items that
+ * have a job, so refused items fill the gaps. Nothing is collected in memory.
+ */
+import type { Answer, BatchItem, LineVerdict, SluiceClient } from '../../library/index.ts';
+import { type PatienceOptions, patiently } from '../../library/patience.ts';
+import { plannedEntry } from '../submission/not-sent.ts';
+import { type Input, matchRows } from './match-rows.ts';
+
+/** An answer, or a refused item in the same shape. A refused item has no job, and its state is its verdict. */
+export interface Entry extends Omit<Answer, 'job_id' | 'state'> {
+  readonly job_id: string | null;
+  readonly state: Answer['state'] | 'rejected' | 'conflict';
+}
+
+/** An entry, and its line of JSON, in which numbers have all their digits. */
+export interface EntryText {
+  readonly answer: Entry;
+  readonly text: string;
+}
+
+type Refusal = Pick<LineVerdict | BatchItem, 'index' | 'idempotency_key' | 'verdict' | 'errors'>;
+
+interface EntryOptions extends PatienceOptions, Pick<Input, 'rows'> {
+  /** Why jobs wait. Default: the cause in the condition of the batch. */
+  readonly cause?: string | null;
+}
+
+/**
+ * Throws a FileError before the first entry if the batch has a gap.
+ * @param total the number of items of the input. Items after the end of the batch get the state null.
+ */
+export async function* entriesOf(
+  client: SluiceClient,
+  batchId: string,
+  total: number,
+  { cause, rows, ...options }: EntryOptions = {},
+): AsyncGenerator<EntryText> {
+  const matched = await patiently(() => matchRows(client, batchId, { total, rows }, options.signal), options);
+  const refusalAt = refusals(client, batchId, options.signal);
+  let next = 0;
+  for await (const line of client.answerLines(batchId, options)) {
+    // The upload has gone on since the check.
+    if (line.answer.index >= matched) break;
+    for (; next < line.answer.index; next += 1) yield await refusalAt(next);
+    next += 1;
+    const { state, reason, message } = line.answer;
+    const waits = message === null && reason !== 'following' && (state === 'ready' || state === 'scheduled');
+    // An earlier release has no condition.
+    if (waits && cause === undefined) cause = (await client.getBatch(batchId, options)).condition?.cause ?? null;
+    yield waits && cause ? withMessage(line, `${waitsToBeSent}. ${cause}`) : line;
+  }
+  for (; next < total; next += 1) yield next < matched ? await refusalAt(next) : notSubmittedEntry(next);
+}
+
+/** The member comes before the headers and the body, so the first match is the right one. */
+function withMessage({ answer, text }: EntryText, message: string): EntryText {
+  const member = `,"message":${JSON.stringify(message)}`;
+  return { answer: { ...answer, message }, text: text.replace(',"message":null', () => member) };
+}
+
+/** The returned function must be called with rising indexes. A batch without gaps needs no request. */
+function refusals(client: SluiceClient, batchId: string, signal: AbortSignal | undefined) {
+  const lists = (['rejected', 'conflict'] as const).map((verdict) => ({
+    items: client.batchItems(batchId, { verdict }, { signal }),
+    head: undefined as IteratorResult<BatchItem> | undefined,
+  }));
+  return async (index: number): Promise<EntryText> => {
+    for (const list of lists) {
+      while (list.head === undefined || (!list.head.done && list.head.value.index < index)) {
+        list.head = await list.items.next();
+      }
+      if (!list.head.done && list.head.value.index === index) return refusedEntry(list.head.value);
+    }
+    return notSubmittedEntry(index);
+  };
+}
+
+export function refusedEntry({ index, idempotency_key, verdict, errors = [] }: Refusal): EntryText {
+  const planned = plannedEntry(idempotency_key);
+  if (planned !== undefined) return withoutJob(index, idempotency_key, planned.state, planned.reason, planned.message);
+  const message = errors
+    .map(({ pointer = '', code, message }) => {
+      const field = pointer.replace(/^\/items\/\d+\/?/, '');
+      const subject = code === 'cannot_replace' ? 'not sent, because the earlier call cannot be replaced' : field;
+      return subject === '' ? message : `${subject}: ${message}`;
+    })
+    .join('; ');
+  const state = verdict === 'conflict' ? verdict : 'rejected';
+  return withoutJob(index, idempotency_key, state, errors[0]?.code ?? state, message);
+}
+
+function notSubmittedEntry(index: number): EntryText {
+  return withoutJob(index, null, null, 'not_submitted', 'the run ended before this call was submitted');
+}
+
+function withoutJob(index: number, key: string | null, state: Entry['state'], reason: string, message: string) {
+  const rest = { status: null, message, suspect: null, complete: state === 'succeeded', headers: {}, body: null };
+  const answer = { index, idempotency_key: key, job_id: null, state, reason, ...rest };
+  return { answer, text: JSON.stringify(answer) };
+}
+
+const waitsToBeSent = 'waits to be sent';
+
+/** For entries without a message from the API: by reason, or else by state. */
+const ownWords: Readonly<Record<string, string>> = {
+  outcome_unknown: 'the call was sent and may have taken effect, but no answer confirms it',
+  replaced_outcome_unknown: 'not sent, because the call before the edit may have taken effect',
+  following: 'the API has accepted the call, and is working on it',
+  ready: waitsToBeSent,
+  scheduled: waitsToBeSent,
+  running: 'the call was sent, and its answer has not arrived yet',
+};
+
+const inDoubt = 'the call may have taken effect';
+
+/** Why an entry is not a complete and plain success, for people. Empty: it is one. */
+export function messageOf({ state, reason, message, complete, suspect }: Entry): string {
+  if (state === 'succeeded') {
+    const doubt = suspect && `suspect: ${suspect.pointer || 'the body'} looks like an error: ${suspect.message}`;
+    return [doubt, !complete && 'the answer is not stored completely'].filter(Boolean).join('; ');
+  }
+  if (reason === 'outcome_unknown' && message != null && !message.includes(inDoubt)) return `${inDoubt}: ${message}`;
+  return message ?? ownWords[reason ?? state ?? ''] ?? reason ?? state ?? 'the job has been deleted';
+}

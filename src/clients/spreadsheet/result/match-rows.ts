@@ -1,0 +1,109 @@
+/**
+ * A result joins the items of a batch to the rows of a file by position. That is right only if no line was lost on its way, and a
+ * proxy can drop lines from the middle of an upload. Any tool may have stored the batch, so the join checks for itself.
+ */
+
+import { parseJson } from '../../../system/json/json-pointer.ts';
+import { FileError } from '../../../system/text-file/file-error.ts';
+import type { BatchItem, Lines, SluiceClient } from '../../library/index.ts';
+import { encodeLines, textLines } from '../../library/ndjson.ts';
+import { rowKeyPrefix } from '../submission/item-keys.ts';
+import { plannedEntry } from '../submission/not-sent.ts';
+import type { Table } from '../table/table.ts';
+
+export interface KnownRow {
+  /** Such as "row 17". */
+  readonly name: string;
+  /** Whether the item was made from this row. undefined: the item does not show that. */
+  owns(item: BatchItem): boolean | undefined;
+}
+
+export interface Input {
+  readonly total: number;
+  /** In the order of the file. Read only if the batch has fewer items than `total`. */
+  readonly rows?: (() => AsyncIterable<KnownRow>) | undefined;
+}
+
+const cause = 'A proxy in front of Sluice has probably dropped a part of the upload';
+const remedy = 'Send the file again to get a result. Only the missing rows make calls';
+
+/** Returns the number of first items that belong to their rows. Infinity: all do. Throws a FileError if the batch has a gap. */
+export async function matchRows(
+  client: SluiceClient,
+  batchId: string,
+  { total, rows }: Input,
+  signal: AbortSignal | undefined,
+): Promise<number> {
+  const { counts, status } = await client.getBatch(batchId, { signal });
+  if (counts.total >= total) return Infinity;
+  const compared = rows && (await compare(client.exportItems(batchId, {}, { signal }), rows()));
+  // An upload that was interrupted has the first rows. One that has ended should have all.
+  if (compared?.isCertain || status === 'incomplete') return compared?.count ?? Infinity;
+  throw new FileError([
+    `The batch has only ${counts.total} of the ${total} rows, and does not show which are missing. ${cause}.`,
+    `${remedy}.`,
+  ]);
+}
+
+async function compare(items: AsyncIterable<BatchItem>, rows: AsyncIterable<KnownRow>) {
+  const remaining = rows[Symbol.asyncIterator]();
+  let [count, isCertain] = [0, true];
+  let last: KnownRow | undefined;
+  try {
+    for await (const item of items) {
+      const row = (await remaining.next()).value as KnownRow | undefined;
+      const isOwn = row?.owns(item);
+      if (isOwn === false) throw gapAfter(last);
+      if (isOwn) last = row;
+      else if (!isRefused(item)) isCertain = false;
+      count += 1;
+    }
+  } finally {
+    await remaining.return?.();
+  }
+  return { count, isCertain };
+}
+
+/** Such an item has no answer, and may have lost its key and label. One that stands for a planned row can show a success. */
+function isRefused({ verdict, idempotency_key }: BatchItem): boolean {
+  return verdict === 'rejected' && plannedEntry(idempotency_key) === undefined;
+}
+
+function gapAfter(last: KnownRow | undefined): FileError {
+  const [where, calls] = last
+    ? [`after ${last.name}`, 'the calls of that row and the next']
+    : ['at its start', 'its first call'];
+  return new FileError([
+    `The batch lacks rows ${where}, so its answers do not fit the file. ${cause}.`,
+    `Check ${calls}, because a cut can join the halves of two rows. ${remedy}.`,
+  ]);
+}
+
+/** For a stored file, whose templates are not known. Sluice's labels begin with the number of the row. */
+export async function* rowsByLabel(table: Table): AsyncGenerator<KnownRow> {
+  for await (const { number } of table.rows()) {
+    const name = `row ${number}`;
+    // A program that makes its own items may count rows in another way.
+    const owns = ({ idempotency_key: key, label }: BatchItem) =>
+      key?.startsWith(rowKeyPrefix) && label ? label.split(':')[0] === name : undefined;
+    yield { name, owns };
+  }
+}
+
+/** For the lines that were submitted. Their labels prove nothing, because a resumed batch keeps its first labels. */
+export async function* rowsByKey(
+  lines: Lines,
+  { unit, numberOf }: { readonly unit: string; readonly numberOf: (index: number) => number },
+): AsyncGenerator<KnownRow> {
+  let index = 0;
+  for await (const text of textLines(encodeLines(typeof lines === 'function' ? lines() : lines))) {
+    if (!/[^ \t\r]/.test(text)) continue;
+    const key = (parseJson(text) as { readonly idempotency_key?: unknown } | null | undefined)?.idempotency_key;
+    const owns = (item: BatchItem) => {
+      if (item.idempotency_key === key) return true;
+      const hasNoKey = typeof key !== 'string' && item.key_source !== 'given';
+      return hasNoKey || isRefused(item) ? undefined : false;
+    };
+    yield { name: `${unit} ${numberOf(index++)}`, owns };
+  }
+}

@@ -1,0 +1,186 @@
+/**
+ * Recognises the columns that earlier runs have added to a table: adjacent `state`, `status` and `message` whose state cells are
+ * empty or Sluice's states, and the columns of `--add` after them. A table that went to several paths has several such groups.
+ * No call sends any of them, whichever run wrote them, so the key of a row stays the same in each result.
+ */
+
+import { jobStates } from '../../../system/job-values.ts';
+import { excerpt } from '../../../system/text-file/file-error.ts';
+import type { Sentence } from '../../../system/text-file/sentence.ts';
+import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
+import { columnKey, isBlank, type Row, type Table } from '../table/table.ts';
+import { usualColumns } from './added-cells.ts';
+
+/** All numbers are indexes of `Table.columns`. */
+export interface OwnColumns {
+  /** The `state` of the last group. Only this group can be updated. */
+  readonly start: number;
+  readonly groups: number;
+  /** For each `--add`, its column after the last group. */
+  readonly added: ReadonlyArray<number | undefined>;
+  /** The other columns after the last group. The user may have added them, or an earlier `--add`. */
+  readonly unnamed: readonly number[];
+  /** The columns of all groups. */
+  readonly all: readonly number[];
+  /** The columns that a run may have written: all from the first group on. */
+  readonly written: readonly number[];
+  /** Whether any row shows a state in the last group. */
+  readonly hasStates: boolean;
+}
+
+/** What a run knows about the result that is its input. */
+export interface ResultInput extends OwnColumns {
+  /** The method whose rules apply: PATCH for a POST with `--updates`. */
+  readonly method: string;
+  /** Whether the last group is of this method and path. */
+  readonly origin: 'same' | 'other' | 'unknown';
+  /** For a POST: records fit the header, but leave open whether the rows went to this method and path, or to this destination. */
+  readonly dispute?: 'operation' | 'destination' | undefined;
+  /** The columns of an earlier `--add` that this run neither names nor sends. */
+  readonly addedEarlier?: readonly string[];
+  /** Whether the output updates the last group. Otherwise it adds a new one. */
+  readonly isUpdated: boolean;
+  /** Lines for the user. */
+  readonly notes: readonly Sentence[];
+}
+
+/** For each of `columnNames`, the column that the output overwrites. */
+export function updatedColumns(input: ResultInput | undefined): Array<number | undefined> | undefined {
+  return input?.isUpdated ? [input.start, input.start + 1, input.start + 2, ...input.added] : undefined;
+}
+
+/** The first is an empty cell. */
+export const shownStates: readonly string[] = ['', ...jobStates, 'rejected', 'conflict', 'unknown'];
+/** A spreadsheet or pandas may have saved it as a fraction. */
+const httpStatus = /^\s*([1-5]\d\d)(?:[.,]0+)?\s*$/;
+
+/** Without what a keyboard or a spelling aid adds. */
+export function stateIn(cell: string): string {
+  return columnKey(cell.normalize('NFKC')).replace(/(?<=.)\.$/, '');
+}
+
+export function statusIn(cell: string): number | null {
+  return Number(httpStatus.exec(cell)?.[1]) || null;
+}
+
+/** Reads the rows only if the header has `state` and `status`. */
+export async function findOwnColumns(
+  table: Table,
+  added: ReadonlyArray<{ readonly name: string }>,
+  signal?: AbortSignal,
+): Promise<{ readonly own: OwnColumns | undefined; readonly doubts: readonly Doubt[] }> {
+  const keys = table.columns.map(columnKey);
+  const named = usualColumns.map((name) => [...keys.keys()].filter((at) => isNamed(keys[at]!, name)));
+  const [states, statuses] = named as [number[], number[]];
+  if (states.length === 0 || statuses.length === 0) return { own: undefined, doubts: [] };
+  const isAdjacent = (start: number) => named.every((list, offset) => list.includes(start + offset));
+  const candidates = states.map((start) => new Candidate(start, isAdjacent(start), statuses));
+  for await (const row of table.rows()) {
+    signal?.throwIfAborted();
+    for (const candidate of candidates) candidate.look(row);
+  }
+  const last = candidates.findLast((each) => each.isOwn);
+  const doubts = candidates.flatMap((each) => each.doubts(table.columns));
+  if (last === undefined) return { own: undefined, doubts };
+  const starts = candidates.filter((each) => each === last || each.isSurelyOwn).map(({ start }) => start);
+  const groups = starts.map((start, at) => {
+    const after = [...keys.keys()].slice(start + usualColumns.length, starts[at + 1]);
+    return { start, after, added: addedAmong(after, keys, added) };
+  });
+  const all = groups.flatMap(({ start, added }) => [start, start + 1, start + 2, ...added.flatMap((at) => at ?? [])]);
+  const group = groups.at(-1)!;
+  const unnamed = group.after.filter((at) => !group.added.includes(at));
+  const { start, hasStates } = last;
+  const written = [...keys.keys()].slice(starts[0]);
+  return { own: { start, groups: groups.length, added: group.added, unnamed, all, written, hasStates }, doubts };
+}
+
+/** Sets of columns that may belong to Sluice, in a result whose states were edited or whose columns were moved. */
+export function possibleOwnColumns(
+  columns: readonly string[],
+  added: ReadonlyArray<{ readonly name: string }>,
+): string[][] {
+  const lastNamed = (name: string) => columns.findLastIndex((column) => isNamed(columnKey(column), columnKey(name)));
+  if (lastNamed('state') === -1 || lastNamed('status') === -1) return [];
+  const byName = [...usualColumns, ...added.map(({ name }) => name)].flatMap((name) => columns[lastNamed(name)] ?? []);
+  return [byName, columns.slice(lastNamed('state'))];
+}
+
+function isNamed(key: string, name: string): boolean {
+  return key.startsWith(name) && /^(_\d+)?$/.test(key.slice(name.length));
+}
+
+/** An added column has a suffix only if its name was taken. */
+function addedAmong(
+  after: readonly number[],
+  keys: readonly string[],
+  added: ReadonlyArray<{ readonly name: string }>,
+): Array<number | undefined> {
+  const names = added.map(({ name }) => columnKey(name));
+  return names.map((name) => {
+    const isFree = (at: number) => isNamed(keys[at]!, name) && !names.includes(keys[at]!);
+    return after.find((at) => keys[at] === name) ?? (keys.includes(name) ? after.find(isFree) : undefined);
+  });
+}
+
+/** A column named `state`, and what its cells say about its owner. */
+class Candidate {
+  readonly start: number;
+  hasStates = false;
+  readonly #isAdjacent: boolean;
+  readonly #statuses: readonly number[];
+  /** The rows with a state that Sluice does not write. */
+  readonly #foreign = new DoubtfulRows();
+  /** The rows with one of Sluice's states and an HTTP status. */
+  readonly #answered = new DoubtfulRows();
+  #hasStateWithStatus = false;
+  #hasOtherStatus = false;
+  #hasLoneMessage = false;
+
+  constructor(start: number, isAdjacent: boolean, statuses: readonly number[]) {
+    this.start = start;
+    this.#isAdjacent = isAdjacent;
+    this.#statuses = statuses;
+  }
+
+  look({ number, cells }: Row): void {
+    const [state = '', status = '', message = ''] = cells.slice(this.start, this.start + 3);
+    if (!shownStates.includes(stateIn(state))) this.#foreign.add(number);
+    else if (!isBlank(state)) {
+      this.hasStates = true;
+      this.#hasStateWithStatus ||= statusIn(status) !== null;
+      if (this.#statuses.some((at) => statusIn(cells[at]!) !== null)) this.#answered.add(number);
+    }
+    this.#hasOtherStatus ||= !isBlank(status) && statusIn(status) === null;
+    this.#hasLoneMessage ||= isBlank(status) && !isBlank(message);
+  }
+
+  /** `succeeded,paid,Thanks` is the user's text. So is a message beside an empty `state`, which may be a part of an address. */
+  get isOwn(): boolean {
+    const isOfUser = this.#hasOtherStatus ? !this.#hasStateWithStatus : this.#hasLoneMessage && !this.hasStates;
+    return this.#isAdjacent && this.#foreign.count === 0 && !isOfUser;
+  }
+
+  get isSurelyOwn(): boolean {
+    return this.isOwn && this.hasStates && !this.#hasOtherStatus;
+  }
+
+  /** A result whose columns were edited or moved counts as the user's own table. */
+  doubts(columns: readonly string[]): Doubt[] {
+    if (this.isOwn || this.#answered.count === 0) return [];
+    const name = excerpt(columns[this.start]!);
+    const effect = 'so the columns of the result count as yours, and its rows could be sent again';
+    if (this.#isAdjacent) {
+      const cause = `the table looks like a result, but column ${name} has no state of Sluice here, ${effect}`;
+      return this.#foreign.doubts({
+        cause,
+        remedy: 'Restore the cell, or clear it to send the row. If the column is yours, rename it',
+      });
+    }
+    if (this.#foreign.count > 0) return [];
+    return this.#answered.doubts({
+      cause: `column ${name} shows a state of Sluice, but status and message do not follow it, ${effect}`,
+      remedy: 'Put the three columns side by side again. If they are yours, rename one',
+    });
+  }
+}

@@ -1,0 +1,118 @@
+/**
+ * What a run records about its output, and what these records say about a result that is used as input. Only the header can prove
+ * that a POST is a next step. Users rename files, so a name only chooses among records that fit.
+ */
+
+import { maxRecordedColumns } from '../../../system/file-limit.ts';
+import type { RunRecord } from '../../library/index.ts';
+import { type CallOptions, type Calls, destinationOf } from '../calls/calls.ts';
+import { digestOf } from '../calls/digest.ts';
+import { pathPattern } from '../calls/path-pattern.ts';
+import { columnKey } from '../table/table.ts';
+import { writtenNames } from '../table/write-table.ts';
+import { columnNames, usualColumns } from './added-cells.ts';
+import { type OwnColumns, type ResultInput, updatedColumns } from './own-columns.ts';
+
+interface RecordedOrigin extends Pick<ResultInput, 'origin' | 'dispute'> {
+  /** Whether the newest output with the name of the file fits. */
+  readonly isNamed: boolean;
+  /** Whether any record has this destination, method and path. */
+  readonly hasRun: boolean;
+  /** Who filled a column after the states. undefined: no record fits. */
+  readonly fillerOf: ((column: string) => 'add' | 'user') | undefined;
+  /** A column of `--add` is missing, so a column that seems to be the user's may be that one under another name. */
+  readonly lacksAdded: boolean;
+}
+
+/** undefined: the output is no table. */
+export function recordOf(
+  { table, options, result }: Pick<Calls, 'table' | 'options' | 'result'>,
+  name: string,
+): RunRecord | undefined {
+  if (table === undefined || options === undefined) return undefined;
+  if (result?.isUpdated && result.origin !== 'same') {
+    // The output keeps the states of an unknown run. This record fits no header, and only takes the name from older records.
+    const none = shortDigest('');
+    return { destination: none, operation: none, name: shortDigest(name), header: [], state: none, added: [] };
+  }
+  const written = writtenNames(table.columns, columnNames(options.add ?? []), updatedColumns(result));
+  return {
+    ...targetOf(options),
+    name: shortDigest(name),
+    header: columnDigests([...table.columns, ...written]),
+    state: columnDigest(written[0]!),
+    added: columnDigests([...written.slice(usualColumns.length), ...(result?.addedEarlier ?? [])]),
+  };
+}
+
+/** @param records the newest first */
+export function recordedOrigin(
+  records: readonly RunRecord[],
+  {
+    columns,
+    own,
+    name = '',
+  }: { readonly columns: readonly string[]; readonly own: OwnColumns; readonly name: string | undefined },
+  options: CallOptions,
+): RecordedOrigin {
+  const { destination, operation } = targetOf(options);
+  const [header, state, file] = [columnDigests(columns), columnDigest(columns[own.start]!), shortDigest(name)];
+  const isPost = (options.method ?? 'POST') === 'POST';
+  const isOurs = (run: RunRecord) => run.operation === operation && (run.destination === destination || !isPost);
+  const lost = (run: RunRecord) => run.header.filter((column) => !header.includes(column)).length;
+  const gained = (run: RunRecord) => header.length - run.header.length + lost(run);
+
+  // The user may have added or removed columns, or renamed one.
+  const similar = records.filter((run) => {
+    const common = run.header.length - lost(run) - usualColumns.length;
+    return run.state === state && common > 0 && Math.min(lost(run), gained(run)) <= 1;
+  });
+  const newest = records.find((run) => run.name === file);
+  const named = similar.find((run) => run === newest);
+  const exact = similar.filter((run) => lost(run) + gained(run) === 0);
+  const fitting = exact.length > 0 ? [...exact, ...(named ? [named] : [])] : similar;
+  // Many tables have similar headers, but the columns of `--add` are the mark of a run.
+  const asked = own.added.flatMap((at) => (at === undefined ? [] : columnDigest(columns[at]!)));
+  const hasMark = (run: RunRecord) =>
+    lost(run) === 0 && run.added.length > 0 && asked.every((column) => run.added.includes(column));
+  const authors = named
+    ? [named]
+    : exact.length > 0 || fitting.some((run) => isOurs(run) || hasMark(run))
+      ? fitting
+      : [];
+
+  const all = (runs: readonly RunRecord[], test: (run: RunRecord) => boolean) => runs.length > 0 && runs.every(test);
+  const isOther = (run: RunRecord) => run.operation !== operation;
+  const origin = all(authors, isOurs) ? 'same' : all(authors, isOther) ? 'other' : 'unknown';
+  const agree = fitting.every(origin === 'other' ? isOther : isOurs);
+  const added = authors.flatMap((run) => run.added);
+  return {
+    origin,
+    dispute: agree || !isPost ? undefined : fitting.some(isOther) ? 'operation' : 'destination',
+    isNamed: named !== undefined,
+    hasRun: records.some(isOurs),
+    lacksAdded: added.some((column) => !header.includes(column)),
+    fillerOf: authors.length === 0 ? undefined : (column) => (added.includes(columnDigest(column)) ? 'add' : 'user'),
+  };
+}
+
+/** The names in placeholders do not count, because a column can be renamed. */
+function targetOf(options: CallOptions): Pick<RunRecord, 'destination' | 'operation'> {
+  const path = pathPattern(options.path ?? options.defaultPath!).literals.join('{}');
+  return {
+    destination: shortDigest(destinationOf(options)),
+    operation: shortDigest(`${options.method ?? 'POST'} ${path}`),
+  };
+}
+
+function columnDigests(columns: readonly string[]): string[] {
+  return [...new Set(columns)].slice(-maxRecordedColumns).map(columnDigest);
+}
+
+function columnDigest(column: string): string {
+  return shortDigest(columnKey(column));
+}
+
+function shortDigest(text: string): string {
+  return digestOf(text).slice(0, 12);
+}

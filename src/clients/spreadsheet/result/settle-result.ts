@@ -1,0 +1,216 @@
+/** Completes the calls of a result that is used as input, with what the service knows about the runs that wrote it. */
+
+import { excerpt, FileError } from '../../../system/text-file/file-error.ts';
+import { addOption, option, type Sentence, sentence } from '../../../system/text-file/sentence.ts';
+import type { SluiceClient } from '../../library/index.ts';
+import type { CallTable } from '../calls/call-table.ts';
+import type { CallOptions, Calls } from '../calls/calls.ts';
+import { planCallTable, resultInput } from '../calls/plan-table.ts';
+import { RowProblem } from '../calls/problems.ts';
+import { RowItems } from '../calls/row-items.ts';
+import { tableRows } from '../calls/row-sources.ts';
+import { type Doubt, doubtSentence } from '../doubts/doubt.ts';
+import { unlessEarlierRelease, unlessForbidden } from '../expected-errors.ts';
+import { comparedMethod } from '../submission/decide-row.ts';
+import { inLookups } from '../submission/receipts.ts';
+import { columnKey, type Table } from '../table/table.ts';
+import { firstOf, matchedJobs } from './matched-jobs.ts';
+import { type OwnColumns, possibleOwnColumns, type ResultInput } from './own-columns.ts';
+import { fillerOf, originOf } from './result-origin.ts';
+import { recordedOrigin } from './run-record.ts';
+
+export interface ResultSearch {
+  /** undefined: no calls are known. */
+  readonly client: SluiceClient | undefined;
+  readonly upstream: string | undefined;
+  /** The name of the file, as its batch gets it. */
+  readonly name?: string | undefined;
+  readonly again?: boolean | undefined;
+  readonly updates?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+interface FoundOrigin extends Pick<ResultInput, 'origin' | 'dispute'> {
+  /** Who filled a column after the last group. undefined: that is not known. */
+  readonly fillerOf?: ((column: string) => 'add' | 'user' | undefined) | undefined;
+  readonly lacksAdded?: boolean;
+  readonly notes?: readonly Sentence[];
+}
+
+const otherName =
+  'Warning: that run wrote this header under another file name. If this file is from elsewhere, its POSTs can be repeated.';
+const noRecords = 'The service is of an earlier release, and does not record which run wrote a result.';
+const [lookedUpRows, jobsOfKeys] = [500, 5];
+
+export async function settleResult(calls: Calls, search: ResultSearch): Promise<Calls> {
+  const { table, options, result: own } = calls;
+  await refuseChangedResult(calls, search).catch(unlessForbidden);
+  if (table === undefined || options === undefined || own === undefined) return calls;
+  const { client, signal, again } = search;
+  const maker = new RowItems(options);
+  const method = comparedMethod(maker.method, search.updates);
+  const nameOf = (at: number) => table.columns[at]!;
+  const isIn = (placeholders: RowItems['placeholders'], at: number) =>
+    placeholders.some(({ column }) => columnKey(column) === columnKey(nameOf(at)));
+  const read = async (client: SluiceClient) => {
+    const found = await findOrigin(table, own, options, { ...search, client });
+    return { ...found, sentWhole: again ? undefined : await sentWithOwnColumns(client, table, maker, signal) };
+  };
+  const found = await (client && read(client))?.catch(unlessForbidden);
+  const { origin: seen = own.origin, dispute } = found ?? {};
+  // A URL cannot have been made from its own answer.
+  const usesAnswer = own.hasStates && own.unnamed.some((at) => isIn(maker.inUrl, at));
+  const origin = seen === 'unknown' && usesAnswer && !dispute ? 'other' : seen;
+
+  const addedEarlier = own.unnamed.map(nameOf).filter((name) => origin === 'same' && found?.fillerOf?.(name) === 'add');
+  const unnamed = maker.sendsWholeRow ? own.unnamed.filter((at) => !isIn(maker.placeholders, at)) : [];
+  const leftOut = unnamed.map(nameOf).filter((name) => addedEarlier.includes(name));
+  // A second step is meant to get the answers of the first. A later one may repeat an earlier step, with a new body and key.
+  const isSecondStep = origin === 'other' && own.groups === 1;
+  const doubtful = unnamed.filter((at) => {
+    const filler = found?.fillerOf?.(nameOf(at));
+    return filler === undefined || (filler === 'add' && origin !== 'same' && !isSecondStep);
+  });
+  const ofUser = own.unnamed.filter((at) => found?.fillerOf?.(nameOf(at)) === 'user' && !found.lacksAdded);
+  const plain = table.plain?.filter((at) => !ofUser.includes(at));
+  const stands = ({ column: at }: Doubt) => at === undefined || !(ofUser.includes(at) || leftOut.includes(nameOf(at)));
+  let settled = calls;
+  if (leftOut.length > 0 || plain?.length !== table.plain?.length || found?.sentWhole !== undefined) {
+    const unsent = new Set([...(table.unsent ?? []), ...leftOut]);
+    settled = await planCallTable({ ...table, unsent, plain, sentWhole: found?.sentWhole }, options, own, signal);
+  }
+  const result = { ...resultInput(own, method, origin, again), dispute, addedEarlier };
+  const notes = [
+    ...originNotes(result, excerpt(nameOf(own.start))),
+    ...(found?.notes ?? []),
+    ...leftOut.map(
+      (name) =>
+        sentence`The column ${excerpt(name)} came from an earlier ${option('--add')}. It is not sent, and stays as it is.`,
+    ),
+  ];
+  const { shownState, ...rest } = settled;
+  // The new columns must neither claim a disputed success, nor let the next run repeat its POST.
+  const asHeld = (index: number) => shownState?.(index)?.replace('succeeded', 'held');
+  return {
+    ...rest,
+    ...(result.isUpdated ? shownState && { shownState } : dispute && { shownState: asHeld }),
+    result: { ...result, notes },
+    doubts: [
+      ...calls.doubts.filter((doubt) => stands(doubt) && !calls.conflicts?.includes(doubt)),
+      ...(settled.conflicts ?? []),
+      ...(own.hasStates ? doubtful.map((at) => columnDoubt(table, at)) : []),
+    ],
+  };
+}
+
+/** Throws a FileError if columns that count as the user's would give new keys to POSTs that may have taken effect. */
+async function refuseChangedResult({ table, options, resultDoubt }: Calls, { client, again, signal }: ResultSearch) {
+  if (!(table && options && resultDoubt && client) || again) return;
+  const maker = new RowItems(options);
+  if (maker.method !== 'POST' || !maker.sendsWholeRow) return;
+  for (const names of possibleOwnColumns(table.columns, options.add ?? [])) {
+    const unsent = new Set([...(table.unsent ?? []), ...names]);
+    const receipts = await firstReceipts(client, { ...table, unsent }, maker, signal);
+    if (!receipts.some(({ state }) => ['succeeded', 'held', 'running'].includes(state))) continue;
+    throw new FileError([
+      doubtSentence(resultDoubt),
+      sentence`Nothing was sent, because these POSTs were made before without those columns. To send all rows anew, ${addOption('--again')}`,
+    ]);
+  }
+}
+
+/** The records decide. Values count only for a result that an earlier release may have written. */
+async function findOrigin(
+  table: Table,
+  own: OwnColumns,
+  options: CallOptions,
+  { client, upstream, name, signal }: ResultSearch & { readonly client: SluiceClient },
+): Promise<FoundOrigin> {
+  if (!own.hasStates) return { origin: 'same' };
+  const { columns } = table;
+  const records = await client.listRuns({ signal }).catch(unlessEarlierRelease);
+  const recorded = recordedOrigin(records ?? [], { columns, own, name }, options);
+  const fits = recorded.fillerOf !== undefined;
+  if (recorded.isNamed || recorded.origin === 'same') return recorded;
+
+  const maker = new RowItems(options);
+  const { method } = maker;
+  const mayRepeat = recorded.origin === 'other' && method === 'POST';
+  const byHeader = { ...recorded, notes: mayRepeat ? [otherName] : [] };
+  const receipts = await firstReceipts(client, table, maker, signal);
+  const jobIds = receipts.flatMap((each) => (each.state === 'unknown_key' ? [] : each.job_id)).slice(0, jobsOfKeys);
+  const hasUnrecordedCalls = jobIds.length > 0 && !recorded.hasRun;
+  if (fits && !hasUnrecordedCalls) return byHeader;
+
+  const operation = {
+    method,
+    path: options.path ?? options.defaultPath!,
+    upstream,
+    partitionKey: options.partitionKey,
+  };
+  const matched = await matchedJobs(table, own, { client, signal, jobIds });
+  const { origin, jobs } = await originOf(matched, own, operation, async ({ job }) => {
+    return (await client.getBatch(job.batch_id, { signal })).name === (name ?? null);
+  });
+  if (origin === 'unknown' || (fits && origin === 'other')) return records ? byHeader : { origin, notes: [noRecords] };
+  return { origin, fillerOf: (column) => fillerOf(columns.indexOf(column), column, jobs) };
+}
+
+/** What the service knows about the keys of the first rows. */
+async function firstReceipts(client: SluiceClient, table: CallTable, maker: RowItems, signal: AbortSignal | undefined) {
+  const keys = (await firstOf(keysOf(table, maker), lookedUpRows)).map(({ key }) => key);
+  return keys.length === 0 ? [] : client.lookUpReceipts(keys, { signal });
+}
+
+/** Earlier releases sent Sluice's columns like any others. Returns the numbers of the rows that are known only in that form. */
+async function sentWithOwnColumns(
+  client: SluiceClient,
+  table: CallTable,
+  maker: RowItems,
+  signal: AbortSignal | undefined,
+): Promise<Set<number> | undefined> {
+  if (!maker.sendsWholeRow) return undefined;
+  const numbers = new Set<number>();
+  const known = async (group: ReadonlyArray<{ readonly key: string; readonly number: number }>) => {
+    const keys = group.map(({ key }) => key);
+    const receipts = await client.lookUpReceipts(keys, { signal });
+    return group.filter((_, at) => receipts[at]!.state !== 'unknown_key').map(({ number }) => number);
+  };
+  for await (const group of inLookups(keysOf({ ...table, unsent: undefined }, maker))) {
+    for (const number of await known(group)) numbers.add(number);
+    if (numbers.size === 0) return undefined;
+  }
+  for await (const group of inLookups(keysOf(table, maker)))
+    for (const number of await known(group)) numbers.delete(number);
+  return numbers.size === 0 ? undefined : numbers;
+}
+
+async function* keysOf(table: CallTable, maker: RowItems) {
+  for await (const row of tableRows(table, maker.placeholders, maker.inUrl).rows()) {
+    try {
+      yield { key: maker.itemOf(row, new Map()).key, number: row.number };
+    } catch (error) {
+      if (!(error instanceof RowProblem)) throw error;
+    }
+  }
+}
+
+function originNotes({ origin, isUpdated, dispute }: ResultInput, first: string): Sentence[] {
+  const columns = `The columns from ${first} on`;
+  if (origin === 'same' || (dispute && isUpdated)) return [];
+  if (origin === 'other') return [`${columns} are of another method or path. They stay, and new columns are added.`];
+  const why = `${columns} are of a run whose calls are not known here`;
+  if (!isUpdated) return [`${why}. They stay, and new columns are added.`];
+  return [
+    sentence`${why}. A row that they show as succeeded or held is not sent. If that run had another path, ${addOption('--again')}.`,
+  ];
+}
+
+function columnDoubt({ columns, headerRow }: Table, at: number): Doubt {
+  return {
+    rows: [headerRow],
+    count: 1,
+    cause: sentence`column ${excerpt(columns[at]!)} is sent as yours, but an earlier ${option('--add')} may have written it`,
+    remedy: sentence`Name it with ${option('--add')} again, or choose the columns with ${option('--body')}. If it is yours, move it before the state`,
+  };
+}

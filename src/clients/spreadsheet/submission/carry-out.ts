@@ -1,0 +1,43 @@
+/** Carries out `--held-done`, `--retry` and `--retry-held`, after the lines of a plan were submitted. */
+import { doubtNotes } from '../../library/held-jobs.ts';
+import { type SluiceClient, SluiceError } from '../../library/index.ts';
+
+export interface Steps {
+  /** The keys of held calls that took effect. */
+  readonly doneKeys: string[];
+  /** The states of the jobs that are retried, in the whole batch. */
+  readonly retried: Set<'failed' | 'expired' | 'cancelled' | 'held'>;
+  /** The indexes of single items that are retried if they are held. The service holds an item that replaces a call in doubt. */
+  readonly released: Set<number>;
+}
+
+export function noSteps(): Steps {
+  return { doneKeys: [], retried: new Set(), released: new Set() };
+}
+
+/** With a body, the row has a complete answer. */
+const evidence = { body: '', note: 'a person has checked that the call took effect' };
+
+/** Returns what the service has said about jobs in doubt. */
+export async function carryOut(
+  client: SluiceClient,
+  { steps }: { readonly steps: Steps },
+  batchId: string,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const notes: string[] = [];
+  for (const key of steps.doneKeys) await client.putReceipt(key, evidence, { signal }).catch(unlessMovedOn);
+  for (const state of steps.retried)
+    notes.push(...doubtNotes(await client.retryBatch(batchId, { filter: { state }, signal })));
+  if (steps.released.size === 0 || steps.retried.has('held')) return notes;
+  for await (const { index, verdict, job_id } of client.batchItems(batchId, { state: 'held' }, { signal })) {
+    if (verdict === 'conflict' || !steps.released.has(index)) continue;
+    await client.retryJob(job_id!, { signal }).catch(unlessMovedOn);
+  }
+  return notes;
+}
+
+/** The state of the job has changed since the plan. */
+function unlessMovedOn(error: unknown): void {
+  if (!(error instanceof SluiceError && error.code === 'conflict')) throw error;
+}

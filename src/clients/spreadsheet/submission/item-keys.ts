@@ -1,0 +1,79 @@
+/** Reads and changes the key of an item that is JSON text. All other members stay as they were written. */
+import { JsonReader } from '../../../system/json/json-reader.ts';
+import { maxKeyLength } from '../../../system/request/request-rules.ts';
+import { digestOf } from '../calls/digest.ts';
+import { hashOf, hashOfDigest } from './hash-index.ts';
+
+export interface KeyedItem {
+  readonly index: number;
+  readonly text: string;
+  readonly fields: Readonly<Record<string, unknown>>;
+  /** The key that the service will give it. null: the service will reject it. */
+  readonly key: string | null;
+}
+
+/** @param earlier what the item says about an earlier job. Without `replaces`, it replaces nothing, even if it did before */
+export function withKey(
+  item: string,
+  key: string,
+  earlier: { readonly replaces?: unknown; readonly duplicate_of?: string } = {},
+): string {
+  const members = [JSON.stringify({ idempotency_key: key, ...earlier }).slice(1, -1)];
+  const reader = new JsonReader(item);
+  reader.eachMember((name) => {
+    const { text } = reader.written();
+    if (name !== 'idempotency_key' && name !== 'replaces') members.push(`${JSON.stringify(name)}:${text}`);
+  });
+  return `{${members.join(',')}}`;
+}
+
+/** A request that is sent anew needs a new key, so its key gets a number. The first call has the number 0, and no suffix. */
+export function keyIn(repeat: number, key: string): string {
+  return repeat === 0 ? key : withSuffix(key, `~again-${repeat}`);
+}
+
+/** The key of an item that only stands for its row (not-sent.ts). */
+export function keyNotSent(why: string, key: string): string {
+  return withSuffix(key, `~not-sent-${why}`);
+}
+
+/** The key of an item whose own key belongs to a call to another upstream. */
+export function keyFor(upstream: string, key: string): string {
+  return withSuffix(key, `~to-${digestOf(upstream).slice(0, 12)}`);
+}
+
+export function withoutSuffixes(key: string): string {
+  return key.replace(/(~to-[\da-f]{12})?(~again-\d+|~not-sent-[a-z-]+)?$/, '');
+}
+
+export const rowKeyPrefix = 'row-';
+
+/** The parts of the key of a row, as hashes for a `HashIndex`. */
+export interface RowKey {
+  /** 0: the table has no key column. */
+  readonly keyCell: number;
+  readonly request: number;
+  /** Of both. */
+  readonly hash: number;
+  readonly repeat: number;
+}
+
+/** undefined: the key is not made from a row. */
+export function rowKeyOf(key: string): RowKey | undefined {
+  const [, cell, digest, repeat = 0] = /^row-(?:([\da-f]{32})#)?([\da-f]{32})(?:~again-(\d{1,9}))?$/.exec(key) ?? [];
+  if (digest === undefined) return undefined;
+  const [keyCell, request] = [cell === undefined ? 0 : hashOfDigest(cell), hashOfDigest(digest)];
+  return { keyCell, request, hash: hashOfRowKey(keyCell, request), repeat: Number(repeat) };
+}
+
+export function hashOfRowKey(keyCell: number, request: number): number {
+  return keyCell + request;
+}
+
+export function keyCellHash(cell: string): number {
+  return hashOf(cell.trim());
+}
+
+function withSuffix(key: string, suffix: string): string {
+  return `${[...(key + suffix)].length <= maxKeyLength ? key : digestOf(key)}${suffix}`;
+}

@@ -1,0 +1,336 @@
+/**
+ * Gathers the facts for `decideRow`: the newest call of each row, and whether a later call has overwritten it. The key cell
+ * identifies a row, or else its own URL, or else its whole request. The calls can arrive in any order.
+ */
+import type { ListedCall, Receipt } from '../../library/index.ts';
+import { fitsPattern, type PathPattern, pathPattern } from '../calls/path-pattern.ts';
+import { membersByPath, overlap } from './body-members.ts';
+import { CallList, type StoredCall, stateOf } from './call-list.ts';
+import { hadNoEffect, type KnownCall, mayHaveActed } from './decide-row.ts';
+import { formerKeys } from './former-keys.ts';
+import { HashIndex, hashOf } from './hash-index.ts';
+import { keyIn, type RowKey, rowKeyOf } from './item-keys.ts';
+import { LaterWrites } from './later-writes.ts';
+import { readCalls, withOtherHeaders } from './read-calls.ts';
+import { findNewest, inLookups } from './receipts.ts';
+import { RespelledKeys } from './respelled-keys.ts';
+import { RowIndex } from './row-index.ts';
+import { StrayPosts } from './stray-posts.ts';
+import { hasRows, type OwnKeys, type PlannedSubmission, type Submission } from './submission.ts';
+
+export interface GatherOptions {
+  /** The template of the path. */
+  readonly path?: string | undefined;
+  /** The name of the file, as its batch has it. */
+  readonly name?: string | undefined;
+  /** Whether POSTs are compared as PATCHes are. */
+  readonly updates?: boolean | undefined;
+  readonly columns?: 'same' | 'new' | undefined;
+  /** Whether every call keeps its key and its id. */
+  readonly namesAll?: boolean;
+  /** The numbers of the rows for `history`. */
+  readonly historyOf?: ReadonlySet<number>;
+}
+
+export class KnownCalls {
+  readonly rows: RowIndex;
+  /** By row: the highest number in the suffix of its key. -1: the key was never used. */
+  readonly lastRepeat: Int32Array;
+  /** Whether any call is known for the method and path. */
+  hasCalls = false;
+  /** Whether a POST that may have taken effect belongs to no row. */
+  hasStrayPosts = false;
+  isEarlierRelease = false;
+  readonly strays: StrayPosts;
+  readonly respelled = new RespelledKeys();
+  /** undefined: the URL has no placeholder, so it names no record. */
+  readonly writes: LaterWrites | undefined;
+  /** The ids for `StoredCall.batch`. */
+  readonly batchIds = new Map<number, string>();
+  /** By the first row with a key: all its calls, also the older and the replaced ones. */
+  readonly history = new Map<number, StoredCall[]>();
+  /** The rows with a POST that may have taken effect, and whose cells were read with other options. */
+  readonly readOtherwise = new Set<number>();
+  readonly #options: GatherOptions;
+  readonly #calls: CallList;
+  readonly #byFormerKey = new HashIndex();
+  readonly #byEmptyVariant = new HashIndex();
+  readonly #mayBeReshaped = new HashIndex();
+  /** By row: a POST with its key cell whose job is deleted, so that its upstream and path are unknown. */
+  readonly #withoutTarget = new CallList();
+  /** By group of rows: when a call with another request last wrote to it, and the batch of that call. */
+  readonly #writtenMs: Float64Array;
+  readonly #writtenBy: Uint32Array;
+  readonly #pattern: PathPattern;
+  #oldestMs = Infinity;
+  #hasHeaders = false;
+
+  static async gather(submission: PlannedSubmission, own: OwnKeys, options: GatherOptions): Promise<KnownCalls> {
+    const { client, calls } = submission;
+    const rows = new RowIndex(calls.total, hasRows(calls), options.updates);
+    const [prefix, ...rest] = pathPattern((hasRows(calls) && options.path) || '/').literals;
+    // If only the query tells the rows apart, it names the record.
+    const hasIdInPath = !prefix!.includes('?') || calls.total === 1;
+    let writes: LaterWrites | undefined;
+    for await (const item of own.items()) {
+      rows.add(item);
+      if (rest.length === 0) continue;
+      writes ??= new LaterWrites(calls.total, hasIdInPath && rows.comparedAs !== 'POST');
+      writes.addRow(item.index, String(item.fields.path));
+    }
+    const known = new KnownCalls(
+      rows,
+      writes,
+      hasRows(calls) ? options : { ...options, path: '/' },
+      calls.options?.body,
+    );
+    if (client === undefined || rows.count === 0) return known;
+    for (let index = 0; options.historyOf?.size && index < rows.count; index++) {
+      if (options.historyOf.has(calls.numberOf(index))) known.history.set(rows.first[index]!, []);
+    }
+    if (hasRows(calls)) await known.#read({ ...submission, client });
+    const looksUp = !hasRows(calls) || known.isEarlierRelease;
+    if (looksUp || known.#hasHeaders) await known.#askByKey({ ...submission, client }, own, looksUp);
+    await known.respelled.findRows(calls, (index) => {
+      const call = known.callOf(rows.first[index]!);
+      return call === undefined || hadNoEffect(call);
+    });
+    await known.strays.findReshaped(own.items, known.#calls);
+    if (rows.comparedAs === 'POST') await known.strays.findRekeyed(calls, known.#calls);
+    return known;
+  }
+
+  private constructor(rows: RowIndex, writes: LaterWrites | undefined, options: GatherOptions, body?: string) {
+    this.rows = rows;
+    this.writes = writes;
+    this.#options = options;
+    this.#pattern = pathPattern(options.path ?? '/');
+    this.strays = new StrayPosts(rows, this.#pattern.literals.length > 1 && rows.comparedAs === 'POST', body);
+    this.lastRepeat = new Int32Array(rows.count).fill(-1);
+    this.#calls = new CallList(rows.count);
+    const groups = rows.byUrl.size === 0 ? 0 : rows.count;
+    this.#writtenMs = new Float64Array(groups);
+    this.#writtenBy = new Uint32Array(groups);
+  }
+
+  /** @param index the first row with its key */
+  callOf(index: number): (StoredCall & KnownCall) | undefined {
+    // Such a POST can be of any table with these key cells, so it counts only if this table was sent before.
+    const call = this.#calls.get(index) ?? (this.#oldestMs < Infinity ? this.#withoutTarget.get(index) : undefined);
+    if (call === undefined) return undefined;
+    const group = this.rows.group[index] ?? 0;
+    // Rows with one URL were sent together, and in no order. A reshaped call was itself noted as a write.
+    const isSibling =
+      (this.rows.sharesUrl[group] === 1 || call.match === 'reshaped') && this.#writtenBy[group] === call.batch;
+    const isNamedByKey = call.hasOwnKey === true && !call.isKeyForgotten;
+    return Object.assign(call, {
+      isOverwritten: (this.#writtenMs[group] ?? 0) > call.startedMs && !isSibling,
+      isOutdated: !isNamedByKey || call.hasOtherHeaders === true || call.isDeleted === true,
+      isOutOfReach: !isNamedByKey && this.isEarlierRelease,
+    });
+  }
+
+  async #read(submission: Submission): Promise<void> {
+    const { calls } = submission;
+    const { comparedAs: method } = this.rows;
+    for await (const [index, key] of formerKeys(calls)) {
+      const { hash } = rowKeyOf(key)!;
+      if (index < this.rows.count) this.#byFormerKey.set(hash, this.rows.first[index]);
+    }
+    for await (const { index, key, mayBeReshaped } of (method === 'POST' && calls.emptyVariants?.()) || []) {
+      (mayBeReshaped ? this.#mayBeReshaped : this.#byEmptyVariant).set(rowKeyOf(key)!.hash, this.rows.first[index]);
+    }
+    const writes = method !== 'GET' && method !== 'POST';
+    const readsAll = writes || this.writes !== undefined;
+    // If cells decide which members a body has, a gained member can be an edited cell.
+    const hasFixedMembers = this.rows.shapes.length === 1 && calls.options?.empty !== 'omit';
+    const ignoresColumns = writes && this.#options.columns === 'same' && hasFixedMembers;
+    const seeksStrays = calls.kind === 'table' && (method === 'POST' || ignoresColumns);
+    // A result has the rows of a file with another name.
+    const name = method === 'POST' && calls.shownState === undefined ? this.#options.name : undefined;
+    const isCurrent = await readCalls(submission, {
+      filter: {
+        path_prefix: this.#pattern.literals[0]!,
+        ...(!readsAll && { method }),
+        ...(name && { batch_name: name }),
+      },
+      needsBody: (call) =>
+        (call.method === 'POST' || call.method === 'PATCH' || (seeksStrays && call.method === 'PUT')) &&
+        this.#rowOfKey(rowKeyOf(call.idempotency_key)) === undefined &&
+        (writes
+          ? this.rows.byUrl.get(hashOf(call.path!)) !== undefined
+          : method === call.method && fitsPattern(call.path!, this.#pattern)),
+      take: (call) => this.#take(call, seeksStrays),
+      othersSinceMs: () => (writes && this.#oldestMs < Infinity ? this.#oldestMs : undefined),
+    });
+    this.isEarlierRelease = !isCurrent;
+  }
+
+  #rowOfKey(key: RowKey | undefined): number | undefined {
+    return key && (this.rows.byKey.get(key.hash) ?? this.#byFormerKey.get(key.hash));
+  }
+
+  #take(listed: ListedCall, seeksStrays: boolean): void {
+    const { rows } = this;
+    const { method, path } = listed;
+    const key = rowKeyOf(listed.idempotency_key);
+    const call = storedCall(listed, key);
+    const own = this.#rowOfKey(key);
+    if (key !== undefined && listed.batch_id !== null) this.batchIds.set(call.batch, listed.batch_id);
+    const isWrite = path !== null && method !== 'GET' && listed.called_at !== null && mayHaveActed(call);
+    const concerns = (index: number) =>
+      rows.comparedAs !== 'PATCH' || overlap(membersIn(listed), rows.membersOf(index));
+    if (isWrite) this.writes?.addWrite(path, Date.parse(listed.called_at!), call.batch, concerns);
+    if (own !== undefined) {
+      const hasOwnKey = rows.byKey.get(key!.hash) === own;
+      if (hasOwnKey) this.lastRepeat[own] = Math.max(this.lastRepeat[own]!, call.repeat);
+      this.hasCalls = true;
+      this.history.get(own)?.push(call);
+      if (!listed.replaced) this.#offer(own, { ...call, match: 'same', hasOwnKey });
+      return;
+    }
+    const head = path === null || rows.byUrl.size === 0 ? undefined : rows.byUrl.get(hashOf(path));
+    const isOfTable = key !== undefined && method === rows.method && fitsPattern(path!, this.#pattern);
+    if (head !== undefined && isWrite) this.#noteWrite(listed, call, head, key);
+    const byKeyCell = key && rows.byKeyCell.get(key.keyCell);
+    const hasOwnUrl =
+      head !== undefined && !rows.hasKeyColumn && this.#pattern.literals.length > 1 && !rows.sharesUrl[head];
+    const index = hasOwnUrl ? head : byKeyCell;
+    if (index !== undefined && isOfTable) this.history.get(index)?.push(call);
+    if (key === undefined || listed.replaced || !(isOfTable || method === null)) return;
+    this.hasCalls ||= isOfTable;
+    const reshaped = this.#mayBeReshaped.get(key.hash);
+    if (reshaped !== undefined) this.#offer(reshaped, { ...call, match: 'reshaped', hasKeyCell: rows.hasKeyColumn });
+    const variant = this.#byEmptyVariant.get(key.hash);
+    if (variant !== undefined) {
+      if (mayHaveActed(call)) this.readOtherwise.add(variant);
+      // A POST that has had no effect gets the new body, because the API may have refused its empty values.
+      this.#offer(variant, { ...call, match: mayHaveActed(call) ? 'same' : 'edited' });
+      return;
+    }
+    const hasLostKeyCell = rows.hasKeyColumn && key.keyCell !== 0 && byKeyCell === undefined;
+    if (hasLostKeyCell && rows.method === 'POST' && !hadNoEffect(call)) this.respelled.add(listed, key.keyCell);
+    if (index !== undefined && isOfTable) {
+      const isSame = rows.requests[index] === key.request;
+      if (isSame || concerns(index)) {
+        this.#offer(index, { ...call, match: isSame ? 'same' : 'edited' });
+      }
+    }
+    if (seeksStrays) this.strays.add(listed, key, call);
+    if (rows.comparedAs !== 'POST') return;
+    if (index !== undefined && !isOfTable && mayHaveActed(call)) this.#withoutTarget.set(index, call);
+    this.hasStrayPosts ||= index === undefined && isOfTable && mayHaveActed(call);
+  }
+
+  /** Keeps the call if it is the newest of the row so far. */
+  #offer(index: number, call: StoredCall): void {
+    const other = this.#calls.get(index);
+    if (call.match === 'same') this.#oldestMs = Math.min(this.#oldestMs, call.startedMs);
+    if (other !== undefined && outranks(other, call)) return;
+    if (other?.hasOwnKey && call.hasOwnKey && other.repeat !== call.repeat) {
+      if (other.repeat > call.repeat) return;
+    } else if (other !== undefined && !outranks(call, other)) {
+      if (other.startedMs + Number(other.hasOwnKey === true) > call.startedMs) return;
+    }
+    const isPlain = call.hasOwnKey && call.state === 'succeeded' && !call.isKeyExpiring && !call.isKeyForgotten;
+    this.#hasHeaders ||= call.hasHeaders === true || this.rows.hasHeaders;
+    this.#calls.set(index, isPlain && !this.#options.namesAll ? { ...call, name: undefined } : call);
+  }
+
+  /** @param head the first row with the URL of the call */
+  #noteWrite(listed: ListedCall, call: StoredCall, head: number, key: RowKey | undefined): void {
+    const { rows } = this;
+    const { method, called_at } = listed;
+    if (rows.method === 'GET') return;
+    if (key !== undefined && rows.hasRequest(key.request)) return;
+    // If many rows have one URL, their key cells tell the records apart.
+    if (rows.sharesUrl[head] && rows.hasKeyColumn && key?.keyCell && method === rows.method) return;
+    const members = membersIn(listed);
+    const calledMs = Date.parse(called_at!);
+    for (const group of rows.groupsFrom(head)) {
+      if (calledMs <= this.#writtenMs[group]! || !overlap(members, rows.membersOf(group))) continue;
+      this.#writtenMs[group] = calledMs;
+      this.#writtenBy[group] = call.batch;
+    }
+  }
+
+  /** Finds the calls of keys that no list has shown, and the calls that were made with other headers. */
+  async #askByKey(submission: Submission, own: OwnKeys, looksUp: boolean): Promise<void> {
+    const { client, calls, signal } = submission;
+    for await (const all of inLookups(own.items())) {
+      const items = all.filter(({ index, key }) => key !== null && this.rows.first[index] === index);
+      const unseen = items.filter(({ index }) => looksUp && this.lastRepeat[index] === -1);
+      const keys = unseen.map(({ key }) => key!);
+      for (const [at, { repeat, receipt }] of (await findNewest(client, keys, signal)).entries()) {
+        if (receipt === undefined) continue;
+        const { index } = unseen[at]!;
+        this.lastRepeat[index] = repeat;
+        this.hasCalls = true;
+        const call = { ...callOfReceipt(receipt, repeat), isDeleted: hasRows(calls) && receipt.ended_at !== null };
+        this.history.get(index)?.push(call);
+        this.#offer(index, call);
+      }
+      // Users choose the keys of items, so a conflict there is theirs to see.
+      if (calls.kind === 'items') continue;
+      const known = items.flatMap(({ index, text, key }) => {
+        const call = this.#calls.get(index);
+        const mayDiffer = call?.hasOwnKey && !call.isKeyForgotten && (call.hasHeaders || this.rows.hasHeaders);
+        return mayDiffer ? [{ index, text, call, key: keyIn(call.repeat, key!) }] : [];
+      });
+      for (const at of await withOtherHeaders(submission, known)) {
+        this.#calls.set(known[at]!.index, { ...known[at]!.call, hasOtherHeaders: true });
+      }
+    }
+  }
+}
+
+function storedCall(listed: ListedCall, key: RowKey | undefined): StoredCall {
+  return {
+    state: stateOf(listed.state, listed.reason),
+    match: 'edited',
+    attempts: listed.attempts,
+    repeat: key?.repeat ?? 0,
+    // The last two digits are the cell of the service.
+    batch: Number.parseInt(listed.batch_id?.slice(-10, -2) ?? '0', 16),
+    startedMs: Date.parse(listed.started_at),
+    name: { jobId: listed.job_id, key: listed.idempotency_key },
+    isOutcomeUnknown: listed.outcome_unknown,
+    waitsAtConflict: listed.waits_at_conflict === true,
+    isHeldForEarlier: listed.reason === 'replaced_outcome_unknown',
+    isDismissed: listed.dismissed,
+    retryPolls: listed.retry_polls === true,
+    isDeleted: listed.method === null,
+    isKeyExpiring: listed.key_state === 'expiring',
+    isKeyForgotten: listed.key_state === 'forgotten',
+    hasHeaders: listed.has_headers,
+  };
+}
+
+function callOfReceipt(
+  { state, reason, attempts, job_id, idempotency_key, first_sent_at }: Receipt,
+  repeat: number,
+): StoredCall {
+  const name = { jobId: job_id, key: idempotency_key };
+  const startedMs = first_sent_at === null ? 0 : Date.parse(first_sent_at);
+  return {
+    state: stateOf(state, reason),
+    match: 'same',
+    attempts,
+    repeat,
+    batch: 0,
+    startedMs,
+    name,
+    hasOwnKey: true,
+    hasHeaders: true,
+  };
+}
+
+/** A call with other columns may be of another file, so it cannot hide that the row's own call may have taken effect. */
+function outranks(call: StoredCall, other: StoredCall): boolean {
+  return call.match === 'same' && mayHaveActed(call) && other.match === 'reshaped';
+}
+
+/** The members that a call writes. A PUT, a DELETE and a body that is no JSON write all. */
+function membersIn({ method, body_json }: ListedCall): string[] {
+  return body_json === null || method === 'PUT' ? [''] : [...membersByPath(JSON.parse(body_json)).keys()];
+}

@@ -1,0 +1,88 @@
+/**
+ * Rows for which a plan makes no call and has no answer. A batch needs one item for each row, so such a row becomes an item that every
+ * release rejects. The cause is in its key, so that anyone who reads the batch later can write the entry of the row.
+ */
+import {
+  addOption,
+  option,
+  type Sentence,
+  sentence,
+  terminalOption,
+  textOf,
+  wording,
+} from '../../../system/text-file/sentence.ts';
+import type { NotSent } from './decide-row.ts';
+
+interface Words {
+  /** In the output. */
+  readonly state: 'rejected' | 'held';
+  readonly isEdit?: true;
+  readonly cause: Sentence;
+  readonly remedy: Sentence;
+}
+
+const alone = sentence`To send it anyway, run a table with only such rows, with ${terminalOption('--again')}. That makes a second POST`;
+const check = sentence`Check that at the API, and then ${addOption('--held-done')} or ${terminalOption('--retry-held')}`;
+
+export const notSentWords: Readonly<Record<NotSent, Words>> = {
+  edited: { state: 'rejected', isEdit: true, cause: 'the call before the edit has succeeded', remedy: alone },
+  running: {
+    state: 'rejected',
+    isEdit: true,
+    cause: 'the call before the edit is in flight',
+    remedy: 'Run the table again when that call has ended. Without a service, run it once without the edit',
+  },
+  held: { state: 'held', cause: 'the call before the edit may have taken effect', remedy: check },
+  reshaped: {
+    state: 'rejected',
+    cause: 'an earlier POST differs only by gained or lost columns',
+    remedy: sentence`If these are the same rows, keep ${option('--columns')} same in the command; their new cells are not sent. If they are new, add ${option('--columns')} new, or ${terminalOption('--again')} for rows that a result shows as succeeded`,
+  },
+  rekeyed: {
+    state: 'rejected',
+    cause: sentence`the same POST was sent with another ${option('--key-column')}`,
+    remedy: alone,
+  },
+  respelled: {
+    state: 'rejected',
+    cause: 'the key cell is another spelling of the key of an earlier POST',
+    remedy: sentence`If these are the same rows, restore the earlier spelling in just these rows, because each row must keep the spelling that it was sent with. If they are new, ${wording('add --spelling new', 'choose “They are new rows”')}`,
+  },
+  unfiltered: {
+    state: 'rejected',
+    cause: 'all cells in the query are empty, so the API may apply the call to every record',
+    remedy: sentence`Fill the cells or remove the row. If the call is meant, ${wording('add --empty-query send', 'choose “Send them with an empty query”')}`,
+  },
+  shown: {
+    state: 'rejected',
+    cause: 'the table shows that the POST has succeeded, maybe before an edit',
+    remedy: alone,
+  },
+  'shown-held': { state: 'held', cause: 'the table shows that the POST may have taken effect', remedy: check },
+  later: {
+    state: 'rejected',
+    cause: sentence`${option('--first')} limits this run`,
+    remedy: 'Run the file again to continue',
+  },
+  forgotten: {
+    state: 'rejected',
+    cause: 'the service has made this POST under another or a forgotten key',
+    remedy: 'To get its answer, upgrade the service',
+  },
+};
+
+export interface PlannedEntry {
+  readonly state: Words['state'] | 'succeeded';
+  readonly reason: string;
+  readonly message: string;
+}
+
+/** What the output says for the item with this key. undefined: it is an ordinary item. */
+export function plannedEntry(key: string | null): PlannedEntry | undefined {
+  const why = /~not-sent-([a-z-]+)$/.exec(key ?? '')?.[1] ?? '';
+  if (why === 'kept' || why === 'done') return { state: 'succeeded', reason: why, message: '' };
+  if (!Object.hasOwn(notSentWords, why)) return undefined;
+  const { state, cause } = notSentWords[why as NotSent];
+  const reason = state === 'held' ? 'replaced_outcome_unknown' : 'cannot_replace';
+  return { state, reason, message: `not sent, because ${textOf(cause)}` };
+}

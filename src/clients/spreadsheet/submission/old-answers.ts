@@ -1,0 +1,80 @@
+/** What a plan says about rows that get an earlier answer where their owner may expect a call. */
+import { quoted } from '../../../system/errors.ts';
+import { option, sentence } from '../../../system/text-file/sentence.ts';
+import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
+import { unlessGone } from '../expected-errors.ts';
+import type { StoredCall } from './call-list.ts';
+import type { KnownCalls } from './known-calls.ts';
+import { addRow, noRows, type RowCount, rowWords } from './plan-summary.ts';
+import type { PlannedSubmission } from './submission.ts';
+
+/** Each run costs a request, and a weekly table has this many in a year. */
+const maxRuns = 52;
+const maxNotes = 5;
+
+export class OldAnswers {
+  readonly #submission: PlannedSubmission;
+  readonly #known: KnownCalls;
+  readonly #runs = new Map<string, RowCount & { readonly call: StoredCall; readonly isStale: boolean }>();
+  readonly #stalePosts = new DoubtfulRows();
+
+  constructor(submission: PlannedSubmission, known: KnownCalls) {
+    this.#submission = submission;
+    this.#known = known;
+  }
+
+  /** @param call has succeeded, and answers the row */
+  add(index: number, call: StoredCall): void {
+    const { calls } = this.#submission;
+    const { rows, writes, batchIds } = this.#known;
+    const isPost = rows.comparedAs === 'POST';
+    const isStale = writes?.isWrittenSince(index, call) === true && !(isPost && writes.sharesUrl(index));
+    if (isStale && isPost) this.#stalePosts.add(calls.numberOf(index));
+    // A result is expected to have the answers of another file.
+    if (!batchIds.has(call.batch) || (calls.result !== undefined && !isStale)) return;
+    const key = `${call.batch} ${isStale}`;
+    if (!this.#runs.has(key)) this.#runs.set(key, { ...noRows(), call, isStale });
+    addRow(this.#runs.get(key)!, calls.numberOf(index));
+  }
+
+  doubts(): Doubt[] {
+    return this.#stalePosts.doubts({
+      cause: 'this POST was made before and is not sent, but a later run has written to its URL',
+      remedy: sentence`If these POSTs update records, use ${option('--updates')}`,
+    });
+  }
+
+  /** @param ownName the name of the file, as its batch has it */
+  async notes(ownName: string | undefined): Promise<string[]> {
+    const { client, calls, signal } = this.#submission;
+    const runs = [...this.#runs.values()].sort((a, b) => Number(b.isStale) - Number(a.isStale));
+    const notes: string[] = [];
+    for (const { call, isStale, ...rows } of runs.slice(0, maxRuns)) {
+      const batch = await client!.getBatch(this.#known.batchIds.get(call.batch)!, { signal }).catch(unlessGone);
+      if (!isStale && (batch?.name ?? ownName) === ownName) continue;
+      if (notes.length === maxNotes) {
+        notes.push('More rows are answered by other runs');
+        break;
+      }
+      const time = new Date(call.startedMs).toISOString().slice(0, 16).replace('T', ' ');
+      const run = `the run ${batch?.name ? `of ${quoted(batch.name)} ` : ''}on ${time} UTC`;
+      notes.push(`${rowWords(calls.unit, rows)}: answered by ${run}${isStale ? '; the URL was written since' : ''}`);
+    }
+    return [...notes, ...this.#repeatedRows()];
+  }
+
+  /** Gold, silver and gold in one file are two calls, so the last row may not be the last write. */
+  #repeatedRows(): string[] {
+    const { calls } = this.#submission;
+    const { rows, writes } = this.#known;
+    if (writes === undefined || rows.comparedAs === 'GET' || rows.comparedAs === 'POST') return [];
+    const [repeated, previous] = [noRows(), new Uint32Array(rows.count)];
+    for (const [index, first] of rows.first.entries()) {
+      const head = writes.heads[index]!;
+      if (first !== index && previous[head] !== first) addRow(repeated, calls.numberOf(index));
+      previous[head] = first;
+    }
+    const note = `answered by the call of an equal ${calls.unit} above, although one between them writes to the same URL`;
+    return repeated.count === 0 ? [] : [`${rowWords(calls.unit, repeated)}: ${note}`];
+  }
+}

@@ -1,0 +1,161 @@
+/** A plan in numbers and in words. */
+
+import { type Sentence, sentence, terminalOption } from '../../../system/text-file/sentence.ts';
+import type { Calls } from '../calls/calls.ts';
+import type { Decision, Kind, KnownCall, NotSent } from './decide-row.ts';
+import { notSentWords } from './not-sent.ts';
+
+export interface RowCount {
+  count: number;
+  /** The numbers of the first few. */
+  readonly rows: number[];
+}
+
+export interface PlanSummary {
+  readonly unit: Calls['unit'];
+  rows: number;
+  /** The calls that the run makes, without their repeats. Equal rows are one call. */
+  calls: number;
+  /** Each row is of one kind. */
+  readonly kinds: Readonly<Record<Kind, RowCount>>;
+  /** Unchanged rows that are sent: their call still waits, or an option sends them again. */
+  readonly waiting: RowCount;
+  readonly resent: RowCount;
+  /** Unchanged rows whose retry makes no call. */
+  readonly polled: RowCount;
+  /** Unchanged rows that stay failed, and rows that stay held. */
+  readonly failed: RowCount;
+  readonly held: RowCount;
+  /** Held rows that are recorded as done. */
+  readonly done: RowCount;
+  /** Rows that have succeeded by their own cells, and have no known call. */
+  readonly kept: RowCount;
+  /** The rows that are reported and not sent, by cause. */
+  readonly notSent: Partial<Record<NotSent, RowCount>>;
+  /** The indexes of the first rows that will be sent. */
+  readonly firstSent: number[];
+}
+
+const [maxRows, maxExamples] = [10, 5];
+
+export function emptySummary(unit: Calls['unit']): PlanSummary {
+  const kinds = { unchanged: noRows(), changed: noRows(), new: noRows() };
+  const [waiting, resent, failed, held, done, kept] = [noRows(), noRows(), noRows(), noRows(), noRows(), noRows()];
+  return {
+    unit,
+    rows: 0,
+    calls: 0,
+    kinds,
+    waiting,
+    resent,
+    polled: noRows(),
+    failed,
+    held,
+    done,
+    kept,
+    notSent: {},
+    firstSent: [],
+  };
+}
+
+export function noRows(): RowCount {
+  return { count: 0, rows: [] };
+}
+
+export function addRow(group: RowCount, number: number): void {
+  if (group.count++ < maxRows) group.rows.push(number);
+}
+
+export function isSent({ action }: Decision): boolean {
+  return action !== 'answer' && action !== 'keep' && action !== 'report';
+}
+
+export function isOnlyPolled(decision: Decision): boolean {
+  return decision.action === 'retry' && decision.call.retryPolls === true;
+}
+
+interface CountedRow {
+  readonly index: number;
+  readonly number: number;
+  /** false: an earlier row is equal. */
+  readonly isFirst: boolean;
+  readonly call: KnownCall | undefined;
+  readonly decision: Decision;
+}
+
+export function countRow(summary: PlanSummary, { index, number, isFirst, call, decision }: CountedRow): void {
+  summary.rows += 1;
+  addRow(summary.kinds[decision.kind], number);
+  if (decision.recordsDone) addRow(summary.done, number);
+  switch (decision.action) {
+    case 'keep':
+      addRow(summary[decision.why], number);
+      break;
+    case 'report':
+      summary.notSent[decision.why] ??= noRows();
+      addRow(summary.notSent[decision.why]!, number);
+      if (notSentWords[decision.why].state === 'held') addRow(summary.held, number);
+      break;
+    case 'answer': {
+      const { state } = decision.call;
+      if ((state === 'failed' || state === 'held') && !decision.recordsDone) addRow(summary[state], number);
+      break;
+    }
+    default:
+      decision.action satisfies 'send' | 'replace' | 'continue' | 'retry';
+      if (isOnlyPolled(decision)) {
+        addRow(summary.polled, number);
+        break;
+      }
+      if (decision.kind === 'unchanged') addRow(call?.state === 'waiting' ? summary.waiting : summary.resent, number);
+      if (isFirst && summary.calls++ < maxExamples) summary.firstSent.push(index);
+  }
+}
+
+/** Whether a row waits for a decision about its earlier call, although the batch has no job for it. */
+export function holdsUnsentRows({ notSent }: PlanSummary): boolean {
+  return Object.keys(notSent).some((why) => notSentWords[why as NotSent].state === 'held');
+}
+
+/** `200 rows: 192 unchanged, 5 changed, 3 new; 8 calls` */
+export function planLine({ unit, rows, kinds, calls }: PlanSummary, packedCalls?: number): string {
+  const counts = Object.entries(kinds).map(([kind, { count }]) => `${count} ${kind}`);
+  return `${rows} ${unit}${rows === 1 ? '' : 's'}: ${counts.join(', ')}; ${callWords(calls, packedCalls)}`;
+}
+
+/** `2000 calls`, or `about 20 calls` if they travel in 20 packs. */
+export function callWords(jobs: number, packedCalls: number | undefined): string {
+  const calls = packedCalls ?? jobs;
+  return `${packedCalls === undefined ? '' : 'about '}${calls} ${calls === 1 ? 'call' : 'calls'}`;
+}
+
+/** The lines below `planLine`: why its calls are not simply the changed and new rows. */
+export function planNotes(summary: PlanSummary): Sentence[] {
+  const line = (group: RowCount, one: string, many: string, rest: Sentence = '') =>
+    group.count === 0 ? [] : [sentence`${rowWords(summary.unit, group)} ${group.count === 1 ? one : many}${rest}`];
+  return [
+    ...line(summary.waiting, 'still waits', 'still wait', ' to be sent'),
+    ...line(summary.resent, 'is', 'are', ' sent again'),
+    ...line(summary.polled, 'is', 'are', ' only polled again'),
+    ...line(summary.done, 'is', 'are', ' recorded as having taken effect'),
+    ...line(
+      summary.kept,
+      'has',
+      'have',
+      sentence` no known call, but the table shows a success. Only ${terminalOption('--again')} sends such a row`,
+    ),
+    ...Object.entries(summary.notSent).flatMap(([why, group]) => {
+      // A doubt names these rows.
+      if (why === 'respelled' || why === 'unfiltered') return [];
+      const { isEdit, cause, remedy } = notSentWords[why as NotSent];
+      const [one, many] = isEdit ? ['was edited and is', 'were edited and are'] : ['is', 'are'];
+      return line(group, one, many, sentence` not sent, because ${cause}. ${remedy}`);
+    }),
+  ];
+}
+
+/** `row 2`, `rows 2, 3`, or `195 rows (2, 3, …)` */
+export function rowWords(unit: string, { count, rows }: RowCount): string {
+  if (count > rows.length) return `${count} ${unit}s (${rows.join(', ')}, …)`;
+  return `${unit}${count === 1 ? '' : 's'} ${rows.join(', ')}`;
+}

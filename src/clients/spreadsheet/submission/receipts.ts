@@ -1,0 +1,59 @@
+/** Asks the service about known keys, in groups. */
+import type { Receipt, SluiceClient } from '../../library/index.ts';
+import { patiently } from '../../library/patience.ts';
+import { keyIn } from './item-keys.ts';
+
+/** Keys in one request. A receipt has up to 64 KiB of the answer. */
+const lookupSize = 500;
+
+export interface Newest {
+  /** The number in the suffix of its key. */
+  readonly repeat: number;
+  /** undefined: the service knows no call with this key. */
+  readonly receipt: Receipt | undefined;
+}
+
+/**
+ * The newest call of each key. The numbers of repeats have no gaps, so this doubles the number until it is unknown, and then bisects.
+ * @param keys one group of `inLookups`
+ */
+export async function findNewest(
+  client: SluiceClient,
+  keys: readonly string[],
+  signal: AbortSignal,
+): Promise<Newest[]> {
+  const first = await receiptsOf(client, keys, signal);
+  // The search goes on after an unknown first call, because the service forgets the oldest key first.
+  const searches = keys.map((key, at) => ({ key, repeat: 0, receipt: first[at], unknown: Infinity }));
+  for (let open = searches; open.length > 0; open = open.filter((each) => each.repeat + 1 < each.unknown)) {
+    const guesses = open.map(({ repeat, unknown }) =>
+      unknown === Infinity ? Math.max(1, 2 * repeat) : (repeat + unknown) >> 1,
+    );
+    const asked = open.map(({ key }, at) => keyIn(guesses[at]!, key));
+    for (const [at, receipt] of (await receiptsOf(client, asked, signal)).entries()) {
+      Object.assign(open[at]!, receipt === undefined ? { unknown: guesses[at] } : { repeat: guesses[at], receipt });
+    }
+  }
+  return searches;
+}
+
+/** In the order of the keys. undefined: the key is unknown. */
+export async function receiptsOf(
+  client: SluiceClient,
+  keys: readonly string[],
+  signal: AbortSignal,
+): Promise<Array<Receipt | undefined>> {
+  if (keys.length === 0) return [];
+  const found = await patiently(() => client.lookUpReceipts(keys, { signal }), { signal });
+  return found.map((receipt) => (receipt.state === 'unknown_key' ? undefined : receipt));
+}
+
+export async function* inLookups<T>(values: AsyncIterable<T> | Iterable<T>): AsyncGenerator<T[]> {
+  let group: T[] = [];
+  for await (const value of values) {
+    if (group.push(value) < lookupSize) continue;
+    yield group;
+    group = [];
+  }
+  if (group.length > 0) yield group;
+}

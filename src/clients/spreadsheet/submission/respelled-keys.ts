@@ -1,0 +1,130 @@
+/**
+ * Finds rows whose key cell is another spelling of the one in a known call, such as `101.0` for `101`. The two can be one
+ * record or two, so such a row never gets that call. It only becomes a doubt.
+ *
+ * A stored key has only a digest of its cell. Usually the request shows the cell, and then every spelling is found. Otherwise the
+ * normal form of each new cell and its usual spellings are tried against the digests, which is slower.
+ */
+
+import { sentence } from '../../../system/text-file/sentence.ts';
+import type { ListedCall } from '../../library/index.ts';
+import type { Calls } from '../calls/calls.ts';
+import { normalForms, quotedSpelling } from '../calls/normal-forms.ts';
+import { usualSpellings } from '../calls/number-spellings.ts';
+import { TextList } from '../calls/packed-lists.ts';
+import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
+import type { Decision } from './decide-row.ts';
+import { HashIndex, hashOf } from './hash-index.ts';
+import { keyCellHash } from './item-keys.ts';
+import { notSentWords } from './not-sent.ts';
+
+/** A text or a number of JSON. The group is the colon after the name of a member. */
+export const jsonValue = /"[^"\\]*(?:\\.[^"\\]*)*"(\s*:)?|-?\d[-+.\de]*/gi;
+/** Each value of a request costs a digest. */
+const maxValuesTried = 200;
+/** A key is not sought in the rest of a longer text. */
+const maxValueLength = 2_000;
+
+export class RespelledKeys {
+  readonly #earlierCells = new TextList();
+  /** From a normal form to its position in `#earlierCells`. */
+  readonly #byForm = new HashIndex();
+  /** The key cells that their requests do not show. */
+  readonly #digests = new HashIndex();
+  readonly #rows = new Set<number>();
+  #cellCount = 0;
+  #example = '';
+  /** Among the values of the last request. The requests of a table have their key cells in one place. */
+  #keyPosition = 0;
+
+  /** @param keyCell the hash of the call's key cell, which no row of the table has */
+  add(call: ListedCall, keyCell: number): void {
+    const cell = this.#findKeyCell(call, keyCell);
+    if (cell === undefined) {
+      this.#digests.set(keyCell);
+      return;
+    }
+    for (const form of normalForms(cell)) this.#byForm.set(hashOf(form), this.#cellCount);
+    this.#earlierCells.push(cell);
+    this.#cellCount += 1;
+  }
+
+  /** Reads the table again, if there is a call that could fit. */
+  async findRows({ keyCells }: Calls, isNew: (index: number) => boolean): Promise<void> {
+    if (keyCells === undefined || this.#byForm.size + this.#digests.size === 0) return;
+    let index = 0;
+    for await (const cell of keyCells()) {
+      const earlier = isNew(index) ? this.#findEarlier(cell) : undefined;
+      if (earlier !== undefined) {
+        this.#rows.add(index);
+        this.#example ||= `${quotedSpelling(cell)} for ${quotedSpelling(earlier)}`;
+      }
+      index += 1;
+    }
+  }
+
+  has(index: number): boolean {
+    return this.#rows.has(index);
+  }
+
+  doubts({ numberOf }: Calls, decisionAt: (index: number) => Decision): Doubt[] {
+    const [withheld, sent] = [new DoubtfulRows(), new DoubtfulRows()];
+    for (const index of this.#rows) {
+      const { doubtsSpelling, action } = decisionAt(index);
+      if (doubtsSpelling) (action === 'report' ? withheld : sent).add(numberOf(index));
+    }
+    const { remedy } = notSentWords.respelled;
+    const cause = sentence`${notSentWords.respelled.cause}, such as ${this.#example}`;
+    const option = { name: 'spelling', values: ['new'] };
+    return [
+      ...withheld.doubts({ cause: sentence`not sent, because ${cause}`, remedy, option, isWithheld: true }),
+      ...sent.doubts({ cause, remedy, option }),
+    ];
+  }
+
+  #findEarlier(cell: string): string | undefined {
+    for (const form of normalForms(cell)) {
+      const position = this.#byForm.get(hashOf(form));
+      if (position !== undefined) return this.#earlierCells.at(position);
+      if (this.#digests.size === 0) continue;
+      for (const spelling of [form, ...usualSpellings(form)]) {
+        if (this.#digests.get(keyCellHash(spelling)) !== undefined) return spelling;
+      }
+    }
+    return undefined;
+  }
+
+  #findKeyCell(call: ListedCall, keyCell: number): string | undefined {
+    const values = valuesOf(call);
+    const isKey = (value: string | undefined) => value !== undefined && keyCellHash(value) === keyCell;
+    const position = isKey(values[this.#keyPosition]) ? this.#keyPosition : values.findIndex(isKey);
+    if (position === -1) return [...new Set(values.flatMap(partsOf))].slice(0, maxValuesTried).find(isKey);
+    this.#keyPosition = position;
+    return values[position]!.trim();
+  }
+}
+
+/** The segments of the path, and the values of the query and of the body. */
+function valuesOf({ path, body_json }: ListedCall): string[] {
+  const values = (path ?? '').split(/[/?&=]/).map(decoded);
+  for (const [text, colon] of (body_json ?? '').matchAll(jsonValue)) {
+    if (values.length >= maxValuesTried) break;
+    if (colon === undefined) values.push((text[0] === '"' ? JSON.parse(text) : text).slice(0, maxValueLength));
+  }
+  return values.filter((value) => value !== '');
+}
+
+/** A template can put a number or an address into a longer text, as in `INV-{id}` or `{name} <{email}>`. */
+function partsOf(value: string): string[] {
+  const addresses = value.split(/[\s<>:,;()"]/).filter((word) => word.includes('@'));
+  return [...(value.match(/\d+(?:\.\d+)?/g) ?? []), ...addresses].filter((part) => part !== value);
+}
+
+export function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    // A cell is always well encoded, so this is a literal of the template.
+    return text;
+  }
+}

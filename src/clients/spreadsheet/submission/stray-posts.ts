@@ -1,0 +1,126 @@
+/**
+ * POSTs whose key no row has. A change to the whole table gives every row a new key: a gained or lost column, or another key column.
+ * This finds the rows of such calls, and reads the table again only if there is a call that could fit. With `--columns same`, it
+ * does the same for the columns of PUTs and PATCHes.
+ */
+import type { ListedCall } from '../../library/index.ts';
+import type { Calls } from '../calls/calls.ts';
+import { isNullWord } from '../calls/cell-readings.ts';
+import { membersByPath } from './body-members.ts';
+import { CallList, type StoredCall } from './call-list.ts';
+import { mayHaveActed } from './decide-row.ts';
+import { indexedRows } from './former-keys.ts';
+import { HashIndex, hashOf } from './hash-index.ts';
+import { hashOfRowKey, type KeyedItem, keyCellHash, type RowKey, rowKeyOf } from './item-keys.ts';
+import type { RowIndex } from './row-index.ts';
+
+export class StrayPosts {
+  /** The first row that was sent with another key column, and that column. */
+  rekeyed: { readonly index: number; readonly column: string | undefined } | undefined;
+  readonly #rows: RowIndex;
+  readonly #hasPlaceholder: boolean;
+  readonly #hasNestedCells: boolean;
+  readonly #calls = new CallList();
+  readonly #byCommonCells = new HashIndex();
+  readonly #byKey = new HashIndex();
+  readonly #requests = new HashIndex();
+  /** For each earlier form of the table, the members that it has in common with the present one. */
+  readonly #common = new Map<string, readonly string[]>();
+  #members: readonly string[] | undefined;
+
+  constructor(rows: RowIndex, hasPlaceholder: boolean, body = '') {
+    this.#rows = rows;
+    this.#hasPlaceholder = hasPlaceholder;
+    this.#hasNestedCells = rows.shapes.length > 1 && /:\s*json\s*}/i.test(body);
+  }
+
+  add({ path, body_json, in_named_batch }: ListedCall, { hash, keyCell, request }: RowKey, call: StoredCall): void {
+    if (this.#rows.hasRequest(request)) {
+      this.#keep(this.#byKey, hash, call);
+      this.#requests.set(request);
+      return;
+    }
+    if (body_json === null || !in_named_batch) return;
+    const then = this.#membersOf(JSON.parse(body_json));
+    this.#members ??= [...new Set(this.#rows.shapes.flat().map((member) => this.#cut(member)))].sort();
+    const common = this.#members.filter((member) => then.has(member));
+    if (common.length === then.size && common.length === this.#members.length) return;
+    if (common.length === 0 && !this.#hasPlaceholder) return;
+    this.#common.set(JSON.stringify(common), common);
+    const isOfRow = this.#rows.byKeyCell.get(keyCell) !== undefined;
+    const cells = cellsHash(isOfRow ? keyCell : 0, path, common, then);
+    this.#keep(this.#byCommonCells, cells, { ...call, hasKeyCell: isOfRow });
+  }
+
+  /** Gives a row without a call the POST that differs from it only by columns. */
+  async findReshaped(items: () => AsyncIterable<KeyedItem>, known: CallList): Promise<void> {
+    if (this.#common.size === 0) return;
+    for await (const { index, key, fields } of items()) {
+      const own = known.get(index);
+      if (this.#rows.first[index] !== index || own?.match === 'same') continue;
+      const now = this.#membersOf(fields.body);
+      const slots = [...new Set([rowKeyOf(key!)!.keyCell, 0])].flatMap((keyCell) =>
+        [...this.#common.values()].map((common) =>
+          this.#byCommonCells.get(cellsHash(keyCell, fields.path, common, now)),
+        ),
+      );
+      const best = this.#best(slots);
+      if (best === undefined || (own !== undefined && own.startedMs !== this.#calls.get(best)!.startedMs)) continue;
+      known.set(index, { ...this.#take(best), match: 'reshaped' });
+    }
+  }
+
+  /** Gives a row without a call the POST that has its request, and none of its cells or another one as the key cell. */
+  async findRekeyed(calls: Calls, known: CallList): Promise<void> {
+    if (this.#requests.size === 0) return;
+    for await (const [index, { cells }] of indexedRows(calls, calls.table!.rows())) {
+      const request = this.#rows.requests[index]!;
+      if (this.#rows.first[index] !== index || this.#requests.get(request) === undefined || known.get(index)) continue;
+      const slots = [0, ...cells.map(keyCellHash)].map((keyCell) => this.#byKey.get(hashOfRowKey(keyCell, request)));
+      const best = this.#best(slots);
+      if (best === undefined) continue;
+      const call = this.#take(best);
+      known.set(index, { ...call, match: 'rekeyed' });
+      if (mayHaveActed(call)) this.rekeyed ??= { index, column: calls.table!.columns[slots.indexOf(best) - 1] };
+    }
+  }
+
+  #keep(slots: HashIndex, hash: number, call: StoredCall): void {
+    if (isBetter(call, this.#calls.get(slots.get(hash)))) slots.set(hash, this.#calls.push(call));
+  }
+
+  #best(slots: ReadonlyArray<number | undefined>): number | undefined {
+    let best: number | undefined;
+    for (const slot of slots)
+      if (slot !== undefined && isBetter(this.#calls.get(slot)!, this.#calls.get(best))) best = slot;
+    return best;
+  }
+
+  /** Several rows can fit one call, but only the first can replace it. */
+  #take(slot: number): StoredCall {
+    const call = this.#calls.get(slot)!;
+    if (call.state !== 'succeeded') this.#calls.set(slot, { ...call, isTaken: true });
+    return call;
+  }
+
+  /** Nested members that come from `:json` cells are no columns. */
+  #membersOf(body: unknown): Map<string, unknown> {
+    return membersByPath(body, this.#hasNestedCells ? 1 : Infinity);
+  }
+
+  #cut(member: string): string {
+    return this.#hasNestedCells ? member.slice(0, member.indexOf('/') + 1) : member;
+  }
+}
+
+function cellsHash(keyCell: number, path: unknown, common: readonly string[], members: Map<string, unknown>): number {
+  // An empty cell is '', null or absent, depending on `--empty`. With `--nulls`, so is a word for a missing value.
+  const values = common.map((member) => members.get(member) ?? '').map((value) => (isNullWord(value) ? '' : value));
+  return hashOf(JSON.stringify([keyCell, path, common, values]));
+}
+
+/** A call that may have taken effect counts more than a newer one that has not. */
+function isBetter(call: StoredCall, other: StoredCall | undefined): boolean {
+  if (other === undefined) return true;
+  return mayHaveActed(call) === mayHaveActed(other) ? call.startedMs > other.startedMs : mayHaveActed(call);
+}

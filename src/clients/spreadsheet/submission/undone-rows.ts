@@ -1,0 +1,219 @@
+/**
+ * Finds the rows whose DELETE or POST a later call has probably undone: `DELETE /c/7` and a `POST /c` whose body or answer has
+ * the id 7. Only successes count. Answers are read only for a collection that has both kinds of call.
+ */
+
+import { sentence, wording } from '../../../system/text-file/sentence.ts';
+import type { ListedCall } from '../../library/index.ts';
+import type { Calls } from '../calls/calls.ts';
+import { pathPattern } from '../calls/path-pattern.ts';
+import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
+import { unlessGone } from '../expected-errors.ts';
+import { keyCellHash, rowKeyOf } from './item-keys.ts';
+import type { KnownCalls } from './known-calls.ts';
+import { readCalls } from './read-calls.ts';
+import { Claim, collectionOf, isCommon, parseAsTexts, recordOf, valuesIn } from './record-ids.ts';
+import type { OwnKeys, Submission } from './submission.ts';
+
+/** The answers of each batch cost a request. Of older batches, only the bodies count. */
+const maxBatches = 500;
+
+/** Relative to the oldest success of a row. */
+type Period = 'since' | 'before';
+
+interface Post {
+  readonly collection: string;
+  readonly calledMs: number;
+  /** The row that it answers. */
+  readonly row: number | undefined;
+  hasIdInAnswer?: boolean;
+}
+
+/** The newest DELETE of a record, and the POSTs that have its id. */
+interface Deletion {
+  readonly calledMs: number;
+  /** In a table of DELETEs. */
+  readonly rows?: readonly number[];
+  isMadeAgain?: boolean;
+  /** The best `Claim` of an earlier POST. A POST with a weaker one only refers to the record, or has the value by chance. */
+  claim?: number;
+  /** The POST that has made the record. null: several have the value, so it is no id of theirs. */
+  maker?: Post | null;
+}
+
+/** Returns the first row with each such key. */
+export async function findUndoneRows(submission: Submission, own: OwnKeys, known: KnownCalls, template: string) {
+  const { method } = known.rows;
+  if ((method !== 'POST' && method !== 'DELETE') || !known.hasCalls || known.isEarlierRelease) return new Set<number>();
+  const search = new Search(submission, known, template);
+  await (method === 'POST' ? search.readDeletes() : search.readRows(own));
+  await search.readPosts();
+  return new Set(search.undoneRows());
+}
+
+/** @param isUnsent whether the row is undone, and gets its earlier answer */
+export function undoneDoubts(
+  { total, numberOf }: Calls,
+  method: string,
+  isUnsent: (index: number) => boolean,
+): Doubt[] {
+  const rows = new DoubtfulRows();
+  for (let index = 0; index < total; index++) if (isUnsent(index)) rows.add(numberOf(index));
+  const later =
+    method === 'POST' ? 'DELETE has probably removed its record' : 'POST has probably made its record again';
+  return rows.doubts({
+    cause: `this ${method} was made before and is not sent, but a later ${later}`,
+    remedy: sentence`To send only such rows again, ${wording('add --undone send', 'choose “Send them again”')}. To leave them, ${wording('add --undone keep', 'choose “Do not send them”')}`,
+    option: { name: 'undone', values: ['send', 'keep'] },
+  });
+}
+
+class Search {
+  readonly #submission: Submission;
+  readonly #known: KnownCalls;
+  readonly #prefix: string;
+  /** By collection and id. */
+  readonly #deletions = new Map<string, Map<string, Deletion>>();
+  /** The rows whose keys may not find their calls. */
+  readonly #rowsByJob = new Map<string, number>();
+  /** When the oldest success of a row began. */
+  #sinceMs = Infinity;
+
+  constructor(submission: Submission, known: KnownCalls, template: string) {
+    this.#submission = submission;
+    this.#known = known;
+    const start = pathPattern(template).literals[0]!.split('?')[0]!.replace(/\/$/, '');
+    // A cell can be only a part of the last segment.
+    const isInSegment = known.rows.method === 'DELETE' && !template.startsWith(`${start}/{`);
+    this.#prefix = isInSegment ? start.slice(0, start.lastIndexOf('/')) : start;
+    for (let index = 0; index < known.rows.count; index++) {
+      const call = this.#successOf(index);
+      if (call?.name !== undefined) this.#rowsByJob.set(call.name.jobId, index);
+      this.#sinceMs = Math.min(this.#sinceMs, call?.startedMs ?? Infinity);
+    }
+  }
+
+  async readRows(own: OwnKeys): Promise<void> {
+    for await (const { index, fields } of own.items()) {
+      const call = this.#successOf(index);
+      if (call === undefined) continue;
+      this.#addDeletion(String(fields.path), Math.max(call.startedMs, this.#known.writes?.newestMs(index) ?? 0), index);
+    }
+  }
+
+  readDeletes(): Promise<void> {
+    return this.#read('DELETE', 'since', ({ path }, calledMs) => this.#addDeletion(path!, calledMs));
+  }
+
+  async readPosts(): Promise<void> {
+    if (this.#deletions.size > 0) await this.#readPosts('since');
+    if (this.#hasWeakClaim()) await this.#readPosts('before');
+  }
+
+  async #readPosts(period: Period): Promise<void> {
+    const { client, signal } = this.#submission;
+    const batches = new Map<string, Map<string, Post>>();
+    await this.#read('POST', period, (call, calledMs) => {
+      const collection = collectionOf(call.path!);
+      if (!this.#deletions.has(collection)) return;
+      const post = { collection, calledMs, row: this.#rowOf(call) };
+      if (call.body_json !== null)
+        this.#look(post, parseAsTexts(call.body_json), { keyCell: rowKeyOf(call.idempotency_key)?.keyCell ?? 0 });
+      if (call.batch_id === null) return;
+      batches.set(call.batch_id, (batches.get(call.batch_id) ?? new Map()).set(call.job_id, post));
+    });
+    const readAnswers = async (batchId: string) => {
+      for await (const { answer, text } of client.answerLines(batchId, { state: 'succeeded', signal })) {
+        const post = batches.get(batchId)!.get(answer.job_id);
+        if (post === undefined) continue;
+        // The client has parsed the answer, but may have rounded a long id.
+        const { body } = /\d{16}/.test(text) ? (parseAsTexts(text) as { body?: unknown }) : answer;
+        this.#look(post, body, { isAnswer: true });
+        if (answer.headers.location) this.#look(post, { id: recordOf(answer.headers.location).id }, { isAnswer: true });
+      }
+    };
+    // Ids begin with their time.
+    for (const batchId of [...batches.keys()].sort().slice(-maxBatches)) await readAnswers(batchId).catch(unlessGone);
+  }
+
+  *undoneRows(): Generator<number> {
+    for (const deletions of this.#deletions.values()) {
+      for (const { rows = [], isMadeAgain, maker, claim } of deletions.values()) {
+        // The API has given the record another id than the one in the body.
+        const isOverruled = claim === Claim.id && maker?.hasIdInAnswer;
+        if (isMadeAgain) yield* rows;
+        else if (maker?.row !== undefined && !isOverruled) yield maker.row;
+      }
+    }
+  }
+
+  #successOf(index: number) {
+    const call = this.#known.callOf(index);
+    return call?.state === 'succeeded' && call.match === 'same' ? call : undefined;
+  }
+
+  #rowOf({ job_id, idempotency_key, started_at }: ListedCall): number | undefined {
+    const key = rowKeyOf(idempotency_key);
+    const row = this.#rowsByJob.get(job_id) ?? (key && this.#known.rows.byKey.get(key.hash));
+    return row !== undefined && this.#successOf(row)?.startedMs === Date.parse(started_at) ? row : undefined;
+  }
+
+  async #read(
+    method: 'POST' | 'DELETE',
+    period: Period,
+    take: (call: ListedCall, calledMs: number) => void,
+  ): Promise<void> {
+    if (this.#sinceMs === Infinity) return;
+    await readCalls(this.#submission, {
+      filter: { path_prefix: this.#prefix, method },
+      needsBody: () => false,
+      take: (call) => {
+        const calledMs = Date.parse(call.called_at ?? call.started_at);
+        const isInPeriod = period === (calledMs < this.#sinceMs ? 'before' : 'since');
+        if (call.method === method && call.state === 'succeeded' && isInPeriod) take(call, calledMs);
+      },
+      othersSinceMs: () => (period === 'since' ? this.#sinceMs : undefined),
+    });
+  }
+
+  #addDeletion(url: string, calledMs: number, row?: number): void {
+    const { collection, id } = recordOf(url);
+    if (id === '') return;
+    const deletions = this.#deletions.get(collection) ?? new Map<string, Deletion>();
+    const { calledMs: otherMs = 0, rows = [] } = deletions.get(id) ?? {};
+    deletions.set(id, { calledMs: Math.max(calledMs, otherMs), ...(row !== undefined && { rows: [...rows, row] }) });
+    this.#deletions.set(collection, deletions);
+  }
+
+  /** @param keyCell the hash of the POST's cell of `--key-column`, which is like an id */
+  #look(post: Post, body: unknown, { isAnswer = false, keyCell = 0 }): void {
+    const deletions = this.#deletions.get(post.collection)!;
+    for (const [value, byName] of valuesIn(body, post.collection)) {
+      const isGivenId = isAnswer && byName === Claim.id;
+      post.hasIdInAnswer ||= isGivenId;
+      const deletion = deletions.get(value);
+      if (deletion === undefined) continue;
+      const isKey = keyCell !== 0 && keyCellHash(value) === keyCell;
+      const claim = isGivenId ? Claim.idInAnswer : Math.max(byName, isKey ? Claim.likeId : Claim.otherMember);
+      if (claim !== Claim.otherMember || !isCommon(value)) addPost(deletion, post, claim);
+    }
+  }
+
+  /** Whether a row has an id only in a way that the POST of an earlier file could outdo. */
+  #hasWeakClaim(): boolean {
+    const isWeak = ([id, { maker, claim, isMadeAgain }]: [string, Deletion]) =>
+      maker?.row !== undefined && !isMadeAgain && claim === (isCommon(id) ? Claim.likeId : Claim.otherMember);
+    return [...this.#deletions.values()].some((deletions) => [...deletions].some(isWeak));
+  }
+}
+
+/** One DELETE removes one record, so it undoes at most one POST. */
+function addPost(deletion: Deletion, post: Post, claim: number): void {
+  const { maker, claim: best = -1 } = deletion;
+  if (post.calledMs > deletion.calledMs) deletion.isMadeAgain = true;
+  else if (claim > best) Object.assign(deletion, { maker: post, claim });
+  else if (claim < best || maker === post) return;
+  else if (claim === Claim.otherMember) deletion.maker = null;
+  else if (post.row !== undefined && (maker!.row === undefined || post.calledMs > maker!.calledMs))
+    deletion.maker = post;
+}

@@ -1,0 +1,160 @@
+/** A table in a CSV file. Its copy repeats the text of each record, so the user's cells, quotes and line ends stay as they are. */
+
+import { csvCell } from '../../../system/csv-cell.ts';
+import { type Bytes, pieceBytes } from '../../../system/text-file/bytes.ts';
+import { encoderFor } from '../../../system/text-file/encodings.ts';
+import { excerpt, FileError } from '../../../system/text-file/file-error.ts';
+import { option, sentence } from '../../../system/text-file/sentence.ts';
+import { openText } from '../../../system/text-file/text.ts';
+import { isLargeHeader, rowCounter } from '../expansion.ts';
+import { csvLayout, delimiters } from './csv-layout.ts';
+import { type CsvRecord, csvRecords } from './csv-records.ts';
+import { withoutSpaces } from './csv-spaces.ts';
+import { columnIndexes, isDataRow, namedColumns } from './named-columns.ts';
+import { isBlank, type Table, type TableOptions } from './table.ts';
+
+/** A spreadsheet reads it as a number, in spite of its sign. */
+const plainNumber = /^-?\d+(\.\d+)?(e[-+]?\d+)?$/i;
+const [utf8Encoder, utf8Decoder] = [new TextEncoder(), new TextDecoder('utf-8', { ignoreBOM: true })];
+/** A buffer of its own for each short cell would take more time than all else. */
+const scratch = new Uint8Array(4096);
+
+export async function openCsv(bytes: Bytes, options: TableOptions): Promise<Table> {
+  const { quotes } = options;
+  const text = await openText(bytes, options);
+  const { delimiter, firstNumber, header, isSpaced } = await csvLayout(text, bytes.size, options);
+  // Counting is much faster than making calls, so a file beyond a limit is refused before that work begins.
+  if (text.gzip || isLargeHeader(header)) {
+    const count = rowCounter(header);
+    for await (const record of csvRecords(text.chunks(), delimiter, firstNumber, quotes)) count(record, bytes.size);
+  }
+  async function* records(): AsyncGenerator<CsvRecord> {
+    for await (const read of csvRecords(text.chunks(), delimiter, firstNumber, quotes)) {
+      const record = isSpaced ? withoutSpaces(read, delimiter, quotes) : read;
+      if (record.issue !== undefined) throw new FileError(sentence`row ${record.number} ${record.issue}`);
+      if (record.number > header.number) checkSplit(record, header.cells.length);
+      const isDoubtful = quotes === undefined && joinsRows(record, header.cells.length, delimiter);
+      yield isDoubtful ? { ...record, joinsRows: true } : record;
+    }
+  }
+  const advice = sentence` If a cell contains the separator, put the cell in quotes, or name the real separator with ${option('--delimiter')}.`;
+  return {
+    ...namedColumns(header, records, advice),
+    get dialect() {
+      return { kind: 'csv', delimiter, encoding: text.encoding, bom: text.bom, gzip: text.gzip } as const;
+    },
+    async *copyWith(names, nextCells, at = []) {
+      // The encoding is certain only at the end of the text.
+      for await (const _ of text.chunks());
+      const encode = encoderFor(text.encoding);
+      const named = columnIndexes(header);
+      const layout = {
+        width: header.cells.length,
+        overwrites: at.map((column) => named[column ?? -1]),
+        delimiter,
+        isSpaced,
+        hasQuoting: quotes !== 'text',
+      };
+      const newNames = names.filter((_, freshIndex) => at[freshIndex] === undefined);
+      let held = text.bom ? '\ufeff' : '';
+      for await (const record of records()) {
+        const cells = isDataRow(record, header) ? await nextCells() : null;
+        if (record.number === header.number) held += withCells(record, newNames, { ...layout, overwrites: [] });
+        else held += cells === null ? record.text : withCells(record, cells, layout);
+        held += record.lineEnd;
+        if (held.length < pieceBytes) continue;
+        yield encode(held);
+        held = '';
+      }
+      yield encode(held);
+    },
+  };
+}
+
+/** A row with another separator, or in quotes as a whole, would pass as a short row. */
+function checkSplit({ number, cells }: CsvRecord, width: number): void {
+  if (cells.length > 1 || width === 1 || isBlank(cells[0]!)) return;
+  if (!delimiters.some((delimiter) => cells[0]!.split(delimiter, width + 1).length === width)) return;
+  throw new FileError(`row ${number} has all its cells in one: ${excerpt(cells[0]!)}. Separate them as in the header.`);
+}
+
+/** In a file that never quotes, `"Easy clamp` and a later `Rod 12"` enclose the rows between them. */
+function joinsRows({ text }: CsvRecord, width: number, delimiter: string): boolean {
+  // With two columns, one separator in a real note would be enough.
+  if (width < 3 || !/[\r\n]/.test(text)) return false;
+  // A space follows the commas of an address.
+  const tight = delimiter === '\t' ? text : text.replaceAll(`${delimiter} `, '');
+  return tight.split(/[\r\n]+/).every((line) => line.split(delimiter, width + 1).length === width);
+}
+
+interface Layout {
+  /** The number of cells in the header. */
+  readonly width: number;
+  /** For each new cell, the index of the cell that it overwrites. undefined: it is added. */
+  readonly overwrites: ReadonlyArray<number | undefined>;
+  readonly delimiter: string;
+  readonly isSpaced: boolean;
+  readonly hasQuoting: boolean;
+}
+
+/** Added cells start after `width` cells, also in a short row and in a row with blank cells beyond the header. */
+function withCells({ text, cells }: CsvRecord, fresh: readonly string[], layout: Layout): string {
+  const { width, overwrites, delimiter, isSpaced } = layout;
+  if (fresh.length === 0) return text;
+  let own = text + delimiter.repeat(Math.max(0, width - cells.length));
+  for (let count = cells.length; count > width; count--) own = own.slice(0, own.lastIndexOf(delimiter));
+  // Without its space, the copy of such a file would be read with a space in each of the user's cells.
+  const written = (cell: string, line: string) => {
+    const safe = addedCell(cell, layout, line);
+    return isSpaced && line !== '' && !/^("|$)/.test(safe) ? ` ${safe}` : safe;
+  };
+  if (overwrites.length > 0) {
+    own = writtenCells(own, layout).reduce((line, cell, index) => {
+      const freshIndex = overwrites.indexOf(index);
+      return line + (index === 0 ? '' : delimiter) + (freshIndex === -1 ? cell : written(fresh[freshIndex]!, line));
+    }, '');
+  }
+  return fresh.reduce(
+    (line, cell, at) => (overwrites[at] === undefined ? line + delimiter + written(cell, line) : line),
+    own,
+  );
+}
+
+/** The cells of a record as they are written, with their quotes. */
+function writtenCells(text: string, { delimiter, isSpaced, hasQuoting }: Layout): string[] {
+  const cells: string[] = [];
+  for (let from = 0; from <= text.length; ) {
+    let at = isSpaced && text.startsWith(' "', from) ? from + 1 : from;
+    // A doubled quote ends one quoted part and starts the next.
+    while (hasQuoting && text[at] === '"') at = text.indexOf('"', at + 1) + 1 || text.length;
+    const next = text.indexOf(delimiter, at);
+    const end = next === -1 ? text.length : next;
+    cells.push(text.slice(from, end));
+    from = end + 1;
+  }
+  return cells;
+}
+
+/** @param line the row up to this cell */
+function addedCell(value: string, { delimiter, hasQuoting }: Layout, line: string): string {
+  // Without quotes, a cell cannot hold a separator or a line end. They are written as in JSON.
+  const escaped = (end: string) => `\\u${end.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  const text = hasQuoting ? value : value.replaceAll(delimiter, escaped).replace(/[\r\n]/g, escaped);
+  const isNumber = plainNumber.test(text) && !(text.startsWith('-') && isBlank(delimiter) && endsInSeparator(line));
+  const cell = text === '' || isNumber ? text : utf8Decoder.decode(csvCell(utf8Of(text), delimiter));
+  if (!hasQuoting) return cell.startsWith('"') ? cell.slice(1, -1).replaceAll('""', '"') : cell;
+  return cell.includes(delimiter) && !cell.startsWith('"') ? `"${cell}"` : cell;
+}
+
+/** A reader that splits there, and not at tabs, joins the following cells into one. Their first sign could start a formula. */
+function endsInSeparator(line: string): boolean {
+  let at = line.length - 1;
+  while (at >= 0 && /[^\S\r\n]|["\p{Cf}]/u.test(line[at]!)) at -= 1;
+  return /[,;\p{Cc}]/u.test(line[at] ?? '');
+}
+
+/** Valid until the next call. */
+function utf8Of(text: string): Uint8Array {
+  const { read, written } = utf8Encoder.encodeInto(text, scratch);
+  return read === text.length ? scratch.subarray(0, written) : utf8Encoder.encode(text);
+}

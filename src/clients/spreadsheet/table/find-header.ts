@@ -1,0 +1,146 @@
+/**
+ * Finds the header among the first rows of a file. The columns that the templates name are the best evidence. Otherwise, a row
+ * is skipped as a title only if the rows below it plainly form a wider table, because a skipped row of data would be lost.
+ */
+
+import { FileError } from '../../../system/text-file/file-error.ts';
+import { option, sentence } from '../../../system/text-file/sentence.ts';
+import { columnKey, isBlank, isEmptyRow, type Row, type TableOptions } from './table.ts';
+
+export interface Header<R extends Row> {
+  readonly row: R;
+  /** How many of the wanted columns it has. */
+  readonly matches: number;
+  /** Another row that may as well be the header. */
+  readonly rival?: Row;
+  /** It looks like the row below it, so the file may have no header. */
+  readonly mayBeData?: boolean;
+}
+
+const sampleRows = 100;
+const sampleCharacters = 1_000_000;
+/** Without wanted columns, the header is among so many rows that are not empty. */
+const maxTitleRows = 20;
+/** A number, a date or a time. */
+const value = /^\s*[-+]?\d[\d\s.,:/TZ-]*$/;
+const address = /^\s*(?:[^\s@]+@[^\s@.]+\.[^\s@]+|https?:\/\/\S+)\s*$/;
+
+/** The first rows that are not empty, from `--header-row` on. */
+export async function sampleOf<R extends Row>(rows: AsyncIterable<R>, { headerRow = 1 }: TableOptions): Promise<R[]> {
+  const sample: R[] = [];
+  let characters = 0;
+  for await (const row of rows) {
+    if (row.number < headerRow || isEmptyRow(row)) continue;
+    characters += row.cells.reduce((sum, cell) => sum + cell.length + 1, 0);
+    if (sample.push(row) === sampleRows || characters > sampleCharacters) break;
+  }
+  return sample;
+}
+
+/** undefined: the sample is empty, or the row of `--header-row` is. */
+export function findHeader<R extends Row>(
+  sample: readonly R[],
+  { headerRow, wanted = [] }: TableOptions,
+): Header<R> | undefined {
+  const keys = new Set(wanted.map(columnKey));
+  const headers = sample.map((row) => ({
+    row,
+    matches: new Set(row.cells.map(columnKey).filter((key) => keys.has(key))).size,
+  }));
+  if (headerRow !== undefined) return headers.find(({ row }) => row.number === headerRow);
+  if (sample.length === 0) return undefined;
+  const byShape =
+    headers[
+      Math.max(
+        0,
+        sample.slice(0, maxTitleRows).findLastIndex((_, at) => followsTitle(sample, at)),
+      )
+    ]!;
+  const max = Math.max(...headers.map(({ matches }) => matches));
+  if (max > 0) {
+    const first = headers.find(({ matches }) => matches === max)!;
+    // A title may name a column too, as in "Region,North".
+    if (byShape.matches === max && filled(byShape.row) > filled(first.row)) return byShape;
+    const isBelow = first.row.number > byShape.row.number;
+    return isBelow && continuesTable(sample, first.row) ? { ...byShape, matches: max, rival: first.row } : first;
+  }
+  if (keys.size > 0) return byShape;
+  const at = sample.indexOf(byShape.row);
+  const rival = rivalOf(sample.slice(at)) ?? labelledHeader(sample[at - 1], byShape.row);
+  return rival === undefined
+    ? { ...byShape, mayBeData: looksLikeData(byShape.row, sample[at + 1]) }
+    : { ...byShape, rival };
+}
+
+/** The row of a header that is beyond doubt. */
+export function certainRow<R extends Row>(header: Header<R> | undefined, { headerRow }: TableOptions, what: string): R {
+  if (header === undefined) {
+    throw new FileError(
+      headerRow === undefined
+        ? `${what} is empty`
+        : sentence`${option('--header-row')} ${headerRow} names an empty row`,
+    );
+  }
+  if (header.mayBeData) {
+    const { number } = header.row;
+    throw new FileError(
+      sentence`row ${number} looks like data. Add a row with the names of the columns, or if it has the names, say so with ${option('--header-row')} ${number}.`,
+    );
+  }
+  if (header.rival === undefined) return header.row;
+  const [one, other] = [header.row.number, header.rival.number];
+  throw new FileError(
+    sentence`the header may be row ${one} or row ${other}. Say which, for example with ${option('--header-row')} ${other}.`,
+  );
+}
+
+function followsTitle(sample: readonly Row[], at: number): boolean {
+  const [above, row, below] = [sample.slice(0, at), sample[at]!, sample.slice(at + 1)];
+  if (at === 0) return false;
+  const titleWidth = Math.max(...above.map(filled));
+  if (filled(row) <= titleWidth) return false;
+  const isSetOff = row.number > above.at(-1)!.number + 1;
+  const isPadded = above.every(({ cells }) => cells.length >= filled(row));
+  if (titleWidth === 1 && (isSetOff || (isPadded && hasOnlyNames(row)))) return true;
+  const wider = below.filter(({ cells }) => cells.length > titleWidth).length;
+  return hasOnlyNames(row) && wider > below.length / 2 && (titleWidth === 1 || isSetOff);
+}
+
+/** A second row of names below a comment, below a row with values, or below a row that an empty row sets off, may be the real header. */
+function rivalOf(rows: readonly Row[]): Row | undefined {
+  const [first, second, third] = rows;
+  const isComment = (row: Row) => filled(row) === 1 && row.cells[0]!.startsWith('# ');
+  if (isComment(first!)) return rows.find((row) => !isComment(row));
+  if (second === undefined || third === undefined || !hasOnlyNames(second) || filled(second) < filled(first!)) {
+    return undefined;
+  }
+  const isSetOff = second.number > first!.number + 1 && third.number === second.number + 1;
+  const looksLikeTitle = !hasOnlyNames(first!) || (isSetOff && (filled(first!) === 1 || !hasOnlyNames(third)));
+  return looksLikeTitle ? second : undefined;
+}
+
+/** Whether the two rows directly above are as wide. A cell of data can equal the name of a column that the table lacks. */
+function continuesTable(sample: readonly Row[], row: Row): boolean {
+  const above = sample.filter(({ number }) => number < row.number && number >= row.number - 2);
+  return filled(row) > 1 && above.length === 2 && above.every((each) => filled(each) >= filled(row));
+}
+
+/** Above row labels, the header has no first cell. With one name, it looks like a title. */
+function labelledHeader(above: Row | undefined, row: Row): Row | undefined {
+  const fits = above?.number === row.number - 1 && isBlank(above.cells[0]!) && !isBlank(row.cells[0]!);
+  return fits && filled(above) === row.cells.length - 1 ? above : undefined;
+}
+
+/** Years can be names, but hardly that of the first column. */
+function looksLikeData(row: Row, below: Row | undefined): boolean {
+  const both = (pattern: RegExp, at: number) => pattern.test(row.cells[at]!) && pattern.test(below?.cells[at] ?? '');
+  return both(value, 0) || row.cells.some((_, at) => both(address, at));
+}
+
+function filled({ cells }: Row): number {
+  return cells.filter((cell) => !isBlank(cell)).length;
+}
+
+function hasOnlyNames({ cells }: Row): boolean {
+  return !cells.some((cell) => value.test(cell));
+}

@@ -1,0 +1,90 @@
+/** Decides where written columns go, and which parts of a workbook change with them. All other parts are copied. */
+import { maxColumns, tooMany } from '../../../../system/text-file/size-limits.ts';
+import { columnIndexes } from '../named-columns.ts';
+import type { Table } from '../table.ts';
+import { type Part, writeArchive } from './archive.ts';
+import { attributeOf, editedPart, emptyElementPattern, tagPattern } from './edit-xml.ts';
+import type { Layout } from './excel-tables.ts';
+import { extendSheet } from './extend-sheet.ts';
+import { grownTable, growthOf } from './grow-table.ts';
+import { overlap, rangeOf, widened } from './ranges.ts';
+import type { SheetRow } from './sheet-rows.ts';
+import type { Survey } from './survey.ts';
+import type { Sheet } from './workbook.ts';
+
+export interface Original {
+  readonly parts: readonly Part[];
+  readonly sheet: Sheet;
+  readonly header: SheetRow;
+  readonly layout: Layout;
+  readonly survey: Survey;
+  /** All rows of the sheet, and the XML around them. */
+  readonly rows: () => AsyncIterable<SheetRow>;
+  readonly copyWarnings: Set<string>;
+}
+
+const outsideTable =
+  'The Excel table cannot grow to include the added columns. Do not sort it, because the answers would stay behind.';
+
+export function copyWorkbook(
+  { parts, sheet, header, layout, survey, rows, copyWarnings }: Original,
+  ...[names, nextCells, at = []]: Parameters<Table['copyWith']>
+): AsyncIterable<Uint8Array> {
+  const indexes = columnIndexes(header);
+  const firstAdded = Math.max(survey.width, (layout.own?.right ?? -1) + 1);
+  const added = new Map<number, string>();
+  const columns = names.map((name, position) => {
+    const index = at[position];
+    if (index !== undefined) return indexes[index]!;
+    const column = firstAdded + added.size;
+    added.set(column, name);
+    return column;
+  });
+  const lastColumn = Math.max(...columns);
+  if (lastColumn >= maxColumns) throw tooMany('with the added columns, the sheet', maxColumns, 'columns');
+  const growth = growthOf(layout, survey, header, added, lastColumn);
+  const isOutside = layout.own !== undefined && growth === undefined;
+  if (isOutside) copyWarnings.add(outsideTable);
+
+  /** A filter starts in the header, and its sorted range in the row below. It must not grow into a table. */
+  function grownFilter(ref: string): string {
+    const range = rangeOf(ref);
+    if (range === undefined || range.top > header.number + 1 || range.bottom < header.number) return ref;
+    if (isOutside) return ref;
+    const grown = { ...range, right: lastColumn };
+    return layout.tables.some((table) => table !== layout.own && overlap(table, grown))
+      ? ref
+      : widened(ref, lastColumn);
+  }
+
+  const headerCells = new Map([...(growth?.headerCells ?? []), ...added]);
+  const read = () => extendSheet(rows(), { header, headerCells, firstAdded, columns, nextCells, grownFilter });
+  // Excel calls a workbook damaged if its list of formulas has a cell without one. It rebuilds a missing list.
+  const dropsChain = sheet.calcChain !== undefined && columns.some((column) => survey.formulaColumns.has(column));
+  return writeArchive(
+    parts.flatMap((part) => {
+      if (part === sheet.part) return { name: part.name, read };
+      if (part === sheet.book) return editedPart(part, (xml) => withFilterNames(xml, sheet.index, grownFilter));
+      if (part === growth?.table.part && growth.names.length > 0)
+        return editedPart(part, (xml) => grownTable(xml, growth));
+      if (!dropsChain) return part;
+      if (part === sheet.calcChain) return [];
+      return /^\[Content_Types\]\.xml$|workbook[^/]*\.rels$/i.test(part.name) ? editedPart(part, withoutChain) : part;
+    }),
+  );
+}
+
+/** A hidden name repeats the range of each filter. */
+function withFilterNames(xml: string, sheetIndex: number, grownFilter: (ref: string) => string): string {
+  return xml.replace(tagPattern('definedName', '[^<]*'), (element) => {
+    const isFilter = /(_FilterDatabase|\.FilterData)$/i.test(attributeOf(element, 'name') ?? '');
+    if (!isFilter || attributeOf(element, 'localSheetId') !== String(sheetIndex)) return element;
+    return element.replace(/(?<=!)[$A-Z\d:]+$/, grownFilter);
+  });
+}
+
+function withoutChain(xml: string): string {
+  return xml.replace(emptyElementPattern('Override|Relationship'), (element) =>
+    element.includes('calcChain') ? '' : element,
+  );
+}

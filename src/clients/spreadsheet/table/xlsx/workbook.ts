@@ -1,0 +1,134 @@
+/** Finds a sheet in a workbook, and what its cells refer to. Parts are found through their relationships, not by usual names. */
+
+import { saveAsTable } from '../../../../system/text-file/binary-forms.ts';
+import { excerpt, FileError } from '../../../../system/text-file/file-error.ts';
+import { option, type Sentence, sentence } from '../../../../system/text-file/sentence.ts';
+import { maxHeldBytes, mebi, tooMany } from '../../../../system/text-file/size-limits.ts';
+import { columnKey } from '../table.ts';
+import { damaged, maxParts, type Part } from './archive.ts';
+import { type NumberStyle, readNumberStyles } from './number-text.ts';
+import { readSharedStrings, type SharedStrings } from './string-table.ts';
+import { isTrue, localName, readXml, unescaped } from './xml.ts';
+
+export interface Sheet {
+  readonly name: string;
+  readonly part: Part;
+  /** Its `localSheetId` in the names that the workbook defines. */
+  readonly index: number;
+  /** The other visible sheets. */
+  readonly others: ReadonlyArray<{ readonly name: string; readonly part: Part | undefined }>;
+  /** One for each Excel table on the sheet. */
+  readonly tableParts: readonly Part[];
+  /** The part that lists the sheets. */
+  readonly book: Part;
+  /** The part that lists the cells with formulas. */
+  readonly calcChain: Part | undefined;
+  readonly strings: SharedStrings;
+  /** The bytes that the shared strings take in the file. */
+  readonly stringBytes: number;
+  readonly styleOf: (style: number) => NumberStyle;
+  readonly isFrom1904: boolean;
+  /** A program wrote the workbook and left its formulas to the spreadsheet. */
+  readonly isUncalculated: boolean;
+}
+
+interface Relationship {
+  readonly id: string | undefined;
+  /** The last segment of its type, such as `worksheet`. */
+  readonly type: string | undefined;
+  readonly part: Part | undefined;
+}
+
+/** For the lists of sheets, relationships and styles, whose entries become objects. */
+export const maxListBytes = 64 * mebi;
+/** A workbook has about one for each part. */
+const maxRelationships = 2 * maxParts;
+
+/** @param wanted a name, or a number from 1; undefined: the first visible sheet */
+export async function openSheet(parts: readonly Part[], wanted: string | undefined): Promise<Sheet> {
+  const book = (await relationshipsOf('', parts)).find(({ type }) => type === 'officeDocument')?.part;
+  if (book === undefined || !/workbook[^/]*\.xml$/i.test(book.name)) throw notAWorkbook(parts);
+  const related = await relationshipsOf(book.name, parts);
+  const byId = new Map(related.map((relationship) => [relationship.id, relationship]));
+  const sheets: Array<{ name: string; index: number; isVisible: boolean; part: Part | undefined }> = [];
+  let [isFrom1904, isUncalculated, index] = [false, false, -1];
+  await readXml(held(book, maxListBytes), {
+    open(name, attributes) {
+      if (name === 'workbookPr') isFrom1904 ||= isTrue(attributes.date1904);
+      if (name === 'calcPr') isUncalculated = isTrue(attributes.fullCalcOnLoad);
+      if (name !== 'sheet') return;
+      index += 1;
+      const target = byId.get(Object.entries(attributes).find(([key]) => localName(key) === 'id')?.[1]);
+      if (target?.type === 'chartsheet') return;
+      const isVisible = (attributes.state ?? 'visible') === 'visible';
+      if (sheets.length === maxParts) throw tooMany('the workbook', maxParts, 'sheets');
+      sheets.push({ name: unescaped(attributes.name ?? ''), index, isVisible, part: target?.part });
+    },
+  });
+  const sheet =
+    wanted === undefined
+      ? sheets.find(({ isVisible }) => isVisible)
+      : (sheets.find(({ name }) => columnKey(name) === columnKey(wanted)) ?? sheets[Number(wanted) - 1]);
+  if (sheet === undefined) {
+    const missing = wanted === undefined ? 'no visible sheet' : `no sheet ${excerpt(wanted)}`;
+    throw new FileError(sentence`the workbook has ${missing}.${sheetAdvice(sheets)}`);
+  }
+  if (sheet.part === undefined) throw damaged(`the sheet ${excerpt(sheet.name)} is missing`);
+  const partOf = (wantedType: string, maxBytes: number) => {
+    const part = related.find(({ type }) => type === wantedType)?.part;
+    return part && held(part, maxBytes);
+  };
+  const strings = partOf('sharedStrings', maxHeldBytes);
+  const tables = (await relationshipsOf(sheet.part.name, parts)).filter(({ type }) => type === 'table');
+  return {
+    name: sheet.name,
+    part: sheet.part,
+    index: sheet.index,
+    others: sheets.filter((each) => each !== sheet && each.isVisible),
+    tableParts: [...new Set(tables.flatMap(({ part }) => (part === undefined ? [] : [held(part, maxListBytes)])))],
+    book,
+    calcChain: related.find(({ type }) => type === 'calcChain')?.part,
+    strings: await readSharedStrings(strings),
+    stringBytes: strings?.packedSize ?? 0,
+    styleOf: await readNumberStyles(partOf('styles', maxListBytes)),
+    isFrom1904,
+    isUncalculated,
+  };
+}
+
+export function sheetAdvice(sheets: ReadonlyArray<{ readonly name: string }>): Sentence {
+  const names = sheets.slice(0, 20).map(({ name }) => excerpt(name));
+  return names.length === 0 ? '' : sentence` Choose a sheet with ${option('--sheet')}: ${names.join(', ')}.`;
+}
+
+/** @param source the name of a part, or empty for the archive itself */
+async function relationshipsOf(source: string, parts: readonly Part[]): Promise<Relationship[]> {
+  const pathOf = (name: string, from = '') => new URL(name, `file:///${from}`).pathname.toLowerCase();
+  const byPath = new Map(parts.map((part) => [pathOf(`./${part.name}`), part]));
+  const list = byPath.get(pathOf(source.replace(/[^/]*$/, '_rels/$&.rels')));
+  const relationships: Relationship[] = [];
+  if (list === undefined) return relationships;
+  await readXml(held(list, maxListBytes), {
+    open(name, { Id: id, Type: type, Target: target = '', TargetMode: mode }) {
+      if (name !== 'Relationship' || mode === 'External') return;
+      if (relationships.length === maxRelationships) throw tooMany(list.name, maxRelationships, 'relationships');
+      relationships.push({ id, type: type?.split('/').at(-1), part: byPath.get(pathOf(target, source)) });
+    },
+  });
+  return relationships;
+}
+
+export function held(part: Part, maxBytes: number): Part {
+  if (part.size <= maxBytes) return part;
+  throw new FileError(
+    `${part.name} of the workbook is larger than the limit of ${maxBytes / mebi} MiB. Save the sheet as CSV.`,
+  );
+}
+
+function notAWorkbook(parts: readonly Part[]): FileError {
+  const has = (pattern: RegExp) => parts.some(({ name }) => pattern.test(name));
+  if (has(/^content\.xml$/)) return new FileError(`the file is an OpenDocument file (.ods). ${saveAsTable}`);
+  if (has(/^xl\/workbook\.bin$/)) return new FileError(`the file is a binary workbook (.xlsb). ${saveAsTable}`);
+  if (has(/\.iwa$/)) return new FileError(`the file is an Apple Numbers document. ${saveAsTable}`);
+  return new FileError('the file is a zip archive, but no .xlsx workbook. If it contains the table, unpack it first.');
+}

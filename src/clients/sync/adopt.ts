@@ -1,0 +1,234 @@
+/** `--adopt`: a person says which id a record has, or that the API lacks it. The file may list any other records too. */
+
+import { quoted } from '../../system/errors.ts';
+import { groupBy } from '../../system/group-by.ts';
+import { FileError } from '../../system/text-file/file-error.ts';
+import { UsageError } from '../commands/run-client-command.ts';
+import { plainCell } from '../spreadsheet/calls/call-table.ts';
+import { digestOf } from '../spreadsheet/calls/digest.ts';
+import { Problems, RowProblem } from '../spreadsheet/calls/problems.ts';
+import { objectRows, tableRows } from '../spreadsheet/calls/row-sources.ts';
+import type { Placeholder } from '../spreadsheet/calls/template.ts';
+import { fileBytes } from '../spreadsheet/commands/file-bytes.ts';
+import { statOf } from '../spreadsheet/commands/run/replace-file.ts';
+import { hasErrorAt, hasRoundedIdAt } from '../spreadsheet/doubts/row-doubts.ts';
+import { openFile } from '../spreadsheet/open-file.ts';
+import type { SyncOptions } from './options.ts';
+import { callOf, type Identity, identityOf, idOf } from './record.ts';
+import type { Parts } from './rounds.ts';
+import type { State } from './state-file.ts';
+import { idColumn } from './templates.ts';
+
+export interface Adoption {
+  /** The entries that count, by key. An empty id: the API lacks the record. */
+  readonly ids: ReadonlyMap<string, string>;
+  /** The ids of the keys that neither the file nor the state has. */
+  readonly keptIds: ReadonlyMap<string, string>;
+  /** The keys of all entries. */
+  readonly keys: readonly string[];
+  /** Changes when the file is saved again. */
+  readonly mark: string;
+  /** An earlier run has taken this file, so its entries may be older than the calls of their records. */
+  readonly isRepeated: boolean;
+}
+
+interface AdoptEntry {
+  readonly place: string;
+  readonly key: string;
+  readonly id: string;
+  /** Which cells a spreadsheet has changed. */
+  readonly damaged: { readonly key: boolean; readonly id: boolean };
+}
+
+/** A whole number with a fraction of zero, or with commas between its thousands. */
+const formattedNumber = /^\d+[.,]0{1,2}$|^\d{1,3}(,\d{3})+$/;
+
+/** Changes nothing. Throws a UsageError. @param isListedAmiss whether a list shows the key in trouble */
+export async function readAdoption(
+  file: string,
+  options: SyncOptions,
+  state: State,
+  parts: Parts,
+  isListedAmiss: (key: string) => boolean,
+  signal: AbortSignal,
+): Promise<Adoption> {
+  const ids = new Map<string, string>();
+  const keysById = new Map<string, string>();
+  const problems = new Problems();
+  try {
+    const entries: AdoptEntry[] = [];
+    for await (const entry of readEntries(file, options.keyColumn, signal)) entries.push(entry);
+    const mark = digestOf(JSON.stringify([(await statOf(file))?.mtimeMs, entries]));
+    const isRepeated = mark === state.adopted;
+    const isForeign = ({ key }: AdoptEntry): boolean =>
+      !parts.source.rows.has(key) && (state.records.get(key)?.is ?? 'kept') === 'kept';
+    // Its record would be created again under its true key.
+    for (const { place, key, damaged } of entries.filter(isForeign))
+      if (damaged.key && !state.records.has(key)) problems.add(`${place}: ${changedCell('key', key)}`);
+    const own = entries.filter((entry) => !isForeign(entry));
+    // A key whose id another entry takes is in trouble too.
+    const takenFrom = new Set(
+      own.flatMap((entry) => (counts(entry, parts) && parts.ledger.ownerOf(entry.id)?.key) || []),
+    );
+    for (const entry of own) {
+      const { place, key, id } = entry;
+      const isOutdated = isRepeated && state.records.has(key);
+      const isCounted = !isOutdated && (takenFrom.has(key) || isListedAmiss(key) || counts(entry, parts));
+      const sharer = keysById.get(id) ?? key;
+      let problem: string | undefined;
+      if (sharer !== key) problem = sharedId(id, sharer);
+      else if (isCounted) problem = problemOf(entry, ids.get(key), options, parts);
+      else if (!isRepeated) problem = contradictionOf(entry, parts);
+      if (problem !== undefined) problems.add(`${place}, key ${quoted(key)}: ${problem}`);
+      if (id !== '' && parts.requests.needsIds) keysById.set(id, key);
+      if (isCounted) ids.set(key, id);
+    }
+    for (const [key, id] of ids) {
+      const owner = parts.ledger.ownerOf(id)?.key;
+      if (owner === undefined || ids.has(owner) || state.records.get(owner)!.is === 'kept') continue;
+      problems.add(
+        `key ${quoted(key)}: in the state, ${sharedId(id, owner)}. If the API has reused the id, add a row for that key too`,
+      );
+    }
+    if (state.batch === 0 && state.records.size === 0 && ids.size === 0)
+      problems.add(
+        'it has no key of the file. Check its keys. If the API has none of these records, use --new instead',
+      );
+    problems.throwIfAny();
+    const foreign = entries.filter((entry) => isForeign(entry) && !(isRepeated && state.records.has(entry.key)));
+    return { ids, keptIds: soundIdsOf(foreign, entries, parts), keys: entries.map(({ key }) => key), mark, isRepeated };
+  } catch (cause) {
+    if (!(cause instanceof FileError || cause instanceof RowProblem)) throw cause;
+    throw new UsageError([
+      `--adopt ${file} is refused, so nothing was sent:`,
+      ...('lines' in cause ? cause.lines : [cause.message]),
+    ]);
+  }
+}
+
+/** Ends the open jobs of the adopted records. Throws a UsageError if one has started meanwhile. */
+export async function closeAdoptedJobs({ ids }: Adoption, { jobs }: Parts): Promise<void> {
+  for (const key of ids.keys()) {
+    if (jobs.of(key) === undefined || jobs.of(key)!.isClosed || (await jobs.close(key))) continue;
+    throw new UsageError(
+      `the call for ${quoted(key)} is in flight. Nothing was sent. When it has ended, check the record again.`,
+    );
+  }
+}
+
+export function adopt({ ids, keptIds }: Adoption, { ledger, requests }: Parts): void {
+  const identity = (id: string): Identity => (requests.needsIds ? { id, idIs: 'adopted' } : {});
+  // First all, because two keys may swap their ids.
+  for (const key of [...ids.keys(), ...keptIds.keys()]) ledger.store(key, undefined);
+  for (const [key, id] of ids) if (id !== '') ledger.store(key, { is: 'stale', ...identity(id) });
+  for (const [key, id] of keptIds) ledger.store(key, { is: 'kept', ...identity(id) });
+}
+
+/** The keys whose entry repeats the id that the state has, or has lost. */
+export function findVouched({ ids }: Adoption, { ledger }: Parts): Set<string> {
+  const hadId = ([key, id]: [string, string]): boolean => {
+    const record = ledger.records.get(key);
+    return id === (record?.is === 'displaced' ? record.formerId : idOf(record));
+  };
+  return new Set([...ids].filter(hadId).map(([key]) => key));
+}
+
+export function describeAdoption({ ids, keptIds, keys, isRepeated }: Adoption, { ledger }: Parts): string {
+  const unknown = keys.filter((key) => !ledger.records.has(key) && !ids.has(key)).length;
+  const sentences = [`Took ${ids.size} of the entries of --adopt.`];
+  if (keptIds.size > 0)
+    sentences.push(
+      `Kept the ids of ${keptIds.size} whose key is not in the file; --delete leaves these records alone.`,
+    );
+  if (unknown > 0)
+    sentences.push(
+      `Skipped ${unknown} whose key is not in the file, and whose id is empty, damaged or repeated; if such a key comes, adopt it then, or it is created again.`,
+    );
+  if (isRepeated)
+    sentences.push(
+      'An earlier run has taken this file, so it counts only for new keys. Leave --adopt out, or check the file and save it again.',
+    );
+  return sentences.join(' ');
+}
+
+/** The flaws of a record that the file lacks must not stop the run, so its entry is skipped. */
+function soundIdsOf(
+  foreign: readonly AdoptEntry[],
+  all: readonly AdoptEntry[],
+  { ledger, requests }: Parts,
+): Map<string, string> {
+  const [byId, byKey] = [groupBy(all, ({ id }) => id), groupBy(foreign, ({ key }) => key)];
+  const isRepeated = ({ key, id }: AdoptEntry): boolean =>
+    byId.get(id)!.some((other) => other.key !== key) ||
+    byKey.get(key)!.some((other) => other.id !== id) ||
+    (ledger.ownerOf(id)?.key ?? key) !== key;
+  const isSound = (entry: AdoptEntry): boolean =>
+    !entry.damaged.id && requests.isId(entry.id, entry.key) && !(requests.needsIds && isRepeated(entry));
+  return new Map(foreign.filter(isSound).map(({ key, id }) => [key, id]));
+}
+
+async function* readEntries(file: string, keyColumn: string, signal: AbortSignal): AsyncGenerator<AdoptEntry> {
+  const wanted = [keyColumn.trim(), idColumn];
+  const cells = wanted.map((column): Placeholder => ({ column, type: 'text', followsDollar: false }));
+  const opened = await openFile(await fileBytes(file), { fileName: file, wanted }, signal);
+  const isTable = 'table' in opened;
+  const source = isTable ? tableRows(opened.table, cells, []) : objectRows(opened.json);
+  for await (const row of source.rows()) {
+    const read = cells.map((cell) => row.cell(cell));
+    const [key, id] = read.map(({ text }) => text.trim()) as [string, string];
+    const numeric = read.map(({ json }) => isTable && json !== undefined);
+    const pair = { number: row.number, cells: [key, id], numeric };
+    const isIdDamaged = hasRoundedIdAt(pair, 1) || hasErrorAt(pair, 1) || (isTable && formattedNumber.test(id));
+    const damaged = { key: hasRoundedIdAt(pair, 0), id: isIdDamaged };
+    // A result of `run` has an apostrophe before an id that looks like a formula.
+    if (key !== '')
+      yield { place: `${source.unit} ${row.number}`, key, id: isTable ? plainCell(opened.table, id) : id, damaged };
+  }
+}
+
+/** An entry counts if the state lacks its key, shows it in trouble, or only keeps its id. */
+function counts({ key, id }: AdoptEntry, { ledger, jobs, requests }: Parts): boolean {
+  const record = ledger.records.get(key);
+  if (record === undefined || record.is === 'kept') return true;
+  const known = identityOf(record);
+  if (known.idIs !== undefined && id !== '' && id !== known.id) return true;
+  if (record.is === 'confirmed' || record.is === 'stale') return requests.needsIds && record.id === undefined;
+  const isHealthy = jobs.of(key)?.is === 'going';
+  // A create that only awaits its turn would double the record.
+  return !isHealthy || (record.is === 'creating' && id !== '');
+}
+
+/** If the API has given its records other ids, an update would overwrite another record. */
+function contradictionOf({ key, id, damaged }: AdoptEntry, { ledger }: Parts): string | undefined {
+  const known = idOf(ledger.records.get(key));
+  if (known === undefined || id === '' || id === known || damaged.id) return undefined;
+  return `the API has confirmed the id ${quoted(known)}, not ${quoted(id)}. If this row is outdated, delete it. If the API has given its records other ids, start a new --state with --adopt`;
+}
+
+function problemOf(
+  { key, id, damaged }: AdoptEntry,
+  earlierId: string | undefined,
+  { yes }: SyncOptions,
+  { ledger, jobs, requests }: Parts,
+): string | undefined {
+  if (earlierId !== undefined && earlierId !== id)
+    return `it also has the id ${quoted(earlierId)}. Keep one record for each key`;
+  if (jobs.of(key)?.state === 'running') return 'its call is in flight. When it has ended, check the record again';
+  if (id === '') {
+    const status = callOf(ledger.records.get(key))?.action === 'update' ? jobs.of(key)!.status : undefined;
+    if ((status === 409 || status === 422) && !yes)
+      return `its ${idColumn} is empty, but the API has answered its update with ${status}, so the record probably exists. Correct its row. If the API lacks the record, add --yes`;
+    if (ledger.records.has(key)) return undefined;
+    return `its ${idColumn} is empty, as for a held row of sluice run. Enter its id, or delete this row if the API lacks the record`;
+  }
+  if (damaged.id) return changedCell('id', id);
+  return requests.isId(id, key) ? undefined : `${quoted(id)} cannot be the id in a path`;
+}
+
+function changedCell(what: string, cell: string): string {
+  return `a spreadsheet has rounded or changed its ${what} to ${quoted(cell)}. Format the column as text, and enter the value that the API has`;
+}
+
+function sharedId(id: string, otherKey: string): string {
+  return `the id ${quoted(id)} also belongs to ${quoted(otherKey)}`;
+}

@@ -1,0 +1,20 @@
+/** `--max-wait`. The time counts from the first wait of a run, so a large file does not use it up. */
+import { systemClock } from '../../system/clock.ts';
+
+export class Deadline {
+  readonly #maxWaitMs: number;
+  #atMs: number | undefined;
+
+  constructor(maxWaitMs = Number.POSITIVE_INFINITY) {
+    this.#maxWaitMs = maxWaitMs;
+  }
+
+  /** Only the first call counts. */
+  start(): void {
+    this.#atMs ??= systemClock.monotonicMs() + this.#maxWaitMs;
+  }
+
+  hasPassed(byMs = 0): boolean {
+    return this.#atMs !== undefined && systemClock.monotonicMs() >= this.#atMs + byMs;
+  }
+}

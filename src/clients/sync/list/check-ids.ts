@@ -1,0 +1,54 @@
+/**
+ * Checks that the ids of a list are the ones that `--record-path` takes. An issue can have both an `id` and a `number`, and with the
+ * wrong one, an update overwrites another record. The two may be equal for the first records or for the last, so both ends are read.
+ */
+import { quoted } from '../../../system/errors.ts';
+import type { Read } from '../reads.ts';
+import type { Parts } from '../rounds.ts';
+import { failedRead, ListError } from './list-error.ts';
+
+export interface KnownRecord {
+  readonly key: string;
+  readonly id: string;
+}
+
+type Probe = KnownRecord & { readonly path: string; readonly read: Read };
+
+/** Throws a ListError. If all GETs are refused, the API has no such route, and nothing can be checked. */
+export async function checkIds(unsorted: readonly KnownRecord[], parts: Parts): Promise<void> {
+  // Numbers of equal length sort like texts.
+  const records = unsorted.toSorted((a, b) => a.id.length - b.id.length || (a.id < b.id ? -1 : 1));
+  const probes = await probe([records[0], records.at(-1)], parts);
+  const hasFound = (): boolean => probes.some(({ read }) => read.is === 'found');
+  // Wrong ids can miss at both ends, and hit other records in between.
+  const inner = records.slice(1, -1);
+  if (!hasFound())
+    probes.push(
+      ...(await probe(
+        [0, 0.25, 0.5].map((at) => inner[Math.floor(at * inner.length)]),
+        parts,
+      )),
+    );
+  for (const { key, id, path, read } of probes) {
+    const otherId = read.is === 'found' ? parts.requests.otherIdIn(read.line, key, id) : undefined;
+    if (otherId !== undefined) throw wrongId(`GET ${path} gives the record with the id ${quoted(otherId)}`);
+    if (read.is === 'missing' && hasFound())
+      throw wrongId(
+        `GET ${path} gets a ${read.status}, although the list has that id. If the record was just deleted, run again`,
+      );
+    if (!hasFound() && (read.status === null || read.status >= 500)) throw failedRead(path, read);
+  }
+}
+
+async function probe(records: readonly (KnownRecord | undefined)[], { requests, reads }: Parts): Promise<Probe[]> {
+  const asked = [...new Set(records)].flatMap((record) => {
+    const path = record && requests.readPathOf(record.key, record.id);
+    return path === undefined ? [] : { ...record!, path };
+  });
+  const answers = await reads.get(asked.map(({ path }) => path));
+  return asked.map((record, at) => ({ ...record, read: answers[at]! }));
+}
+
+function wrongId(cause: string): ListError {
+  return new ListError('options', `${cause}. Let --id name the member that --record-path takes, such as --id /number.`);
+}

@@ -1,0 +1,156 @@
+/**
+ * Compares the body of an update with a listed record. It is pure. APIs seldom return a value as it was sent: they trim text, give
+ * it a type, sort lists, and expand a reference into an object. None of that is a difference.
+ */
+
+import { quoted } from '../../../system/errors.ts';
+import { exactNumber } from '../../../system/json/exact-number.ts';
+import { booleanOf } from '../../spreadsheet/calls/cell-values.ts';
+import { pointerTo } from '../members.ts';
+import { isObject, type Json, JsonNumber, type JsonObject } from './exact-json.ts';
+
+export interface Difference {
+  /** Without a wrapper. */
+  readonly pointer: string;
+  /** Both are shortened, for a message. */
+  readonly sent: string;
+  readonly listed: string;
+}
+
+export interface Comparison {
+  readonly differences: readonly Difference[];
+  /** The body has a member that `--unchecked` leaves out. */
+  readonly hasUnchecked: boolean;
+}
+
+export interface Exclusions {
+  readonly key: string;
+  readonly keyPointer: string;
+  readonly unchecked: readonly string[];
+}
+
+type Listed = Json | undefined;
+/** Whether the member at this pointer is left out. `*` stands for the elements of a list. */
+type Skips = (pointer: string, sent: Json, listed: Listed) => boolean;
+
+const number = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[-+]?\d+)?$/i;
+const timeWithZone = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d)?)(?:[.,](\d+))?(Z|[-+]\d\d)(?::?(\d\d))?$/i;
+/** Beside the words of `{column:boolean}`. */
+const shortBooleans = { true: ['t', 'y', 'on'], false: ['f', 'n', 'off'] };
+
+export function compareValues(body: Json, record: JsonObject, { key, keyPointer, unchecked }: Exclusions): Comparison {
+  const { inside, wrapper } = unwrap(body, record);
+  const left = new Set(unchecked.flatMap((pointer) => [pointer, pointer.replace(/\/\d+(?=\/|$)/g, '/*')]));
+  let hasUnchecked = false;
+  const skips: Skips = (pointer, sent, listed) => {
+    // An API may show the key under another name than it takes.
+    const isKey =
+      pointer === keyPointer ||
+      (isScalar(sent) && String(sent).trim() === key && (listed === undefined || keyPointer.startsWith(`${pointer}/`)));
+    const isUnchecked = left.size > 0 && ['', wrapper, `${wrapper}/*`].some((start) => left.has(start + pointer));
+    hasUnchecked ||= isUnchecked && !isKey;
+    return isKey || isUnchecked;
+  };
+  const differences: Difference[] = [];
+  const compare = (sent: Json, listed: Listed, pointer: string): void => {
+    if (skips(pointer, sent, listed)) return;
+    if (isObject(sent) && isObject(listed)) {
+      for (const [name, inner] of Object.entries(sent)) compare(inner, listed[name], pointerTo(pointer, name));
+    } else if (!isEqual(sent, listed, pointer, skips)) {
+      differences.push({ pointer, sent: show(sent), listed: show(listed) });
+    }
+  };
+  compare(inside, record, '');
+  return { differences, hasUnchecked };
+}
+
+/** As in `{"issue":{…}}` or `{"Contacts":[{…}]}`. */
+function unwrap(body: Json, record: JsonObject): { inside: Json; wrapper: string } {
+  const [only, ...others] = isObject(body) ? Object.entries(body) : [];
+  const isWrapped = only !== undefined && others.length === 0 && !(only[0] in record);
+  const content = isWrapped ? only[1] : body;
+  const inside: Json = Array.isArray(content) && content.length === 1 ? content[0] : content;
+  return isObject(inside)
+    ? { inside, wrapper: isWrapped ? pointerTo('', only[0]) : '' }
+    : { inside: body, wrapper: '' };
+}
+
+function isEqual(sent: Json, listed: Listed, pointer: string, skips: Skips): boolean {
+  if (isEmpty(sent)) return isBlank(listed);
+  const isEqualAt = (inner: Json, other: Listed, at: string): boolean =>
+    skips(at, inner, other) || isEqual(inner, other, at, skips);
+  if (isObject(sent)) {
+    const members = isObject(listed) ? listed : isBlank(listed) ? noMembers : undefined;
+    const isEqualMember = ([name, inner]: [string, Json]): boolean =>
+      isEqualAt(inner, members![name], pointerTo(pointer, name));
+    return members !== undefined && Object.entries(sent).every(isEqualMember);
+  }
+  if (isObject(listed)) return referencesIn(listed, sent).some((member) => isEqual(sent, member, pointer, skips));
+  if (Array.isArray(sent))
+    return Array.isArray(listed) && canPair(sent, listed, (inner, other) => isEqualAt(inner, other, `${pointer}/*`));
+  return isScalar(listed) && isEqualScalar(String(sent).trim(), listed);
+}
+
+const noMembers: JsonObject = Object.create(null);
+
+/** The members of an expanded object that can be the value that was sent. A counter may equal an id by chance. */
+function referencesIn(listed: JsonObject, sent: Json): Json[] {
+  const members = Object.values(listed).filter((member) => !isObject(member));
+  const ids = 'id' in listed ? [listed.id!] : [];
+  if (typeof sent === 'string') return [...ids, ...members.filter((member) => typeof member === 'string')];
+  return sent instanceof JsonNumber && ids.length > 0 ? ids : members;
+}
+
+function isEqualScalar(sent: string, listed: string | boolean | JsonNumber): boolean {
+  const text = String(listed).trim();
+  if (sent === text) return true;
+  if (typeof listed === 'boolean')
+    return booleanOf(sent) === text || shortBooleans[`${listed}`].includes(sent.toLowerCase());
+  if (number.test(sent) && number.test(text)) return exactNumber(sent) === exactNumber(text);
+  const instant = instantOf(sent);
+  return instant !== undefined && instant === instantOf(text);
+}
+
+function instantOf(text: string): string | undefined {
+  const [, date, time, fraction = '', zone, minutes = '00'] = timeWithZone.exec(text) ?? [];
+  const ms =
+    zone === undefined ? Number.NaN : Date.parse(`${date}T${time}${/z/i.test(zone) ? 'Z' : `${zone}:${minutes}`}`);
+  return Number.isNaN(ms) ? undefined : `${ms}.${fraction.replace(/0+$/, '')}`;
+}
+
+/** Whether each element has a partner of its own. One can equal several, so an earlier choice may have to give way. */
+function canPair(sent: readonly Json[], listed: readonly Json[], fits: (sent: Json, listed: Json) => boolean): boolean {
+  const partners = new Map<number, Json>();
+  const place = (element: Json, tried: Set<number>): boolean => {
+    const free = listed.findIndex((other, at) => !partners.has(at) && fits(element, other));
+    const canGiveWay = (other: Json, at: number): boolean =>
+      !tried.has(at) && fits(element, other) && place(partners.get(at)!, tried.add(at));
+    const at = free === -1 ? listed.findIndex(canGiveWay) : free;
+    if (at !== -1) partners.set(at, element);
+    return at !== -1;
+  };
+  return sent.length === listed.length && sent.every((element) => place(element, new Set()));
+}
+
+function isScalar(value: Listed): value is string | boolean | JsonNumber {
+  return typeof value === 'string' || typeof value === 'boolean' || value instanceof JsonNumber;
+}
+
+function isEmpty(value: Listed): boolean {
+  return (
+    value == null || (typeof value === 'string' && value.trim() === '') || (Array.isArray(value) && value.length === 0)
+  );
+}
+
+/** How APIs show a value that was cleared. */
+function isBlank(listed: Listed): boolean {
+  if (isObject(listed)) return Object.values(listed).every(isBlank);
+  return isEmpty(listed) || listed === false || (listed instanceof JsonNumber && exactNumber(String(listed)) === '0');
+}
+
+function show(value: Listed): string {
+  if (value === undefined) return 'nothing';
+  if (typeof value === 'string') return quoted(value);
+  const text = value instanceof JsonNumber ? String(value) : JSON.stringify(value);
+  return JSON.parse(quoted(text)) as string;
+}

@@ -1,0 +1,24 @@
+/** A list counts only if it is whole. This error ends a reading that is not. */
+import { exitCodes } from '../../commands/run-client-command.ts';
+import type { Read } from '../reads.ts';
+
+/** `options`: only other options can help. `person`: a pause or a stop. `time`: the next run may succeed. */
+const exitCodesByNeed = { options: exitCodes.usage, person: exitCodes.held, time: exitCodes.notAll };
+
+export class ListError extends Error {
+  readonly exitCode: number;
+
+  constructor(needs: keyof typeof exitCodesByNeed, message: string) {
+    super(message);
+    this.exitCode = exitCodesByNeed[needs];
+  }
+}
+
+export function failedRead(path: string, { is, status, message }: Read): ListError {
+  const response = [status, message?.replace(/\.$/, '')].filter(Boolean).join(' ');
+  if (is !== 'blocked') return new ListError('time', `GET ${path}: ${response}.`);
+  return new ListError(
+    'person',
+    `GET ${path}: ${response}. The run has cancelled its read. Once the cause is fixed, run it again.`,
+  );
+}

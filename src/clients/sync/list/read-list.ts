@@ -1,0 +1,163 @@
+/**
+ * Reads all pages of `--list`, and checks that they are the whole list. Each record is compared with its row when it arrives, so
+ * only its key, its id and its differences stay in memory.
+ */
+
+import { namesFurtherPage } from '../../../engine/decisions/outcome/further-page.ts';
+import { counted } from '../../../system/counted.ts';
+import { quoted } from '../../../system/errors.ts';
+import { valueAt } from '../../../system/json/json-pointer.ts';
+import { shortMessage } from '../../commands/failure-lines.ts';
+import type { ProgressView } from '../../commands/progress-view.ts';
+import type { AnswerText } from '../../library/index.ts';
+import { digestOf } from '../../spreadsheet/calls/digest.ts';
+import { RowProblem } from '../../spreadsheet/calls/problems.ts';
+import type { SyncOptions } from '../options.ts';
+import type { Read } from '../reads.ts';
+import type { Parts } from '../rounds.ts';
+import { compareValues } from './equal-values.ts';
+import { type JsonObject, parseExactly, textOf } from './exact-json.ts';
+import { failedRead, ListError } from './list-error.ts';
+import { type ListedRecord, rowKeyFor } from './match-keys.ts';
+import { besideRecords, idIn, keyPointerIn, type Page, readPage } from './page.ts';
+import { nextPath, type Paging, pagingAdvice } from './paging.ts';
+
+export interface Listing {
+  /** By what tells one record from the others. */
+  readonly records: ReadonlyMap<string, ListedRecord>;
+  readonly pages: number;
+}
+
+export interface ListReader extends Pick<Parts, 'source' | 'requests' | 'reads'> {
+  readonly paging: Paging;
+  readonly options: SyncOptions;
+  readonly view: ProgressView;
+}
+
+/** A filter can empty some pages, but a feed of changes has no last one. */
+const maxEmptyPages = 100;
+const maxShownLength = 500;
+
+/** Throws a ListError. */
+export async function readList(reader: ListReader): Promise<Listing> {
+  try {
+    // A record that is created during a reading can push another into the next page.
+    const first = await readOnce(reader);
+    const listing = first instanceof ListError ? await readOnce(reader) : first;
+    if (listing instanceof ListError) throw listing;
+    return listing;
+  } catch (error) {
+    throw error instanceof RowProblem ? new ListError('options', `the next page: ${error.message}.`) : error;
+  } finally {
+    reader.view.end();
+  }
+}
+
+/** Returns the error if something has come twice, because an unstable order hides other records. */
+async function readOnce(reader: ListReader): Promise<Listing | ListError> {
+  const { paging, options, requests, view } = reader;
+  const records = new Map<string, ListedRecord>();
+  const paths = new Set<string>();
+  let pointer = options.listItems;
+  let first: { line: AnswerText; page: Page } | undefined;
+  let emptyPages = 0;
+  /** The lowest of all pages, because records can be deleted meanwhile. */
+  let total = Number.POSITIVE_INFINITY;
+  for (let path: string | undefined = paging.firstPath; path !== undefined; ) {
+    const line = await getPage(path, paths.size, reader);
+    paths.add(path);
+    const page = readPage(line, pointer);
+    if (paging.is === 'unnamed')
+      throw new ListError('options', `its paging is not named. ${describePaging(line, page)} ${pagingAdvice}`);
+    first ??= { line, page };
+    total = Math.min(total, Number(line.answer.headers['x-total-count'] ?? total));
+    const before = records.size;
+    for (const record of page.records) records.set(identityOf(record, reader), toListed(record, reader));
+    const isEmpty = page.records.length === 0;
+    if (!isEmpty && records.size === before) return repeatedPage();
+    if (records.size < before + page.records.length) return repeatedRecord();
+    if (!isEmpty) pointer = page.pointer;
+    emptyPages = isEmpty ? emptyPages + 1 : 0;
+    if (emptyPages === maxEmptyPages) throw new ListError('options', 'its empty pages do not end. Check --next.');
+    view.show(records.size, null, `records listed in ${counted(paths.size, 'page')}`);
+
+    const lastId = isEmpty ? undefined : idIn(page.records.at(-1)!, requests.idPlaces);
+    const { link } = line.answer.headers;
+    path = nextPath(paging, { pages: paths.size, records: records.size, isEmpty, lastId, link, body: page.body });
+    if (path === undefined || !paths.has(path)) continue;
+    // Some APIs end a list with an empty page that repeats its cursor.
+    if (!isEmpty) return repeatedPage();
+    path = undefined;
+  }
+  if (records.size === first!.page.records.length) refuseLostPages(first!.line, first!.page, paths.size);
+  else if (Number.isFinite(total) && total - records.size >= Math.max(1, first!.page.records.length)) {
+    const advice = 'If its pages count from 0, use {page-1}.';
+    throw new ListError('options', `it has only ${records.size} of the ${total} records of X-Total-Count. ${advice}`);
+  }
+  if (records.size > 0 && ![...records.values()].some(({ key }) => key !== undefined)) {
+    const place = options.listKey ?? `/${options.keyColumn}`;
+    throw new ListError('options', `no record has a key at ${place}. Name its place with --list-key POINTER.`);
+  }
+  return { records, pages: paths.size };
+}
+
+async function getPage(path: string, earlierPages: number, { reads, paging }: ListReader): Promise<AnswerText> {
+  const [read] = (await reads.get([path])) as [Read];
+  if (read.is === 'found') return read.line;
+  const error = failedRead(path, read);
+  if (read.status !== 400 && read.status !== 404) throw error;
+  if (earlierPages === 0) throw new ListError('options', `${error.message} Check --list.`);
+  if (paging.is !== 'page') throw error;
+  const advice = 'If the API refuses the page after its last one, use --next link or --next POINTER instead of {page}.';
+  throw new ListError('options', `${error.message} ${advice}`);
+}
+
+function identityOf(record: JsonObject, { requests, paging }: ListReader): string {
+  const id = idIn(record, requests.idPlaces);
+  if (id !== undefined) return id;
+  if (!requests.needsIds && paging.is !== 'last_id') return digestOf(JSON.stringify(record));
+  throw new ListError(
+    'options',
+    'a record has no id. Add an --id with its place in a listed record, such as --id /id.',
+  );
+}
+
+function toListed(record: JsonObject, { source, requests, options }: ListReader): ListedRecord {
+  const keyPointer = options.listKey ?? keyPointerIn(record, options.keyColumn);
+  const key = textOf(valueAt(record, keyPointer))?.trim();
+  const id = requests.needsIds ? idIn(record, requests.idPlaces) : undefined;
+  const rowKey = key === undefined ? undefined : rowKeyFor(key, source);
+  if (rowKey === undefined) return { key, id, comparison: undefined };
+  if (id !== undefined && !requests.isId(id, rowKey))
+    throw new ListError('options', `the id ${quoted(id)} of ${quoted(rowKey)} does not fit into a call. Check --id.`);
+  const body = parseExactly(requests.updateBodyOf(source.rows.get(rowKey)!.request!, id));
+  const comparison = compareValues(body, record, { key: rowKey, keyPointer, unchecked: options.unchecked ?? [] });
+  return { key, id, comparison };
+}
+
+/** For a list that has ended with its first page. */
+function refuseLostPages(line: AnswerText, page: Page, pages: number): void {
+  const { headers, body } = line.answer;
+  const hasMore = Number(headers['x-total-count']) > page.records.length;
+  // A further page that was read, and is empty, answers for itself.
+  if (!hasMore && (pages > 1 || !namesFurtherPage(headers, besideRecords(body, page.pointer)))) return;
+  const cause = `it ends with its first page of ${counted(page.records.length, 'record')}, but that says that there are more.`;
+  throw new ListError('options', `${cause} ${describePaging(line, page)} ${pagingAdvice}`);
+}
+
+function describePaging({ answer: { headers, body } }: AnswerText, { pointer }: Page): string {
+  const beside = JSON.stringify(besideRecords(body, pointer) ?? {}, (_, value: unknown) =>
+    typeof value === 'string' ? shortMessage(value) : value,
+  );
+  const total = headers['x-total-count'] === undefined ? '' : `X-Total-Count: ${headers['x-total-count']}, `;
+  const link = headers.link === undefined ? 'no Link header' : `Link: ${headers.link.slice(0, maxShownLength)}`;
+  return `The first page has ${total}${link}, and these members beside its records: ${beside.slice(0, maxShownLength)}.`;
+}
+
+function repeatedPage(): ListError {
+  return new ListError('options', 'a page has come twice. Check the paging in --list and --next, and --id.');
+}
+
+function repeatedRecord(): ListError {
+  return new ListError('time', 'a record has come twice, so others may be hidden. In --list, ask for an order by id.');
+}

@@ -1,0 +1,156 @@
+/** Reads the jobs of the open calls, batch by batch, and follows a person's replacement. */
+import { type AnswerText, type BatchProgress, type Job, type JobSummary, SluiceError } from '../library/index.ts';
+import { patiently } from '../library/patience.ts';
+import { describeJob, isJudgedByUser, pageMessageOf, soundsApplied } from './describe-job.ts';
+import type { Service } from './journal.ts';
+import type { Ledger } from './ledger.ts';
+import { type Call, callOf, idOf, type OpenJob, type SyncRecord } from './record.ts';
+import type { Requests } from './requests.ts';
+
+/** The keys of open calls, by the id of their job. */
+type Keys = ReadonlyMap<string, string>;
+
+/** Each takes a request, and in an outage, all say the same. */
+const maxMessages = 100;
+
+export class OpenJobs {
+  readonly #service: Service;
+  readonly #ledger: Ledger;
+  readonly #records: Map<string, SyncRecord>;
+  readonly #requests: Requests;
+  /** By key. */
+  readonly #jobs = new Map<string, OpenJob & { readonly jobId: string }>();
+
+  constructor(service: Service, ledger: Ledger, requests: Requests) {
+    this.#service = service;
+    this.#ledger = ledger;
+    this.#records = ledger.records;
+    this.#requests = requests;
+  }
+
+  /** undefined: the key has no open call. A job that was not read yet is `going`. */
+  of(key: string): OpenJob | undefined {
+    const call = callOf(this.#records.get(key));
+    if (call === undefined) return undefined;
+    const job = this.#jobs.get(key);
+    return job?.jobId === call.jobId ? job : { is: 'going' };
+  }
+
+  /** @param polls the batches to read, each with its latest poll if there is one. Default: all */
+  async read(polls?: ReadonlyMap<string, BatchProgress | undefined>): Promise<void> {
+    const batches = new Map<string, Map<string, string>>();
+    for (const [key, record] of this.#records) {
+      const call = callOf(record);
+      if (call === undefined) this.#jobs.delete(key);
+      else if (polls?.has(call.batchId) ?? true)
+        batches.set(call.batchId, (batches.get(call.batchId) ?? new Map()).set(call.jobId, key));
+    }
+    const replacements = new Map<string, undefined>();
+    for (const [batchId, keys] of batches) {
+      await patiently(() => this.#readBatch(batchId, keys, polls?.get(batchId), replacements), this.#service);
+    }
+    if (replacements.size > 0) await this.read(replacements);
+  }
+
+  /** An unfinished job has no answer, so the API's message is only in its attempts. */
+  async readMessagesOfFailing(): Promise<void> {
+    const failing = [...this.#jobs].filter(([key]) => this.of(key)?.is === 'failing');
+    for (const [key, job] of failing.slice(0, maxMessages)) {
+      const attempt = (await patiently(() => findJob(this.#service, job.jobId), this.#service))?.attempts.at(-1);
+      this.#jobs.set(key, { ...job, message: attempt?.message ?? attempt?.error ?? null });
+    }
+  }
+
+  /** Cancels and dismisses the job. false: it is running, or a person was faster. */
+  async close(key: string): Promise<boolean> {
+    const { client, signal } = this.#service;
+    const { jobId } = callOf(this.#records.get(key))!;
+    const isWaiting = ['scheduled', 'ready', 'held'].includes(this.of(key)!.state ?? 'ready');
+    try {
+      if (isWaiting) await patiently(() => client.cancelJob(jobId, { signal }), this.#service);
+      await patiently(() => client.dismissJob(jobId, { signal }), this.#service);
+      return true;
+    } catch (error) {
+      if (error instanceof SluiceError && [404, 409].includes(error.status)) return false;
+      throw error;
+    }
+  }
+
+  async #readBatch(
+    batchId: string,
+    keys: Keys,
+    poll: BatchProgress | undefined,
+    replacements: Map<string, undefined>,
+  ): Promise<void> {
+    const { client, signal } = this.#service;
+    const summaries = new Map<string, JobSummary>();
+    for await (const job of client.listJobs({ batch_id: batchId }, { signal }))
+      if (keys.has(job.job_id)) summaries.set(job.job_id, job);
+    for (const [jobId, key] of keys)
+      if (!summaries.has(jobId)) this.#jobs.set(key, { jobId, is: 'deleted', isClosed: true });
+    if (summaries.size === 0) return;
+    for await (const line of client.answerLines(batchId, { signal, patienceMs: 0 })) {
+      const job = summaries.get(line.answer.job_id);
+      if (job === undefined) continue;
+      const key = keys.get(job.job_id)!;
+      const call = callOf(this.#records.get(key))!;
+      if (call.jobId !== job.job_id) continue;
+      if (job.replaced_by !== null) {
+        replacements.set(await this.#followReplacement(key, call, job), undefined);
+        continue;
+      }
+      const described = describeJob(job, line, call.action, poll);
+      this.#jobs.set(key, { ...described, ...(await this.#readAnswer(key, described, line)), jobId: job.job_id });
+    }
+  }
+
+  /** What the sync sees in an answer, beyond the service's verdict. */
+  async #readAnswer(key: string, job: OpenJob, line: AnswerText): Promise<Partial<OpenJob>> {
+    const record = this.#records.get(key);
+    const { action, jobId } = callOf(record)!;
+    const isUnjudged = async (): Promise<boolean> => {
+      const whole = await findJob(this.#service, jobId);
+      return whole === undefined || !isJudgedByUser(whole);
+    };
+    if (job.is === 'failed' && action === 'create' && soundsApplied(job.status) && (await isUnjudged()))
+      return { isInDoubt: true };
+    if (job.is !== 'succeeded') return {};
+    const { needsIds, idPlaces } = this.#requests;
+    // An API that answers in JSON has not sent this page.
+    const message = needsIds && idPlaces.every((place) => 'path' in place) ? pageMessageOf(line) : undefined;
+    if (message !== undefined && (await isUnjudged())) return { is: 'suspect', message };
+    const id = action === 'delete' ? undefined : this.#requests.otherIdIn(line, key, idOf(record));
+    if (action !== 'update' || id === undefined || job.wasAccepted || this.#ledger.ownerOf(id) === undefined)
+      return { id };
+    // The answer of a followed call is the last poll of its operation.
+    return { id, wasAccepted: (await findJob(this.#service, jobId))?.reconciliations.at(-1)?.verdict === 'ended' };
+  }
+
+  /** Returns the batch of the replacement, which becomes the record's call. It may carry anything. */
+  async #followReplacement(key: string, call: Call, job: JobSummary): Promise<string> {
+    const next = await findJob(this.#service, job.replaced_by!);
+    const isSameDelete = call.action === 'delete' && next?.method === 'DELETE' && next.path === job.path;
+    const followed = {
+      ...call,
+      jobId: job.replaced_by!,
+      batchId: next?.batch_id ?? call.batchId,
+      provesNoValue: isSameDelete ? call.provesNoValue : (true as const),
+    };
+    // A person may create a record whose update has got a 404.
+    const isNewCreate = next?.method === 'POST' && next.path !== job.path;
+    const record = this.#records.get(key) as Exclude<SyncRecord, { is: 'confirmed' | 'stale' | 'kept' | 'forgotten' }>;
+    this.#records.set(
+      key,
+      isNewCreate ? { is: 'creating', call: { ...followed, action: 'create' } } : { ...record, call: followed },
+    );
+    return followed.batchId;
+  }
+}
+
+/** undefined: Sluice has deleted it. */
+export function findJob({ client, signal }: Service, jobId: string): Promise<Job | undefined> {
+  return client.getJob(jobId, { signal }).catch((error: unknown) => {
+    if (error instanceof SluiceError && error.status === 404) return undefined;
+    throw error;
+  });
+}

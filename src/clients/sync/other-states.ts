@@ -1,0 +1,76 @@
+/** The guards of a new state. Sluice still has the recent jobs of other states, such as a lost one, for the same records. */
+
+import { counted } from '../../system/counted.ts';
+import { batchArguments } from '../commands/batch-arguments.ts';
+import { UsageError } from '../commands/run-client-command.ts';
+import type { JobSummary } from '../library/index.ts';
+import { soundsApplied } from './describe-job.ts';
+import { firstOf } from './guards.ts';
+import type { Entry, Service } from './journal.ts';
+import { findJob } from './open-jobs.ts';
+import type { Source } from './source.ts';
+import { correlationIdOf, type Target } from './target.ts';
+
+/**
+ * Returns the keys of the file whose records another state may have left at the API. Throws a UsageError while one of its jobs is open,
+ * because a retry could create a record that the new state does not know, or overwrite a newer value.
+ */
+export async function readOtherStates(service: Service, target: Target, { rows }: Source): Promise<string[]> {
+  const { client, signal } = service;
+  const correlation_id = correlationIdOf(target);
+  const filters = new Set<string>();
+  const newerJobs = new Set<string>();
+  const exists = new Map<string, boolean>();
+  for await (const listed of client.listJobs({ correlation_id }, { signal })) {
+    newerJobs.add(listed.job_id);
+    const entry = listed.metadata as Entry | null;
+    if (entry === null || !rows.has(entry.key)) continue;
+    if (isOpen(listed)) filters.add(filterOfState(target, entry.sync));
+    // A person's replacement has only the ordering key in common with its job.
+    let job: JobSummary | undefined = listed;
+    while (job?.replaced_by != null && !newerJobs.has(job.replaced_by)) {
+      job = await findJob(service, job.replaced_by);
+      if (job !== undefined && isOpen(job)) filters.add(`--ordering-key ${listed.ordering_key}`);
+    }
+    const verdict = job && leavesRecord(job);
+    if (verdict !== undefined && !exists.has(entry.key)) exists.set(entry.key, verdict);
+  }
+  if (filters.size === 0) return [...exists.keys()].filter((key) => exists.get(key));
+  const commands = [...filters].flatMap((filter) =>
+    ['cancel', 'dismiss'].map((action) => `  sluice jobs ${action} ${batchArguments(filter, client)}`),
+  );
+  throw new UsageError([
+    'another state has unfinished or failed jobs for these records. Nothing was sent. Use that state, or end its jobs:',
+    ...commands,
+    'Then wait for its running calls, export the keys and ids from the API, and start the new state with --adopt. With --list, it needs only --new.',
+  ]);
+}
+
+/** @param keys the new state would create these, although another state has created them */
+export function refuseRecreation(keys: readonly string[], hasList: boolean): void {
+  if (keys.length === 0) return;
+  throw new UsageError([
+    `the jobs of another state show that ${counted(keys.length, 'record')} of the file may exist already, such as ${firstOf(keys)}. Nothing was sent.`,
+    hasList
+      ? 'The --state file must be kept between runs. The list lacks these records, so check whether a filter in --list hides them.'
+      : 'The --state file must be kept between runs. If it is lost, start the new one with --list, or with an --adopt table that has these keys.',
+    'If this API lacks these records, because it has lost them or has another base_url, add --recreate.',
+  ]);
+}
+
+/** The options of `sluice jobs` that select the calls of a state. */
+export function filterOfState(target: Target, name: string): string {
+  return `--correlation-id ${correlationIdOf(target)} --metadata '${JSON.stringify({ sync: name })}'`;
+}
+
+/** Whether the record may exist after this job. undefined: the job has changed nothing. */
+function leavesRecord({ state, method, response, suspect, in_doubt }: JobSummary): boolean | undefined {
+  const status = response?.status;
+  if (method !== 'DELETE') return state === 'succeeded' || in_doubt || soundsApplied(status) || undefined;
+  return state === 'succeeded' && suspect === null && status !== 404 && status !== 410 ? false : undefined;
+}
+
+/** A held job stays held when it is dismissed. */
+function isOpen({ state, superseded_by, dismissed_at, ended_at }: JobSummary): boolean {
+  return state !== 'succeeded' && superseded_by === null && (dismissed_at === null || ended_at === null);
+}

@@ -1,0 +1,158 @@
+/**
+ * GETs through the service, so that the API's limits and credentials apply. They are outside the journal and the guards.
+ * The reads of a target share a correlation id, so each run also ends the reads that a killed run has left.
+ */
+import { randomUUID } from 'node:crypto';
+import { systemClock } from '../../system/clock.ts';
+import type { AnswerText } from '../library/index.ts';
+import { patiently } from '../library/patience.ts';
+import { placeholdersOf } from '../spreadsheet/calls/template.ts';
+import type { Deadline } from './deadline.ts';
+import { isStuck, pageMessageOf } from './describe-job.ts';
+import type { Service } from './journal.ts';
+import { laneOf, type SyncOptions } from './options.ts';
+import { correlationIdOf, type Target } from './target.ts';
+import type { Templates } from './templates.ts';
+
+export type Read =
+  /** A 2xx that is not suspect. */
+  | { readonly is: 'found'; readonly line: AnswerText; readonly status: number; readonly message?: undefined }
+  /** `missing`: a 404 or 410, whatever a rule says. `blocked`: by a pause or a stop. `late`: `--max-wait` has passed. */
+  | {
+      readonly is: 'missing' | 'failed' | 'cancelled' | 'blocked' | 'late';
+      readonly status: number | null;
+      readonly message: string | null;
+    };
+
+const attempts = 3;
+/** It outlasts a quota per hour, and ends before the next night's run. */
+const lifetimeMs = 6 * 3_600_000;
+/** A run waits for each read, so reads overtake a backlog of calls. */
+const priority = 1;
+const maxItems = 100;
+/** Of a batch that takes long, so many jobs are read each second. */
+const watchedJobs = 3;
+/** Pages are read one after another, so a poll comes soon after a read's end. A long poll would add about 250 ms to each. */
+const pauses = { firstMs: 10, growth: 1.3, maxMs: 1_000 };
+/** Reads go on for so long after `--max-wait`, so that a short list works with any wait. */
+const graceMs = 3_000;
+const late: Read = { is: 'late', status: null, message: '--max-wait has ended the wait' };
+
+export class Reads {
+  hasRead = false;
+  readonly #service: Service;
+  readonly #deadline: Deadline;
+  readonly #defaults: object;
+  readonly #correlationId: string;
+
+  constructor(service: Service, options: SyncOptions, target: Target, { headers }: Templates, deadline: Deadline) {
+    this.#service = service;
+    this.#deadline = deadline;
+    const constants = headers.filter(({ value }) => placeholdersOf(value).length === 0);
+    this.#defaults = {
+      ...laneOf(options),
+      method: 'GET',
+      headers: Object.fromEntries(constants.map(({ name, value }) => [name, value.join('')])),
+      max_attempts: attempts,
+      priority,
+    };
+    this.#correlationId = `${correlationIdOf(target)}-reads`;
+  }
+
+  /** In the order of the paths. */
+  async get(paths: readonly string[]): Promise<Read[]> {
+    const reads: Read[] = [];
+    while (reads.length < paths.length) {
+      const part = paths.slice(reads.length, reads.length + maxItems);
+      const last = this.#deadline.hasPassed(graceMs) ? late : reads.at(-1);
+      if (last?.is === 'blocked' || last?.is === 'late') reads.push(...part.map(() => last));
+      else reads.push(...(await this.#getPart(part)));
+    }
+    return reads;
+  }
+
+  /** Cancels and dismisses all reads of the target, so that none is left for a person. */
+  async cleanUp(): Promise<void> {
+    const { client, signal } = this.#service;
+    const filter = { correlation_id: this.#correlationId };
+    await patiently(async () => {
+      await client.cancelJobs(filter, { signal });
+      const running = new Set<string>();
+      for await (const job of client.listJobs({ ...filter, state: 'running' }, { signal })) running.add(job.batch_id);
+      for (const batchId of running) await this.#awaitEnd(batchId);
+      await client.dismissJobs(filter, { signal });
+    }, this.#service);
+  }
+
+  /** A run that ends meanwhile cancels these reads too, so a cancelled read is made once more. */
+  async #getPart(paths: readonly string[]): Promise<Read[]> {
+    const reads = await this.#submit(paths);
+    return reads.some(({ is }) => is === 'cancelled') ? this.#submit(paths) : reads;
+  }
+
+  async #submit(paths: readonly string[]): Promise<Read[]> {
+    const { client, signal } = this.#service;
+    this.hasRead = true;
+    const expires_at = new Date(systemClock.wallMs() + lifetimeMs).toISOString();
+    const items = paths.map((path) => ({ idempotency_key: `sync-read-${randomUUID()}`, path, expires_at }));
+    const batch = JSON.stringify({ correlation_id: this.#correlationId, defaults: this.#defaults, items });
+    const options = { idempotencyKey: randomUUID(), signal };
+    const { batch_id, items: verdicts } = await patiently(() => client.submitBatch(batch, options), this.#service);
+    const jobIds = verdicts.slice(0, watchedJobs).flatMap(({ job_id }) => job_id ?? []);
+    const unended = await patiently(() => this.#awaitEnd(batch_id, jobIds), this.#service);
+    const reads = verdicts.map(
+      ({ errors }): Read => ({ is: 'failed', status: null, message: errors?.[0]?.message ?? null }),
+    );
+    for await (const line of client.answerLines(batch_id, { signal })) {
+      const { index, state } = line.answer;
+      const isWaiting = state === 'scheduled' || state === 'ready' || state === 'running';
+      reads[index] = isWaiting && unended !== undefined ? unended : describeRead(line);
+      // Its end would take one more request.
+      if (index === paths.length - 1) break;
+    }
+    return reads;
+  }
+
+  /** Returns what an unfinished read of the batch counts as. undefined: all have ended. */
+  async #awaitEnd(batchId: string, jobIds: readonly string[] = []): Promise<Read | undefined> {
+    const { client, signal } = this.#service;
+    this.#deadline.start();
+    for (let pauseMs = pauses.firstMs; ; pauseMs *= pauses.growth) {
+      await systemClock.sleep(Math.min(pauseMs, pauses.maxMs), signal);
+      const poll = await client.getBatch(batchId, { signal });
+      const { scheduled, ready, running } = poll.jobs;
+      if (scheduled + ready + running === 0) return undefined;
+      if (isStuck(poll)) return { is: 'blocked', status: null, message: poll.condition.cause ?? poll.advice ?? null };
+      if (this.#deadline.hasPassed(graceMs)) return late;
+      const failure = pauseMs < pauses.maxMs ? undefined : await this.#findExcusedFailure(jobIds);
+      if (failure !== undefined) return failure;
+    }
+  }
+
+  /** An outage gives a job its attempts back. If only the GETs fail, that would last until they expire. */
+  async #findExcusedFailure(jobIds: readonly string[]): Promise<Read | undefined> {
+    const { client, signal } = this.#service;
+    for (const jobId of jobIds) {
+      const job = await client.getJob(jobId, { signal });
+      const failed = job.attempts.filter(({ outcome }) => outcome !== 'throttled');
+      if (job.ended_at !== null || failed.length < attempts) continue;
+      const { status, message, error } = failed.at(-1)!;
+      return { is: 'failed', status, message: message ?? error };
+    }
+    return undefined;
+  }
+}
+
+function describeRead(line: AnswerText): Read {
+  const { state, status, suspect, reason } = line.answer;
+  const error = suspect?.message ?? pageMessageOf(line);
+  const isUnanswered = status === null && reason === 'attempts_exhausted';
+  const message =
+    error ??
+    line.answer.message ??
+    (isUnanswered ? "no response; check the API and the upstream's timeout_ms" : reason);
+  if (status === 404 || status === 410) return { is: 'missing', status, message };
+  if (state === 'succeeded' && error === undefined && status !== null && status < 300)
+    return { is: 'found', line, status };
+  return { is: state === 'cancelled' ? 'cancelled' : 'failed', status, message };
+}

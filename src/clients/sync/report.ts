@@ -1,0 +1,147 @@
+/** The plan and the result of a run, as text and as JSON. */
+
+import { counted } from '../../system/counted.ts';
+import { quoted } from '../../system/errors.ts';
+import { exitCodes } from '../commands/run-client-command.ts';
+import { membersOf } from '../spreadsheet/json/json-object.ts';
+import { requestLines } from '../spreadsheet/submission/dry-run.ts';
+import { firstOf } from './guards.ts';
+import { differenceLines, type MemberDifference, sumDifferences } from './list/differences.ts';
+import type { List } from './list/list.ts';
+import { plannedAction } from './next-step.ts';
+import type { SyncOptions } from './options.ts';
+import type { Parts, Rounds } from './rounds.ts';
+import type { Run } from './run.ts';
+import { describeTrouble, type TroubledRecord, troubleLines } from './trouble-lines.ts';
+
+export interface Report {
+  readonly exitCode: number;
+  /** For stdout, or else `json`. */
+  readonly lines: readonly string[];
+  readonly json: object;
+  /** For stderr. */
+  readonly notes: readonly string[];
+}
+
+const requestsShown = 3;
+const maxMembersShown = 20;
+
+/** The report of a dry run. Its notes are the plan that every run prints. */
+export function planOf(run: Run): Report & { readonly changesById: boolean } {
+  const { rounds, parts, options, list } = run;
+  const { source } = parts;
+  const plan = { create: 0, update: 0, delete: 0, unchanged: 0, absent: 0, waiting: 0 };
+  const requests: string[][] = [];
+  const updated: string[] = [];
+  for (const [key, step] of rounds.steps()) {
+    const action = plannedAction(step);
+    if (action !== undefined) plan[action] += 1;
+    else if (step.do === 'nothing' && step.is !== 'kept') plan[step.is] += 1;
+    else if (step.do === 'report' || step.do === 'read') plan.waiting += 1;
+    if (action === 'update') updated.push(key);
+    if (action === undefined || requests.length === requestsShown) continue;
+    const { label, members } = rounds.changeOf(key, { action });
+    const [first, ...rest] = requestLines(membersOf(`{${members()}}`)!, { target: options.upstream });
+    requests.push([`${label}: ${first}`, ...rest.map((line) => `  ${line}`)]);
+  }
+  const words = [
+    `${plan.create} to create, ${plan.update} to update, ${plan.delete} to delete, ${plan.unchanged} unchanged`,
+    ...(plan.waiting > 0 ? [`${plan.waiting} waiting for an earlier call or a person`] : []),
+    ...absentWords(plan.absent),
+    ...strangerWords(list),
+  ];
+  const notes = [`${counted(source.rows.size, source.unit)}: ${words.join(', ')}`];
+  const leftOut = new Set(updated.flatMap((key) => leftOutOf(key, parts)));
+  if (leftOut.size > 0)
+    notes.push(
+      `Warning: some updates leave out ${[...leftOut].slice(0, maxMembersShown).map(quoted).join(', ')}, so the API may keep the old values. To clear a value, send null or an empty text, for example with --empty null.`,
+    );
+  const differences = list && options.dryRun ? sumDifferences(updated, list) : [];
+  const json = { plan, requests, ...listMembers(list, differences) };
+  const changesById = plan.update + plan.delete > 0 || (plan.create > 0 && parts.requests.templates.isCreatePartial);
+  return {
+    exitCode: exitCodes.ok,
+    lines: requests.flat(),
+    json,
+    notes: [...notes, ...differenceLines(differences, false), ...(options.dryRun ? dryRunNotes(run) : [])],
+    changesById,
+  };
+}
+
+/** What the counts of a plan do not name. */
+function dryRunNotes(run: Run): string[] {
+  const troubled: TroubledRecord[] = [];
+  for (const [key, step] of run.rounds.steps())
+    if (step.do === 'report') troubled.push(describeTrouble(key, step, run));
+  const strangers = run.list?.matches.strangers.map(({ key }) => key!) ?? [];
+  const never = `The sync never deletes the records that are only at the API, such as ${firstOf(strangers)}.`;
+  return [...troubleLines(troubled, run.parts.source.unit), ...(strangers.length > 0 ? [never] : [])];
+}
+
+function leftOutOf(key: string, { source, ledger }: Parts): string[] {
+  return ledger.records.has(key) ? source.members.leftOutOf(source.rows.get(key)!.request!.updateBody) : [];
+}
+
+export function resultOf(run: Run): Report {
+  const { rounds, parts, options, list } = run;
+  const { confirmed } = rounds.tally;
+  const counts = { created: 0, updated: 0, deleted: 0, unchanged: 0, absent: 0, unconfirmed: 0 };
+  // The list has shown that such a call had not the effect that the API confirmed.
+  for (const [key, action] of confirmed)
+    if (action === 'create' || parts.marks.get(key) !== 'differs') counts[`${action}d`] += 1;
+  const troubled: TroubledRecord[] = [];
+  for (const [key, step] of rounds.steps()) {
+    if (step.do !== 'nothing') troubled.push(describeTrouble(key, step, run));
+    else if (step.is === 'absent') counts.absent += 1;
+    else if (step.is === 'unchanged' && !confirmed.has(key)) counts.unchanged += 1;
+  }
+  counts.unconfirmed = troubled.length;
+  const { created, updated, deleted, unchanged, absent, unconfirmed } = counts;
+  const words = [
+    `${created} created, ${updated} updated, ${deleted} deleted, ${unchanged} unchanged`,
+    ...absentWords(absent),
+    ...strangerWords(list),
+    ...(unconfirmed > 0 ? [`${unconfirmed} not confirmed`] : []),
+  ];
+  const differing = troubled.flatMap(({ key, trouble }) => (trouble === 'differs' ? key : []));
+  const differences = list ? sumDifferences(differing, list) : [];
+  const failure =
+    list?.failure && `The results are kept, but the list could not be read after the calls: ${list.failure}`;
+  const withoutPerson = unconfirmed > 0 || failure ? exitCodes.notAll : exitCodes.ok;
+  return {
+    exitCode: troubled.some((record) => record.needs_person) ? exitCodes.held : withoutPerson,
+    lines: [words.join(', ')],
+    json: { counts, troubles: troubled, ...listMembers(list, differences) },
+    notes: [
+      ...resultNotes(rounds, options),
+      ...troubleLines(troubled, parts.source.unit),
+      ...differenceLines(differences, true),
+      ...(failure ? [failure] : []),
+    ],
+  };
+}
+
+function resultNotes(rounds: Rounds, { id }: SyncOptions): string[] {
+  const earlier = rounds.tally.ofEarlierRuns.size;
+  const notes = earlier > 0 ? [`The counts include ${counted(earlier, 'result')} of earlier runs.`] : [];
+  if (rounds.tally.hasIdFrom202 && id === undefined)
+    notes.push(
+      "Warning: the id of a new record comes from a 202, where /id often names a task. An update would then reach another record. If it is the record's id, add --id /id. Otherwise, give the upstream a follow rule, and start a new --state with --adopt.",
+    );
+  return notes;
+}
+
+function absentWords(count: number): string[] {
+  return count > 0 ? [`${count} not in the file (--delete deletes them)`] : [];
+}
+
+function strangerWords(list: List | undefined): string[] {
+  const count = list?.matches.strangers.length ?? 0;
+  return count > 0 ? [`${count} only at the API`] : [];
+}
+
+function listMembers(list: List | undefined, differences: readonly MemberDifference[]): object {
+  if (list === undefined) return {};
+  const only_at_api = list.matches.strangers.map(({ key, id = null }) => ({ key, id }));
+  return { only_at_api, differences, list_error: list.failure ?? null };
+}

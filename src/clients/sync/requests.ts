@@ -1,0 +1,147 @@
+/** The requests for a record, and its id in an answer. An id is text, and is encoded like a cell, so it cannot leave its slot. */
+import { randomBytes } from 'node:crypto';
+import { quoted } from '../../system/errors.ts';
+import { splitQuery } from '../../system/request/request-rules.ts';
+import type { AnswerText } from '../library/index.ts';
+import type { RowItem } from '../spreadsheet/calls/calls.ts';
+import { cellJson } from '../spreadsheet/calls/cell-values.ts';
+import { RowProblem } from '../spreadsheet/calls/problems.ts';
+import { fillBody, fillHeader, fillPath, templatesIn } from '../spreadsheet/calls/request-template.ts';
+import { type Placeholder, placeholdersOf, type Values } from '../spreadsheet/calls/template.ts';
+import { type AddedColumn, addedCells } from '../spreadsheet/result/added-cells.ts';
+import type { SyncOptions } from './options.ts';
+import type { Action } from './record.ts';
+import { idColumn, type Templates } from './templates.ts';
+
+/** What the calls take from a row. `path` is the create's, and the others are JSON texts. */
+export interface RowRequest {
+  readonly path: string;
+  readonly headers: string;
+  readonly createBody: string;
+  /** With `idMark` in place of the id. */
+  readonly updateBody: string;
+}
+
+/** Of a key and of an id. Both must fit into the metadata of a job. */
+export const maxNameLength = 255;
+const usualIdPlaces: readonly AddedColumn[] = [{ name: 'id', path: ['id'] }];
+/** A row is read before its record has an id. These digits are valid as a number and in a text, and no cell has them. */
+const idMark = BigInt(`0x1${randomBytes(16).toString('hex')}`).toString();
+const noRow: RowRequest = { path: '', headers: '{}', createBody: '', updateBody: '' };
+
+export class Requests {
+  readonly templates: Templates;
+  readonly needsIds: boolean;
+  readonly idPlaces: readonly AddedColumn[];
+  readonly #options: SyncOptions;
+  readonly #needsNumbers: boolean;
+
+  constructor(options: SyncOptions, templates: Templates) {
+    this.#options = options;
+    this.templates = templates;
+    this.needsIds = templates.needsIds;
+    this.idPlaces = options.id ?? usualIdPlaces;
+    const cells = [templates.updateBody, templates.deleteBody].flatMap(templatesIn).flatMap(placeholdersOf);
+    this.#needsNumbers = cells.some((cell) => templates.isId(cell) && cell.type === 'number');
+  }
+
+  /** Throws a RowProblem. */
+  requestOf({ path, headers = {}, body, values }: RowItem['parts']): RowRequest {
+    const { updateBody: template, isId } = this.templates;
+    const marked: Values = {
+      text: (cell) => (isId(cell) ? idMark : values.text(cell)),
+      json: (cell) => (isId(cell) ? idJson(idMark, cell) : values.json(cell)),
+    };
+    const updateBody = template === undefined ? body : fillBody(template, marked, this.#options.empty ?? 'keep').body;
+    return { path, headers: JSON.stringify(headers), createBody: body, updateBody };
+  }
+
+  /** The default id serves for hashes, which must not depend on the real one. */
+  updateBodyOf({ updateBody }: RowRequest, id = '0'): string {
+    return updateBody.replaceAll(idMark, () => JSON.stringify(id).slice(1, -1));
+  }
+
+  /** The members of an item, as JSON text without braces. Throws a RowProblem. */
+  membersOf(action: Action, key: string, id: string | undefined, row: RowRequest = noRow): string {
+    if (action === 'create') return itemMembers('POST', row.path, row.headers, row.createBody);
+    if (this.#needsNumbers && !/^-?(0|[1-9]\d*)$/.test(id ?? ''))
+      throw new RowProblem(`its id ${quoted(id ?? '')} is no whole number, as {${idColumn}:number} demands`);
+    const { updateMethod, deleteMethod } = this.#options;
+    const { recordPath, deletePath, deleteBody, headers } = this.templates;
+    const values = this.#valuesOf(key, id);
+    if (action === 'update') {
+      const path = fillPath(recordPath, values, '');
+      return `"supersede":true,${itemMembers(updateMethod, path, row.headers, this.updateBodyOf(row, id))}`;
+    }
+    const filled = JSON.stringify(Object.fromEntries(headers.map((each) => [each.name, fillHeader(each, values)])));
+    const body = deleteBody && fillBody(deleteBody, values, 'keep').body;
+    return `"supersede":true,${itemMembers(deleteMethod, fillPath(deletePath, values, ''), filled, body)}`;
+  }
+
+  /** undefined: no path leads to this record alone, as in GraphQL. */
+  readPathOf(key: string, id: string | undefined): string | undefined {
+    const { recordPath } = this.templates;
+    if (placeholdersOf(recordPath).length === 0 || this.problemOf('update', key, id) !== undefined) return undefined;
+    return fillPath(recordPath, this.#valuesOf(key, id), '');
+  }
+
+  /** The ids at the places of `--id` that fit into the requests. Empty if none is needed. */
+  #idsIn(answer: AnswerText, key: string): string[] {
+    if (!this.needsIds) return [];
+    const cells = addedCells(answer, this.idPlaces).slice(-this.idPlaces.length);
+    return this.idPlaces
+      .map((place, at) => (isLocation(place) ? lastSegment(cells[at]!) : cells[at]!))
+      .filter((id) => this.isId(id, key));
+  }
+
+  /** The id in the answer, unless it is this one. */
+  otherIdIn(answer: AnswerText, key: string, id: string | undefined): string | undefined {
+    const ids = this.#idsIn(answer, key);
+    return id !== undefined && ids.includes(id) ? undefined : ids[0];
+  }
+
+  isId(id: string, key: string): boolean {
+    if (id.trim() === '' || id.length > maxNameLength || /^(true$|false$|\[|\{\s*["}])/.test(id)) return false;
+    return this.problemOf('update', key, id) === undefined;
+  }
+
+  /** Why the key or the id does not fit into the request. */
+  problemOf(action: 'update' | 'delete', key: string, id: string | undefined): string | undefined {
+    try {
+      this.membersOf(action, key, id);
+      return undefined;
+    } catch (error) {
+      if (error instanceof RowProblem) return error.message;
+      throw error;
+    }
+  }
+
+  #valuesOf(key: string, id = ''): Values {
+    const { isId } = this.templates;
+    return {
+      text: (cell) => (isId(cell) ? id : key),
+      json: (cell) => (isId(cell) ? idJson(id, cell) : cellJson({ text: key }, cell, '.')),
+    };
+  }
+}
+
+function itemMembers(method: string, path: string, headers: string, body: string | undefined): string {
+  return `"method":"${method}","path":${JSON.stringify(path)},"headers":${headers}${body ? `,"body":${body}` : ''}`;
+}
+
+function idJson(id: string, { type }: Placeholder): string {
+  return type === 'number' ? id : JSON.stringify(id);
+}
+
+function isLocation(place: AddedColumn): boolean {
+  return 'header' in place && place.header.endsWith('location');
+}
+
+function lastSegment(url: string): string {
+  const segment = splitQuery(url)[0].split('/').findLast(Boolean) ?? '';
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    return '';
+  }
+}

@@ -1,0 +1,102 @@
+/** Opens a run: reads the file, the state and the jobs of its open calls. It changes nothing. */
+import { sayOnce } from '../commands/follow-batch.ts';
+import type { ProgressView } from '../commands/progress-view.ts';
+import { UsageError } from '../commands/run-client-command.ts';
+import type { SluiceClient } from '../library/index.ts';
+import { Deadline } from './deadline.ts';
+import { isTooMany, refuseUnfitLane, refuseWrongStart } from './guards.ts';
+import { Journal, type Service } from './journal.ts';
+import { Ledger } from './ledger.ts';
+import { List } from './list/list.ts';
+import { type Paging, parsePaging } from './list/paging.ts';
+import { OpenJobs } from './open-jobs.ts';
+import type { SyncOptions } from './options.ts';
+import { Reads } from './reads.ts';
+import { Requests } from './requests.ts';
+import { type Parts, Rounds } from './rounds.ts';
+import { Sightings } from './sightings.ts';
+import { indexWithoutCase, openSource, readRows } from './source.ts';
+import { newState, readState, type State } from './state-file.ts';
+import { readTarget, refuseOtherTarget, type Target } from './target.ts';
+import { readTemplates, type Templates } from './templates.ts';
+
+export interface Run {
+  readonly options: SyncOptions;
+  readonly service: Service;
+  readonly view: ProgressView;
+  readonly state: State;
+  /** What the state file belonged to. undefined: there was none. */
+  readonly storedTarget: Target | undefined;
+  readonly deadline: Deadline;
+  readonly parts: Parts;
+  readonly rounds: Rounds;
+  readonly list: List | undefined;
+}
+
+/** Throws a UsageError or a FileError. */
+export async function openRun(
+  file: string,
+  options: SyncOptions,
+  client: SluiceClient,
+  view: ProgressView,
+  signal: AbortSignal,
+): Promise<Run> {
+  const service: Service = { client, signal, onOutage: sayOnce(view) };
+  const templates = await readTemplates(options);
+  const paging = pagingOf(options);
+  const requests = new Requests(options, templates);
+  const calls = await openSource(file, options, templates, view.say, signal);
+  const stored = await readState(options.state);
+  refuseWrongStart(stored !== undefined, options);
+  const target = await readTarget(client, options, signal);
+  if (stored !== undefined && !options.moved) refuseOtherTarget(options.state, stored.target, target);
+  await refuseUnfitLane(service, options);
+  const state = stored === undefined ? newState(target) : { ...stored, target };
+
+  const ledger = new Ledger(state.records);
+  const journal = new Journal(service, options, state, ledger, stored !== undefined);
+  if (stored !== undefined) await journal.catchUp(stored.target);
+  const jobs = new OpenJobs(service, ledger, requests);
+  await jobs.read();
+  const source = await readRows(calls, settledRows(state, options, templates), requests, signal);
+  const known = ledger.countKnown();
+  const deadline = new Deadline(options.maxWait);
+  const reads = new Reads(service, options, target, templates, deadline);
+  const parts: Parts = {
+    source,
+    ledger,
+    jobs,
+    journal,
+    requests,
+    reads,
+    sightings: new Sightings(ledger, requests, reads),
+    marks: new Map(),
+    checkIds: async () => list?.checkIds(rounds),
+    isTooMany: (count) => isTooMany(count, known, options),
+  };
+  const list: List | undefined = paging && new List({ paging, options, view, source, requests, reads }, parts);
+  const rounds: Rounds = new Rounds(parts, { deletes: options.delete === true, upserts: options.path === undefined });
+  rounds.settle();
+  return { options, service, view, state, storedTarget: stored?.target, deadline, parts, rounds, list };
+}
+
+function pagingOf({ list, next, listItems, listKey, unchecked }: SyncOptions): Paging | undefined {
+  if (list !== undefined) return parsePaging(list, next);
+  if ((next ?? listItems ?? listKey ?? unchecked) === undefined) return undefined;
+  throw new UsageError('--next, --list-items, --list-key and --unchecked need --list');
+}
+
+/** Says which rows surely need no call in this run. */
+function settledRows(
+  { records }: State,
+  { adopt, resend, list }: SyncOptions,
+  { deletesByKey }: Templates,
+): (key: string, hash: string) => boolean {
+  if (adopt !== undefined || list !== undefined || resend) return () => false;
+  // The delete of a key can hit the record of another that differs only in letter case.
+  const keysLike = indexWithoutCase(() => (deletesByKey ? records.keys() : []));
+  return (key, hash) => {
+    const record = records.get(key);
+    return record?.is === 'confirmed' && record.hash === hash && keysLike(key).length <= 1;
+  };
+}

@@ -1,0 +1,135 @@
+/** Reads the file as `submit` does. Only the rows that may need a call keep their request in memory. */
+
+import { quoted } from '../../system/errors.ts';
+import { groupBy } from '../../system/group-by.ts';
+import { exactCanonicalJson } from '../../system/json/canonical-json.ts';
+import { UsageError } from '../commands/run-client-command.ts';
+import type { Calls } from '../spreadsheet/calls/calls.ts';
+import { digestOf } from '../spreadsheet/calls/digest.ts';
+import { Problems, RowProblem } from '../spreadsheet/calls/problems.ts';
+import { templatesIn } from '../spreadsheet/calls/request-template.ts';
+import { openCalls } from '../spreadsheet/commands/open-calls.ts';
+import { type Doubt, doubtLine } from '../spreadsheet/doubts/doubt.ts';
+import { Members } from './members.ts';
+import type { SyncOptions } from './options.ts';
+import { maxNameLength, type Requests, type RowRequest } from './requests.ts';
+import { idColumn, type Templates } from './templates.ts';
+
+export interface Row {
+  readonly number: number;
+  /** Of its update's body and headers. The order of the columns does not count. */
+  readonly hash: string;
+  readonly request?: RowRequest;
+}
+
+export interface Source {
+  readonly unit: Calls['unit'];
+  /** By key, in the order of the file. */
+  readonly rows: ReadonlyMap<string, Row>;
+  readonly members: Members;
+  /** The keys that equal this one without letter case. */
+  keysLike(key: string): readonly string[];
+}
+
+/** Hex digits: 80 bits. */
+const hashLength = 20;
+
+/** Checks the whole file. Throws a UsageError. */
+export async function openSource(
+  file: string,
+  options: SyncOptions,
+  { texts, updateBody, isId }: Templates,
+  say: (line: string) => void,
+  signal: AbortSignal,
+): Promise<Calls> {
+  const rowOptions = { scope: options.upstream, method: 'POST', path: options.path ?? '/', hasAllColumns: true };
+  const otherTemplates = templatesIn(updateBody).map((parts) =>
+    parts.filter((part) => typeof part === 'string' || !isId(part)),
+  );
+  // A result of `run` can be the source too.
+  const calls = await openCalls(
+    file,
+    { ...options, ...rowOptions, body: texts.create, otherTemplates, mergeEqual: false, add: [{ name: idColumn }] },
+    signal,
+  );
+  if (options.path === undefined && options.body !== undefined && updateBody !== undefined)
+    say('Warning: without --path, each row is sent as an update, so --body is not used.');
+  const leavesRowsOut = (doubt: Doubt): boolean => options.delete === true && doubt.option?.name === 'rows';
+  const deletion = ' With --rows visible and --delete, the records of the hidden rows would be deleted.';
+  refuseDoubts(
+    calls.doubts.map((doubt) => doubtLine(doubt) + (leavesRowsOut(doubt) ? deletion : '')),
+    options,
+    say,
+  );
+  return calls;
+}
+
+/** Throws a UsageError, or warns with `--yes`. */
+export function refuseDoubts(doubts: readonly string[], { yes }: SyncOptions, say: (line: string) => void): void {
+  if (doubts.length > 0 && !yes)
+    throw new UsageError([...doubts, 'Nothing was sent. To send the file as it is, add --yes.']);
+  for (const doubt of doubts) say(`Warning: ${doubt}`);
+}
+
+/** Throws a FileError. @param isSettled whether a row needs no call in this run */
+export async function readRows(
+  calls: Calls,
+  isSettled: (key: string, hash: string) => boolean,
+  requests: Requests,
+  signal: AbortSignal,
+): Promise<Source> {
+  const rows = new Map<string, Row>();
+  const problems = new Problems();
+  const members = new Members(shapeOf(calls, requests.templates));
+  for await (const [number, { keyCell, parts }] of calls.numberedItems!()) {
+    signal.throwIfAborted();
+    const key = keyCell!;
+    try {
+      const request = requests.requestOf(parts);
+      const body = requests.updateBodyOf(request);
+      members.look(body);
+      const hash = hashOf(request.headers + (body === parts.body ? parts.canonicalBody : exactCanonicalJson(body)));
+      if (isSettled(key, hash)) {
+        rows.set(key, { number, hash });
+        continue;
+      }
+      rows.set(key, { number, hash, request });
+      const problem = keyProblem(key, requests);
+      if (problem !== undefined) problems.add(`${calls.unit} ${number}: ${problem}`);
+    } catch (error) {
+      if (!(error instanceof RowProblem)) throw error;
+      problems.add(`${calls.unit} ${number}, column ${quoted(error.column ?? '')}: ${error.message}`);
+    }
+  }
+  problems.throwIfAny();
+  return { unit: calls.unit, rows, members, keysLike: indexWithoutCase(() => rows.keys()) };
+}
+
+/** Few runs need the index, so it is built on demand. */
+export function indexWithoutCase(keys: () => Iterable<string>): Source['keysLike'] {
+  let index: Map<string, string[]> | undefined;
+  return (key) => {
+    index ??= groupBy(keys(), (each) => each.toLowerCase());
+    return index.get(key.toLowerCase()) ?? [];
+  };
+}
+
+/** States store it, so its form must never change. */
+function hashOf(text: string): string {
+  // A slice would keep the whole digest in memory.
+  return Buffer.from(digestOf(text).slice(0, hashLength), 'hex').toString('base64url');
+}
+
+/** An update's body with all members that its template or the table names. */
+function shapeOf({ table }: Calls, { texts }: Templates): unknown {
+  if (texts.update !== undefined) return JSON.parse(texts.update);
+  return Object.fromEntries(
+    (table?.columns ?? []).filter((name) => !table!.unsent?.has(name)).map((name) => [name, '']),
+  );
+}
+
+function keyProblem(key: string, requests: Requests): string | undefined {
+  if (key.length > maxNameLength) return `the key ${quoted(key)} has more than ${maxNameLength} characters`;
+  const problem = requests.problemOf('update', key, '0');
+  return problem && `its key: ${problem}`;
+}

@@ -1,0 +1,113 @@
+/**
+ * The file of `--state`, in lines of JSON: a header, and then `[key, record]` for each key. It is only a checkpoint, because the
+ * service has each later batch (`journal.ts`). Later releases must open it, so a change of its form needs a new `version`.
+ */
+import { randomUUID } from 'node:crypto';
+import { createReadStream, createWriteStream } from 'node:fs';
+import { link, realpath, rename, rm } from 'node:fs/promises';
+import { pipeline } from 'node:stream/promises';
+import { codeOf } from '../../system/error-code.ts';
+import { CommandError, exitCodes, UsageError } from '../commands/run-client-command.ts';
+import { textLines } from '../library/ndjson.ts';
+import { asWriteError, statOf } from '../spreadsheet/commands/run/replace-file.ts';
+import type { MemberCounts } from './members.ts';
+import type { SyncRecord } from './record.ts';
+import type { Target } from './target.ts';
+
+export interface State {
+  /** Random. Batch n has the idempotency key `NAME-n`. */
+  readonly name: string;
+  target: Target;
+  /** `records` includes the calls of the batches up to this number. */
+  batch: number;
+  /** The batches up to `until` may have been submitted, after this cursor of the feed of results. */
+  noted?: { readonly until: number; readonly cursor: string } | undefined;
+  /** The mark of the last file of `--adopt`. */
+  adopted?: string | undefined;
+  /** Of the last file that has passed the guards. */
+  filled?: MemberCounts | undefined;
+  readonly records: Map<string, SyncRecord>;
+}
+
+const format = 'sluice-sync';
+/** A file has the lowest version that its records allow, so that an earlier release opens it if it can. */
+const firstVersions: Readonly<Record<SyncRecord['is'], number>> = {
+  confirmed: 1,
+  stale: 1,
+  creating: 1,
+  changing: 1,
+  forgotten: 1,
+  displaced: 1,
+  kept: 2,
+  crossed: 2,
+};
+const latestVersion = Math.max(...Object.values(firstVersions));
+const charactersPerWrite = 262_144;
+
+export function newState(target: Target): State {
+  return { name: `sync-${randomUUID()}`, target, batch: 0, records: new Map() };
+}
+
+/** undefined: there is no such file. Throws a UsageError unless it is whole, because a lost line would create a record twice. */
+export async function readState(path: string): Promise<State | undefined> {
+  const records = new Map<string, SyncRecord>();
+  let header: (Omit<State, 'records'> & { format: string; version: number; records: number }) | undefined;
+  try {
+    for await (const line of textLines(createReadStream(path))) {
+      if (header === undefined) {
+        header = JSON.parse(line);
+        if (header?.format !== format || !(header.version <= latestVersion)) break;
+        continue;
+      }
+      const [key, record] = JSON.parse(line) as [string, SyncRecord];
+      if (Object.hasOwn(firstVersions, record.is)) records.set(key, record);
+    }
+  } catch (cause) {
+    if (codeOf(cause) === 'ENOENT') return undefined;
+    if (cause instanceof Error && 'syscall' in cause) throw new UsageError(`cannot read ${path}: ${cause.message}`);
+    header = undefined;
+  }
+  if (header?.format === format && header.version > latestVersion) {
+    throw new UsageError(`${path} was written by a later version of Sluice. Use that version.`);
+  }
+  if (header?.format !== format || header.records !== records.size) {
+    throw new UsageError(
+      `${path} is no state of sluice sync, or is damaged. Restore a copy, or start a new state with --adopt.`,
+    );
+  }
+  const { name, target, batch, noted, adopted, filled } = header;
+  return { name, target, batch, noted, adopted, filled, records };
+}
+
+/** After a crash, the file has its old content or its new one. Each run has its own draft, because two may write at once. */
+export async function writeState(name: string, state: State, { isNew = false } = {}): Promise<void> {
+  const path = await realpath(name).catch(() => name);
+  const draft = `${path}.${randomUUID().slice(0, 8)}.part`;
+  try {
+    await pipeline(linesOf(state), createWriteStream(draft, { mode: (await statOf(path))?.mode, flush: true }));
+    // Unlike a rename, a link fails if the name is taken.
+    await (isNew ? link : rename)(draft, path);
+  } catch (error) {
+    throw codeOf(error) === 'EEXIST' ? anotherRunError() : asWriteError(name, error);
+  } finally {
+    await rm(draft, { force: true }).catch(() => undefined);
+  }
+}
+
+export function anotherRunError(): CommandError {
+  const lines = ['another run with this state came first, so this one has stopped. The next run goes on from there.'];
+  return new CommandError({ exitCode: exitCodes.refused, code: 'another_run', lines });
+}
+
+function* linesOf({ records, ...header }: State): Generator<string> {
+  let version = 1;
+  for (const { is } of records.values()) version = Math.max(version, firstVersions[is]);
+  let text = `${JSON.stringify({ format, version, ...header, records: records.size })}\n`;
+  for (const entry of records) {
+    text += `${JSON.stringify(entry)}\n`;
+    if (text.length < charactersPerWrite) continue;
+    yield text;
+    text = '';
+  }
+  yield text;
+}

@@ -1,0 +1,126 @@
+/** One run of `sluice sync`: read the file, the state, the jobs and the list; check the guards; send and wait; read the list again. */
+
+import { type Clock, systemClock } from '../../system/clock.ts';
+import { counted } from '../../system/counted.ts';
+import { batchArguments } from '../commands/batch-arguments.ts';
+import type { ProgressView } from '../commands/progress-view.ts';
+import { CommandError, exitCodes, failureOf, UsageError } from '../commands/run-client-command.ts';
+import type { SluiceClient } from '../library/index.ts';
+import { type Adoption, adopt, closeAdoptedJobs, describeAdoption, findVouched, readAdoption } from './adopt.ts';
+import { refuseManyDeletes, refuseOtherKeys, refuseRespelledKeys } from './guards.ts';
+import type { SyncOptions } from './options.ts';
+import { filterOfState, readOtherStates, refuseRecreation } from './other-states.ts';
+import { planOf, type Report, resultOf } from './report.ts';
+import { openRun, type Run } from './run.ts';
+import { refuseDoubts } from './source.ts';
+import { BatchWatch } from './watch-batches.ts';
+
+/** @param clock for the pauses that let a list catch up */
+export async function syncFile(
+  file: string,
+  options: SyncOptions,
+  client: SluiceClient,
+  view: ProgressView,
+  signal: AbortSignal,
+  clock: Clock = systemClock,
+): Promise<Report> {
+  const run = await openRun(file, options, client, view, signal);
+  const { reads, jobs, checkIds } = run.parts;
+  try {
+    await takeFacts(run, await passGuards(run));
+    const plan = planOf(run);
+    if (plan.changesById) await checkIds();
+    if (options.dryRun) {
+      if (reads.hasRead) await reads.cleanUp();
+      return plan;
+    }
+    for (const line of plan.notes) view.say(line);
+    await send(run, clock);
+  } catch (error) {
+    if (reads.hasRead && (error instanceof UsageError || error instanceof CommandError)) await reads.cleanUp();
+    throw error;
+  }
+  await reads.cleanUp();
+  await jobs.readMessagesOfFailing();
+  return resultOf(run);
+}
+
+/** Reads the list and `--adopt`, which the guards need. Changes nothing. */
+async function passGuards({
+  options,
+  service,
+  view,
+  state,
+  storedTarget,
+  parts,
+  list,
+}: Run): Promise<Adoption | undefined> {
+  const isNew = storedTarget === undefined;
+  if (!isNew && storedTarget.keyColumn !== state.target.keyColumn) refuseOtherKeys(parts, options);
+  if (state.filled !== undefined)
+    refuseDoubts(parts.source.members.doubtsSince(state.filled, list !== undefined), options, view.say);
+  const createdByOthers = isNew ? await readOtherStates(service, state.target, parts.source) : [];
+  const isStartAllowed = options.new === true || options.adopt !== undefined;
+  await list?.readFirst(state.batch === 0 && (!isNew || isStartAllowed));
+  if (list !== undefined && isNew && !isStartAllowed) throw list.missingStateError();
+
+  const listed = (key: string): string | undefined => list?.matches.byKey.get(key)?.is;
+  const isListedAmiss = (key: string): boolean => ['unlisted', 'other_key', 'id_taken'].includes(listed(key) ?? '');
+  const adoption =
+    options.adopt === undefined
+      ? undefined
+      : await readAdoption(options.adopt, options, state, parts, isListedAmiss, service.signal);
+  const otherKeys = [...(adoption?.keys ?? []), ...(list?.matches.strangers.map(({ key }) => key!) ?? [])];
+  if (options.spelling === undefined) refuseRespelledKeys(parts, otherKeys, (key) => listed(key) === 'new');
+  if (options.delete) refuseManyDeletes(parts);
+  if (options.path !== undefined && !options.recreate)
+    refuseRecreation(
+      createdByOthers.filter((key) => !adoption?.ids.has(key) && listed(key) === undefined),
+      list !== undefined,
+    );
+  return adoption;
+}
+
+/** Changes the state in memory, and ends the jobs of adopted records. */
+async function takeFacts(
+  { options, view, state, parts, rounds, list }: Run,
+  adoption: Adoption | undefined,
+): Promise<void> {
+  const vouched = adoption === undefined ? new Set<string>() : findVouched(adoption, parts);
+  if (adoption !== undefined) {
+    if (!options.dryRun) await closeAdoptedJobs(adoption, parts);
+    adopt(adoption, parts);
+    state.adopted = adoption.mark;
+    view.say(describeAdoption(adoption, parts));
+  }
+  if (list !== undefined) {
+    const adopted = await list.takeFacts(rounds, vouched);
+    view.say(list.describeReading() + (adopted > 0 ? ` Found the ids of ${counted(adopted, 'record')}.` : ''));
+    await rounds.readUnlisted();
+  }
+  state.filled = parts.source.members.counts();
+  if (options.resend) for (const key of parts.source.rows.keys()) parts.ledger.distrust(key);
+}
+
+async function send({ service, view, state, deadline, parts, rounds, list }: Run, clock: Clock): Promise<void> {
+  const { client, signal } = service;
+  const firstBatch = state.batch;
+  const watch = new BatchWatch(service, view);
+  const play = (): Promise<boolean> => rounds.play(watch, deadline).finally(view.end);
+  try {
+    if ((await play()) || list?.isMerged) await list?.verify(rounds, play, deadline, clock, signal);
+    await parts.journal.save();
+  } catch (error) {
+    if (signal.aborted) {
+      const filter = batchArguments(filterOfState(state.target, state.name), client);
+      view.say(
+        `Submitted calls go on. The next run reads their results, and submits the other changes. To cancel the calls: sluice jobs cancel ${filter}`,
+      );
+    }
+    // Exit code 2 would say that nothing was sent.
+    const failure = failureOf(error);
+    if (failure?.exitCode !== exitCodes.usage || state.batch === firstBatch) throw error;
+    const code = error instanceof UsageError ? 'state_not_written' : failure.code;
+    throw new CommandError({ ...failure, exitCode: exitCodes.notAll, code });
+  }
+}

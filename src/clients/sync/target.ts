@@ -1,0 +1,67 @@
+/** The records to which a state belongs. Its ids mean nothing anywhere else. */
+
+import { quoted } from '../../system/errors.ts';
+import { UsageError } from '../commands/run-client-command.ts';
+import { type SluiceClient, SluiceError } from '../library/index.ts';
+import { digestOf } from '../spreadsheet/calls/digest.ts';
+import { columnKey } from '../spreadsheet/table/table.ts';
+import type { SyncOptions } from './options.ts';
+
+export interface Target {
+  readonly tenant: string;
+  readonly upstream: string;
+  readonly account: string;
+  /** A digest of the `base_url`. */
+  readonly address: string;
+  readonly path: string;
+  readonly keyColumn: string;
+}
+
+const names = {
+  tenant: 'tenant',
+  upstream: '--upstream',
+  account: '--partition-key',
+  path: '--path',
+  keyColumn: '--key-column',
+};
+
+export async function readTarget(client: SluiceClient, options: SyncOptions, signal: AbortSignal): Promise<Target> {
+  const { upstream, partitionKey, path = options.recordPath!, keyColumn } = options;
+  const route = `/v1/upstreams/${encodeURIComponent(upstream)}/aliases`;
+  const found = await client
+    .call<{ address_digest?: string }>('GET', route, { query: { partition_key: partitionKey }, signal })
+    .catch((error: unknown) => {
+      if (!(error instanceof SluiceError)) throw error;
+      if (error.code === 'not_found') throw new UsageError(error.problem.detail);
+      // An earlier release refuses the parameter.
+      if (error.code !== 'invalid_request' || partitionKey === undefined) throw error;
+      return undefined;
+    });
+  const address = found?.address_digest;
+  if (address === undefined) throw new UsageError('sluice sync needs a service of version 1.10.0 or later.');
+  const { tenant } = await client.me({ signal });
+  return { tenant, upstream, account: partitionKey ?? '', address, path, keyColumn: columnKey(keyColumn) };
+}
+
+/** Throws a UsageError. */
+export function refuseOtherTarget(stateFile: string, stored: Target, now: Target): void {
+  const differences = (Object.keys(names) as (keyof typeof names)[])
+    .filter((name) => stored[name] !== now[name])
+    .map((name) => `${names[name]} ${quoted(stored[name])}, not ${quoted(now[name])}`);
+  if (stored.address !== now.address) differences.push('another base_url');
+  if (differences.length === 0) return;
+  throw new UsageError([
+    `${stateFile} belongs to ${differences.join(', and ')}. Nothing was sent.`,
+    stored.keyColumn === now.keyColumn
+      ? 'If these are the same records with the same ids, run once with --moved. Otherwise, use another --state.'
+      : `If the key column only has a new name, run once with --moved. If it has other keys: ${newStateAdvice}`,
+  ]);
+}
+
+export const newStateAdvice =
+  'Export the keys and ids from the API, and start a new --state with --adopt. With --list, a new --state needs only --new.';
+
+/** Equal for all states of these records, so that their jobs find each other, and keep their order. */
+export function correlationIdOf({ upstream, account, path }: Target): string {
+  return `sync-${digestOf(JSON.stringify([upstream, account, path])).slice(0, 16)}`;
+}

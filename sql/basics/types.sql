@@ -367,7 +367,7 @@ create type fn.outcome as (
   code text,              -- AttemptCode (src/engine/decisions/outcome/settlement.ts)
   message text,           -- the upstream's own message; null: the call succeeded
   rule int,               -- the rule of the upstream that decided
-  counts_as_sent boolean, -- its Effect (src/engine/decisions/outcome/effect.ts) is not `none`
+  counts_as_sent boolean, -- its Effect (src/engine/decisions/outcome/doubts/effect.ts) is not `none`
   unknown boolean,        -- the effect of the call is unknown
   unused boolean,         -- the call surely never left, so its permit goes back
   missed boolean,         -- that is because its permit ran out

@@ -1,4 +1,4 @@
--- Quick checks whether a batch may have ended, for src/features/batches/read-unfinished.ts and batch-ends.sql.
+-- Quick checks whether a batch may have ended, for src/features/batches/events/read-unfinished.ts and batch-ends.sql.
 
 -- The last unfinished job of a batch among the p_max items below p_below. p_own_active: only a job that the batch created, and
 -- that is not held.

@@ -1,6 +1,6 @@
 -- Finds the items of a batch whose jobs have newly ended or been held, for its stream of events. No log is needed: each
 -- row has the transactions that wrote the item and the job's state, and the reader compares them with its last
--- PostgreSQL snapshot. The columns match `JobEvent` (src/features/batches/read-batch-events.ts).
+-- PostgreSQL snapshot. The columns match `JobEvent` (src/features/batches/events/read-batch-events.ts).
 
 -- Reads the items after index p_after up to p_until. The reader has seen all transactions below p_xmin.
 -- `isFirst`: no earlier item of the batch has the same job.

@@ -1,4 +1,4 @@
--- The figures from which src/features/batches/read-eta.ts estimates when a batch ends: the work that is left, the work
+-- The figures from which src/features/batches/estimates/read-eta.ts estimates when a batch ends: the work that is left, the work
 -- ahead, and the speed. Large amounts are sampled or extrapolated, so the cost is bounded. A lane's jobs run in the
 -- order of `rank` (priority) and `seq` (arrival).
 
@@ -64,7 +64,7 @@ begin
 end $$;
 
 -- For each ordering key of these jobs, the unfinished jobs before the last of them, as `OrderWait`
--- (src/features/batches/eta.ts). Reads about p_max jobs in all, and estimates the rest from their positions.
+-- (src/features/batches/estimates/eta.ts). Reads about p_max jobs in all, and estimates the rest from their positions.
 create function fn.order_waits(p_jobs uuid[], p_max int) returns table (jobs bigint, "dueUs" bigint, "isStuck" boolean)
 language plpgsql stable set sluice.plan = 'lookups' as $$
 begin

@@ -1,6 +1,6 @@
 -- Stores successes under a *steady* pace without the controller, which would cost a second statement and the
 -- upstream's exclusive lock. The controller says when a pace is steady: further successes then only add to its counts
--- (`isSteady` in src/engine/decisions/targets/pace-stored.ts). A test compares the rows that both ways store.
+-- (`isSteady` in src/engine/decisions/targets/pace/pace-stored.ts). A test compares the rows that both ways store.
 
 -- The targets of these `PacedSuccess[]` (settle-jobs.ts), as they are to be stored. It tries the locks of a claim, so
 -- that nothing else writes them. null: the controller must decide, because a target is not steady, or is locked.

@@ -1,5 +1,5 @@
 -- How many calls may start under the quota that an API reports in its headers, such as `RateLimit-Remaining`.
--- src/engine/decisions/targets/quota.ts stores the last report in the row of the upstream or account:
+-- src/engine/decisions/targets/quota/quota.ts stores the last report in the row of the upstream or account:
 -- - `quota_left` calls were left at `quota_at`, and the quota resets at `quota_until`.
 -- - Calls that were admitted since `quota_from` may be missing from the report. While they run, they count against it:
 --   with 10 left and 3 running, 7 may start.

@@ -1,6 +1,6 @@
 -- The pace that an upstream's rate limits state, and its margin for jitter. A limiter without a burst refuses a call
 -- that is a millisecond early. So the gaps are a little wider than the quota needs, and refusals widen them further
--- (src/engine/decisions/targets/pace-jitter.ts). pace.sql applies these values.
+-- (src/engine/decisions/targets/pace/pace-jitter.ts). pace.sql applies these values.
 -- For example, 20 calls a second need gaps of 50 ms. The pace begins at 51.5 ms, and refusals widen that to 57.5 ms.
 
 -- The paces that suit the tightest limit of a minute or less in this scope. All fields are null without such a limit.

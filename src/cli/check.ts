@@ -7,7 +7,7 @@ import { below, checkConfigFile, definitionKinds } from '../engine/decisions/def
 import type { CheckOptions } from '../engine/decisions/definitions/check-upstream.ts';
 import { expandVariables, type Variables } from '../engine/decisions/definitions/expand-variables.ts';
 import { findUnspread } from '../engine/decisions/definitions/unspread.ts';
-import { repeatRisk } from '../engine/decisions/outcome/effect.ts';
+import { repeatRisk } from '../engine/decisions/outcome/doubts/effect.ts';
 import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
 import {
   rateLimitSchema,

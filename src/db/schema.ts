@@ -1185,7 +1185,7 @@ export const doneJobs = sluice.table(
     ...ledger(),
     /** The part of the response that is not stored, as the upstream's definition demands. null: nothing is missing. */
     answerMissing: text('answer_missing', { enum: ['incomplete', 'none'] }),
-    /** Of a success whose response looks like an error: a `Suspect` (src/engine/decisions/outcome/suspect.ts). */
+    /** Of a success whose response looks like an error: a `Suspect` (src/engine/decisions/outcome/suspects/suspect.ts). */
     suspect: jsonb('suspect'),
   },
   (t) => [

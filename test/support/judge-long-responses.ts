@@ -1,7 +1,7 @@
 /** A program that judges long responses of several shapes, so that a test can limit its heap. It prints the verdicts. */
 import { unmetExpectation } from '../../src/engine/decisions/outcome/expectation.ts';
-import { hasSearchFailed } from '../../src/engine/decisions/outcome/failed-search.ts';
-import { hasFurtherPage } from '../../src/engine/decisions/outcome/further-page.ts';
+import { hasSearchFailed } from '../../src/engine/decisions/outcome/lookups/failed-search.ts';
+import { hasFurtherPage } from '../../src/engine/decisions/outcome/lookups/further-page.ts';
 import { answerOf, judge, rows } from './long-responses.ts';
 
 const room = 4 * 1_048_576 - 100;

@@ -1,5 +1,5 @@
 /** Paces and ended calls for the tests of the pure transitions. A test names only what matters to it. */
-import { nextPace } from '../../src/engine/decisions/targets/pace-rule.ts';
+import { nextPace } from '../../src/engine/decisions/targets/pace/pace-rule.ts';
 import {
   nameState,
   type Pace,
@@ -7,8 +7,8 @@ import {
   type Round,
   type Spaced,
   type Spacing,
-} from '../../src/engine/decisions/targets/pace-state.ts';
-import { readPace } from '../../src/engine/decisions/targets/pace-stored.ts';
+} from '../../src/engine/decisions/targets/pace/pace-state.ts';
+import { readPace } from '../../src/engine/decisions/targets/pace/pace-stored.ts';
 import { healthyTarget } from '../../src/engine/decisions/targets/state.ts';
 
 export const noStatedRate = { statedRate: Infinity, slowestStatedRate: Infinity };

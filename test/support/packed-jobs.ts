@@ -1,7 +1,7 @@
 /** Jobs for a bulk endpoint, by the names of their items: the API in this process, and a worker whose responses a test writes. */
 
 import type { Test } from 'tap';
-import { AnswerBody } from '../../src/engine/decisions/outcome/answer-body.ts';
+import { AnswerBody } from '../../src/engine/decisions/outcome/answers/answer-body.ts';
 import { runAttempt } from '../../src/engine/io/attempt/run-attempt.ts';
 import { claimJobs } from '../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../src/engine/io/settle/settle-jobs.ts';

@@ -6,8 +6,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { z } from 'zod';
 import { withoutCredentials } from '../../src/engine/decisions/definitions/given-credentials.ts';
-import { contentTypeOf } from '../../src/engine/decisions/outcome/answer-text.ts';
-import { isEventStream, searchEvents } from '../../src/engine/decisions/outcome/event-stream.ts';
+import { contentTypeOf } from '../../src/engine/decisions/outcome/answers/answer-text.ts';
+import { isEventStream, searchEvents } from '../../src/engine/decisions/outcome/answers/event-stream.ts';
 import { decideSettlement } from '../../src/engine/decisions/outcome/settle.ts';
 import type { Settlement } from '../../src/engine/decisions/outcome/settlement.ts';
 import { type Upstream, upstreamSchema } from '../../src/engine/model/definitions/definitions.ts';

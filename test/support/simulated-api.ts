@@ -3,8 +3,8 @@
  * database whose clock the test moves. An hour passes in seconds, and the same history always has the same result.
  */
 
-import { costsInAnswer } from '../../src/engine/decisions/outcome/costs-in-answer.ts';
-import { readQuota } from '../../src/engine/decisions/outcome/rate-headers.ts';
+import { costsInAnswer } from '../../src/engine/decisions/outcome/answers/costs-in-answer.ts';
+import { readQuota } from '../../src/engine/decisions/outcome/quotas/rate-headers.ts';
 import { settleJobs } from '../../src/engine/io/settle/settle-jobs.ts';
 import type { RateHeaderForm } from '../../src/engine/model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../src/engine/model/jobs/job.ts';

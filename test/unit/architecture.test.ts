@@ -140,6 +140,27 @@ t.test('between features, imports go down only', async (t) => {
   }
 });
 
+/** The topics of a folder, from the bottom. Each can use the files on top of that folder. */
+const topicOrders = {
+  'src/engine/decisions/outcome': 'answers errors suspects doubts lookups quotas outages accounts',
+  'src/engine/decisions/targets': 'quota pace overload outages',
+  'src/features/batches': 'estimates items lists events',
+};
+
+t.test('between the topics of a folder, imports go down only', async (t) => {
+  for (const [folder, order] of Object.entries(topicOrders)) {
+    const heightOf = (path: string) => order.split(' ').findIndex((topic) => path.startsWith(`${folder}/${topic}/`));
+    for (const { path, imports } of src.filter((source) => dirname(source.path).startsWith(`${folder}/`))) {
+      if (heightOf(path) < 0) t.fail(`the folder of ${path} is not in topicOrders`);
+      t.same(
+        imports.filter((each) => heightOf(each) > heightOf(path)),
+        [],
+        path,
+      );
+    }
+  }
+});
+
 t.test('the dashboard, and the code for spreadsheets that it shares, import nothing of the service', async (t) => {
   const isForBrowsers = (path: string) =>
     /^src\/(system|clients\/(dashboard|library|spreadsheet(?!\/commands)))\//.test(path);

@@ -1,6 +1,6 @@
 /** A proposed rule as text to copy: an option for a run without a service, or else JSON for the definition of the upstream. Pure. */
 
-import { isUnsafeMethod } from '../../engine/decisions/outcome/effect.ts';
+import { isUnsafeMethod } from '../../engine/decisions/outcome/doubts/effect.ts';
 import { isSlowUpload, slowUploadAdvice } from '../../engine/model/jobs/slow-upload.ts';
 import { counted } from '../../system/counted.ts';
 import { harmless, type Rule } from '../library/advice/harmless-rule.ts';

@@ -1,7 +1,7 @@
 /** Says what the job of a call has shown. It is pure; `open-jobs.ts` reads the jobs. */
 
 import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
-import { findPage } from '../../engine/decisions/outcome/suspect-page.ts';
+import { findPage } from '../../engine/decisions/outcome/suspects/suspect-page.ts';
 import type { AnswerText, BatchProgress, Job, JobSummary } from '../library/index.ts';
 import type { Action, OpenJob } from './record.ts';
 

@@ -1,6 +1,6 @@
 /** When each target last accepted a call of this worker, and how long its recent successes took. */
 import type { Clock } from '../../system/clock.ts';
-import { judgeTiming, type Successes, withSuccess } from '../decisions/outcome/call-timing.ts';
+import { judgeTiming, type Successes, withSuccess } from '../decisions/outcome/outages/call-timing.ts';
 import type { SettleRow } from '../decisions/outcome/settle-row.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
 

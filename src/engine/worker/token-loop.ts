@@ -5,7 +5,7 @@
 import type { Database } from '../../db/database.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
-import { delayed } from '../decisions/outcome/token-response.ts';
+import { delayed } from '../decisions/outcome/accounts/token-response.ts';
 import type { StoredUpstream } from '../io/claim/claim-jobs.ts';
 import type { WorkJournal } from '../io/journal/work-journal.ts';
 import { type FetchDependencies, failed, fetchToken } from '../io/tokens/fetch-token.ts';

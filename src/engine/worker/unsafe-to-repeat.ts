@@ -3,7 +3,7 @@
  * its outcome is written, and its group gets no prefetched jobs. `outcome/unknown-outcome.ts` decides where such a job goes after a crash.
  */
 
-import { mayActTwice, repeatRisk } from '../decisions/outcome/effect.ts';
+import { mayActTwice, repeatRisk } from '../decisions/outcome/doubts/effect.ts';
 import { givesUp, overtimePauseMs } from '../decisions/outcome/give-up.ts';
 import type { SettledJob } from '../decisions/outcome/settlement.ts';
 import type { Upstream } from '../model/definitions/definitions.ts';

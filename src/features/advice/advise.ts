@@ -1,6 +1,6 @@
 /** The advice for groups of failures, for one job, and for the jobs of a batch. Only reads. */
 import type { Database } from '../../db/database.ts';
-import { holdsAlone } from '../../engine/decisions/outcome/repeat-proof.ts';
+import { holdsAlone } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
 import { proveRepeats } from '../../engine/io/jobs/repeats.ts';
 import type { JobFacts } from './job-facts.ts';
 import { nextStep, type Step } from './next-step.ts';

@@ -1,5 +1,5 @@
 /** The advice for jobs that Sluice still tries. It has no retry, and names the way out of an error that stays. Pure. */
-import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
+import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
 import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { describeHoldRule } from './doubles.ts';
 import { askAboutCalls, describeReceiptBody, type ReplacedCall } from './question.ts';

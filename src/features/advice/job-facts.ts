@@ -1,6 +1,6 @@
 /** All that the choice of a next step may know about a job. `read-facts.ts` reads it. */
 
-import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
+import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
 import type { PlainRefusal } from '../../engine/decisions/reports/stated-limit.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { ReplacedCall } from './question.ts';

@@ -4,7 +4,7 @@
  * Invariant: a step that sends a call has a proof, or a search before it. Following a step ends the problem, or leads to
  * another step. `requests.ts` builds its requests, and `words.ts` words them.
  */
-import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
+import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
 import type { Closed, JobFacts } from './job-facts.ts';
 
 /** A way to make the call again. */

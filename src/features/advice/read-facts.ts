@@ -1,7 +1,7 @@
 /** Reads the facts from which `next-step.ts` chooses. The SQL functions are in sql/reports/advice.sql. */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
+import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
 import {
   hasUnknownOutcomeOfRows,
   inDoubtOfRows,

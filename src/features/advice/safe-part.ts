@@ -4,7 +4,7 @@
  * Invariant: its request selects only jobs that have a proof and stay in order. If no filter of a batch does that, it takes one job.
  */
 import type { Database } from '../../db/database.ts';
-import { holdsAlone } from '../../engine/decisions/outcome/repeat-proof.ts';
+import { holdsAlone } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
 import { proveRepeats } from '../../engine/io/jobs/repeats.ts';
 import { nextStep } from './next-step.ts';
 import { findFreeInOrder, type Group, type Kind, readFacts } from './read-facts.ts';

@@ -1,7 +1,7 @@
 /** Puts a next step into words: the facts of the case, and then its requests, which can be pasted. Pure. */
 
+import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
 import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
-import type { Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
 import {
   challengeAdvice,

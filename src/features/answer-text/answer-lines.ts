@@ -3,9 +3,9 @@
  * their digits.
  */
 import { isUtf8 } from 'node:buffer';
-import { answerUtf8 } from '../../engine/decisions/outcome/answer-text.ts';
-import { excerptOf } from '../../engine/decisions/outcome/excerpt.ts';
-import { upstreamMessage } from '../../engine/decisions/outcome/upstream-message.ts';
+import { answerUtf8 } from '../../engine/decisions/outcome/answers/answer-text.ts';
+import { excerptOf } from '../../engine/decisions/outcome/answers/excerpt.ts';
+import { upstreamMessage } from '../../engine/decisions/outcome/errors/upstream-message.ts';
 import { jsonAt } from '../../system/json/json-spans.ts';
 import { jsonPointerSchema } from '../../system/json/pointer-schemas.ts';
 import { jsonCell, textCell } from './csv-cell.ts';

@@ -1,6 +1,6 @@
 /** An answer as the database has it, before it becomes text. */
 
-import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
+import type { Suspect } from '../../engine/decisions/outcome/suspects/suspect.ts';
 import type { StoredState } from '../../engine/io/jobs/job-state.ts';
 
 /** The response to the job behind one item. */

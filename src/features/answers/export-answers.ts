@@ -6,9 +6,9 @@ import { isEnded } from '../../engine/model/jobs/state-machine.ts';
 import type { Clock } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { StoredAnswer } from '../answer-text/stored-answer.ts';
-import { followBatch } from '../batches/batch-events.ts';
-import type { Following } from '../batches/batch-watches.ts';
-import type { EventPosition } from '../batches/event-position.ts';
+import { followBatch } from '../batches/events/batch-events.ts';
+import type { Following } from '../batches/events/batch-watches.ts';
+import type { EventPosition } from '../batches/events/event-position.ts';
 import { requireBatch } from '../batches/get-batch.ts';
 import { type AnswerFilter, readAnswer, readAnswers } from './queries.ts';
 

@@ -10,10 +10,10 @@ import type { Clock } from '../../system/clock.ts';
 import { deadlines } from '../../system/deadlines.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { FairTurns } from '../../system/fair-turns.ts';
+import type { WaitingLane } from './estimates/read-eta.ts';
+import { RecentRivals } from './estimates/recent-rivals.ts';
 import { type BatchProgress, pollBatch } from './get-batch.ts';
 import { type Poll, PollMemory } from './poll-memory.ts';
-import type { WaitingLane } from './read-eta.ts';
-import { RecentRivals } from './recent-rivals.ts';
 
 /**
  * Counts that run at once in this process, so that the database has time for other work. Tenants take turns. With fewer, a

@@ -3,7 +3,7 @@ import type { Condition, Failures } from '../../engine/decisions/reports/conditi
 import type { Obstacle } from '../../engine/decisions/reports/obstacle.ts';
 import type { HeldBy } from '../../engine/decisions/reports/states.ts';
 import type { CountedBatch } from './batch-status.ts';
-import type { Eta } from './estimate.ts';
+import type { Eta } from './estimates/estimate.ts';
 import type { AdviceFacts } from './read-advice.ts';
 import type { Callbacks } from './read-callbacks.ts';
 

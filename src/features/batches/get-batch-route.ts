@@ -10,7 +10,7 @@ import { preferredWait } from '../../http/prefer.ts';
 import { batchParameter } from '../../http/schemas.ts';
 import { untilGone } from '../../http/send-stream.ts';
 import type { BatchCounts } from './batch-counts.ts';
-import type { BatchWatches } from './batch-watches.ts';
+import type { BatchWatches } from './events/batch-watches.ts';
 import { batchProgressSchema } from './schemas.ts';
 import { showProgress } from './show-batch.ts';
 

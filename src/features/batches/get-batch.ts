@@ -27,13 +27,13 @@ import {
   isStuck,
   noFailures,
 } from './count-batch-jobs.ts';
-import { type Eta, estimateBatch } from './estimate.ts';
+import { type Eta, estimateBatch } from './estimates/estimate.ts';
+import type { EtaQuestion } from './estimates/read-eta.ts';
 import { isEtaStillTrue, type Poll, type Recalled, reuse } from './poll-memory.ts';
 import { mayNeedJobAdvice, readAdvice } from './read-advice.ts';
 import { readBatch, readBatches, type StoredBatch } from './read-batches.ts';
 import { readCallbacks } from './read-callbacks.ts';
 import { type Details, readDetails } from './read-details.ts';
-import type { EtaQuestion } from './read-eta.ts';
 
 /** Reuses nothing. Throws a ProblemError `not_found`, also for a batch of another tenant. */
 export async function getBatch(

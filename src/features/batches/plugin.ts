@@ -3,12 +3,12 @@ import type { FastifyInstance } from 'fastify';
 import { closingSignal } from '../../http/closing-signal.ts';
 import type { Logger } from '../../system/logger.ts';
 import { BatchCounts } from './batch-counts.ts';
-import { BatchWatches, type WatchDependencies } from './batch-watches.ts';
-import { eventsRoute } from './events-route.ts';
+import { BatchWatches, type WatchDependencies } from './events/batch-watches.ts';
+import { eventsRoute } from './events/events-route.ts';
 import type { BatchDependencies } from './get-batch.ts';
 import { getBatchRoute } from './get-batch-route.ts';
-import { itemsRoute } from './items-route.ts';
-import { listRoute } from './list-route.ts';
+import { itemsRoute } from './items/items-route.ts';
+import { listRoute } from './lists/list-route.ts';
 
 export type BatchReadDependencies = BatchDependencies &
   WatchDependencies & { readonly logger: Logger; readonly counts: BatchCounts; readonly watches: BatchWatches };

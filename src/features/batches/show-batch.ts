@@ -5,9 +5,9 @@ import { showSummary as showJob } from '../jobs/show-job.ts';
 import { adviceFor } from './advice.ts';
 import type { CountedBatch } from './batch-status.ts';
 import { conclusionOf } from './conclusion.ts';
-import type { Eta } from './estimate.ts';
+import type { Eta } from './estimates/estimate.ts';
 import type { BatchProgress } from './get-batch.ts';
-import type { BatchSummary } from './lists.ts';
+import type { BatchSummary } from './lists/lists.ts';
 import type { batchProgressSchema, batchSummarySchema, etaSchema } from './schemas.ts';
 
 export function showProgress(batch: BatchProgress): z.output<typeof batchProgressSchema> {

@@ -1,7 +1,7 @@
 /** Finds the settings of an upstream under which a call can take effect twice, or count as done too early (`warnings.ts`). */
 
 import { matchesStatus } from '../../engine/decisions/outcome/conditions.ts';
-import { isNeverRepeated } from '../../engine/decisions/outcome/effect.ts';
+import { isNeverRepeated } from '../../engine/decisions/outcome/doubts/effect.ts';
 import { matchesMethod } from '../../engine/decisions/outcome/rules.ts';
 import { type Upstream, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
 import { matchPath } from '../../engine/model/definitions/path-pattern.ts';

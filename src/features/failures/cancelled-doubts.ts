@@ -1,7 +1,7 @@
 /** A cancel ends a job, but not the doubt about its call. This marks the groups whose retry could therefore apply a call twice. */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { isNeverRepeated } from '../../engine/decisions/outcome/effect.ts';
+import { isNeverRepeated } from '../../engine/decisions/outcome/doubts/effect.ts';
 import { readStored } from '../../engine/io/definitions/stored-definitions.ts';
 import type { ClaimedJob } from '../../engine/model/jobs/job.ts';
 import type { FailureGroup } from './queries.ts';

@@ -3,7 +3,7 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
-import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
+import type { Suspect } from '../../engine/decisions/outcome/suspects/suspect.ts';
 import type { PlainRefusal } from '../../engine/decisions/reports/stated-limit.ts';
 import type { Group } from '../advice/advise.ts';
 import { maxGroups } from './max-groups.ts';

@@ -3,7 +3,7 @@
  * It remembers what it has learned of each ordering key and FIFO lane, so that no page reads the earlier pages again.
  */
 import { fn } from '../../db/functions.ts';
-import { holdsAlone, type Proof } from '../../engine/decisions/outcome/repeat-proof.ts';
+import { holdsAlone, type Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
 import { findLastDoubts, proveRepeats } from '../../engine/io/jobs/repeats.ts';
 import { type ActionResult, idsOf } from '../actions/act-on-jobs.ts';
 import type { SelectedJob } from '../jobs/lists.ts';

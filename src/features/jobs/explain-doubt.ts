@@ -7,8 +7,8 @@ import {
   type RepeatedCall,
   type RepeatRisk,
   repeatRisk,
-} from '../../engine/decisions/outcome/effect.ts';
-import { findLookup, type JobRequest } from '../../engine/decisions/outcome/lookup.ts';
+} from '../../engine/decisions/outcome/doubts/effect.ts';
+import { findLookup, type JobRequest } from '../../engine/decisions/outcome/lookups/lookup.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import type { Ledger } from '../../engine/model/jobs/job.ts';
 

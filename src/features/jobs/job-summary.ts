@@ -4,7 +4,7 @@
  */
 
 import { fn } from '../../db/functions.ts';
-import type { Suspect } from '../../engine/decisions/outcome/suspect.ts';
+import type { Suspect } from '../../engine/decisions/outcome/suspects/suspect.ts';
 import { inDoubtOfRows, jobRows, reasonOfRows, retryPollsOfRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
 import type { Costs } from '../../engine/model/definitions/costs.ts';
 import type { JobState, KeySource, Ledger, Method } from '../../engine/model/jobs/job.ts';

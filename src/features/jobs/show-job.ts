@@ -1,7 +1,7 @@
 /** Turns a job and its attempts into the fields of the API. */
 import type { z } from 'zod';
 import { findRequestId } from '../../engine/decisions/outcome/answer-headers.ts';
-import { upstreamMessage } from '../../engine/decisions/outcome/upstream-message.ts';
+import { upstreamMessage } from '../../engine/decisions/outcome/errors/upstream-message.ts';
 import { WrittenValue } from '../../http/response-serializer.ts';
 import type { JobSummary, LastCall } from './job-summary.ts';
 import type { JobView } from './jobs.ts';

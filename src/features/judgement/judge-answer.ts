@@ -6,18 +6,18 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { headersToKeep } from '../../engine/decisions/outcome/answer-headers.ts';
-import { maxParsedBytes } from '../../engine/decisions/outcome/answer-json.ts';
-import { contentTypeOf } from '../../engine/decisions/outcome/answer-text.ts';
+import { maxParsedBytes } from '../../engine/decisions/outcome/answers/answer-json.ts';
+import { contentTypeOf } from '../../engine/decisions/outcome/answers/answer-text.ts';
+import { isEventStream } from '../../engine/decisions/outcome/answers/event-stream.ts';
+import { excerptBytes, excerptOf } from '../../engine/decisions/outcome/answers/excerpt.ts';
 import { matchesContains } from '../../engine/decisions/outcome/conditions.ts';
-import { isUnsafeMethod } from '../../engine/decisions/outcome/effect.ts';
-import { isEventStream } from '../../engine/decisions/outcome/event-stream.ts';
-import { excerptBytes, excerptOf } from '../../engine/decisions/outcome/excerpt.ts';
+import { isUnsafeMethod } from '../../engine/decisions/outcome/doubts/effect.ts';
+import { messageOfAnswer } from '../../engine/decisions/outcome/errors/upstream-message.ts';
 import { type Reading, readAnswer } from '../../engine/decisions/outcome/meaning.ts';
 import { isAboutRedirect } from '../../engine/decisions/outcome/redirect.ts';
 import { findFollowRule } from '../../engine/decisions/outcome/rules.ts';
 import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
-import { findSuspect, type Suspect } from '../../engine/decisions/outcome/suspect.ts';
-import { messageOfAnswer } from '../../engine/decisions/outcome/upstream-message.ts';
+import { findSuspect, type Suspect } from '../../engine/decisions/outcome/suspects/suspect.ts';
 import { withEvents } from '../../engine/io/attempt/with-events.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import type { Rule } from '../../engine/model/definitions/rule.ts';

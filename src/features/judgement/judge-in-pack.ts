@@ -7,7 +7,7 @@
  * - Only a rule or a list can make a job succeed. The status cannot.
  */
 
-import { answerUtf8 } from '../../engine/decisions/outcome/answer-text.ts';
+import { answerUtf8 } from '../../engine/decisions/outcome/answers/answer-text.ts';
 import { withListRules } from '../../engine/decisions/packs/element-answer.ts';
 import { findPackEntry } from '../../engine/decisions/packs/pack-element.ts';
 import { readResults } from '../../engine/decisions/packs/read-results.ts';

@@ -6,7 +6,7 @@
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
 import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
-import { AnswerBody } from '../../engine/decisions/outcome/answer-body.ts';
+import { AnswerBody } from '../../engine/decisions/outcome/answers/answer-body.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { putReceipt as storeReceipt } from './put-receipt.ts';
 import { readReceipts } from './queries.ts';

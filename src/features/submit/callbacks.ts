@@ -12,7 +12,7 @@ import { callbackAttempts, callbackKey } from '../../engine/model/jobs/callback.
 import { noCallOptions } from '../../engine/model/jobs/job.ts';
 import { defaultTenant } from '../../system/access.ts';
 import type { Logger } from '../../system/logger.ts';
-import { isDone } from '../batches/batch-watches.ts';
+import { isDone } from '../batches/events/batch-watches.ts';
 import { countBatches } from '../batches/get-batch.ts';
 import { showCounts } from '../batches/show-batch.ts';
 import type { EndedAgainCallback, EndedCallback, NeedsActionCallback } from './callback-schemas.ts';

@@ -8,7 +8,7 @@ import { readClock } from '../../db/read-clock.ts';
 import type { ItemVerdict, SubmittedItem } from '../../engine/decisions/items/submission.ts';
 import { keyVerdicts, wentElsewhere } from '../../engine/decisions/items/verdicts.ts';
 import { groupName, withLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
-import { countPackedCalls, estimateSubmission } from '../batches/estimate.ts';
+import { countPackedCalls, estimateSubmission } from '../batches/estimates/estimate.ts';
 import { showEta } from '../batches/show-batch.ts';
 import { checkCallback } from './check-callback.ts';
 import type { DryRunAnswer } from './response-schemas.ts';

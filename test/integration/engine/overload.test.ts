@@ -1,7 +1,7 @@
 /** The limit for a slow API in the real claims and settles. test/system/simulation/overload tries the rule against whole APIs. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import type { CallTiming } from '../../../src/engine/decisions/outcome/call-timing.ts';
+import type { CallTiming } from '../../../src/engine/decisions/outcome/outages/call-timing.ts';
 import { heldUnknown } from '../../../src/engine/decisions/outcome/settlement.ts';
 import { claimJobs } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { postTickets } from '../../../src/engine/io/live/ticket-store.ts';

@@ -1,4 +1,4 @@
-/** The pace as a gate, and what a 503 spends (sql/targets/pace.sql, src/engine/decisions/targets/pace.ts). test/system/simulation/pace/pace.test.ts tests its rule. */
+/** The pace as a gate, and what a 503 spends (sql/targets/pace.sql, src/engine/decisions/targets/pace/pace.ts). test/system/simulation/pace/pace.test.ts tests its rule. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../src/db/functions.ts';
 import { causeOf } from '../../../src/engine/decisions/reports/cause.ts';

@@ -1,7 +1,7 @@
 /** What an upstream says about its own quota closes it in time, and never opens more than the rate limits do. */
 import t from 'tap';
 import { fn } from '../../../src/db/functions.ts';
-import { costsByUnit, type QuotaLeft, readQuota } from '../../../src/engine/decisions/outcome/rate-headers.ts';
+import { costsByUnit, type QuotaLeft, readQuota } from '../../../src/engine/decisions/outcome/quotas/rate-headers.ts';
 import { readPlannedObstacles } from '../../../src/engine/io/reports/read-obstacles.ts';
 import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { newWorker, throttledFor, useClaims } from '../../support/claims.ts';

@@ -1,7 +1,7 @@
 /** Without the rules of its preset, an error inside a 2xx is still noticed. */
 import t from 'tap';
 import { findRuling } from '../../../src/engine/decisions/outcome/rules.ts';
-import { findSuspect } from '../../../src/engine/decisions/outcome/suspect.ts';
+import { findSuspect } from '../../../src/engine/decisions/outcome/suspects/suspect.ts';
 import { ruleSchema } from '../../../src/engine/model/definitions/rule.ts';
 import { answerOf, judgeCase, type PresetCase, presetCases, upstreamOf } from '../../support/preset-cases.ts';
 

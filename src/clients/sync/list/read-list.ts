@@ -3,7 +3,7 @@
  * only its key, its id and its differences stay in memory.
  */
 
-import { namesFurtherPage } from '../../../engine/decisions/outcome/further-page.ts';
+import { namesFurtherPage } from '../../../engine/decisions/outcome/lookups/further-page.ts';
 import { counted } from '../../../system/counted.ts';
 import { quoted } from '../../../system/errors.ts';
 import { valueAt } from '../../../system/json/json-pointer.ts';

@@ -10,7 +10,7 @@ import { didYouMean } from '../../../system/near-name.ts';
 import { headerIssue, isConnectionHeader, secretPattern } from '../../../system/request/request-rules.ts';
 import type { Reconcile, Upstream } from '../../model/definitions/definitions.ts';
 import { type Listed, secretsIn } from '../credentials/fill-secrets.ts';
-import { asConditions, isBareStatus } from '../outcome/reconcile-verdict.ts';
+import { asConditions, isBareStatus } from '../outcome/lookups/reconcile-verdict.ts';
 import { checkPath } from '../requests/check-item.ts';
 import { isPublicAddress } from '../requests/ip-address.ts';
 import { keyPlaceholder } from '../requests/outbound-key.ts';

@@ -10,8 +10,8 @@ import { isOnlyValue, valuePattern } from '../../model/definitions/follow.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { redactedPathPattern } from '../credentials/path-secrets.ts';
-import { answerUtf8, contentTypeOf } from '../outcome/answer-text.ts';
-import { firstCharacters } from '../outcome/upstream-message.ts';
+import { answerUtf8, contentTypeOf } from '../outcome/answers/answer-text.ts';
+import { firstCharacters } from '../outcome/errors/upstream-message.ts';
 import { targetUrl } from '../requests/target-url.ts';
 
 /** `refused`: the address that is not allowed, without the parts that may be secret. */

@@ -14,8 +14,8 @@ import type { JobAt, Operation } from '../../model/jobs/job.ts';
 import { type CallResult, isWithdrawn, type UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { throttleOf } from '../outcome/decide-answer.ts';
 import { tryForMs } from '../outcome/give-up.ts';
+import { describeStop } from '../outcome/lookups/refused-question.ts';
 import { readAnswer, readRetryAfter, requestedDelayMs } from '../outcome/meaning.ts';
-import { describeStop } from '../outcome/refused-question.ts';
 import { applyRules } from '../outcome/rules.ts';
 import {
   type SettleContext,
@@ -25,7 +25,7 @@ import {
   spendNothing,
 } from '../outcome/settlement.ts';
 import type { PollResult } from '../outcome/step-result.ts';
-import { findSuspectPage } from '../outcome/suspect.ts';
+import { findSuspectPage } from '../outcome/suspects/suspect.ts';
 import { heldForOperation, nextPoll } from './pause.ts';
 
 export type Polled = Settlement & PollResult;

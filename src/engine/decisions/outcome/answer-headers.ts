@@ -5,7 +5,7 @@
  */
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { botFilterHeaders } from './bot-filter.ts';
+import { botFilterHeaders } from './suspects/bot-filter.ts';
 
 const usualNames: ReadonlySet<string> = new Set([
   'location',

@@ -2,7 +2,7 @@
 import { valuesAt } from '../../../system/json/json-pointer.ts';
 import type { BodyConditions, Conditions } from '../../model/definitions/conditions.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { searchedText } from './answer-json.ts';
+import { searchedText } from './answers/answer-json.ts';
 
 export function matchesStatus(wantedStatus: Conditions['status'], actual: number): boolean {
   if (wantedStatus === undefined) return true;

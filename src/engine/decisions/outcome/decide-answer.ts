@@ -5,12 +5,14 @@
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
 import type { CallResult, OutcomeClass } from '../../model/jobs/outcome.ts';
-import { waitAfterServerError, waitAfterUnknown } from './earlier-call.ts';
-import { effectOfError, isNeverRepeated, isUnsafeMethod, keyMayBeForgotten } from './effect.ts';
-import { isGatewayFailure } from './gateway-failure.ts';
+import { waitAfterServerError, waitAfterUnknown } from './doubts/earlier-call.ts';
+import { effectOfError, isNeverRepeated, isUnsafeMethod, keyMayBeForgotten } from './doubts/effect.ts';
+import { decideStoredError, isStoredError } from './doubts/stored-error.ts';
+import { outcomeUnknown } from './doubts/unknown-outcome.ts';
 import { outlastsThrottle } from './give-up.ts';
 import { type Reading, readAnswer, requestedDelayMs } from './meaning.ts';
 import { afterForgottenKey, backoff, retryOrEnd } from './next-call.ts';
+import { isGatewayFailure } from './outages/gateway-failure.ts';
 import { mayFollowEffect, redirectError, unknownRedirectMessage } from './redirect.ts';
 import type { RetryAfter } from './retry-after.ts';
 import {
@@ -23,8 +25,6 @@ import {
   type Throttle,
   withoutAnswer,
 } from './settlement.ts';
-import { decideStoredError, isStoredError } from './stored-error.ts';
-import { outcomeUnknown } from './unknown-outcome.ts';
 
 export function decideAnswer(
   job: SettledJob,

@@ -5,12 +5,12 @@
 import { parseJson } from '../../../system/json/json-pointer.ts';
 import type { Expectation } from '../../model/definitions/run-terms.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { answerJson, maxParsedBytes } from './answer-json.ts';
-import { answerText, contentTypeOf } from './answer-text.ts';
+import { answerJson, maxParsedBytes } from './answers/answer-json.ts';
+import { answerText, contentTypeOf } from './answers/answer-text.ts';
+import { searchEvents } from './answers/event-stream.ts';
+import { matchesLongBody } from './answers/long-body.ts';
 import { matchesBody } from './conditions.ts';
-import { searchEvents } from './event-stream.ts';
-import { matchesLongBody } from './long-body.ts';
-import { messageOfAnswer } from './upstream-message.ts';
+import { messageOfAnswer } from './errors/upstream-message.ts';
 
 /**
  * Why a response that would succeed does not meet the expectation; null: it does, or it is cut.

@@ -7,9 +7,9 @@ import type { Meaning } from '../../model/definitions/rule.ts';
 import type { RunTerms } from '../../model/definitions/run-terms.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { unmetExpectation } from './expectation.ts';
+import { saysRateLimit } from './quotas/says-rate-limit.ts';
 import { parseRetryAfter, type RetryAfter, waitsInHeaders } from './retry-after.ts';
 import { findRuling } from './rules.ts';
-import { saysRateLimit } from './says-rate-limit.ts';
 
 export interface Reading {
   readonly meaning: Meaning;

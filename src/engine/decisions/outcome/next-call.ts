@@ -1,8 +1,8 @@
 /** When a job makes its next call after a failed one, or whether it ends instead. */
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import { type Effect, keyLeftMs, keyMayBeForgotten } from './effect.ts';
+import { type Effect, keyLeftMs, keyMayBeForgotten } from './doubts/effect.ts';
 import { attemptsSpent, givesUp, isTimeUp, overtimePauseMs, tryForMs } from './give-up.ts';
-import { findLookup } from './lookup.ts';
+import { findLookup } from './lookups/lookup.ts';
 import { backoffMs } from './retry-policy.ts';
 import { exhausted, heldUnknown, laterOrNow, type Next, type SettleContext, type SettledJob } from './settlement.ts';
 

@@ -8,10 +8,10 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { Meaning, Rule } from '../../model/definitions/rule.ts';
 import type { RunTerms } from '../../model/definitions/run-terms.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { answerJson, parsePart } from './answer-json.ts';
+import { answerJson, parsePart } from './answers/answer-json.ts';
+import { matchesLongBody } from './answers/long-body.ts';
 import { matchesBody, matchesContains, matchesHeaders, matchesStatus } from './conditions.ts';
 import { durationMs } from './duration.ts';
-import { matchesLongBody } from './long-body.ts';
 import { msAsRetryAfter, plainNumber } from './retry-after.ts';
 
 /** The wait is stored with the cooldown. A date or a useful number has fewer characters. */

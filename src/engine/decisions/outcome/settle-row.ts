@@ -3,13 +3,13 @@
 import type { Costs } from '../../model/definitions/costs.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { type ClaimedJob, jobsOfCall } from '../../model/jobs/job.ts';
-import type { CallTiming } from './call-timing.ts';
-import type { QuotaLeft } from './rate-headers.ts';
-import type { IfRefused } from './refusal.ts';
+import { upstreamMessage } from './errors/upstream-message.ts';
+import type { CallTiming } from './outages/call-timing.ts';
+import type { QuotaLeft } from './quotas/rate-headers.ts';
+import type { IfRefused } from './quotas/refusal.ts';
 import { type Settlement, spendNothing } from './settlement.ts';
 import type { StepResult } from './step-result.ts';
-import type { Suspect } from './suspect.ts';
-import { upstreamMessage } from './upstream-message.ts';
+import type { Suspect } from './suspects/suspect.ts';
 
 /** What is stored of a response besides its excerpt. */
 export interface ResponseToStore {

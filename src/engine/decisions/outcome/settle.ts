@@ -12,8 +12,9 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import { callbackAttempts, callbackDelayMs, isCallback } from '../../model/jobs/callback.ts';
 import { cancelledCode, missingSecretCode } from '../../model/jobs/outcome.ts';
 import { decideAnswer } from './decide-answer.ts';
-import { keyMayBeForgotten } from './effect.ts';
-import { findLookup } from './lookup.ts';
+import { keyMayBeForgotten } from './doubts/effect.ts';
+import { outcomeUnknown } from './doubts/unknown-outcome.ts';
+import { findLookup } from './lookups/lookup.ts';
 import { afterForgottenKey, backoff, pauseAfterAttempt, retryOrEnd, scheduleRepeat } from './next-call.ts';
 import {
   exhausted,
@@ -27,7 +28,6 @@ import {
   spendNothing,
   withoutAnswer,
 } from './settlement.ts';
-import { outcomeUnknown } from './unknown-outcome.ts';
 
 /** With the default `cap_ms`, the job waits ten minutes for an operator. */
 const maxCallsWithoutSecret = 20;

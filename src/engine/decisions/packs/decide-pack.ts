@@ -8,13 +8,14 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import { listsDecideAt, type PackEntry } from '../../model/definitions/pack-entry.ts';
 import type { RunTerms } from '../../model/definitions/run-terms.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { keptBytesOf } from '../outcome/answer-body.ts';
-import { answerUtf8, contentTypeOf } from '../outcome/answer-text.ts';
-import { type Effect, effectOfError, keyMayBeForgotten, mayActTwice } from '../outcome/effect.ts';
-import { isGatewayFailure } from '../outcome/gateway-failure.ts';
+import { keptBytesOf } from '../outcome/answers/answer-body.ts';
+import { answerUtf8, contentTypeOf } from '../outcome/answers/answer-text.ts';
+import { type Effect, effectOfError, keyMayBeForgotten, mayActTwice } from '../outcome/doubts/effect.ts';
+import { decideDoubt } from '../outcome/doubts/unknown-outcome.ts';
 import { attemptsSpent } from '../outcome/give-up.ts';
-import { findLookup } from '../outcome/lookup.ts';
+import { findLookup } from '../outcome/lookups/lookup.ts';
 import { readAnswer } from '../outcome/meaning.ts';
+import { isGatewayFailure } from '../outcome/outages/gateway-failure.ts';
 import { backoffMs } from '../outcome/retry-policy.ts';
 import { decideSettlement, lookFirst } from '../outcome/settle.ts';
 import type { InPack } from '../outcome/settle-row.ts';
@@ -28,7 +29,6 @@ import {
   spendNothing,
   succeeded,
 } from '../outcome/settlement.ts';
-import { decideDoubt } from '../outcome/unknown-outcome.ts';
 import { elementAnswer, withListRules } from './element-answer.ts';
 import { type Element, type PackResults, readResults } from './read-results.ts';
 import { asSplit, halfOf } from './riders.ts';

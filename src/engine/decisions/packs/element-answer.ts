@@ -3,8 +3,8 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ResultList } from '../../model/definitions/pack-entry.ts';
 import type { RunTerms } from '../../model/definitions/run-terms.ts';
 import type { ResponseHead, UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { AnswerBody, keptBytesOf } from '../outcome/answer-body.ts';
-import { contentTypeOf } from '../outcome/answer-text.ts';
+import { AnswerBody, keptBytesOf } from '../outcome/answers/answer-body.ts';
+import { contentTypeOf } from '../outcome/answers/answer-text.ts';
 import { withRules } from '../outcome/rules.ts';
 
 /** The jobs of a pack that have no element store the response itself. Together they store about this much … */

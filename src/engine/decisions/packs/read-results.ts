@@ -5,7 +5,7 @@
  */
 import { asKey, jsonAt, jsonElements, jsonMatches } from '../../../system/json/json-spans.ts';
 import { isByPosition, type PackEntry, type ResultList } from '../../model/definitions/pack-entry.ts';
-import { maxParsedBytes } from '../outcome/answer-json.ts';
+import { maxParsedBytes } from '../outcome/answers/answer-json.ts';
 import { applyRules, asJudged } from '../outcome/rules.ts';
 import { packKeyOf } from './pack-element.ts';
 

@@ -4,7 +4,7 @@
  * the common cases.
  */
 import type { Meaning } from '../../model/definitions/rule.ts';
-import { effectOfError } from '../outcome/effect.ts';
+import { effectOfError } from '../outcome/doubts/effect.ts';
 
 export interface WholeResponse {
   /** `unlisted`: its lists leave the job in doubt. `lost`: no whole response came. */

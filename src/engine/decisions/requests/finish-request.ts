@@ -17,7 +17,7 @@ import { expandSecrets, forHeader, type NotSent, type ReadSecret } from '../cred
 import { fillPathSecrets } from '../credentials/path-secrets.ts';
 import { querySecretForms, withQuerySecrets } from '../credentials/query-secrets.ts';
 import { signWebhook } from '../credentials/types/standard-webhooks.ts';
-import { keptBytesOf } from '../outcome/answer-body.ts';
+import { keptBytesOf } from '../outcome/answers/answer-body.ts';
 import { readsBody } from '../outcome/rules.ts';
 import type { Declared } from './declare-headers.ts';
 import { withoutDot } from './outbound-key.ts';

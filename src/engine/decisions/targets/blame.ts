@@ -8,7 +8,7 @@
 import { isGatewayTimeout } from '../../../system/job-values.ts';
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { questionOf } from '../outcome/step-result.ts';
-import { isLearned, type Pace } from './pace-state.ts';
+import { isLearned, type Pace } from './pace/pace-state.ts';
 import type { Blame, Call, Refusal, RefusalKind, Target } from './state.ts';
 
 /** How long after the start of a successful call the API surely worked. Most calls take less time. */

@@ -11,10 +11,10 @@ import { grow, throttle } from './cooldown.ts';
 import { haveCallsFailed } from './outages/evidence.ts';
 import { excuse, spendsInOutage } from './outages/excuse.ts';
 import { fail, notePathProbe, succeed } from './outages/stored-outage.ts';
-import { limitOverload } from './overload.ts';
-import { adjustPace } from './pace.ts';
+import { limitOverload } from './overload/overload.ts';
+import { adjustPace } from './pace/pace.ts';
 import { hasUnendedOutage, wasClosedByOutage } from './phase.ts';
-import { noteQuota } from './quota.ts';
+import { noteQuota } from './quota/quota.ts';
 import {
   type Call,
   type Failure,

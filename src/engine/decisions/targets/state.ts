@@ -17,8 +17,8 @@
  * database's clock.
  */
 import type { SettleRow } from '../outcome/settle-row.ts';
-import type { Overload } from './overload-rule.ts';
-import type { QuotaWindow } from './quota-window.ts';
+import type { Overload } from './overload/overload-rule.ts';
+import type { QuotaWindow } from './quota/quota-window.ts';
 
 /** A `host` is the server that several targets of an upstream share. A `limit` is a rate limit that can close too. */
 export interface TargetKey {

@@ -1,17 +1,17 @@
 /** Turns the end of one job's call, and the decision about it, into the row for the settle. */
 
 import { headersToKeep } from '../../decisions/outcome/answer-headers.ts';
-import { contentTypeOf, isReadAsIs } from '../../decisions/outcome/answer-text.ts';
-import { timingOf } from '../../decisions/outcome/call-timing.ts';
-import { costsInAnswer } from '../../decisions/outcome/costs-in-answer.ts';
-import { excerptBytes, upToCharacter } from '../../decisions/outcome/excerpt.ts';
-import { failedAsInOutage, gaveUpEarly } from '../../decisions/outcome/outage.ts';
-import { ifRefused } from '../../decisions/outcome/refusal.ts';
+import { contentTypeOf, isReadAsIs } from '../../decisions/outcome/answers/answer-text.ts';
+import { costsInAnswer } from '../../decisions/outcome/answers/costs-in-answer.ts';
+import { excerptBytes, upToCharacter } from '../../decisions/outcome/answers/excerpt.ts';
+import { messageOfAnswer } from '../../decisions/outcome/errors/upstream-message.ts';
+import { timingOf } from '../../decisions/outcome/outages/call-timing.ts';
+import { failedAsInOutage, gaveUpEarly } from '../../decisions/outcome/outages/outage.ts';
+import { ifRefused } from '../../decisions/outcome/quotas/refusal.ts';
 import type { ResponseToStore, SettleRow } from '../../decisions/outcome/settle-row.ts';
 import type { Settlement } from '../../decisions/outcome/settlement.ts';
 import type { ResultOf } from '../../decisions/outcome/step-result.ts';
-import { findSuspect } from '../../decisions/outcome/suspect.ts';
-import { messageOfAnswer } from '../../decisions/outcome/upstream-message.ts';
+import { findSuspect } from '../../decisions/outcome/suspects/suspect.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
 import type { ClaimedJob, JobAt, Step } from '../../model/jobs/job.ts';

@@ -1,6 +1,6 @@
 /** The outcome of a lease whose worker is gone. The request of its step may have left, and no response is known. */
 import { decidePoll } from '../../decisions/operations/poll.ts';
-import { decideLookup } from '../../decisions/outcome/decide-lookup.ts';
+import { decideLookup } from '../../decisions/outcome/lookups/decide-lookup.ts';
 import { decideSettlement } from '../../decisions/outcome/settle.ts';
 import { noResponse, returnUnstarted, type SettleRow } from '../../decisions/outcome/settle-row.ts';
 import type { SettleContext, Settlement } from '../../decisions/outcome/settlement.ts';

@@ -1,5 +1,5 @@
 /** Builds the rows for the settle of a pack, or of the poll that ends its operation. `decisions/packs` has the decisions. */
-import { costsInLongAnswer } from '../../decisions/outcome/costs-in-answer.ts';
+import { costsInLongAnswer } from '../../decisions/outcome/answers/costs-in-answer.ts';
 import type { ResponseToStore, SettleRow } from '../../decisions/outcome/settle-row.ts';
 import type { JobDecision, PackDecision } from '../../decisions/packs/decide-pack.ts';
 import { sharedAnswer } from '../../decisions/packs/element-answer.ts';

@@ -1,7 +1,7 @@
 /** Searches the events of a response that is an event stream. Other work runs in between, because a stream can have megabytes. */
 import { LongWork } from '../../../system/clock.ts';
-import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
-import { isEventStream, searchEvents } from '../../decisions/outcome/event-stream.ts';
+import { contentTypeOf } from '../../decisions/outcome/answers/answer-text.ts';
+import { isEventStream, searchEvents } from '../../decisions/outcome/answers/event-stream.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 
 /** Returns any other response as it is. */

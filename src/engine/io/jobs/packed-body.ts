@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import { promisify } from 'node:util';
 import { constants, createInflateRaw, deflateRaw, inflateRaw, inflateRawSync, type ZlibOptions } from 'node:zlib';
-import { excerptBytes, excerptOf } from '../../decisions/outcome/excerpt.ts';
+import { excerptBytes, excerptOf } from '../../decisions/outcome/answers/excerpt.ts';
 
 /** PostgreSQL moves longer values out of the row anyway. */
 const maxInRow = 2_000;

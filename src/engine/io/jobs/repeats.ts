@@ -1,7 +1,12 @@
 /** Reads the earlier calls of jobs for `repeat-proof.ts`, and finds the jobs behind one whose repeat is unsafe. */
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
-import { allowsRepeat, type EarlierCalls, type Proof, proveRepeat } from '../../decisions/outcome/repeat-proof.ts';
+import {
+  allowsRepeat,
+  type EarlierCalls,
+  type Proof,
+  proveRepeat,
+} from '../../decisions/outcome/doubts/repeat-proof.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { readDefinitions } from '../definitions/stored-definitions.ts';
 import { hasUnknownOutcomeOfRows, inDoubtOfRows, inheritsDoubtOfRows, jobRows, retryPollsOfRows } from './job-state.ts';

@@ -1,6 +1,6 @@
 /** The calls that have ended in this process, by upstream and second, until they are written to the history. */
 import type { Clock } from '../../../system/clock.ts';
-import { firstCharacters } from '../../decisions/outcome/upstream-message.ts';
+import { firstCharacters } from '../../decisions/outcome/errors/upstream-message.ts';
 import type { OutcomeClass } from '../../model/jobs/outcome.ts';
 
 export interface CallCount {

@@ -4,10 +4,10 @@
  */
 
 import { upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
-import { costsInAnswer } from '../../decisions/outcome/costs-in-answer.ts';
+import { costsInAnswer } from '../../decisions/outcome/answers/costs-in-answer.ts';
+import { messageOfAnswer } from '../../decisions/outcome/errors/upstream-message.ts';
 import { forMethod } from '../../decisions/outcome/rules.ts';
 import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
-import { messageOfAnswer } from '../../decisions/outcome/upstream-message.ts';
 import { buildLiveRequest } from '../../decisions/requests/build-request.ts';
 import { otherOrganisationCode } from '../../decisions/requests/other-organisation.ts';
 import type { Costs } from '../../model/definitions/costs.ts';

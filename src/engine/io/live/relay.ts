@@ -7,10 +7,10 @@
 import type { TextDecoder } from 'node:util';
 import type { Clock } from '../../../system/clock.ts';
 import { PieceRedactor } from '../../decisions/credentials/redact-pieces.ts';
-import { AnswerBody, type BodyReader, type KeptBody } from '../../decisions/outcome/answer-body.ts';
-import { answerJson, maxParsedBytes } from '../../decisions/outcome/answer-json.ts';
-import { contentTypeOf, textDecoderOf } from '../../decisions/outcome/answer-text.ts';
-import { EventSearch, isEventStream } from '../../decisions/outcome/event-stream.ts';
+import { AnswerBody, type BodyReader, type KeptBody } from '../../decisions/outcome/answers/answer-body.ts';
+import { answerJson, maxParsedBytes } from '../../decisions/outcome/answers/answer-json.ts';
+import { contentTypeOf, textDecoderOf } from '../../decisions/outcome/answers/answer-text.ts';
+import { EventSearch, isEventStream } from '../../decisions/outcome/answers/event-stream.ts';
 import { readAnswer } from '../../decisions/outcome/meaning.ts';
 import { readsBody } from '../../decisions/outcome/rules.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';

@@ -1,8 +1,8 @@
 /** Decides which responses of a live call stay away from its caller, because the call will probably be repeated. */
 
-import { contentTypeOf } from '../../decisions/outcome/answer-text.ts';
+import { contentTypeOf } from '../../decisions/outcome/answers/answer-text.ts';
+import { isEventStream } from '../../decisions/outcome/answers/event-stream.ts';
 import { matchesHeaders, matchesStatus } from '../../decisions/outcome/conditions.ts';
-import { isEventStream } from '../../decisions/outcome/event-stream.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { Rule } from '../../model/definitions/rule.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';

@@ -8,7 +8,7 @@ import type { Clock } from '../../../system/clock.ts';
 import type { FaultPoints } from '../../../system/fault-points.ts';
 import { storedPhrases } from '../../../system/stored-phrases.ts';
 import { longEnough, redactText } from '../../decisions/credentials/redact-secrets.ts';
-import type { BodyReader } from '../../decisions/outcome/answer-body.ts';
+import type { BodyReader } from '../../decisions/outcome/answers/answer-body.ts';
 import type { OutboundRequest } from '../../decisions/requests/outbound-request.ts';
 import { type CallResult, cancelledCode, type ResponseHead } from '../../model/jobs/outcome.ts';
 import { slowUploadText } from '../../model/jobs/slow-upload.ts';

@@ -10,13 +10,13 @@ import { fn } from '../../../db/functions.ts';
 import { recordWriter } from '../../../db/record-literal.ts';
 import { codeOf } from '../../../system/error-code.ts';
 import { asAscii, storableJson, untranslatableCharacter, withoutNul } from '../../../system/storable-text.ts';
-import { mayBeginOverload } from '../../decisions/outcome/call-timing.ts';
+import { mayBeginOverload } from '../../decisions/outcome/outages/call-timing.ts';
 import { bodyBytesOf, messageOfRow, type SettleRow } from '../../decisions/outcome/settle-row.ts';
 import { conclusionOf, countsAsQuestion, questionOf } from '../../decisions/outcome/step-result.ts';
 import { jobRowsOf } from '../../decisions/packs/riders.ts';
 import { isSuccess, refusalKindOf } from '../../decisions/targets/blame.ts';
 import { type Reaction, react } from '../../decisions/targets/controller.ts';
-import { slotsToOverrun } from '../../decisions/targets/quota.ts';
+import { slotsToOverrun } from '../../decisions/targets/quota/quota.ts';
 import { parseState, writeChanges } from '../../decisions/targets/stored-state.ts';
 import { packBody } from '../jobs/packed-body.ts';
 

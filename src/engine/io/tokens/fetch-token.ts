@@ -8,8 +8,8 @@ import { type Grants, refreshTokenToSend, withRotated } from '../../decisions/cr
 import type { OAuthCredentials } from '../../decisions/credentials/schema.ts';
 import { mayReach, upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
 import type { Vault } from '../../decisions/credentials/vault.ts';
+import { delayed, type Failure, readTokenResponse } from '../../decisions/outcome/accounts/token-response.ts';
 import { backoffMs } from '../../decisions/outcome/retry-policy.ts';
-import { delayed, type Failure, readTokenResponse } from '../../decisions/outcome/token-response.ts';
 import { buildTokenRequest, type SentCredentials, secretsOf } from '../../decisions/requests/token-request.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { openCredentials } from '../credentials/store-credentials.ts';

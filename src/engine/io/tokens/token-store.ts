@@ -5,7 +5,7 @@ import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import { codeOf } from '../../../system/error-code.ts';
 import { asAscii, untranslatableCharacter } from '../../../system/storable-text.ts';
-import type { Failure, Lifetime } from '../../decisions/outcome/token-response.ts';
+import type { Failure, Lifetime } from '../../decisions/outcome/accounts/token-response.ts';
 import type { WrittenBy } from '../../model/definitions/written-by.ts';
 import type { StoredUpstream } from '../claim/claim-jobs.ts';
 

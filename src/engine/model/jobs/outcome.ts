@@ -8,7 +8,7 @@ export type { OutcomeClass } from '../../../system/job-values.ts';
 /** What an attempt spent: one of the job's attempts, one of its throttles, or nothing. */
 export type Charge = 'attempt' | 'throttle' | 'none';
 
-/** A response. Its body is read up to the limits of `src/engine/decisions/outcome/answer-body.ts`. */
+/** A response. Its body is read up to the limits of `src/engine/decisions/outcome/answers/answer-body.ts`. */
 export interface UpstreamAnswer {
   readonly status: number;
   /** Names in lower case; a header sent twice is an array. */

@@ -1,7 +1,7 @@
 /** Lists of batches and items read little, however many jobs wait. */
 import t from 'tap';
 import type { BatchItem, BatchProgress, BatchSummary } from '../../../../src/clients/library/generated/api-types.ts';
-import { findBatches } from '../../../../src/features/batches/list-matches.ts';
+import { findBatches } from '../../../../src/features/batches/lists/list-matches.ts';
 import { multiplyBatches } from '../../../support/multiply-batches.ts';
 import { refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 import { readsOver } from '../../../support/rows-read.ts';

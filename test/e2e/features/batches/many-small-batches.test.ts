@@ -1,7 +1,7 @@
 /** Background work and lists do not read every one of many one-item batches. `npm run bench -- load small-batches` has the full size. */
 import t from 'tap';
 import { newSweepCursor, sweepOrders } from '../../../../src/engine/io/claim/sweep.ts';
-import { listBatches } from '../../../../src/features/batches/list-batches.ts';
+import { listBatches } from '../../../../src/features/batches/lists/list-batches.ts';
 import { readSnapshot, refreshSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { flushStatistics } from '../../../support/flush-statistics.ts';
 import { multiplyBatches } from '../../../support/multiply-batches.ts';

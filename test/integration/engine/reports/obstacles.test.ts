@@ -2,7 +2,7 @@
 
 import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { listBatches } from '../../../../src/features/batches/list-batches.ts';
+import { listBatches } from '../../../../src/features/batches/lists/list-batches.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { deadlines } from '../../../../src/system/deadlines.ts';
 import { accountsOf } from '../../../support/accounts.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { readPace } from '../../../../src/engine/decisions/targets/pace-stored.ts';
+import { readPace } from '../../../../src/engine/decisions/targets/pace/pace-stored.ts';
 import { parseState } from '../../../../src/engine/decisions/targets/stored-state.ts';
 import { useClaims } from '../../../support/claims.ts';
 import { seed } from '../../../support/seed.ts';

@@ -6,8 +6,8 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { isUnsafeMethod, keyMayBeForgotten } from '../../../../src/engine/decisions/outcome/effect.ts';
-import { holdsAlone } from '../../../../src/engine/decisions/outcome/repeat-proof.ts';
+import { isUnsafeMethod, keyMayBeForgotten } from '../../../../src/engine/decisions/outcome/doubts/effect.ts';
+import { holdsAlone } from '../../../../src/engine/decisions/outcome/doubts/repeat-proof.ts';
 import { findFollowRule, findRuling, forMethod } from '../../../../src/engine/decisions/outcome/rules.ts';
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
 import { findUnsafeRepeats, proveRepeats } from '../../../../src/engine/io/jobs/repeats.ts';

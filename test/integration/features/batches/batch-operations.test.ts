@@ -4,7 +4,7 @@ import t, { type Test } from 'tap';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
-import { listBatches } from '../../../../src/features/batches/list-batches.ts';
+import { listBatches } from '../../../../src/features/batches/lists/list-batches.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { type Answer, defaults, type Intake, type Problem, useIntake } from '../../../support/intake.ts';

@@ -3,7 +3,7 @@ import t from 'tap';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { getBatch } from '../../../../src/features/batches/get-batch.ts';
-import { listBatchItems } from '../../../../src/features/batches/list-items.ts';
+import { listBatchItems } from '../../../../src/features/batches/items/list-items.ts';
 import { getJob } from '../../../../src/features/jobs/jobs.ts';
 import { newWorker, settleRow, throttledFor } from '../../../support/claims.ts';
 import { defaults, type Intake, type Problem, useIntake } from '../../../support/intake.ts';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { BatchCounts } from '../../../../src/features/batches/batch-counts.ts';
-import { BatchWatches } from '../../../../src/features/batches/batch-watches.ts';
+import { BatchWatches } from '../../../../src/features/batches/events/batch-watches.ts';
 import { retryJob } from '../../../../src/features/failures/retry.ts';
 import { cancelJob } from '../../../../src/features/interventions/cancel.ts';
 import { systemClock } from '../../../../src/system/clock.ts';

@@ -1,6 +1,6 @@
 /** A batch asks for a person once only lookups and polls are left that the API refuses, and goes on when that person has acted. */
 import t, { type Test } from 'tap';
-import { decideLookup } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
+import { decideLookup } from '../../../../src/engine/decisions/outcome/lookups/decide-lookup.ts';
 import { toRow } from '../../../../src/engine/io/attempt/attempt-row.ts';
 import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { endFetch, leaseTokens } from '../../../../src/engine/io/tokens/token-store.ts';

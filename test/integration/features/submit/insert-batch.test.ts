@@ -5,7 +5,7 @@ import { inTransaction } from '../../../../src/db/transaction.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { ensureLaneGroups } from '../../../../src/engine/io/definitions/lane-groups.ts';
 import { lockOrMakeLanes } from '../../../../src/engine/io/definitions/lanes.ts';
-import { readBatchItems } from '../../../../src/features/batches/read-items.ts';
+import { readBatchItems } from '../../../../src/features/batches/items/read-items.ts';
 import { type ListedJob, listJobs } from '../../../../src/features/jobs/list-jobs.ts';
 import type { JobPage } from '../../../../src/features/jobs/walk-jobs.ts';
 import { insertBatch } from '../../../../src/features/submit/store/insert-batch.ts';

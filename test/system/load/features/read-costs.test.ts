@@ -3,7 +3,7 @@ import t from 'tap';
 import type { Database } from '../../../../src/db/database.ts';
 import { countBatchJobs } from '../../../../src/features/batches/count-batch-jobs.ts';
 import { getBatch } from '../../../../src/features/batches/get-batch.ts';
-import { listBatches } from '../../../../src/features/batches/lists.ts';
+import { listBatches } from '../../../../src/features/batches/lists/lists.ts';
 import { actOnFailures, groupFailures } from '../../../../src/features/failures/failures.ts';
 import { retryAction } from '../../../../src/features/failures/retry-action.ts';
 import type { JobFilter } from '../../../../src/features/jobs/job-filter.ts';

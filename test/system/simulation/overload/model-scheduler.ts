@@ -1,5 +1,5 @@
 /** The real controller with a model of the claim, in which retries go before new jobs. It needs no database. */
-import { mayBeginOverload } from '../../../../src/engine/decisions/outcome/call-timing.ts';
+import { mayBeginOverload } from '../../../../src/engine/decisions/outcome/outages/call-timing.ts';
 import { react } from '../../../../src/engine/decisions/targets/controller.ts';
 import { healthyTarget, isHealthy, type Lane } from '../../../../src/engine/decisions/targets/state.ts';
 import type { JobAt } from '../../../../src/engine/model/jobs/job.ts';

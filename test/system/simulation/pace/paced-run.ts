@@ -1,6 +1,6 @@
 /** One worker sends an endless batch to a model of a rate limiter, through the real SQL and with a stepped clock. */
 import type { Test } from 'tap';
-import { ifRefused } from '../../../../src/engine/decisions/outcome/refusal.ts';
+import { ifRefused } from '../../../../src/engine/decisions/outcome/quotas/refusal.ts';
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
 import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';

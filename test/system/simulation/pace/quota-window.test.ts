@@ -1,7 +1,7 @@
 /** A caller that follows the controller uses short windows well, although their resets are rounded up, and is not refused. */
 import t from 'tap';
-import { readQuota } from '../../../../src/engine/decisions/outcome/rate-headers.ts';
-import { noteQuota } from '../../../../src/engine/decisions/targets/quota.ts';
+import { readQuota } from '../../../../src/engine/decisions/outcome/quotas/rate-headers.ts';
+import { noteQuota } from '../../../../src/engine/decisions/targets/quota/quota.ts';
 import { type Call, healthyTarget } from '../../../../src/engine/decisions/targets/state.ts';
 
 interface Case {

@@ -1,8 +1,8 @@
 /** Turns an answer of the model into the row that a worker would write (see src/engine/io/attempt/run-attempt.ts). */
 
-import { failedAsInOutage } from '../../../../src/engine/decisions/outcome/outage.ts';
-import { readQuota } from '../../../../src/engine/decisions/outcome/rate-headers.ts';
-import { ifRefused } from '../../../../src/engine/decisions/outcome/refusal.ts';
+import { failedAsInOutage } from '../../../../src/engine/decisions/outcome/outages/outage.ts';
+import { readQuota } from '../../../../src/engine/decisions/outcome/quotas/rate-headers.ts';
+import { ifRefused } from '../../../../src/engine/decisions/outcome/quotas/refusal.ts';
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
 import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';

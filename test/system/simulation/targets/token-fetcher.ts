@@ -1,6 +1,6 @@
 /** Fetches tokens from the model when src/engine/worker/token-loop.ts would. It never polls. */
 import type { Database } from '../../../../src/db/database.ts';
-import { readTokenResponse } from '../../../../src/engine/decisions/outcome/token-response.ts';
+import { readTokenResponse } from '../../../../src/engine/decisions/outcome/accounts/token-response.ts';
 import { endFetch, leaseTokens, type TokenLease } from '../../../../src/engine/io/tokens/token-store.ts';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import type { Fleet } from '../fleet.ts';

@@ -1,7 +1,7 @@
 /** The stored part of a response: when it is complete, and that it has no secret, however JSON escapes it. */
 import t from 'tap';
 import { longEnough } from '../../../../src/engine/decisions/credentials/redact-secrets.ts';
-import { AnswerBody } from '../../../../src/engine/decisions/outcome/answer-body.ts';
+import { AnswerBody } from '../../../../src/engine/decisions/outcome/answers/answer-body.ts';
 
 function kept(text: string, limit?: number): string {
   const body = new AnswerBody(longEnough(['top/secret+key']), limit);

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { brotliCompressSync, constants, deflateRawSync, deflateSync, gzipSync } from 'node:zlib';
 import t, { type Test } from 'tap';
-import { droppedBytes } from '../../../../src/engine/decisions/outcome/answer-body.ts';
+import { droppedBytes } from '../../../../src/engine/decisions/outcome/answers/answer-body.ts';
 import { endOfTurn } from '../../../../src/system/clock.ts';
 import { sha256 } from '../../../../src/system/sha256.ts';
 import { eventually } from '../../../support/eventually.ts';

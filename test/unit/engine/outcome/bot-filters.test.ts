@@ -2,9 +2,9 @@
 // cspell:ignore sgcaptcha Imunify Incapsula sucuri cloudproxy Iinfo SWJIYLWA
 import t from 'tap';
 import { headersToKeep } from '../../../../src/engine/decisions/outcome/answer-headers.ts';
-import { findVerdict } from '../../../../src/engine/decisions/outcome/reconcile-verdict.ts';
+import { findVerdict } from '../../../../src/engine/decisions/outcome/lookups/reconcile-verdict.ts';
 import { findRuling } from '../../../../src/engine/decisions/outcome/rules.ts';
-import { findSuspect } from '../../../../src/engine/decisions/outcome/suspect.ts';
+import { findSuspect } from '../../../../src/engine/decisions/outcome/suspects/suspect.ts';
 import type { Reconcile } from '../../../../src/engine/model/definitions/definitions.ts';
 import { ruleSchema } from '../../../../src/engine/model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../../../src/engine/model/jobs/outcome.ts';

@@ -7,7 +7,7 @@ import {
   type Successes,
   timingOf,
   withSuccess,
-} from '../../../../src/engine/decisions/outcome/call-timing.ts';
+} from '../../../../src/engine/decisions/outcome/outages/call-timing.ts';
 import type { CallResult } from '../../../../src/engine/model/jobs/outcome.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 

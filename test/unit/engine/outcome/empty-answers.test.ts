@@ -1,9 +1,9 @@
 /** Answers of language models that have ended at their limit of tokens. */
 import t from 'tap';
-import { searchEvents } from '../../../../src/engine/decisions/outcome/event-stream.ts';
+import { searchEvents } from '../../../../src/engine/decisions/outcome/answers/event-stream.ts';
+import { messageOfAnswer } from '../../../../src/engine/decisions/outcome/errors/upstream-message.ts';
 import { findRuling } from '../../../../src/engine/decisions/outcome/rules.ts';
-import { findSuspect } from '../../../../src/engine/decisions/outcome/suspect.ts';
-import { messageOfAnswer } from '../../../../src/engine/decisions/outcome/upstream-message.ts';
+import { findSuspect } from '../../../../src/engine/decisions/outcome/suspects/suspect.ts';
 import { type Rule, ruleSchema } from '../../../../src/engine/model/definitions/rule.ts';
 import { answerOf, type PresetCase, presetCases } from '../../../support/preset-cases.ts';
 

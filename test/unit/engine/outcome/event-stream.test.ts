@@ -1,7 +1,7 @@
 import t from 'tap';
-import { searchEvents } from '../../../../src/engine/decisions/outcome/event-stream.ts';
+import { searchEvents } from '../../../../src/engine/decisions/outcome/answers/event-stream.ts';
+import { messageOfAnswer } from '../../../../src/engine/decisions/outcome/errors/upstream-message.ts';
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
-import { messageOfAnswer } from '../../../../src/engine/decisions/outcome/upstream-message.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 
 /** Settles a 200 whose body has these events. An object is the data of an event without a name. */

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { decideLookup } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
-import { decidePathProbe } from '../../../../src/engine/decisions/outcome/path-probe.ts';
+import { decideLookup } from '../../../../src/engine/decisions/outcome/lookups/decide-lookup.ts';
+import { decidePathProbe } from '../../../../src/engine/decisions/outcome/outages/path-probe.ts';
 import { decideSettlement, refuseLateResend } from '../../../../src/engine/decisions/outcome/settle.ts';
 import type { CallResult } from '../../../../src/engine/model/jobs/outcome.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';

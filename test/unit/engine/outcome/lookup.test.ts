@@ -1,6 +1,6 @@
 import t from 'tap';
-import { decideLookup } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
-import { findLookup, findRecord } from '../../../../src/engine/decisions/outcome/lookup.ts';
+import { decideLookup } from '../../../../src/engine/decisions/outcome/lookups/decide-lookup.ts';
+import { findLookup, findRecord } from '../../../../src/engine/decisions/outcome/lookups/lookup.ts';
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
 import { outboundKeyOf } from '../../../../src/engine/decisions/requests/outbound-key.ts';
 import { findSentKey } from '../../../../src/engine/decisions/requests/sent-key.ts';

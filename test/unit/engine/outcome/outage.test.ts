@@ -1,5 +1,5 @@
 import t from 'tap';
-import { gaveUpEarly } from '../../../../src/engine/decisions/outcome/outage.ts';
+import { gaveUpEarly } from '../../../../src/engine/decisions/outcome/outages/outage.ts';
 
 t.test('only a timeout under a tenth of the usual time is the fault of its job', async (t) => {
   for (const [timeoutMs, outcome, tookMs, early] of [

@@ -1,9 +1,9 @@
 /** Responses that are not JSON: `contains`, and pages in place of JSON. */
 import t from 'tap';
-import { maxParsedBytes } from '../../../../src/engine/decisions/outcome/answer-json.ts';
-import { findVerdict } from '../../../../src/engine/decisions/outcome/reconcile-verdict.ts';
+import { maxParsedBytes } from '../../../../src/engine/decisions/outcome/answers/answer-json.ts';
+import { findVerdict } from '../../../../src/engine/decisions/outcome/lookups/reconcile-verdict.ts';
 import { findRuling } from '../../../../src/engine/decisions/outcome/rules.ts';
-import { findSuspect } from '../../../../src/engine/decisions/outcome/suspect.ts';
+import { findSuspect } from '../../../../src/engine/decisions/outcome/suspects/suspect.ts';
 import type { Reconcile } from '../../../../src/engine/model/definitions/definitions.ts';
 import { ruleSchema } from '../../../../src/engine/model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../../../src/engine/model/jobs/outcome.ts';

@@ -1,6 +1,6 @@
 /** What the rate-limit headers of real APIs say, and what is ignored. */
 import t from 'tap';
-import { readQuota } from '../../../../src/engine/decisions/outcome/rate-headers.ts';
+import { readQuota } from '../../../../src/engine/decisions/outcome/quotas/rate-headers.ts';
 import type { RateHeaderForm } from '../../../../src/engine/model/definitions/definitions.ts';
 
 const nowMs = Date.parse('2026-12-01T10:00:30Z');

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { checkDefinition } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
-import { decideLookup } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
+import { decideLookup } from '../../../../src/engine/decisions/outcome/lookups/decide-lookup.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { buildSearch } from '../../../support/questions.ts';
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { decideLookup } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
+import { decideLookup } from '../../../../src/engine/decisions/outcome/lookups/decide-lookup.ts';
 import { decideSettlement, refuseLateResend } from '../../../../src/engine/decisions/outcome/settle.ts';
 import type { SettledCall, SettledJob, Settlement } from '../../../../src/engine/decisions/outcome/settlement.ts';
 import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';

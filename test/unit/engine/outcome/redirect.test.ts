@@ -1,6 +1,6 @@
 import t from 'tap';
+import { messageOfAnswer } from '../../../../src/engine/decisions/outcome/errors/upstream-message.ts';
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
-import { messageOfAnswer } from '../../../../src/engine/decisions/outcome/upstream-message.ts';
 import type { Method } from '../../../../src/engine/model/jobs/job.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 

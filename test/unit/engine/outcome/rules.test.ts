@@ -1,6 +1,6 @@
 import t from 'tap';
 import { checkDefinition } from '../../../../src/engine/decisions/definitions/check-definitions.ts';
-import { decideLookup } from '../../../../src/engine/decisions/outcome/decide-lookup.ts';
+import { decideLookup } from '../../../../src/engine/decisions/outcome/lookups/decide-lookup.ts';
 import { findRuling } from '../../../../src/engine/decisions/outcome/rules.ts';
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
 import { rulesSchema } from '../../../../src/engine/model/definitions/rule.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { keyMayBeForgotten, repeatRisk } from '../../../../src/engine/decisions/outcome/effect.ts';
+import { keyMayBeForgotten, repeatRisk } from '../../../../src/engine/decisions/outcome/doubts/effect.ts';
 import { decideSettlement, refuseLateResend } from '../../../../src/engine/decisions/outcome/settle.ts';
 import type { SettledCall, SettledJob, Settlement } from '../../../../src/engine/decisions/outcome/settlement.ts';
 import type { Upstream } from '../../../../src/engine/model/definitions/definitions.ts';

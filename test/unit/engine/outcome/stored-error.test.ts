@@ -1,5 +1,5 @@
 import t from 'tap';
-import { isStoredError } from '../../../../src/engine/decisions/outcome/stored-error.ts';
+import { isStoredError } from '../../../../src/engine/decisions/outcome/doubts/stored-error.ts';
 
 t.test('X-Idempotency-Cached marks a stored error only if it is true', async (t) => {
   const isMarked = (value: string) =>

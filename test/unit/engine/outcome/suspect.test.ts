@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { findRuling } from '../../../../src/engine/decisions/outcome/rules.ts';
-import { findSuspect, mayBeSuspect } from '../../../../src/engine/decisions/outcome/suspect.ts';
-import { findSigns } from '../../../../src/engine/decisions/outcome/suspect-signs.ts';
+import { findSuspect, mayBeSuspect } from '../../../../src/engine/decisions/outcome/suspects/suspect.ts';
+import { findSigns } from '../../../../src/engine/decisions/outcome/suspects/suspect-signs.ts';
 import { ruleSchema } from '../../../../src/engine/model/definitions/rule.ts';
 import { valueAt } from '../../../../src/system/json/json-pointer.ts';
 import { storable } from '../../../../src/system/storable-text.ts';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { type HealthSign, UpstreamHealth } from '../../../../src/engine/decisions/outcome/upstream-health.ts';
+import { type HealthSign, UpstreamHealth } from '../../../../src/engine/decisions/outcome/outages/upstream-health.ts';
 
 const minute = 60_000;
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { upstreamMessage } from '../../../../src/engine/decisions/outcome/upstream-message.ts';
+import { upstreamMessage } from '../../../../src/engine/decisions/outcome/errors/upstream-message.ts';
 
 t.test('the message is taken from where APIs put it, the most specific place first', async (t) => {
   const all = { title: 'T', detail: 'D', message: 'M', error: { message: 'E', code: 'x' } };

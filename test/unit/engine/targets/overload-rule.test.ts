@@ -1,6 +1,10 @@
 /** Single steps of the rule for slow APIs. test/system/simulation/overload tries it against whole APIs. */
 import t from 'tap';
-import { nextOverload, type Overload, unwatched } from '../../../../src/engine/decisions/targets/overload-rule.ts';
+import {
+  nextOverload,
+  type Overload,
+  unwatched,
+} from '../../../../src/engine/decisions/targets/overload/overload-rule.ts';
 
 t.test('after an outage, quick calls under a max_in_flight of 4 soon end the limit', async (t) => {
   const slots = 32;

@@ -1,6 +1,6 @@
 /** When the pace limits the calls in flight, and how that limit moves. */
 import t from 'tap';
-import type { LimitingConcurrency } from '../../../../src/engine/decisions/targets/pace-state.ts';
+import type { LimitingConcurrency } from '../../../../src/engine/decisions/targets/pace/pace-state.ts';
 import { ended, paceAfter, rateOf, spaced } from '../../../support/paces.ts';
 
 function limiting(maxInFlight: number, accepted = 0): LimitingConcurrency {

@@ -1,6 +1,6 @@
 /** A pace at its stated rate, against limiters that are given a list of arrivals. The limit is 20 a second. */
 import t from 'tap';
-import { nextPace } from '../../../../src/engine/decisions/targets/pace-rule.ts';
+import { nextPace } from '../../../../src/engine/decisions/targets/pace/pace-rule.ts';
 import { ended, paceAfter, rateOf, spaced } from '../../../support/paces.ts';
 
 const [usualMs, widestMs] = [51.5, 57.5];

@@ -1,6 +1,6 @@
 /** Whether 503s come from a limiter or from an outage. */
 import t from 'tap';
-import { pauseUntilS } from '../../../../src/engine/decisions/targets/pace-outage.ts';
+import { pauseUntilS } from '../../../../src/engine/decisions/targets/pace/pace-outage.ts';
 import { ended, paceAfter, spaced } from '../../../support/paces.ts';
 
 const closure = { beganS: 10, inFlight: 0, freedS: null };

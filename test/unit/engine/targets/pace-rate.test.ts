@@ -1,6 +1,6 @@
 /** How far a call moves the rate in `slow_start` and `tracking`. */
 import t from 'tap';
-import type { PaceEvent, Spaced } from '../../../../src/engine/decisions/targets/pace-state.ts';
+import type { PaceEvent, Spaced } from '../../../../src/engine/decisions/targets/pace/pace-state.ts';
 import { ended, paceAfter, rateOf, spaced } from '../../../support/paces.ts';
 
 const ceiling = { rate: 12, roundCalls: 100 };

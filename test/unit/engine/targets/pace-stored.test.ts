@@ -1,6 +1,6 @@
 /** The rows that release 1.5.0 writes. */
 import t from 'tap';
-import { readPace, writePace } from '../../../../src/engine/decisions/targets/pace-stored.ts';
+import { readPace, writePace } from '../../../../src/engine/decisions/targets/pace/pace-stored.ts';
 import { ended, newTarget, paceAfter } from '../../../support/paces.ts';
 
 const stated = { statedRate: 19.4, slowestStatedRate: 17.4 };

@@ -1,6 +1,6 @@
 /** Which refusals change nothing. */
 import t from 'tap';
-import type { PaceEvent } from '../../../../src/engine/decisions/targets/pace-state.ts';
+import type { PaceEvent } from '../../../../src/engine/decisions/targets/pace/pace-state.ts';
 import { ended, paceAfter, spaced } from '../../../support/paces.ts';
 
 const times = (count: number, event: PaceEvent): PaceEvent[] => Array.from({ length: count }, () => event);

@@ -1,6 +1,6 @@
 /** What the responses of token endpoints mean. */
 import t from 'tap';
-import { readTokenResponse } from '../../../../src/engine/decisions/outcome/token-response.ts';
+import { readTokenResponse } from '../../../../src/engine/decisions/outcome/accounts/token-response.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const context = {

@@ -1,6 +1,6 @@
 /** The message of a failure comes from the start of the response, because parsing 16 MiB can take 600 MB. */
 import t from 'tap';
-import { excerptBytes } from '../../../../src/engine/decisions/outcome/excerpt.ts';
+import { excerptBytes } from '../../../../src/engine/decisions/outcome/answers/excerpt.ts';
 import { writeAnswer } from '../../../../src/features/answer-text/answer-lines.ts';
 
 function messageAfter(blanks: number): string {

@@ -15,7 +15,7 @@ import {
   type BusyLane,
   type EtaFacts,
   projectEnd,
-} from '../../../../src/features/batches/eta.ts';
+} from '../../../../src/features/batches/estimates/eta.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const nowUs = 1_790_000_000_000_000;

@@ -9,7 +9,7 @@ import {
   positionIn,
   type Snapshot,
   startPosition,
-} from '../../../../src/features/batches/event-position.ts';
+} from '../../../../src/features/batches/events/event-position.ts';
 
 const transaction = fc.integer({ min: 3, max: 1_000_000 });
 const snapshot: fc.Arbitrary<Snapshot> = fc

@@ -6,7 +6,7 @@
 import { type CountedCalls, countCalls, type PackRules } from '../../../../engine/decisions/items/count-calls.ts';
 import { type BodyRules, examineBody } from '../../../../engine/decisions/items/examine-body.ts';
 import type { StoredWindow } from '../../../../engine/io/windows/read-rate-windows.ts';
-import { type BatchLane, projectEnd } from '../../../../features/batches/eta.ts';
+import { type BatchLane, projectEnd } from '../../../../features/batches/estimates/eta.ts';
 import { readItem } from '../../../../features/submit/read-item.ts';
 import { systemClock } from '../../../../system/clock.ts';
 import { parseJson } from '../../../../system/json/json-pointer.ts';

@@ -1,7 +1,7 @@
 /** Reads `--rule`, `--pack` and `--expect`. Each error is one line. */
 import { readFileSync } from 'node:fs';
 import type { z } from 'zod';
-import { answerText } from '../../../../engine/decisions/outcome/answer-text.ts';
+import { answerText } from '../../../../engine/decisions/outcome/answers/answer-text.ts';
 import { type PackEntry, packEntrySchema, packsSchema } from '../../../../engine/model/definitions/pack-entry.ts';
 import { type Rule, ruleSchema, rulesSchema } from '../../../../engine/model/definitions/rule.ts';
 import { codeOf } from '../../../../system/error-code.ts';

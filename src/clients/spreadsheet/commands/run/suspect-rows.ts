@@ -1,6 +1,6 @@
 /** Finds the rows of each group of suspect successes. The service names only one job of a group, so this reads the answers. */
 import { isDeepStrictEqual } from 'node:util';
-import { findSuspect } from '../../../../engine/decisions/outcome/suspect.ts';
+import { findSuspect } from '../../../../engine/decisions/outcome/suspects/suspect.ts';
 import { asElementRule } from '../../../../features/advice/element-rule.ts';
 import type { Answer, SuspectGroup } from '../../../library/index.ts';
 import type { Run } from './send-calls.ts';

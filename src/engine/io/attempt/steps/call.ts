@@ -4,9 +4,9 @@
  */
 
 import { decideAcceptance } from '../../../decisions/operations/accept.ts';
-import { maxParsedBytes } from '../../../decisions/outcome/answer-json.ts';
+import { refuseUnknownAccount } from '../../../decisions/outcome/accounts/unknown-account.ts';
+import { maxParsedBytes } from '../../../decisions/outcome/answers/answer-json.ts';
 import { decideSettlement, refuseLateResend } from '../../../decisions/outcome/settle.ts';
-import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
 import { decideAlone, findLoneElement } from '../../../decisions/packs/decide-alone.ts';
 import { sharedAnswer } from '../../../decisions/packs/element-answer.ts';
 import { buildOutboundRequest } from '../../../decisions/requests/build-request.ts';

@@ -2,8 +2,9 @@
  * The call of a waiting caller (`live/attempt.ts`). `decideSettlement` reads the response as that of a job's call, but the response is not
  * stored, and `withhold.ts`, `ticket-row.ts` and `tickets.ts` in `live` say whether the call is repeated.
  */
+
+import { refuseUnknownAccount } from '../../../decisions/outcome/accounts/unknown-account.ts';
 import { decideSettlement } from '../../../decisions/outcome/settle.ts';
-import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../../model/jobs/job.ts';
 import { toRow } from '../attempt-row.ts';

@@ -4,11 +4,11 @@
  */
 import { hasParentSegment } from '../../../../system/request/path-segments.ts';
 import { splitQuery } from '../../../../system/request/request-rules.ts';
-import { keptBytesOf } from '../../../decisions/outcome/answer-body.ts';
-import { maxParsedBytes } from '../../../decisions/outcome/answer-json.ts';
-import { decideLookup, withoutLookup } from '../../../decisions/outcome/decide-lookup.ts';
-import { findLookup } from '../../../decisions/outcome/lookup.ts';
-import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
+import { refuseUnknownAccount } from '../../../decisions/outcome/accounts/unknown-account.ts';
+import { keptBytesOf } from '../../../decisions/outcome/answers/answer-body.ts';
+import { maxParsedBytes } from '../../../decisions/outcome/answers/answer-json.ts';
+import { decideLookup, withoutLookup } from '../../../decisions/outcome/lookups/decide-lookup.ts';
+import { findLookup } from '../../../decisions/outcome/lookups/lookup.ts';
 import { elementAnswer } from '../../../decisions/packs/element-answer.ts';
 import { keyPlaceholder, outboundKeyOf } from '../../../decisions/requests/outbound-key.ts';
 import { buildQuestion, invalidPath } from '../../../decisions/requests/question.ts';

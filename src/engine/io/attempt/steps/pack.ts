@@ -1,6 +1,6 @@
 /** One call for several jobs. A `follow` rule may accept it. Otherwise, `decidePack` says what the response means for each job. */
 import { decideAcceptance } from '../../../decisions/operations/accept.ts';
-import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
+import { refuseUnknownAccount } from '../../../decisions/outcome/accounts/unknown-account.ts';
 import { acceptPack, decidePack, refuseLateRepeat } from '../../../decisions/packs/decide-pack.ts';
 import { joinBodies } from '../../../decisions/packs/pack-body.ts';
 import { buildOutboundRequest } from '../../../decisions/requests/build-request.ts';

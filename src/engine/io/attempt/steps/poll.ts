@@ -4,8 +4,8 @@
  */
 import { decideEnding, decidePackEnding } from '../../../decisions/operations/ending.ts';
 import { decidePoll, findEnding, refusePoll } from '../../../decisions/operations/poll.ts';
+import { refuseUnknownAccount } from '../../../decisions/outcome/accounts/unknown-account.ts';
 import { forAllJobs, type SettleRow } from '../../../decisions/outcome/settle-row.ts';
-import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
 import { buildQuestion } from '../../../decisions/requests/question.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import type { JobAt } from '../../../model/jobs/job.ts';

@@ -1,6 +1,7 @@
 /** In an outage, the GET of `outage.probe_path`, for which a job lends its lease. `decidePathProbe` reads the response. */
-import { decidePathProbe } from '../../../decisions/outcome/path-probe.ts';
-import { refuseUnknownAccount } from '../../../decisions/outcome/unknown-account.ts';
+
+import { refuseUnknownAccount } from '../../../decisions/outcome/accounts/unknown-account.ts';
+import { decidePathProbe } from '../../../decisions/outcome/outages/path-probe.ts';
 import { buildQuestion, invalidPath } from '../../../decisions/requests/question.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import type { JobAt } from '../../../model/jobs/job.ts';

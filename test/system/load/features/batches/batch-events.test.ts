@@ -3,7 +3,7 @@ import pg from 'pg';
 import t, { type Test } from 'tap';
 import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
-import { parseEventId } from '../../../../../src/features/batches/event-position.ts';
+import { parseEventId } from '../../../../../src/features/batches/events/event-position.ts';
 import { retryJob } from '../../../../../src/features/failures/retry.ts';
 import { createTestApp } from '../../../../support/app.ts';
 import { newWorker, settleRow } from '../../../../support/claims.ts';

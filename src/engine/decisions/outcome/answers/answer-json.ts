@@ -1,0 +1,61 @@
+/**
+ * The body of a response as text and as JSON, for rules and for `settle_from`. It includes the bytes that are read but not
+ * stored. A body is parsed only on demand. It can then take thirty times its length, so only the latest ones are kept.
+ */
+import { parseJson } from '../../../../system/json/json-pointer.ts';
+import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
+import { answerText, contentTypeOf } from './answer-text.ts';
+
+/** As much as is stored by default. Parsing holds up the event loop, so it needs a limit. */
+export const maxParsedBytes = 4 * 1_048_576;
+
+/** The longest body fits, with some elements of its pack. */
+const maxKeptLength = maxParsedBytes + 512 * 1024;
+/** V8 gives an object such as `{"34":0}` a slot for each lower number, so 4 MiB of them take 200 MB. */
+const sparseObjects = { start: /\{\s*"[1-3]\d"/g, max: 300_000 };
+
+type Body = Pick<UpstreamAnswer, 'headers' | 'body' | 'uncut'>;
+
+let kept = new WeakMap<Buffer, { readonly text: string; json?: unknown }>();
+let keptLength = 0;
+
+/** undefined: the body is not JSON, or is too long. */
+export function answerJson(answer: Body): unknown {
+  if ((answer.uncut ?? answer.body).length > maxParsedBytes) return undefined;
+  const read = readBody(answer);
+  if (!('json' in read)) read.json = parseIfItFits(read.text);
+  return read.json;
+}
+
+/** The text of the first `maxParsedBytes`. */
+export function searchedText(answer: Body): string {
+  return readBody(answer).text;
+}
+
+/** For a part of a body, such as an event. undefined: it is not JSON, or is too long. */
+export function parsePart(text: string): unknown {
+  makeRoom(text.length);
+  return parseIfItFits(text);
+}
+
+function readBody(answer: Body): { readonly text: string; json?: unknown } {
+  const { body, uncut = body } = answer;
+  if (!kept.has(uncut)) {
+    makeRoom(uncut.length);
+    kept.set(uncut, { text: answerText(uncut.subarray(0, maxParsedBytes), contentTypeOf(answer)) });
+  }
+  return kept.get(uncut)!;
+}
+
+function makeRoom(length: number): void {
+  keptLength += length;
+  if (keptLength <= maxKeptLength) return;
+  kept = new WeakMap();
+  keptLength = length;
+}
+
+function parseIfItFits(text: string): unknown {
+  const isTooSparse =
+    text.length > sparseObjects.max && (text.match(sparseObjects.start)?.length ?? 0) > sparseObjects.max;
+  return text.length > maxParsedBytes || isTooSparse ? undefined : parseJson(text);
+}

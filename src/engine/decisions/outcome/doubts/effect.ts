@@ -1,0 +1,81 @@
+/**
+ * What a call has done at the API, and whether the worker may repeat a call that is in doubt. `repeat-proof.ts` builds on this for
+ * a person's retry. In sql/jobs, `fn.effect_of` reads the effect from a stored attempt, and doubts.sql decides about replacements.
+ * The tests `effect` and `repeats` in test/integration/engine/twins keep them in agreement.
+ *
+ * Invariant: only evidence about this job ends a doubt. Without it, Sluice reports no success, and repeats no call that has a risk.
+ */
+import type { Upstream } from '../../../model/definitions/definitions.ts';
+import type { ClaimedJob, Method } from '../../../model/jobs/job.ts';
+import { tryForMs } from '../give-up.ts';
+
+export type Effect =
+  | 'applied'
+  | 'in_doubt'
+  /** Not applied. The API has handled the call, so it may know the key. */
+  | 'refused'
+  /** Not applied: a 503. The call counts as sent, so a change of the address holds its job. */
+  | 'turned_away'
+  /** Not applied: the call never left, or the API has said that it did not handle it. */
+  | 'none';
+
+/** Of a response that is no success and no refusal. A 503 says that the server did not handle the request (RFC 9110, 15.6.4). */
+export function effectOfError(status: number): Effect {
+  return status === 503 ? 'turned_away' : 'in_doubt';
+}
+
+/** Why a call that is in doubt must not be sent again. `declared`: `on_unknown` says so. */
+export type RepeatRisk = 'declared' | 'no_key' | 'key_expired';
+
+export type RepeatedCall = Pick<ClaimedJob, 'method' | 'supersede' | 'firstSentAgeMs'> &
+  Partial<Pick<ClaimedJob, 'maxAttempts' | 'lastCall'>>;
+export type RepeatTerms = Pick<Upstream, 'idempotency_header' | 'on_unknown' | 'key_ttl_s'> &
+  Partial<Pick<Upstream, 'retry'>> & {
+    /** A run sends keys without knowing whether the API honours them. */
+    readonly mayIgnoreKeys?: boolean;
+  };
+
+/** null: the call may be sent again in `inMs` milliseconds, although an earlier one is in doubt. */
+export function repeatRisk(call: RepeatedCall, terms: RepeatTerms, inMs = 0): RepeatRisk | null {
+  if (terms.on_unknown === 'hold') return 'declared';
+  if (terms.on_unknown === null && !call.supersede && mayActTwice(terms, call.method)) return 'no_key';
+  return keyMayBeForgotten(call, terms, inMs) ? 'key_expired' : null;
+}
+
+/** Whether even a repeat with a young key has a risk. */
+export function isNeverRepeated(call: Omit<RepeatedCall, 'firstSentAgeMs'>, terms: RepeatTerms): boolean {
+  return repeatRisk({ method: call.method, supersede: call.supersede === true, firstSentAgeMs: null }, terms) !== null;
+}
+
+/** Whether a repeat of a call may have its effect again, whatever the user has declared. */
+export function mayActTwice(terms: RepeatTerms, method: Method): boolean {
+  return (terms.idempotency_header === null || terms.mayIgnoreKeys === true) && isUnsafeMethod(method);
+}
+
+/** Unsafe to repeat: not idempotent (RFC 9110, 9.2.2). The RFC's own word "unsafe" would include PUT and DELETE. */
+export function isUnsafeMethod(method: Method): boolean {
+  return method === 'POST' || method === 'PATCH';
+}
+
+/** This part of the risk also binds a repeat that a rule or a person has asked for. */
+export function keyMayBeForgotten(call: RepeatedCall, terms: KeyTerms, inMs = 0): boolean {
+  return inMs > keyLeftMs(call, terms);
+}
+
+type KeyTerms = Pick<RepeatTerms, 'key_ttl_s'> & Partial<RepeatTerms>;
+
+/** For how long the API surely knows the key of the job's earlier calls. Infinity: no key can be forgotten. */
+export function keyLeftMs(call: RepeatedCall, terms: KeyTerms): number {
+  if (call.firstSentAgeMs === null || call.supersede === true || needsNoKey(call, terms)) return Infinity;
+  return terms.key_ttl_s * 1000 - call.firstSentAgeMs;
+}
+
+/** Its method makes the repeat safe. Without `for_s`, `key_ttl_s` binds such a call too, as in earlier releases. */
+function needsNoKey(
+  { method, maxAttempts = null, lastCall }: RepeatedCall,
+  { retry, idempotency_header }: KeyTerms,
+): boolean {
+  if (retry === undefined || tryForMs({ maxAttempts }, { retry }) === 0) return false;
+  const wasPacked = lastCall?.isRepeatable != null;
+  return method === 'GET' || (idempotency_header === null && !isUnsafeMethod(method) && !wasPacked);
+}

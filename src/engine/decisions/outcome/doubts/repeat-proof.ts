@@ -1,0 +1,94 @@
+/**
+ * Says why a person may send a job again without a search for its record. All advice asks here, and so does `safe_to_retry`.
+ *
+ * Invariant: missing knowledge is no proof. So a case that this file does not know costs a search, and never a double.
+ */
+import { holdsBeforeCall } from '../../../../system/job-values.ts';
+import type { Upstream } from '../../../model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../../model/jobs/job.ts';
+import { mayFollowEffect } from '../redirect.ts';
+import { isUnsafeMethod, repeatRisk } from './effect.ts';
+
+export type Proof =
+  /** The API has refused or never got each call. */
+  | { readonly is: 'no_effect' }
+  /** The retry polls an operation, and does not repeat the call. */
+  | { readonly is: 'only_polls' }
+  /** Its method, `supersede` or the definition says that a second call does no harm. */
+  | { readonly is: 'repeatable' }
+  | { readonly is: 'same_key'; readonly untilMs: number }
+  /** This holds only for a retry with its `pack_id` and `safe_to_retry`, which helps while `fn.is_pack_held_whole`. */
+  | { readonly is: 'same_pack'; readonly untilMs: number; readonly packId: string };
+
+/** A job, and its calls that may have taken effect. */
+export interface EarlierCalls extends Pick<ClaimedJob, 'method' | 'supersede' | 'maxAttempts' | 'firstSentAgeMs'> {
+  readonly isInDoubt: boolean;
+  readonly hasCalls: boolean;
+  readonly firstSentAt: Date | null;
+  readonly retryPolls: boolean;
+  /** null: it is not held. */
+  readonly heldFor: string | null;
+  readonly wasHeldByRule: boolean;
+  /** The API has surely begun the work, so no setting for lost responses applies. */
+  readonly wasAccepted: boolean;
+  /** The API does not know the key of the retry: the job replaces another, or its address or header has changed. */
+  readonly hasOtherKey: boolean;
+  /** The job's key, and the address and key header of its upstream, are known to be the same as in these calls. */
+  readonly isUnchanged: boolean;
+  /** null: none of the calls was a pack. */
+  readonly isPackRepeatable: boolean | null;
+  /** The present entry of `packs` says so too. */
+  readonly isEntryRepeatable: boolean | null;
+  /** All the calls were this pack, in which the job is still sealed. */
+  readonly sealedPack: string | null;
+  /** Each 5xx that no `retry` rule has matched. null: the doubt is inherited, or an outcome is unknown. */
+  readonly statuses: readonly number[] | null;
+  /** Each 2xx or redirect that has counted as a failure, although no rule says so. */
+  readonly unexplained: readonly number[];
+}
+
+/** null: there is no proof. @param upstream undefined: it is deleted */
+export function proveRepeat(job: EarlierCalls, upstream: Upstream | undefined): Proof | null {
+  if (job.retryPolls) return { is: 'only_polls' };
+  const needsDecision = job.heldFor !== null && !holdsBeforeCall.includes(job.heldFor);
+  if (!job.isInDoubt && !job.hasCalls && !needsDecision) return { is: 'no_effect' };
+  if (upstream === undefined) return null;
+  if (needsDecision) return proveSamePack(job, upstream);
+  if (job.unexplained.some(mayFollowEffect) || !allowsRepeat(job, upstream, false)) return null;
+  if (job.isPackRepeatable && !job.supersede && !job.isEntryRepeatable) return null;
+  if (!isUnsafeMethod(job.method) || job.supersede || job.isPackRepeatable) return { is: 'repeatable' };
+  if (!job.isUnchanged || job.unexplained.length > 0) return null;
+  if (upstream.idempotency_header === null) return { is: 'repeatable' };
+  return job.firstSentAt && { is: 'same_key', untilMs: keyKnownUntil(job.firstSentAt, upstream) };
+}
+
+/** Whether this proof holds for any retry that selects the job. */
+export function holdsAlone(proof: Proof | null | undefined): boolean {
+  return proof != null && proof.is !== 'same_pack';
+}
+
+function proveSamePack(job: EarlierCalls, upstream: Upstream): Proof | null {
+  const { sealedPack, firstSentAt, firstSentAgeMs } = job;
+  if (sealedPack === null || firstSentAt === null || upstream.idempotency_header === null) return null;
+  if (!job.isUnchanged || job.wasHeldByRule || job.wasAccepted) return null;
+  if (repeatRisk({ method: 'POST', firstSentAgeMs }, upstream) !== null) return null;
+  return { is: 'same_pack', untilMs: keyKnownUntil(firstSentAt, upstream), packId: sealedPack };
+}
+
+function keyKnownUntil(firstSentAt: Date, { key_ttl_s }: Upstream): number {
+  return firstSentAt.getTime() + key_ttl_s * 1000;
+}
+
+/** Whether the worker's rule would repeat these calls under the present definition. @param freshKey the retry sends a new key */
+export function allowsRepeat(job: EarlierCalls, upstream: Upstream, freshKey: boolean): boolean {
+  const wasHeld = job.heldFor === 'outcome_unknown' || job.heldFor === 'operation_unknown' || job.wasHeldByRule;
+  // Only a retry of the whole pack can keep its key.
+  if (wasHeld || job.wasAccepted || job.isPackRepeatable === false) return false;
+  // The definition declares these calls safe to repeat. If the API has keys, that may rest on the same key.
+  const isDeclared = job.statuses?.every((status) => upstream.retry_statuses?.includes(status)) === true;
+  const isListed = isDeclared && job.statuses.length > 0;
+  if (isListed && upstream.idempotency_header === null) return true;
+  const on_unknown = isDeclared && upstream.on_unknown === 'hold' ? null : upstream.on_unknown;
+  const call = { ...job, supersede: job.supersede === true || job.isPackRepeatable === true };
+  return repeatRisk(call, { ...upstream, on_unknown, mayIgnoreKeys: freshKey || job.hasOtherKey }) === null;
+}

@@ -1,0 +1,286 @@
+/**
+ * Decides what a lookup means for its job. A lookup is the GET that asks the API whether a lost call took effect. An
+ * entry of `lookups` describes it, or else `reconcile`, the older form. It is sent instead of the job's own call.
+ *
+ * Invariants:
+ * - A lookup spends neither attempts nor throttles, and its refusal fails no job. Unclear lookups count in `reconcileFailures`.
+ * - A job that is unsafe to repeat is sent again only if its record is surely absent, or a person has asked for it.
+ * - Every series of lookups ends, at the latest with a hold.
+ */
+import type { Upstream } from '../../../model/definitions/definitions.ts';
+import { isWithdrawn, type UpstreamAnswer } from '../../../model/jobs/outcome.ts';
+import { stoppedBy, throttleOf } from '../decide-answer.ts';
+import { keyMayBeForgotten, repeatRisk } from '../doubts/effect.ts';
+import { givesUp, hasTime, longestPauseMs, outlastsThrottle, overtimePauseMs } from '../give-up.ts';
+import { type Reading, readAnswer, requestedDelayMs } from '../meaning.ts';
+import { backoffMs } from '../retry-policy.ts';
+import {
+  exhausted,
+  heldUnknown,
+  laterOrNow,
+  type SettleContext,
+  type SettledCall,
+  type SettledJob,
+  type Settlement,
+  spendNothing,
+} from '../settlement.ts';
+import type { LookupResult } from '../step-result.ts';
+import { applied, decideRecord, longestWorkMs } from './found-record.ts';
+import { findLookup, findRecord, type JobLookup } from './lookup.ts';
+import { type Finding, findVerdict, notListed } from './reconcile-verdict.ts';
+import { describeStop } from './refused-question.ts';
+
+/** With the default backoff, a slow API has one or two minutes to show the record. */
+const maxUnclearLookups = 10;
+/** A lookup that is throttled or refused for longer than this and `for_s` will not work without a person. */
+const longestRefusalMs = 86_400_000;
+
+/** `record`: the JSON text that a lookup has found. It is the job's answer. */
+export type LookupDecision = Settlement & LookupResult & { readonly record?: Buffer };
+type Verdict = NonNullable<LookupResult['verdict']>;
+
+interface LookupFacts {
+  readonly job: SettledJob;
+  readonly upstream: Upstream;
+  readonly context: SettleContext;
+  /** null: `reconcile` describes it. */
+  readonly lookup: JobLookup | null;
+  readonly isBlind: boolean;
+}
+
+/** @param isBlind `reconcile` asks for a key that the job's request does not contain */
+export function decideLookup(
+  job: SettledJob,
+  upstream: Upstream,
+  result: SettledCall,
+  context: SettleContext,
+  isBlind = false,
+): LookupDecision {
+  const facts = { job, upstream, context, lookup: findLookup(job, upstream), isBlind };
+  if (result.kind === 'answered') return decideAnswer(facts, result.answer);
+  if (result.kind === 'lease_expired') return afterFailure(facts, backoff(facts), 'the worker lost its lease');
+  const error = 'error' in result ? result.error : null;
+  if (isWithdrawn(result)) return spendNothing(job, error);
+  // Ended by a shutdown: another worker can ask at once.
+  const isAborted = result.kind === 'no_answer' && result.reason === 'aborted';
+  return afterFailure(facts, isAborted ? null : backoff(facts), error);
+}
+
+/** For a job whose lookup is gone from the definition. Its call is made only if it is safe, or a person has asked for it. */
+export function withoutLookup(job: SettledJob): Settlement {
+  const isHeld = job.asksFirst && !job.lastCall?.isRetried;
+  return { ...spendNothing(job, null), asksFirst: false, ...(isHeld && { next: heldUnknown }) };
+}
+
+function decideAnswer(facts: LookupFacts, answer: UpstreamAnswer): LookupDecision {
+  const { upstream, context, lookup } = facts;
+  const reading = readAnswer(answer, upstream, context.nowWallMs);
+  const { meaning, status } = reading;
+  const found = findEvidence(facts, answer, reading);
+  const seen = `the ${lookup ? 'lookup' : 'reconcile call'} was answered ${status}`;
+  const delayMs = requestedDelayMs(reading.retryAfter) ?? backoff(facts);
+  const answered = { answeredWithoutThrottle: true };
+  if (found.verdict === 'unclear') {
+    const error = seen + found.why;
+    if (meaning === 'stop' && lookup)
+      return afterRefusal(facts, reading, describeStop(seen, answer, reading, upstream));
+    if (meaning === 'throttle' || meaning === 'stop') return afterRefusal(facts, reading, error);
+    if (meaning === 'unavailable') return { ...afterFailure(facts, delayMs, error), code: 'unavailable' };
+    if (status >= 500) return { ...afterFailure(facts, delayMs, error), ...answered };
+    // Such an error may pass, so it is too early to send the call that a person has retried.
+    if (lookup && meaning === 'retry') return { ...askAgain(facts, delayMs, error), ...answered };
+  }
+  return {
+    ...afterFinding(facts, found, { seen, status, delayMs }),
+    ...answered,
+    ...(lookup && { reception: 'answered' }),
+  };
+}
+
+/** A rule of the upstream goes before what the lookup has found, and that goes before the usual meaning of a status. */
+function findEvidence(facts: LookupFacts, answer: UpstreamAnswer, reading: Reading): Finding {
+  const { lookup } = facts;
+  const { reconcile, rules } = facts.upstream;
+  const { meaning, rule, status } = reading;
+  let found = notListed;
+  if (lookup !== null) found = findRecord(lookup, answer, status, rules);
+  else if (reconcile !== null && status !== 429) found = findVerdict(reconcile, answer, status);
+  if (found.verdict === 'absent' && isStale(facts, answer)) return stale;
+  if (rule === null || found.verdict === 'unclear') return found;
+  const overruled: Finding = { verdict: 'unclear', why: `, which rule ${rule} reads as "${meaning}"` };
+  // The rules of the entry know more about a record than those for the response to a call.
+  const isJudged = lookup?.entry.rules !== undefined && (meaning === 'fail' || meaning === 'hold');
+  if (found.verdict !== 'absent') return meaning === 'success' || isJudged ? found : overruled;
+  // An error inside a 2xx can have an empty list too. Only `absent_when` can name such an error as an absence.
+  if (meaning === 'fail') return lookup === null || status > 299 ? found : overruled;
+  return meaning === 'success' && (lookup !== null || status <= 299) ? found : overruled;
+}
+
+const stale: Finding = { verdict: 'unclear', why: ' from a cache, whose copy is too old to prove an absence' };
+
+/** Whether the search is too early only because of its Age (RFC 9111, 5.1). A cache may never renew it, so waiting is no cure. */
+function isStale(facts: LookupFacts, { headers }: UpstreamAnswer): boolean {
+  const { job, lookup } = facts;
+  if (lookup === null) return false;
+  const spareMs = ageMs(job) - (lookup.entry.absent_after_s === undefined ? 0 : appearsWithinMs(facts));
+  return spareMs >= 0 && Number.parseInt(String(headers.age), 10) * 1000 > spareMs;
+}
+
+/** The lost response may have named an operation, whose record appears only when it ends. */
+function appearsWithinMs({ upstream, lookup }: LookupFacts): number {
+  return Math.max((lookup?.entry.absent_after_s ?? 0) * 1000, longestWorkMs(upstream));
+}
+
+function afterFinding(
+  facts: LookupFacts,
+  found: Finding,
+  { seen, status, delayMs }: { readonly seen: string; readonly status: number; readonly delayMs: number },
+): LookupDecision {
+  const { lookup, isBlind } = facts;
+  switch (found.verdict) {
+    case 'applied':
+      return afterRecord(facts, found.record);
+    case 'several':
+      return askAgain(facts, delayMs, `${seen} with several records that have the job's reference`);
+    case 'unclear':
+      if (isBlind && status <= 299) return withoutEvidence(facts, delayMs, seen + blindText);
+      return (lookup || endsRetry(facts, status) ? withoutEvidence : askAgain)(facts, delayMs, seen + found.why);
+    case 'absent':
+      if (isBlind) return withoutEvidence(facts, delayMs, seen + blindText);
+      return afterAbsence(facts, delayMs, `${seen} without the record`);
+  }
+}
+
+/** @param record undefined: `reconcile` has no record */
+function afterRecord(facts: LookupFacts, record: Buffer | undefined): LookupDecision {
+  const { job, upstream, lookup } = facts;
+  const { verdict, next, error, mayBeOld } =
+    lookup && record ? decideRecord(job, upstream, lookup.entry, record) : applied;
+  if (mayBeOld && job.lastCall?.isRetried) return waitForAbsence(facts, error!) ?? sendAgain(facts, verdict, error);
+  const decided = { ...asked(facts, verdict, error), next };
+  if (next.kind !== 'done') return decided;
+  return {
+    ...decided,
+    outcomeUnknown: false,
+    ...(verdict === 'failed' && { asksFirst: false }),
+    ...(record && { record }),
+  };
+}
+
+function afterAbsence(facts: LookupFacts, delayMs: number, seen: string): LookupDecision {
+  const { job, lookup } = facts;
+  if (job.lastCall?.hasOpenRecord) return withoutEvidence(facts, delayMs, `${seen}, which an earlier lookup has found`);
+  if (lookup === null || lookup.entry.absent_after_s !== undefined) {
+    return (
+      waitForAbsence(facts, `${seen}, which proves nothing before absent_after_s`) ?? sendAgain(facts, 'absent', null)
+    );
+  }
+  // The error of the call was probably true.
+  if (job.lastCall?.isUnconfirmed) return { ...sendAgain(facts, 'unclear', null), outcomeUnknown: job.outcomeUnknown };
+  return withoutEvidence(facts, delayMs, `${seen}, which proves nothing without absent_after_s`);
+}
+
+/** null: the record of the last call would have appeared by now. */
+function waitForAbsence(facts: LookupFacts, error: string): LookupDecision | null {
+  const { job } = facts;
+  const leftMs = appearsWithinMs(facts) - ageMs(job);
+  if (leftMs <= 0) return null;
+  const next = laterOrNow(Math.ceil(Math.min(leftMs, Math.max(1000, 2 * ageMs(job)))));
+  return { ...asked(facts, 'unclear', error), next, isUncounted: true };
+}
+
+/** Without `absent_when` for a 2xx, `reconcile` would hold a job again after each retry, so that no person could send it. */
+function endsRetry(facts: LookupFacts, status: number): boolean {
+  return facts.job.lastCall?.isRetried === true && status <= 299 && askedTooOften(facts);
+}
+
+const blindText = ', but it searches for a key that the request does not contain; use lookups';
+
+/** The lookup works, but proves nothing. */
+function withoutEvidence(facts: LookupFacts, delayMs: number, error: string): LookupDecision {
+  const { job, upstream, isBlind } = facts;
+  const { isRetried = false, isRepeatable = null } = job.lastCall ?? {};
+  const isSafe = !job.asksFirst && (isRepeatable ?? repeatRisk(job, upstream) === null);
+  if ((isSafe || isRetried) && !keyMayBeForgotten(job, upstream)) return sendAgain(facts, 'unclear', error);
+  return isBlind ? { ...asked(facts, 'unclear', error), next: heldUnknown } : askAgain(facts, delayMs, error);
+}
+
+function sendAgain(facts: LookupFacts, verdict: Verdict, error: string | null): LookupDecision {
+  const { job, upstream } = facts;
+  // The earlier call may have spent the last attempt.
+  const isOver =
+    job.lastCall?.isFutile === true || givesUp(job, upstream, { spent: 0, nextInMs: 0, mayHaveActed: true });
+  return {
+    ...asked(facts, verdict, error),
+    next: isOver ? exhausted : { kind: 'ready' },
+    // With `reconcile`, a job that stays in doubt would make another lookup instead.
+    outcomeUnknown: verdict !== 'absent' && (isOver || upstream.reconcile === null),
+    ...(job.asksFirst && { asksFirst: false }),
+  };
+}
+
+/** A throttle or a stop. The credentials may only lack the right to read, so a lookup stops no lane, and waits by itself. */
+function afterRefusal(
+  facts: LookupFacts,
+  { meaning, rule, status, retryAfter }: Reading,
+  error: string,
+): LookupDecision {
+  const { job, upstream, context, lookup } = facts;
+  const isThrottle = meaning === 'throttle';
+  const refusal: LookupDecision = isThrottle
+    ? { ...asked(facts, 'throttled', lookup && error), throttle: throttleOf(retryAfter, upstream) }
+    : { ...asked(facts, 'unclear', error), answeredWithoutThrottle: true, next: stoppedBy(upstream, rule) };
+  if (lookup === null) {
+    const outlasts = isThrottle && outlastsThrottle(job, upstream, status);
+    return askedTooOften(facts) && !outlasts ? { ...refusal, next: heldUnknown } : refusal;
+  }
+  const isUncounted = ageMs(job) < longestRefusalMs || hasTime(job, upstream);
+  const pauseMs = isThrottle ? overtimePauseMs(failingMs(job), context.random01) : growingPauseMs(facts);
+  const next = !isUncounted && askedTooOften(facts) ? heldUnknown : laterOrNow(pauseMs);
+  return { ...refusal, next, isUncounted, reception: 'refused' };
+}
+
+/** The lookup has failed as calls do in an outage, so `for_s` adds time. @param delayMs null: at once */
+function afterFailure(facts: LookupFacts, delayMs: number | null, error: string | null): LookupDecision {
+  const { job, upstream, context, lookup } = facts;
+  const pauseMs = Math.max(
+    delayMs ?? 0,
+    lookup ? growingPauseMs(facts) : overtimePauseMs(failingMs(job), context.random01),
+  );
+  const usesTime = (lookup !== null || askedTooOften(facts)) && hasTime(job, upstream, pauseMs);
+  if (!usesTime) return askAgain(facts, delayMs, error);
+  return { ...asked(facts, 'unclear', error), next: laterOrNow(pauseMs), isUncounted: true };
+}
+
+function askAgain(facts: LookupFacts, delayMs: number | null, error: string | null): LookupDecision {
+  return { ...asked(facts, 'unclear', error), next: askedTooOften(facts) ? heldUnknown : laterOrNow(delayMs) };
+}
+
+function askedTooOften({ job, upstream, lookup }: LookupFacts): boolean {
+  return job.reconcileFailures >= (lookup === null ? upstream.retry.max_throttles : maxUnclearLookups - 1);
+}
+
+/** A lookup has few tries, so chance may only halve its pause. */
+function backoff({ job, upstream, context: { random01 }, lookup }: LookupFacts): number {
+  return backoffMs(upstream.retry, job.reconcileFailures + 1, lookup === null ? random01 : (1 + random01) / 2);
+}
+
+/** For results that do not count, and so do not lengthen the backoff. */
+function growingPauseMs(facts: LookupFacts): number {
+  return Math.max(
+    backoff(facts),
+    Math.min(longestPauseMs, Math.ceil(Math.min(ageMs(facts.job), failingMs(facts.job)) / 4)),
+  );
+}
+
+function ageMs({ lastCall }: SettledJob): number {
+  return Math.max(0, lastCall?.ageMs ?? 0);
+}
+
+function failingMs({ failingAgeMs }: SettledJob): number {
+  return failingAgeMs ?? 0;
+}
+
+function asked({ job, lookup }: LookupFacts, verdict: Verdict, error: string | null): LookupDecision {
+  return { ...spendNothing(job, error), verdict, ...(lookup && { reception: 'failed' }) };
+}

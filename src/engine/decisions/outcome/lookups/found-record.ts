@@ -1,0 +1,71 @@
+/** Decides what the record that a lookup has found means for its job. A record can have failed, or be unfinished. */
+import type { Upstream } from '../../../model/definitions/definitions.ts';
+import type { Lookup } from '../../../model/definitions/lookup.ts';
+import { pollPauseMs } from '../retry-policy.ts';
+import { applyRules, asJudged } from '../rules.ts';
+import { heldUnknown, laterOrNow, type Next, type SettledJob } from '../settlement.ts';
+import type { LookupResult } from '../step-result.ts';
+
+export interface RecordDecision {
+  readonly verdict: NonNullable<LookupResult['verdict']>;
+  readonly next: Next;
+  readonly error: string | null;
+  /** The record has failed, and an earlier call may have left it. So it proves nothing about the last call. */
+  readonly mayBeOld?: boolean;
+}
+
+export const applied: RecordDecision = {
+  verdict: 'applied',
+  next: { kind: 'done', state: 'succeeded', reason: null, evidence: 'reconciled' },
+  error: null,
+};
+
+/** The defaults of `follow`. */
+const defaultWorkMs = 3_600_000;
+const shortestPauseMs = 1000;
+
+const mayBeOfEarlierCall = 'but the API has reported a failure of an earlier call, which may have left that record';
+
+export function decideRecord(job: SettledJob, upstream: Upstream, { rules }: Lookup, record: Buffer): RecordDecision {
+  const followsFailure = job.lastCall?.followsFailure === true;
+  if (rules === undefined) return followsFailure ? held(`a record, ${mayBeOfEarlierCall}`) : applied;
+  const match = applyRules(rules, asJudged(record));
+  if (match === null) return lookUpAgain(job, upstream);
+  const judged = `a record that rule ${match.at} of its entry reads as "${match.rule.then}"`;
+  switch (match.rule.then) {
+    case 'success':
+      return applied;
+    case 'hold':
+      return { ...held(judged), verdict: 'held' };
+    case 'fail': {
+      if (followsFailure) return { ...held(`${judged}, ${mayBeOfEarlierCall}`), mayBeOld: true };
+      const next: Next = { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'reconciled' };
+      return { verdict: 'failed', next, error: found(judged) };
+    }
+  }
+}
+
+function lookUpAgain({ lastCall, firstSentAgeMs }: SettledJob, upstream: Upstream): RecordDecision {
+  // A person's retry starts the age of the key again, and so the wait.
+  const ageMs = Math.max(0, Math.min(lastCall?.ageMs ?? 0, firstSentAgeMs ?? Infinity));
+  const isOver = ageMs > (longestWorkMs(upstream) || defaultWorkMs);
+  const next = isOver ? heldUnknown : laterOrNow(pollPauseMs(ageMs, shortestPauseMs));
+  return {
+    verdict: 'unfinished',
+    next,
+    error: found('a record that no rule of its entry matches, so the API may still be working'),
+  };
+}
+
+/** For how long the API may work after its response. 0: it has no `follow` rule. */
+export function longestWorkMs({ rules }: Upstream): number {
+  return Math.max(0, ...rules.map(({ follow }) => follow?.for_s ?? 0)) * 1000;
+}
+
+function held(what: string): RecordDecision {
+  return { verdict: 'unclear', next: heldUnknown, error: found(what) };
+}
+
+function found(what: string): string {
+  return `the lookup has found ${what}`;
+}

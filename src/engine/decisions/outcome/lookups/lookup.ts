@@ -1,0 +1,123 @@
+/**
+ * Finds the entry of `lookups` for a job, and the job's record in the response. A wrong "applied" loses a call, and a wrong
+ * "absent" doubles one, so every doubt makes the response unclear. `decide-lookup.ts` decides what follows for the job.
+ */
+import { parseJson } from '../../../../system/json/json-pointer.ts';
+import { asKey, jsonAt, jsonElements } from '../../../../system/json/json-spans.ts';
+import { splitQuery } from '../../../../system/request/request-rules.ts';
+import type { Upstream } from '../../../model/definitions/definitions.ts';
+import { type Lookup, placeholderPattern, queryPrefix } from '../../../model/definitions/lookup.ts';
+import { matchPath } from '../../../model/definitions/path-pattern.ts';
+import type { ClaimedJob } from '../../../model/jobs/job.ts';
+import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
+import { answerUtf8, contentTypeOf } from '../answers/answer-text.ts';
+import { matchesBody } from '../conditions.ts';
+import { hasSearchFailed } from './failed-search.ts';
+import { hasFurtherPage } from './further-page.ts';
+import type { Finding } from './reconcile-verdict.ts';
+
+export interface JobLookup {
+  readonly entry: Lookup;
+  /** The value at `key`. */
+  readonly reference: string;
+  /** `get`, filled in. */
+  readonly path: string;
+  /** A value with a slash stands in that path. Many proxies decode it, so the lookup may reach no route. */
+  readonly mayMissRoute: boolean;
+}
+
+export type JobRequest = Pick<ClaimedJob, 'method' | 'path' | 'body' | 'bodyIsText'>;
+
+/** Dots would lead to another path, and a quote could end a text in the API's query language. Half a character has no encoding. */
+const unusableReference = /^\.*$|["'\\]|\p{Surrogate}/u;
+
+/** null: the job is treated as without lookups. */
+export function findLookup(
+  { method, path, body, bodyIsText }: JobRequest,
+  { lookups }: Pick<Upstream, 'lookups'>,
+): JobLookup | null {
+  if (lookups === undefined || body === null || bodyIsText) return null;
+  for (const entry of lookups) {
+    const stars = entry.method === method ? matchPath(entry.path, path) : null;
+    if (stars === null || (entry.body !== undefined && !matchesBody(entry.body, parseJson(body)))) continue;
+    const reference = asKey(jsonAt(Buffer.from(body), [entry.key])?.[0]);
+    if (reference === null || unusableReference.test(reference)) return null;
+    const filled = fillPath(entry.get, reference, stars, splitQuery(path)[1]);
+    return filled && { entry, reference, ...filled };
+  }
+  return null;
+}
+
+/** null: the job's query lacks a parameter. */
+function fillPath(
+  get: string,
+  reference: string,
+  stars: readonly string[],
+  query: string,
+): Pick<JobLookup, 'path' | 'mayMissRoute'> | null {
+  let isComplete = true;
+  let mayMissRoute = false;
+  const path = get.replace(placeholderPattern, (_, name: string, at: number) => {
+    const isInPath = get.lastIndexOf('?', at) === -1;
+    const star = stars[Number(name) - 1];
+    // It is encoded as a segment, in which these characters have no meaning.
+    if (star !== undefined) return isInPath ? star : star.replace(/[&+;=]/g, encodeURIComponent);
+    const value = name === 'key' ? reference : parameterOf(query, name.slice(queryPrefix.length));
+    isComplete &&= value !== null && !(isInPath && value === '');
+    mayMissRoute ||= isInPath && value?.includes('/') === true;
+    return encodeURIComponent(value ?? '');
+  });
+  return isComplete ? { path, mayMissRoute } : null;
+}
+
+/** null: the parameter is missing, has several values, or is not UTF-8. */
+function parameterOf(query: string, name: string): string | null {
+  const [value = null, other] = new Set(new URLSearchParams(query).getAll(name));
+  return other === undefined && !value?.includes('\uFFFD') ? value : null;
+}
+
+/** @param status the status that the response counts as */
+export function findRecord(
+  { entry, reference, mayMissRoute }: JobLookup,
+  answer: UpstreamAnswer,
+  status: number,
+  rules: Upstream['rules'] = [],
+): Finding {
+  const { list, key, record_key = key } = entry;
+  if (status === 404 && list === undefined) {
+    return mayMissRoute ? unclear(', which proves nothing for a value with a slash in the path') : absent;
+  }
+  if (status < 200 || status > 299) return unclear('');
+  if (!answer.complete) return unclear(', but its body is too long or broke off');
+  const text = answerUtf8(answer.body, contentTypeOf(answer));
+  const json = text && jsonAt(text, [''])?.[0];
+  if (!json) return unclear(', but not with JSON');
+  const hint = list !== '' && json.toString('latin1', 0, 1) === '[' ? '; a bare array needs "list": ""' : '';
+  const records = list === undefined ? [json] : recordsAt(json, list);
+  if (records === null) return unclear(`, but has no array at "${list}"${hint}`);
+  if (records.length === 0) {
+    if (hasSearchFailed(answer, rules)) return unclear(' with an empty list beside an error');
+    return hasFurtherPage(answer) ? unclear(' with an empty page, which is not the whole result') : absent;
+  }
+  const [record, second] = records.filter((each) => asKey(jsonAt(each, [record_key])?.[0]) === reference);
+  if (record === undefined)
+    return unclear(`, but no record in it has the job's reference at "${record_key}" (record_key)${hint}`);
+  return second === undefined ? { verdict: 'applied', record } : { verdict: 'several' };
+}
+
+const absent: Finding = { verdict: 'absent' };
+
+/** More than a page of any known API has. It bounds the memory for one response. */
+const maxRecords = 50_000;
+
+/** Some APIs leave an empty array out, as in `{ "QueryResponse": {} }`. A bare `{}` could be any response. */
+function recordsAt(json: Buffer, list: string): Buffer[] | null {
+  const parentPointer = list.slice(0, Math.max(0, list.lastIndexOf('/')));
+  const [array, parent] = jsonAt(json, [list, parentPointer])!;
+  if (array !== undefined) return jsonElements(array, maxRecords);
+  return parentPointer !== '' && /^\{\s*\}$/.test(parent?.toString() ?? '') ? [] : null;
+}
+
+function unclear(why: string): Finding {
+  return { verdict: 'unclear', why };
+}

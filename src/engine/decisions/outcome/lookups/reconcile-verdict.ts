@@ -1,0 +1,103 @@
+/**
+ * Compares the response to a reconcile call with `applied_when` and `absent_when`. A wrong "applied" loses a call, and a wrong
+ * "absent" doubles one, so every doubt makes the response unclear. `decide-lookup.ts` decides what follows for the job.
+ */
+
+import type { Conditions } from '../../../model/definitions/conditions.ts';
+import type { Reconcile } from '../../../model/definitions/definitions.ts';
+import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
+import { droppedBytes } from '../answers/answer-body.ts';
+import { answerJson, maxParsedBytes } from '../answers/answer-json.ts';
+import { matchesBody, matchesContains, matchesHeaders, matchesStatus } from '../conditions.ts';
+import { findBotFilter } from '../suspects/bot-filter.ts';
+import { findPage } from '../suspects/suspect-page.ts';
+
+export type Finding =
+  | { readonly verdict: 'applied'; readonly record?: Buffer }
+  | { readonly verdict: 'absent' }
+  /** Several records have the job's reference. */
+  | { readonly verdict: 'several' }
+  /** `why` continues the sentence "the reconcile call was answered 200". */
+  | { readonly verdict: 'unclear'; readonly why: string };
+
+export const notListed: Finding = {
+  verdict: 'unclear',
+  why: ', which reconcile lists neither as applied nor as absent',
+};
+
+const cutOff: Finding = { verdict: 'unclear', why: ', but its body broke off' };
+
+/** Where APIs put the results of a lookup. */
+const listMembers = ['data', 'items', 'results', 'records', 'value', 'hits'];
+
+/**
+ * Entries with conditions on the headers or the body go before bare statuses.
+ * @param status the status that the response counts as
+ */
+export function findVerdict({ applied_when, absent_when }: Reconcile, answer: UpstreamAnswer, status: number): Finding {
+  if (findBotFilter(answer) !== undefined) return { verdict: 'unclear', why: ' from a bot filter or firewall' };
+  for (const bare of [false, true]) {
+    const [applied, absent] = [applied_when, absent_when].map((entries) =>
+      entries.map(asConditions).some((entry) => isBareStatus(entry) === bare && matches(entry, answer, status)),
+    );
+    if (applied && absent) return { verdict: 'unclear', why: ', which matches both applied_when and absent_when' };
+    if (absent) return bare && mayHideApplied(applied_when, answer, status) ? cutOff : { verdict: 'absent' };
+    if (applied) return (bare ? doubtAboutBody(answer) : null) ?? { verdict: 'applied' };
+  }
+  return notListed;
+}
+
+export function asConditions(entry: number | Conditions): Conditions {
+  return typeof entry === 'number' ? { status: entry } : entry;
+}
+
+export function isBareStatus({ header, body, contains }: Conditions): boolean {
+  return contains === undefined && Object.keys({ ...header, ...body }).length === 0;
+}
+
+function matches({ status, header, body, contains }: Conditions, answer: UpstreamAnswer, actual: number): boolean {
+  // The body of any error is not empty, and lacks the results.
+  const asksIfEmpty = Object.values(body ?? {}).some((value) => typeof value === 'object' && value !== null);
+  return (
+    matchesStatus(status ?? (asksIfEmpty ? '2xx' : undefined), actual) &&
+    matchesHeaders(header, answer.headers) &&
+    matchesContains(contains, answer) &&
+    (body === undefined || matchesBody(body, answerJson(answer)))
+  );
+}
+
+/** A lookup has the same status whether or not it finds anything. */
+function doubtAboutBody(answer: UpstreamAnswer): Finding | null {
+  const json = answerJson(answer);
+  if (isEmptyList(json)) {
+    const why =
+      ' with an empty list, which a bare status does not count as applied; add a condition on the body to absent_when';
+    return { verdict: 'unclear', why };
+  }
+  if (findPage(answer)?.trouble != null) {
+    return { verdict: 'unclear', why: ' with a page about maintenance, an outage or signing in' };
+  }
+  return brokeOff(answer) ? cutOff : null;
+}
+
+/** Whether the missing part of the body could have met an entry of `applied_when`. */
+function mayHideApplied(entries: Reconcile['applied_when'], answer: UpstreamAnswer, actual: number): boolean {
+  return (
+    brokeOff(answer) &&
+    entries.map(asConditions).some(({ status = '2xx', header }) => matches({ status, header }, answer, actual))
+  );
+}
+
+function brokeOff(answer: UpstreamAnswer): boolean {
+  const { ended, body, uncut = body } = answer;
+  const isTooLong = uncut.length >= Math.min(maxParsedBytes, body.length + droppedBytes);
+  return ended === false && !isTooLong && answerJson(answer) === undefined;
+}
+
+/** An object with an id is a record, such as an order without items, and not a page of results. */
+function isEmptyList(json: unknown): boolean {
+  if (Array.isArray(json)) return json.length === 0;
+  if (typeof json !== 'object' || json === null || 'id' in json) return false;
+  const lists = listMembers.map((name) => (json as Record<string, unknown>)[name]).filter(Array.isArray);
+  return lists.length > 0 && lists.every((list) => list.length === 0);
+}

@@ -1,0 +1,16 @@
+/** The error of a lookup or a poll that got a response which means `stop`. It is all that is stored of that response. */
+
+import { storedPhrases } from '../../../../system/stored-phrases.ts';
+import type { Upstream } from '../../../model/definitions/definitions.ts';
+import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
+import { firstCharacters, messageOfAnswer } from '../errors/upstream-message.ts';
+import type { Reading } from '../meaning.ts';
+
+const maxCharacters = 200;
+
+/** @param seen such as "the poll was answered 403" */
+export function describeStop(seen: string, answer: UpstreamAnswer, { rule }: Reading, { answers }: Upstream): string {
+  const message = answers.keep === 'none' ? null : messageOfAnswer(answer, rule);
+  const ofRule = rule === null ? '' : storedPhrases.stopRule(rule);
+  return `${seen}${ofRule}${message === null ? '' : `: ${firstCharacters(message, maxCharacters)}`}`;
+}

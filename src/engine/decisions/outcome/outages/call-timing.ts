@@ -1,0 +1,120 @@
+/**
+ * Whether the length of a call suggests that it waited in a queue at the API. Each worker judges this by the successes that it
+ * has seen, so that a healthy call needs no stored state. The rule for all replicas is in targets/overload-rule.ts.
+ */
+import { isGatewayTimeout } from '../../../../system/job-values.ts';
+import type { Upstream } from '../../../model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../../model/jobs/job.ts';
+import type { CallResult } from '../../../model/jobs/outcome.ts';
+import { hasOwnShortTimeout } from './outage.ts';
+
+export interface CallTiming {
+  /** `judgeTiming` finds the successes that are `long`, and decides whether a `gateway` or `unavailable` is a `timeout`. */
+  readonly is: 'usual' | 'long' | 'timeout' | 'gateway' | 'unavailable';
+  readonly tookMs: number;
+  readonly timeoutMs: number;
+  /** The pace is `even`, so a limit may begin before any call has timed out. */
+  readonly isEven: boolean;
+  /** Of a long call: the length of its worker's quickest recent success, if it has had one. */
+  readonly quickestMs?: number | undefined;
+  /** Of a timeout: the last successes showed no queue. In a queue, calls grow until they time out, and keep their order. */
+  readonly isSudden?: boolean;
+  /** Of a timeout: a gateway has given up, and not Sluice. */
+  readonly isOfGateway?: true;
+}
+
+/** The recent successes of one target. */
+export interface Successes {
+  readonly quickest: { readonly tookMs: number; readonly atMs: number };
+  readonly lastToLeave: { readonly tookMs: number; readonly atMs: number };
+  /** It fades with each success. */
+  readonly longestMs: number;
+  /** When the last success ended that a clearly later call had overtaken. */
+  readonly overtakenAtMs: number;
+}
+
+/** Calls that take a smaller share of their timeout are in no danger. */
+export const longShare = 1 / 4;
+/** Healthy calls of one kind rarely differ by this factor. */
+const slowerFactor = 1.5;
+const quickestMemoryMs = 600_000;
+/** One long success counts in `longestMs` for a few dozen calls. */
+const fade = 0.98;
+/** Successes that take this many times as long as the quickest one have probably waited in a queue. */
+const queuedFactor = 2;
+/** No gateway gives up sooner, so a quicker error has another cause. */
+const minGatewayMs = 250;
+
+/** undefined: the call says nothing about the API's load. */
+export function timingOf(
+  job: ClaimedJob,
+  upstream: Upstream,
+  result: CallResult | null,
+  endedAfterMs: number | null,
+  isThrottle: boolean,
+): CallTiming | undefined {
+  if (upstream.pace === 'off' || job.step === 'live' || hasOwnShortTimeout(job, upstream)) return undefined;
+  if (endedAfterMs === null || (result?.kind !== 'answered' && result?.kind !== 'no_answer')) return undefined;
+  const isOwnCall = job.step === 'call' || job.step === 'pack';
+  const timeoutMs = (isOwnCall ? job.timeoutMs : null) ?? upstream.timeout_ms;
+  const call = { tookMs: endedAfterMs - result.sentAfterMs, timeoutMs, isEven: upstream.pace === 'even' };
+  if (result.kind === 'no_answer') return result.reason === 'timeout' ? { is: 'timeout', ...call } : undefined;
+  if (result.bodyTimedOut) return { is: 'timeout', ...call };
+  const { status } = result.answer;
+  if (status === 503) return isThrottle ? undefined : { is: 'unavailable', ...call };
+  if (isGatewayTimeout(status)) return { is: 'gateway', ...call };
+  return status < 300 ? { is: 'usual', ...call } : undefined;
+}
+
+/** @param recent without this call */
+export function judgeTiming(call: CallTiming, recent: Successes | undefined, nowMs: number): CallTiming | undefined {
+  const { is, tookMs, timeoutMs } = call;
+  // In a queue, a call that left later would have waited too. So this one is long by itself, or it hangs.
+  const wasOvertaken =
+    recent !== undefined && recent.lastToLeave.atMs > nowMs - tookMs && recent.lastToLeave.tookMs < tookMs / 2;
+  if (is === 'usual') {
+    const isLong = tookMs >= longShare * timeoutMs && !wasOvertaken;
+    return isLong ? { ...call, is: 'long', quickestMs: recent?.quickest.tookMs } : call;
+  }
+  if (wasOvertaken) return undefined;
+  const isSudden = recent === undefined || !hasGrownTo(recent, tookMs);
+  if (is === 'timeout') return { ...call, isSudden };
+  // Heroku gives up with a 503. But other APIs refuse some calls with a slow 503, and fewer calls in flight would not prevent that.
+  const hasQueue = !isSudden && recent.longestMs >= queuedFactor * recent.quickest.tookMs;
+  if (is === 'unavailable' && tookMs < longShare * timeoutMs && !hasQueue) return undefined;
+  return tookMs > Math.max(minGatewayMs, recent?.longestMs ?? 0)
+    ? { ...call, is: 'timeout', timeoutMs: tookMs, isSudden, isOfGateway: true }
+    : undefined;
+}
+
+/** Whether recent successes came near this time, and have kept their order during the last half of this time. */
+function hasGrownTo({ quickest, longestMs, lastToLeave, overtakenAtMs }: Successes, tookMs: number): boolean {
+  const halfMs = tookMs / 2;
+  // After an outage, the calls in flight can quadruple between two successes, and so can the length of a call.
+  const isGrowing =
+    lastToLeave.atMs >= quickest.atMs + quickest.tookMs &&
+    lastToLeave.tookMs >= Math.max(longShare * tookMs, slowerFactor * quickest.tookMs);
+  return (longestMs >= halfMs || isGrowing) && overtakenAtMs < lastToLeave.atMs + lastToLeave.tookMs - halfMs;
+}
+
+export function withSuccess(recent: Successes | undefined, tookMs: number, nowMs: number): Successes {
+  const call = { tookMs, atMs: nowMs - tookMs };
+  const { quickest = call, lastToLeave = call, longestMs = 0, overtakenAtMs = -Infinity } = recent ?? {};
+  // Calls that leave together reach a queue in any order.
+  const wasOvertaken = lastToLeave.atMs > call.atMs + tookMs / 4;
+  return {
+    quickest: tookMs < quickest.tookMs || call.atMs > quickest.atMs + quickestMemoryMs ? call : quickest,
+    lastToLeave: call.atMs > lastToLeave.atMs ? call : lastToLeave,
+    longestMs: Math.max(tookMs, fade * longestMs),
+    overtakenAtMs: wasOvertaken ? nowMs : overtakenAtMs,
+  };
+}
+
+/** Whether the controller must see this call, even if its target has no row. */
+export function mayBeginOverload(call: CallTiming | undefined): boolean {
+  return call !== undefined && (call.is === 'timeout' || (call.isEven && isSlower(call, call.quickestMs ?? 0)));
+}
+
+export function isSlower({ is, tookMs }: CallTiming, quickestMs: number): boolean {
+  return is === 'long' && tookMs >= slowerFactor * quickestMs;
+}

@@ -1,0 +1,95 @@
+/**
+ * Reads what a response says about the upstream's own quota, in the form that `rate_headers` names. What follows from the
+ * quota is decided in `src/engine/decisions/targets/quota/quota.ts`.
+ */
+
+import type { RateHeaderForm } from '../../../model/definitions/definitions.ts';
+import type { ClaimedJob } from '../../../model/jobs/job.ts';
+import { parseHttpDate } from '../retry-after.ts';
+import { type CostUnit, type Headers, listOf, mentionsQuota, type Reset, readers } from './rate-header-forms.ts';
+
+/** The part of a quota that is left, by one response. */
+export interface QuotaLeft extends Reset {
+  /** Calls like this one that the upstream would still take. 0 only if nothing is left, even for a smaller call. */
+  readonly calls: number;
+  /** Calls of a full quota, or null if the header does not say. */
+  readonly size: number | null;
+  /** The headers that say so. */
+  readonly header: string;
+  /** Only if the response also reports tokens: the calls that are left whatever they cost, and the tokens. */
+  readonly requests?: number;
+  readonly tokens?: readonly { readonly limit: string | null; readonly left: number; readonly resetMs: number }[];
+}
+
+interface Context {
+  /** Time of day in milliseconds since 1970, for times in a response without Date. */
+  readonly nowMs: number;
+  /** How long the call took. A reset that has passed meanwhile is valid, and its `resetMs` is negative. */
+  readonly callMs?: number;
+  /** Upper limit for the reset time, in milliseconds. */
+  readonly capMs: number;
+  /** What a call costs where the quota counts something other than calls, such as tokens. */
+  readonly cost: number;
+  /** What a call costs where a quota counts only its input or only its output. Default: `cost` for input, 1 for output. */
+  readonly input?: number;
+  readonly output?: number;
+  /** The rate limits under which the job names these costs. */
+  readonly limits?: Partial<Record<CostUnit, string>>;
+}
+
+/**
+ * The costs of a job by what a reported quota counts. A limit counts output if all its `settle_from`, or else its name,
+ * say so. Without such a limit, the output is not known before the call. Its cost is then 1, so only an empty quota closes the upstream.
+ */
+export function costsByUnit(job: Pick<ClaimedJob, 'cost' | 'costs' | 'settleFrom'>): Omit<Context, 'nowMs' | 'capMs'> {
+  const costs = { cost: job.cost, input: job.cost, output: 1 };
+  const limits: Context['limits'] = {};
+  for (const [limit, cost] of Object.entries(job.costs ?? {})) {
+    const pointers = job.settleFrom !== null && Object.hasOwn(job.settleFrom, limit) ? job.settleFrom[limit]! : [limit];
+    const unit = pointers.every((text) => text.includes('output')) ? 'output' : 'input';
+    if (cost >= costs[unit]) limits[unit] = limit;
+    costs[unit] = Math.max(costs[unit], cost);
+    costs.cost = Math.max(costs.cost, cost);
+  }
+  return { ...costs, limits };
+}
+
+/** More than any fleet has slots for. */
+const maxCalls = 2_147_483_647;
+
+/** `auto` guesses what a header means. If the reset is over an hour away, one call asks again after five minutes. */
+const longestGuessMs = 3_660_000;
+const askAgainMs = 300_000;
+
+/** Returns the quota with the fewest remaining calls, or null if the response reports no valid quota. */
+export function readQuota(form: RateHeaderForm, headers: Headers, context: Context): QuotaLeft | null {
+  if (form === 'off' || !mentionsQuota(headers)) return null;
+  const fromMs = parseHttpDate(listOf(headers, 'date'), context.nowMs) ?? context.nowMs;
+  const { cost, input = cost, output = 1, capMs, callMs = 0, limits = {} } = context;
+  const perCall = { calls: 1, cost, input, output };
+  const isGuess = (resetMs: number) => form === 'auto' && resetMs > longestGuessMs;
+  const waitMs = (resetMs: number) => Math.min(isGuess(resetMs) ? askAgainMs : resetMs, capMs);
+  const quotas: QuotaLeft[] = [];
+  const tokens: NonNullable<QuotaLeft['tokens']>[number][] = [];
+  let requests = maxCalls;
+  for (const { unit, remaining, size, reset, header } of readers[form](headers, fromMs)) {
+    // A bucket that has room may say that there is nothing to wait for.
+    if (remaining === null || reset === null || reset.resetMs + callMs < (remaining < 1 ? 1 : 0)) continue;
+    // Zero in every header states no quota. It would let only one call run at a time.
+    if (size === 0 && reset.resetMs <= 0) continue;
+    const calls = (amount: number) => Math.min(Math.max(1, Math.floor(amount / perCall[unit])), maxCalls);
+    const left = Math.floor(remaining);
+    quotas.push({ calls: left === 0 ? 0 : calls(left), size: size === null ? null : calls(size), ...reset, header });
+    if (unit === 'calls' || (unit === 'output' && limits.output === undefined)) requests = Math.min(requests, left);
+    else tokens.push({ limit: limits[unit] ?? null, left, resetMs: waitMs(reset.resetMs) });
+  }
+  const [tightest, ...others] = quotas.sort((a, b) => a.calls - b.calls || b.resetMs - a.resetMs);
+  if (tightest === undefined) return null;
+  const { calls, resetMs, header } = tightest;
+  const amounts = tokens.length === 0 ? {} : { requests, tokens };
+  if (isGuess(resetMs)) return { calls, size: Math.max(1, calls), resetMs: waitMs(resetMs), header, ...amounts };
+  // A quota that resets later still applies after this reset.
+  const lasting = others.filter((other) => other.resetMs > resetMs).map((other) => other.calls);
+  const size = tightest.size === null ? null : Math.min(tightest.size, ...lasting);
+  return { ...(resetMs > capMs ? { calls, resetMs: capMs, header } : tightest), size, ...amounts };
+}

@@ -1,0 +1,40 @@
+/**
+ * Some APIs refuse a call above their rate with a 403 or another 4xx, and say so only in the body. Only error codes and messages are read,
+ * because the other members may repeat what the job has sent.
+ */
+import { parseJson } from '../../../../system/json/json-pointer.ts';
+import { upstreamMessage } from '../errors/upstream-message.ts';
+
+const errorMember = /^(?:errors?|(?:error_?)?(?:code|message|msg|description|type)|reason|status|details?|title)$/i;
+const exceeded =
+  /\brate ?limit(?:ed|s?(?: \w+){0,4} (?:exceeded|reached))\b|\b(?:exceeded|reached|hit)(?: \w+){0,4} rate ?limit|\btoo many requests\b/i;
+/** Enough for a list of errors within an error. */
+const maxDepth = 5;
+
+interface ErrorText {
+  /** A JSON pointer, with `*` for an index. Empty: the text is no member of the body. */
+  readonly pointer: string;
+  readonly text: string;
+}
+
+export function saysRateLimit(excerpt: string): boolean {
+  return findRateLimit(excerpt) !== null;
+}
+
+/** The first text that says so. `words`: the part that says it, as it is written. */
+export function findRateLimit(excerpt: string): (ErrorText & { readonly words: string }) | null {
+  for (const found of errorTexts(parseJson(excerpt) ?? upstreamMessage(excerpt), '', maxDepth)) {
+    const spaced = exceeded.exec(found.text.replace(/(?<=[a-z])(?=[A-Z])|[_-]/g, ' '));
+    if (spaced !== null) return { ...found, words: found.text.match(spaced[0].replaceAll(' ', '[ _-]?'))![0] };
+  }
+  return null;
+}
+
+function errorTexts(value: unknown, pointer: string, depth: number): ErrorText[] {
+  if (typeof value === 'string') return [{ pointer, text: value }];
+  if (typeof value !== 'object' || value === null || depth === 0) return [];
+  return Object.entries(value).flatMap(([name, member]) => {
+    if (Array.isArray(value)) return errorTexts(member, `${pointer}/*`, depth - 1);
+    return errorMember.test(name) ? errorTexts(member, `${pointer}/${name}`, depth - 1) : [];
+  });
+}

@@ -1,0 +1,70 @@
+/**
+ * Recognises an HTML page in place of an API's response, and proposes the rule for it. A proxy can show a page after the API has
+ * applied the call, so only a page that announces downtime, as a 503 does, gets a rule that repeats calls.
+ */
+// cspell:ignore unavailab
+import { storable } from '../../../../system/storable-text.ts';
+import type { Rule } from '../../../model/definitions/rule.ts';
+import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
+import { answerText, contentTypeOf } from '../answers/answer-text.ts';
+import { excerptOf } from '../answers/excerpt.ts';
+import { elementText } from '../errors/upstream-message.ts';
+
+export interface Page {
+  /** Empty: it has none. */
+  readonly title: string;
+  /** `downtime`: the title says that the API takes no calls. `doubtful`: it may mean that, or a login. null: neither. */
+  readonly trouble: 'downtime' | 'doubtful' | null;
+  readonly rule: Rule;
+}
+
+/** Holds the job of any page. Release 1.0.0 can read this rule. */
+export const anyPageRule = { status: '2xx', header: { 'content-type': 'text/html*' }, then: 'hold' } satisfies Rule;
+
+/** Enough for the comments before the document. */
+const leadingBytes = 1024;
+const documentStart = /^\s*(?:<\?xml[^>]*>\s*)?(?:<!--(?:(?!-->).)*-->\s*)*(<!doctype html|<html)[\s>]/is;
+const titleElement = /<title(?:\s[^<>]{0,100})?>[^<]{1,300}(?:<\/title>)?/i;
+
+const troubleWords =
+  /maintenance|unavailab|not available|\boffline\b|\b(?:is|are|temporarily|currently) down\b|\bback (?:soon|shortly)|be right back|\b(?:sign|signing|log|logging)[- ]?(?:in|on)\b/i;
+const downtimeWords =
+  /(?:(?:down|closed|offline) for|under(?:going)?|in) (?:\w+ )?maintenance|(?:scheduled|planned|site|system|server) maintenance|maintenance (?:mode|in progress)|^maintenance\W*(?:$|[-–—|·] )|service (?:is )?(?:temporarily )?unavailable/i;
+/** The page of a gateway whose call has failed, or of a record about maintenance. */
+const effectWords =
+  /gateway|time.?out|timed out|error|\b50[024]\b|\b(?:created|saved|updated|added|received|submitted|confirmed|request|order|ticket)\b|success|thank/i;
+
+/** null: the body is no whole HTML document. Reads only the kept part, because the title is stored. */
+export function findPage(answer: Pick<UpstreamAnswer, 'headers' | 'body'>): Page | null {
+  const { body } = answer;
+  // Most responses end here.
+  if (body[0] === 0x7b || body[0] === 0x5b) return null;
+  const type = contentTypeOf(answer);
+  const opening = documentStart.exec(answerText(body.subarray(0, leadingBytes), type))?.[1];
+  if (opening === undefined) return null;
+  const element = titleElement.exec(excerptOf(body, type))?.[0] ?? '';
+  const title = elementText(element, 'title');
+  const isDowntime = downtimeWords.test(title) && !effectWords.test(title);
+  const trouble = isDowntime ? 'downtime' : troubleWords.test(title) ? 'doubtful' : null;
+  const contains = trouble === null ? undefined : lastingPart(element);
+  // Without the type, the text could also be data in the JSON of a success.
+  if (!type.startsWith('text/html')) {
+    return { title, trouble, rule: { status: '2xx', contains: contains ?? opening, then: 'hold' } };
+  }
+  if (contains === undefined) return { title, trouble, rule: anyPageRule };
+  return { title, trouble, rule: { ...anyPageRule, contains, then: isDowntime ? 'unavailable' : 'hold' } };
+}
+
+/** Whether an `accept` header names JSON and nothing else. */
+export function asksOnlyForJson(accept: string | undefined): boolean {
+  const ranges = (accept ?? '').split(',').filter((range) => /\S/.test(range) && !/;\s*q=0(?:\.0*)?\s*$/i.test(range));
+  return ranges.length > 0 && ranges.every((range) => /^[^;]*json\s*(?:;|$)/i.test(range));
+}
+
+/** The title as it is written, without a time or an id after its telling words. undefined: no rule can have it. */
+function lastingPart(element: string): string | undefined {
+  const ends = [troubleWords, downtimeWords].map((words) => words.exec(element)).filter((found) => found !== null);
+  const from = ends.length === 0 ? element.length : Math.max(...ends.map((found) => found.index + found[0].length));
+  const part = element.slice(0, from) + element.slice(from).replace(/\d.*/s, '');
+  return storable(part) === part && !part.includes('\ufffd') ? part : undefined;
+}

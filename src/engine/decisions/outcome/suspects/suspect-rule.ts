@@ -1,0 +1,177 @@
+/**
+ * Proposes the rule for a suspect success, and finds the API's own words for the error. A rule names only what similar
+ * responses share, because equal rules make one group. A rule that throttles or stops also names the cause, so that it does not
+ * match the other errors of the API. Such a rule repeats calls, so it must not match a response that has results.
+ */
+import { valueAt } from '../../../../system/json/json-pointer.ts';
+import { jsonPointer } from '../../../../system/json/schema-issues.ts';
+import { storable } from '../../../../system/storable-text.ts';
+import type { Rule } from '../../../model/definitions/rule.ts';
+import { isEmpty } from '../conditions.ts';
+import { messageNames } from '../errors/message-names.ts';
+import { credentialWords, isWhole, names, rateWords, textOf } from '../errors/suspect-forms.ts';
+import type { Path, Sign } from './suspect-signs.ts';
+
+type Conditions = NonNullable<Rule['body']>;
+
+/** A text, number or boolean in an error or beside it. */
+interface Detail {
+  readonly path: Path;
+  /** For an element of a list, the name of the list. */
+  readonly name: string;
+  readonly value: unknown;
+}
+
+const filled = { empty: false };
+/** A longer name or code is rather a value that varies. */
+const longestName = 64;
+/** The cause of an error is named early in its message. */
+const searchedCharacters = 200;
+const maxDetails = 100;
+/** A rule has at most 20 conditions. */
+const maxResultLists = 10;
+const codeNames = names('(?:err(?:or)?_|status_)?(?:code|type|status|name)|cod|errno|reason|errors?|result');
+const waitNames = names('retry_(?:after|in)(?:_seconds)?');
+const remarkNames = names('warnings?|messages?|notices?|links');
+
+/** @param signs not empty; the first one decides */
+export function proposeRule(signs: readonly Sign[], status: number): Rule {
+  const sign = signs[0]!;
+  // With `status`, the rule leaves a 429 or a 503 that has the same body to its usual meaning.
+  const rule = (then: Rule['then'], body: Conditions): Rule => ({ status: '2xx', body, then });
+  const body = conditionOf(sign);
+  if (status === 207 || signs.some(isPart)) return rule('hold', body);
+  const besides = sign.kind === 'errors' ? resultsBeside(sign) : [];
+  if (besides.some(hasContent)) return rule('hold', body);
+  const details = detailsOf(signs);
+  const throttle = causeIn(details, rateWords, '429');
+  const stop = causeIn(details, credentialWords, '401');
+  if ((throttle ?? stop) !== null && mayFollowEffect(sign)) return rule('hold', body);
+  const refusal = { ...body, ...noResultsBeside(sign) };
+  if (throttle !== null) {
+    const wait = details.find(({ name }) => waitNames.test(name));
+    return { ...rule('throttle', { ...refusal, ...throttle }), ...(wait && { retry_after: patternOf(wait.path) }) };
+  }
+  if (stop !== null) return rule('stop', { ...refusal, ...stop });
+  // No part of this bulk call worked, but the rule also decides the next one.
+  return rule(besides.some(Array.isArray) ? 'hold' : 'fail', body);
+}
+
+/** null: the response has only the sign. */
+export function wordsOfError(signs: readonly Sign[]): string | null {
+  const details = detailsOf(signs).filter(({ value }) => typeof value === 'string' && /[^\s\d]/.test(value));
+  const named = messageNames.flatMap((names) => details.filter(({ name }) => names.test(name)));
+  const inError = details.filter(({ path }) => signs.some((sign) => startsWith(path, sign.path)));
+  return ([...named, ...inError][0]?.value as string | undefined) ?? null;
+}
+
+/** Indexes, and names that look like ids or numbered aliases, become `*`. */
+function patternOf(path: Path): string {
+  const isFixed = (key: Path[number]) =>
+    typeof key === 'string' && key.length <= longestName && /^[a-z_$@][a-z_$:. -]*(?:V\d[a-z]*)?$/i.test(key);
+  return jsonPointer(path.map((key) => (isFixed(key) ? key : '*')));
+}
+
+function conditionOf({ kind, path, value }: Sign): Conditions {
+  if (kind === 'errors' && !Array.isArray(value) && typeof value === 'object') {
+    // Some APIs send the object with every response, and fill in the message only for an error.
+    const [name] =
+      Object.entries(value!).find(([name, text]) => messageNames[0]!.test(name) && textOf(text) !== '') ?? [];
+    if (name !== undefined) return { [patternOf([...path, name])]: filled };
+  }
+  // A code or a count is compared exactly, because the 0 of a healthy response is not empty.
+  const varies = kind === 'errors' || kind === 'text' || kind === 'notice' || !isExact(value);
+  return { [patternOf(path)]: varies ? filled : value };
+}
+
+function isExact(value: unknown): value is string | number | boolean {
+  if (typeof value === 'string') return value.length <= longestName && storable(value) === value;
+  return typeof value === 'boolean' || Number.isFinite(value);
+}
+
+/** Whether the sign is about one part of a call that can have several. */
+function isPart({ kind, path, value, isOneOfMany }: Sign): boolean {
+  return (
+    kind === 'rest' ||
+    isOneOfMany ||
+    path.some((key) => typeof key === 'number') ||
+    (kind === 'status' && /partial/i.test(textOf(value)))
+  );
+}
+
+/** The results that stand beside a list of errors: `data` in GraphQL, or the lists of a bulk call. */
+function resultsBeside({ holder, value }: Sign): unknown[] {
+  if (!Array.isArray(value)) return [];
+  return Object.entries(holder)
+    .filter(
+      ([name, other]) => other !== value && (name === 'data' || (Array.isArray(other) && !remarkNames.test(name))),
+    )
+    .map(([, other]) => other);
+}
+
+/**
+ * Whether the error may have come after the work: it stands beside the id of a record, or GraphQL has begun to run the call, which
+ * it shows by members in `data` (https://spec.graphql.org/October2021/#sec-Data). The `id` of JSON-RPC is that of the call.
+ */
+function mayFollowEffect({ kind, holder, value }: Sign): boolean {
+  if (kind === 'flag' || kind === 'status') return false;
+  const isRpc = 'jsonrpc' in holder || Number(valueAt(holder, '/error/code')) < 0;
+  const hasId = !isRpc && ['/id', '/data/id'].some((pointer) => !isEmpty(valueAt(holder, pointer)));
+  return hasId || (Array.isArray(value) && !isEmpty(holder.data));
+}
+
+/** The same list of errors can stand beside the results of a call that has worked in part. */
+function noResultsBeside({ kind, holder, path, value }: Sign): Conditions {
+  if (kind !== 'errors' || !Array.isArray(value)) return {};
+  const lists = Object.keys(holder).filter((name) => Array.isArray(holder[name]) && !remarkNames.test(name));
+  const names = ['data', ...lists.slice(0, maxResultLists)].filter((name) => isEmpty(holder[name]));
+  return Object.fromEntries(names.map((name) => [patternOf([...path.slice(0, -1), name]), { empty: true }]));
+}
+
+function hasContent(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && Object.values(value).some((inner) => inner !== null);
+}
+
+/** What the errors contain, and then what stands beside them. */
+function detailsOf(signs: readonly Sign[]): Detail[] {
+  const details: Detail[] = [];
+  const add = (value: unknown, path: Path, levels: number): void => {
+    if (value === null || details.length === maxDetails) return;
+    if (typeof value !== 'object')
+      details.push({ path, name: String(path.findLast((key) => typeof key === 'string')), value });
+    else if (levels === 0) return;
+    else if (Array.isArray(value)) add(value[0] ?? null, [...path, 0], levels - 1);
+    else
+      for (const [name, inner] of Object.entries(value).slice(0, maxDetails)) add(inner, [...path, name], levels - 1);
+  };
+  // Other results of a bulk call have other errors.
+  const first = signs[0]!;
+  const inner = signs.find(({ holder }) => holder !== first.holder);
+  const isInside = inner !== undefined && startsWith(inner.path, first.path.slice(0, -1));
+  const own = signs.filter(({ holder }) => holder === first.holder || (isInside && holder === inner.holder));
+  for (const { value, path } of own) add(value, path, 3);
+  for (const { holder, path } of own) add(holder, path.slice(0, -1), 1);
+  for (const { holder, path } of own.slice(0, 1)) {
+    for (const name of ['parameters', 'messages']) add(holder[name] ?? null, [...path.slice(0, -1), name], 2);
+  }
+  return details;
+}
+
+function startsWith(path: Path, start: Path): boolean {
+  return start.every((key, at) => path[at] === key);
+}
+
+/** The condition that only this cause meets. A code is better than the start of a message. null: the error has another cause. */
+function causeIn(details: readonly Detail[], words: RegExp, httpStatus: string): Conditions | null {
+  for (const { path, name, value } of details) {
+    if (!codeNames.test(name) || !isExact(value) || /\s/.test(String(value))) continue;
+    if (isWhole(value) ? String(value) === httpStatus : words.test(String(value))) return { [patternOf(path)]: value };
+  }
+  for (const { path, name, value } of details) {
+    if (!codeNames.test(name) && !messageNames.some((names) => names.test(name))) continue;
+    const found = words.exec(textOf(value).slice(0, searchedCharacters));
+    const start = found?.input.slice(0, found.index + found[0].length);
+    if (start !== undefined && storable(start) === start) return { [patternOf(path)]: `${start}*` };
+  }
+  return null;
+}

@@ -1,0 +1,81 @@
+/**
+ * Finds a suspect success: a 2xx whose JSON body has a common form of an error, or that is a page in place of JSON. It knows
+ * forms, not providers, and it changes no outcome. Most responses are only scanned, and never parsed.
+ * `suspect-forms.ts` has the forms, `suspect-signs.ts` tells errors from data, and `suspect-rule.ts` proposes the rule.
+ * `suspect-page.ts` does all three for pages. Only `bot-filter.ts` and `empty-answer.ts` know products.
+ */
+
+import { jsonPointer } from '../../../../system/json/schema-issues.ts';
+import type { Rule } from '../../../model/definitions/rule.ts';
+import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
+import { answerJson, maxParsedBytes } from '../answers/answer-json.ts';
+import { answerText, contentTypeOf } from '../answers/answer-text.ts';
+import { filterMessage } from '../errors/bot-challenge.ts';
+import { emptyMessage, findEmptyAnswer, mayEndAtLimit } from '../errors/empty-answer.ts';
+import { hasErrorForm, textOf } from '../errors/suspect-forms.ts';
+import { firstCharacters } from '../errors/upstream-message.ts';
+import { findBotFilter } from './bot-filter.ts';
+import { anyPageRule, asksOnlyForJson, findPage } from './suspect-page.ts';
+import { proposeRule, wordsOfError } from './suspect-rule.ts';
+import { findSigns } from './suspect-signs.ts';
+
+export interface Suspect {
+  /** Where the response has the form of an error. */
+  readonly pointer: string;
+  /** The API's own words, if it has any. */
+  readonly message: string;
+  /** Would decide this response and others like it. Equal rules make one group. */
+  readonly rule: Rule;
+  /** Takes the place of `rule`. Release 1.0.0 fails to list suspects whose `rule` has `contains` or `unavailable`. */
+  readonly pageRule?: Rule;
+}
+
+type Judged = Pick<UpstreamAnswer, 'status' | 'headers' | 'body' | 'uncut'>;
+
+/** Both are stored with the job. */
+const longestMessage = 300;
+const longestPointer = 512;
+/** A page or a picture is not decoded further than this. */
+const leadingBytes = 256;
+
+/** The caller checks that no rule has matched. @param accept that header of the call */
+export function findSuspect(answer: Judged, accept?: string): Suspect | null {
+  if (!mayBeSuspect(answer)) return findSuspectPage(answer, accept);
+  const signs = findSigns(answerJson(answer));
+  const [sign] = signs;
+  if (sign === undefined) {
+    const empty = findEmptyAnswer(answerJson(answer));
+    return empty === null ? findSuspectPage(answer, accept) : { ...empty, message: emptyMessage };
+  }
+  const message = wordsOfError(signs) ?? `${sign.path.at(-1)} is ${textOf(sign.value) || 'not empty'}`;
+  return {
+    pointer: firstCharacters(jsonPointer(sign.path), longestPointer),
+    message: firstCharacters(message.trim(), longestMessage),
+    rule: proposeRule(signs, answer.status),
+  };
+}
+
+export function findSuspectPage(answer: Judged, accept: string | undefined): Suspect | null {
+  const filter = findBotFilter(answer);
+  if (filter !== undefined)
+    return { pointer: '', message: filterMessage(filter), rule: anyPageRule, pageRule: filter.rule };
+  const page = answer.status >= 200 && answer.status <= 299 ? findPage(answer) : null;
+  if (page === null || (page.trouble === null && !asksOnlyForJson(accept))) return null;
+  const message = firstCharacters(page.title || 'an HTML page in place of JSON', longestMessage);
+  return { pointer: '', message, rule: anyPageRule, pageRule: page.rule };
+}
+
+/** The scan that spares most responses the parser. */
+export function mayBeSuspect(answer: Judged): boolean {
+  const { status, body, uncut = body } = answer;
+  // If no byte of the body is kept, its words must not be stored either.
+  if (status < 200 || status > 299 || body.length === 0 || uncut.length > maxParsedBytes) return false;
+  // The forms are ASCII, and Latin-1 is the fastest to decode. In UTF-16, the second byte is 0.
+  if ((uncut[0] === 0x7b || uncut[0] === 0x5b) && uncut[1] !== 0) return hasForm(uncut.toString('latin1'));
+  const type = contentTypeOf(answer);
+  return /^\s*[[{]/.test(answerText(uncut.subarray(0, leadingBytes), type)) && hasForm(answerText(uncut, type));
+}
+
+function hasForm(text: string): boolean {
+  return hasErrorForm(text) || mayEndAtLimit(text);
+}

@@ -1,0 +1,295 @@
+/**
+ * Limits the calls in flight at an API that queues what it cannot handle. By Little's law, n calls in flight that each take t
+ * show a rate of n / t. At a full API, that rate stays the same if n grows, and only the calls get longer.
+ *
+ * - `watching`: no limit. After several slower or timed-out calls in a row, the rule cuts the calls in flight sharply. A sudden
+ *   timeout counts only if it holds its job.
+ * - `draining`: the API still works on calls that have timed out. The first new success ends that.
+ * - `searching`: the limit rises each round while clearly more calls finish. If it outgrows the need, the calls are long by
+ *   nature, and it ends. It also ends if even a lone call times out.
+ * - `holding`: a higher limit has finished no more calls. The limit follows the API's rate, so that calls take half their
+ *   timeout. If calls time out or stay too long, the rule cuts again.
+ *
+ * A *round* measures one limit, by calls that left under it. A *share* is the length of a call divided by its timeout.
+ */
+import { type CallTiming, isSlower, longShare } from '../../outcome/outages/call-timing.ts';
+
+export type Overload = Watching | Draining | Searching | Holding;
+
+interface Watching {
+  readonly is: 'watching';
+  readonly signsInRow: number;
+  /** The quickest success that the workers of these calls have seen. */
+  readonly quickestMs?: number;
+  /** A search has found calls up to this share to be long by nature. */
+  readonly naturalShare: number;
+}
+
+interface Draining {
+  readonly is: 'draining';
+  readonly round: Round;
+}
+
+interface Searching {
+  readonly is: 'searching';
+  readonly round: Round;
+  /** The last round, which finished more calls than the one before it. */
+  readonly best: Measure | null;
+  /** The mean share in the quickest round. */
+  readonly leastShare: number;
+}
+
+interface Holding {
+  readonly is: 'holding';
+  readonly round: Round;
+  readonly leastShare: number;
+  /** Above a half only if fewer calls in flight would finish fewer. */
+  readonly aimShare: number;
+  readonly wasLowered: boolean;
+  /** From this time, another search may test whether the API has more room. */
+  readonly retryAtMs: number;
+}
+
+/** The means of a round's calls, and their extreme shares. */
+interface Measure {
+  readonly inFlight: number;
+  readonly share: number;
+  readonly shortest: number;
+  readonly longest: number;
+}
+
+interface Round extends Measure {
+  readonly limit: number;
+  readonly beganMs: number;
+  readonly calls: number;
+  readonly timeouts: number;
+}
+
+export interface EndedCall extends CallTiming {
+  readonly admittedMs: number;
+  readonly nowMs: number;
+  /** Its job now waits for a person's decision, and further jobs may follow it. */
+  readonly holdsJob?: boolean;
+  /** The target's calls in flight, including this one. */
+  readonly inFlight: number;
+  /** How many calls all workers together can have in flight. */
+  readonly slots: number;
+}
+
+export const unwatched: Watching = { is: 'watching', signsInRow: 0, naturalShare: 0 };
+
+// When a limit begins, and when it is cut again.
+/** In a row. An API whose calls time out by nature often shows a few. */
+const enoughSigns = { usual: 4, amongTimeouts: 16 };
+/** A call is a sign only if it exceeds the calls that are long by nature by this factor. */
+const beyondNatural = 1.25;
+/** A cut divides the calls in flight by this. Calls that time out may be far too many. */
+const cutDivisor = { afterSlowerCalls: 4, afterTimeouts: 8 };
+/** These end a round at once. A few calls may hang for reasons of their own. */
+const tooManyTimeouts = { count: 2, ofCalls: 1 / 4 };
+/** In timeouts: how long the API may need to work off the calls of such a round. */
+const drainTime = 2;
+
+// What a round measures.
+const leastCalls = { ofAnyRound: 2, ofLongRound: 6, ifVaried: 20, ifVariedPerLimit: 2 };
+/** In timeouts: from this length, a round is long. */
+const longRoundTime = 1.5;
+/** Calls are equal if the longest exceeds their mean by less than this factor. */
+const equalWithin = 1.1;
+/** A call is quick if the mean exceeds it by this factor. */
+const quickFactor = 2.5;
+/** Two rounds' lengths of calls may differ by this factor by chance. */
+const lengthNoise = 1.25;
+/** The same for the calls in flight. */
+const inFlightNoise = 1.25;
+
+// How a search rises.
+/** A round can hardly judge a smaller rise than `min`. If not even `lastSafe` is safe, the search is over. */
+const rises = { lastSafe: 1.1, min: 1.25, max: 2 };
+/** No rise may take the longest call beyond this share. */
+const maxSafeShare = 0.95;
+/** The least growth of the rate, as a part of the rise: twice the calls in flight must finish 15 or 40 % more. */
+const leastGain = { ofEqualCalls: 0.15, ofVariedCalls: 0.4 };
+/** In timeouts: a limit that holds no call back for this time is needless. */
+const needlessTime = 4;
+
+// How a limit is held.
+const usualAim = 1 / 2;
+/** The limit stays while the mean share is within this factor of its aim. */
+const aimTolerance = 1.25;
+/** If more of a round's calls time out, the limit falls. */
+const toleratedTimeouts = 1 / 10;
+const retryMs = { soon: 60_000, late: 600_000 };
+
+/** The state after one ended call. */
+export function nextOverload(state: Overload, call: EndedCall): Overload {
+  if (state.is === 'watching') return watch(state, call);
+  if (call.admittedMs < state.round.beganMs) {
+    const spoilsRound = call.is === 'timeout' && state.is === 'searching' && state.best === null;
+    return spoilsRound ? { is: 'draining', round: state.round } : state;
+  }
+  if (state.is === 'draining') {
+    if (call.is === 'timeout') return cut(Math.min(state.round.limit, call.inFlight), call);
+    return searchFrom(state.round.limit, call);
+  }
+  const round = withCall(state.round, call);
+  // This call left alone, after the queue had drained. So no limit prevents such timeouts. A held limit has proven itself.
+  if (call.is === 'timeout' && round.limit === 1 && state.is === 'searching') return end(round);
+  if (round.timeouts >= Math.max(tooManyTimeouts.count, tooManyTimeouts.ofCalls * round.calls)) {
+    if (state.is === 'holding' || state.best === null) return cut(round.inFlight, call);
+    // The next round waits until the API has worked off these calls.
+    const drainedMs = call.nowMs + drainTime * call.timeoutMs;
+    return hold(state.best, state.leastShare, { ...call, nowMs: drainedMs }, retryMs.late);
+  }
+  if (!isComplete(round, call)) return { ...state, round };
+  return state.is === 'searching' ? search(state, round, call) : follow(state, round, call);
+}
+
+/** Whether the calls in flight are near the limit, so that it probably holds others back. */
+export function isBinding(limit: number, inFlight: number): boolean {
+  return inFlightNoise * inFlight >= limit;
+}
+
+/** The mean of varied calls needs more of them, unless all are short. But a long round under a needless limit is expensive. */
+function isComplete(round: Round, call: EndedCall): boolean {
+  const { limit, calls, beganMs } = round;
+  if (calls < Math.max(leastCalls.ofAnyRound, limit)) return false;
+  const hasLasted = calls >= leastCalls.ofLongRound && call.nowMs > beganMs + longRoundTime * call.timeoutMs;
+  return (
+    areEqual(round) ||
+    areShort(round) ||
+    calls >= Math.max(leastCalls.ifVaried, leastCalls.ifVariedPerLimit * limit) ||
+    hasLasted
+  );
+}
+
+function watch(state: Watching, call: EndedCall): Overload {
+  // A restart or a hang looks the same, and a limit would slow the API's return. Only a held job costs more than that.
+  if (call.isSudden && !call.holdsJob) return state;
+  const { naturalShare } = state;
+  const quickestMs = Math.min(state.quickestMs ?? call.tookMs, call.quickestMs ?? call.tookMs);
+  const isSign = call.is === 'timeout' || (isSlower(call, quickestMs) && shareOf(call) > beyondNatural * naturalShare);
+  const mayBegin = call.is === 'timeout' || call.isEven;
+  if (!isSign || (state.signsInRow === 0 && !mayBegin)) return { ...unwatched, naturalShare };
+  const signsInRow = state.signsInRow + 1;
+  const enough = naturalShare < 1 ? enoughSigns.usual : enoughSigns.amongTimeouts;
+  // A call that is alone has no queue of ours before it.
+  if (signsInRow >= enough && call.inFlight > 1) return cut(call.inFlight, call);
+  return { ...state, signsInRow, quickestMs };
+}
+
+function search(state: Searching, round: Round, call: EndedCall): Overload {
+  const { best } = state;
+  const leastShare = Math.min(state.leastShare, round.share);
+  const rise = round.inFlight / (best ?? round).inFlight;
+  if (round.limit < call.slots && !isBinding(round.limit, round.inFlight)) {
+    // Under a pace that is only a little too fast, the queue needs time to grow again.
+    const isNeedless =
+      best !== null && inFlightNoise * rise > 1 && call.nowMs > round.beganMs + needlessTime * call.timeoutMs;
+    if (isNeedless) return end(round);
+    const next = { ...newRound(raisedLimit(round), call), beganMs: round.beganMs };
+    // Without a round to compare it with, the raised limit would be doubled again.
+    return { ...state, leastShare, round: next, best: best ?? (next.limit > round.limit ? round : null) };
+  }
+  // The means of a few varied calls say less than their extremes.
+  if (best === null || areShort(round) || (hasQuickCalls(round) && round.longest < lengthNoise * best.longest)) {
+    return riseBy(rises.max, leastShare, round, call);
+  }
+  const gain = rateOf(round) / rateOf(best);
+  const worthwhile = areEqual(round) ? leastGain.ofEqualCalls : leastGain.ofVariedCalls;
+  if (gain - 1 < worthwhile * (rise - 1)) return hold(best, leastShare, call, retryMs.soon);
+  // Even if the next rise only lengthens a queue, the longest call must stay within its timeout.
+  const safeRise = showsQueue(round, leastShare) ? maxSafeShare / round.longest : rises.max;
+  if (safeRise < rises.lastSafe) return hold(areEqual(round) ? round : best, leastShare, call, retryMs.soon);
+  return riseBy(Math.min(rises.max, safeRise, Math.max(rises.min, gain)), leastShare, round, call);
+}
+
+function follow(state: Holding, round: Round, call: EndedCall): Overload {
+  if (round.share > aimTolerance * state.aimShare || round.timeouts > toleratedTimeouts * round.calls) {
+    if (state.wasLowered) return cut(round.inFlight, call);
+    return { ...state, wasLowered: true, aimShare: usualAim, round: newRound(limitFor(round), call) };
+  }
+  // Calls that wait in a queue will show more room by getting quicker.
+  const retryAtMs = state.retryAtMs + (showsQueue(round, state.leastShare) ? retryMs.late : 0);
+  if (call.nowMs >= retryAtMs && isBinding(round.limit, round.inFlight))
+    return riseBy(rises.min, state.leastShare, round, call);
+  const limit = raisedLimit(round);
+  return limit > call.slots ? end(round) : { ...state, wasLowered: false, round: newRound(limit, call) };
+}
+
+function cut(inFlight: number, call: EndedCall): Draining | Searching {
+  if (call.is === 'timeout')
+    return { is: 'draining', round: newRound(Math.ceil(inFlight / cutDivisor.afterTimeouts), call) };
+  return searchFrom(Math.ceil(inFlight / cutDivisor.afterSlowerCalls), call);
+}
+
+function searchFrom(limit: number, call: EndedCall): Searching {
+  return { is: 'searching', round: newRound(limit, call), best: null, leastShare: 1 };
+}
+
+function riseBy(factor: number, leastShare: number, round: Round, call: EndedCall): Overload {
+  if (round.limit >= call.slots) return end(round);
+  return { is: 'searching', round: newRound(Math.ceil(factor * round.limit), call), best: round, leastShare };
+}
+
+function hold(best: Measure, leastShare: number, call: EndedCall, waitMs: number): Holding {
+  const aimShare = Math.max(usualAim, best.share);
+  // A round that began at an empty queue shows too high a rate, so this step is at most a search's.
+  const limit = Math.min(limitFor(best), Math.ceil(rises.max * best.inFlight), call.slots);
+  const round = newRound(Math.max(Math.round(best.inFlight), limit), call);
+  return { is: 'holding', round, leastShare, aimShare, wasLowered: false, retryAtMs: call.nowMs + waitMs };
+}
+
+function end({ longest }: Measure): Watching {
+  return { ...unwatched, naturalShare: longest };
+}
+
+function areEqual({ share, longest }: Measure): boolean {
+  return longest < equalWithin * share;
+}
+
+/** Even if twice the calls in flight only lengthen a queue, they take under half their timeout. */
+function areShort({ longest }: Measure): boolean {
+  return longest < longShare;
+}
+
+/** In a queue, no call is much quicker than the others. */
+function hasQuickCalls({ share, shortest }: Measure): boolean {
+  return quickFactor * shortest < share;
+}
+
+function showsQueue(round: Round, leastShare: number): boolean {
+  return round.share > lengthNoise * leastShare && !hasQuickCalls(round);
+}
+
+/** Rises only if calls are clearly quicker than they need to be, and at most to the double. */
+function raisedLimit(round: Round): number {
+  if (aimTolerance * round.share >= usualAim) return round.limit;
+  return Math.max(round.limit, Math.min(rises.max * round.limit, limitFor(round)));
+}
+
+/** The calls in flight at which calls take half their timeout, if the rate stays the same. */
+function limitFor(measure: Measure): number {
+  return Math.max(1, Math.floor(rateOf(measure) * usualAim));
+}
+
+function rateOf({ inFlight, share }: Measure): number {
+  return inFlight / share;
+}
+
+function shareOf({ is, tookMs, timeoutMs }: EndedCall): number {
+  return is === 'timeout' ? 1 : Math.max(1, tookMs) / timeoutMs;
+}
+
+function newRound(limit: number, { nowMs }: EndedCall): Round {
+  return { limit, beganMs: nowMs, calls: 0, timeouts: 0, inFlight: 0, share: 0, shortest: 1, longest: 0 };
+}
+
+function withCall(round: Round, call: EndedCall): Round {
+  const calls = round.calls + 1;
+  const inFlight = round.inFlight + (call.inFlight - round.inFlight) / calls;
+  const share = round.share + (shareOf(call) - round.share) / calls;
+  const timeouts = round.timeouts + Number(call.is === 'timeout');
+  const [shortest, longest] = [Math.min(round.shortest, shareOf(call)), Math.max(round.longest, shareOf(call))];
+  return { ...round, calls, timeouts, inFlight, share, shortest, longest };
+}

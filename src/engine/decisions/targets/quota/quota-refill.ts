@@ -1,0 +1,60 @@
+/**
+ * How many calls may start after the reset of a reported quota. No header says how much a reset gives back: a fixed
+ * window returns everything, and a bucket only a few calls. So one call usually goes alone, and its report measures
+ * that *refill*. Slow calls skip this wait once a reset has proved to be full.
+ */
+
+import type { QuotaMemory, Target } from '../state.ts';
+import type { Report } from './quota-window.ts';
+
+/** A later call than this after a reset also sees what a bucket has gained since. */
+const promptMs = 250;
+/** A faster call can go alone after each reset, and wastes little of a window. */
+const slowCallMs = 150;
+/** A reset counts as full from this share on, because tokens are converted into calls of different costs. */
+const fullShare = 0.9;
+/** To expect a full reset wrongly costs many refusals. A sliding window can look full at one reset only. */
+const distrustMs = 600_000;
+/** The largest value of the column `quota_size`. */
+const maxCalls = 2 ** 31 - 1;
+
+/** @param target still has the previous report */
+export function learnRefill(target: Target, report: Report): Pick<QuotaMemory, 'size' | 'refill' | 'doubtUntilMs'> {
+  const { quota, isThrottled, endedMs } = report;
+  const known = target.memory.quota ?? { size: 0, refill: null, doubtUntilMs: 0 };
+  const leftBeforeCall = quota.calls + 1;
+  const size = quota.size ?? Math.max(known.size, leftBeforeCall);
+  const isFull = leftBeforeCall >= fullShare * size;
+  const showsRefill = wasEmpty(target, report) || (isFull && wasMostlyUsed(target, size));
+  let { refill, doubtUntilMs } = known;
+  if (isThrottled) {
+    if (quota.calls === 0) doubtUntilMs = endedMs + distrustMs;
+  } else if (wentAloneAtReset(target, report) && showsRefill) {
+    refill = leftBeforeCall;
+    if (!isFull) doubtUntilMs = endedMs + distrustMs;
+  }
+  return { size, refill, doubtUntilMs };
+}
+
+export function callsAfterReset(memory: QuotaMemory, { startMs, endedMs }: Report, resetAtMs: number): number {
+  const { window, size, refill, doubtUntilMs } = memory;
+  const wasFull = refill !== null && refill >= fullShare * size;
+  const isTrusted = doubtUntilMs < resetAtMs && !window.isTrial;
+  const isSlow = endedMs - startMs >= slowCallMs;
+  return wasFull && isTrusted && isSlow ? Math.min(refill, size, maxCalls) : 1;
+}
+
+function wentAloneAtReset({ quota_until: resetAtMs, quota_size: allowedCalls }: Target, { startMs }: Report): boolean {
+  if (resetAtMs === null || allowedCalls !== 1) return false;
+  return startMs >= resetAtMs && startMs - resetAtMs < promptMs;
+}
+
+function wasEmpty({ memory }: Target, { quota }: Report): boolean {
+  // Tokens for less than one call count as one call.
+  const callsIfEmpty = quota.tokens === undefined ? 0 : 1;
+  return memory.quota !== undefined && memory.quota.window.calls <= callsIfEmpty;
+}
+
+function wasMostlyUsed({ memory }: Target, size: number): boolean {
+  return memory.quota !== undefined && memory.quota.window.calls < size / 2;
+}

@@ -1,0 +1,143 @@
+/**
+ * Keeps the newest report of an API's own quota (`rate_headers`) in the target: how much is left, and until when.
+ * An empty quota closes the target until the reset. `Target` in state.ts describes each column.
+ *
+ * quota-window.ts finds the time of the reset, and quota-refill.ts how many calls may follow it.
+ * sql/targets/quota.sql derives from the stored report how many calls may start now.
+ */
+import type { QuotaLeft } from '../../outcome/quotas/rate-headers.ts';
+import { type Call, type QuotaMemory, startOf, type Target, type TokensLeft } from '../state.ts';
+import { callsAfterReset, learnRefill } from './quota-refill.ts';
+import { guessedEndMs, type QuotaWindow, type Report, windowAfter } from './quota-window.ts';
+
+/** A call leaves at most this long after its admission. Calls that were admitted closer together can swap places. */
+const maxPermitMs = 1_000;
+/** A fleet leases jobs beyond its slots: it claims them ahead, and writes their outcomes late. */
+const maxCallsBeyondSlots = 2_000;
+
+interface Amounts {
+  readonly calls: number;
+  readonly tokens: readonly TokensLeft[];
+}
+
+/** Changes `target` and `host` after a call. */
+export function noteQuota(target: Target, host: Target, call: Call, fleetSlots: number): void {
+  const { quota, throttle, status } = call.row;
+  const mayBeFromProxy = throttle !== null || status === null || status >= 500;
+  if (quota === null && mayBeFromProxy) return;
+  // A host has no real quota, only a placeholder that makes a new upstream wait for this response (`fn.expect_quota`).
+  forgetQuota(host);
+  // A resume or a new address clears this column, and may leave the rest of the report behind.
+  if (target.quota_until === null) forgetQuota(target);
+  const isAfterReset = target.quota_until !== null && startOf(call) >= target.quota_until;
+  if (quota !== null) noteReport(target, toReport(call, quota), call, fleetSlots);
+  else if (isAfterReset) forgetQuota(target);
+}
+
+/** The fleet can overrun this quota only if it has more slots than this. With fewer, the target needs no row. */
+export function slotsToOverrun({ calls }: QuotaLeft): number {
+  return calls - maxCallsBeyondSlots;
+}
+
+function toReport(call: Call, quota: QuotaLeft): Report {
+  const { row, admittedMs, nowMs } = call;
+  const endedMs = row.endedAfterMs === null ? nowMs : Math.min(nowMs, Math.ceil(admittedMs + row.endedAfterMs));
+  return { quota, startMs: startOf(call), endedMs, isThrottled: row.throttle !== null };
+}
+
+function noteReport(target: Target, report: Report, call: Call, fleetSlots: number): void {
+  const order = orderOf(report, target);
+  if (order === 'older') return;
+  let amounts = reportedAmounts(report);
+  if (order === 'overlapping') {
+    // A quota only falls within its window, so the lower amount is the newer one.
+    const stored = storedAmounts(target);
+    if (!isAnyLower(amounts, stored)) return;
+    amounts = lowestAmounts(amounts, stored);
+  }
+  const { quota } = report;
+  const window = windowAfter(target.memory.quota?.window, quota, report);
+  const isWorthKeeping = fleetSlots > slotsToOverrun(quota) || window.followsEmpty;
+  if (!isWorthKeeping) {
+    forgetQuota(target);
+    return;
+  }
+  const memory = { window, ...learnRefill(target, report), header: quota.header, status: call.row.status };
+  storeQuota(target, amounts, memory, report, call);
+  // A throttle has its own cooldown.
+  if (quota.calls === 0 && !report.isThrottled) closeUntilReset(target, report, call);
+}
+
+/** Responses arrive in any order. Says whether the API wrote this report before or after the stored one. */
+function orderOf({ quota, startMs }: Report, target: Target): 'newer' | 'older' | 'overlapping' {
+  if (target.quota_from === null) return 'newer';
+  const storedAdmittedMs = target.quota_from + maxPermitMs;
+  const storedSentByMs = Math.min(target.quota_at!, storedAdmittedMs + maxPermitMs);
+  if (startMs >= storedSentByMs) return 'newer';
+  if (startMs < target.quota_from) return 'older';
+  const resetAtMs = quota.rounded?.atMs;
+  const storedResetAtMs = target.memory.quota?.window.atMs;
+  const namesEarlierReset = resetAtMs != null && storedResetAtMs != null && resetAtMs < storedResetAtMs;
+  return namesEarlierReset ? 'older' : 'overlapping';
+}
+
+function reportedAmounts({ quota, endedMs }: Report): Amounts {
+  const tokens = (quota.tokens ?? []).map(({ limit, left, resetMs }) => ({ limit, left, untilMs: endedMs + resetMs }));
+  // `calls` also reflects the tokens that are left, which a claim checks separately.
+  return { calls: quota.requests ?? quota.calls, tokens };
+}
+
+function storedAmounts({ quota_left, quota_tokens, memory }: Target): Amounts {
+  return { calls: quota_left! + callsSavedForTrial(memory.quota?.window), tokens: quota_tokens ?? [] };
+}
+
+/** A trial keeps one call back, to test whether the window ends earlier than the header says (quota-window.ts). */
+function callsSavedForTrial(window: QuotaWindow | undefined): number {
+  return window?.isTrial ? 1 : 0;
+}
+
+function isAnyLower(reported: Amounts, stored: Amounts): boolean {
+  return reported.calls < stored.calls || reported.tokens.some((tokens) => findAsLow(stored, tokens) === undefined);
+}
+
+function lowestAmounts(reported: Amounts, stored: Amounts): Amounts {
+  return {
+    calls: Math.min(reported.calls, stored.calls),
+    tokens: reported.tokens.map((tokens) => findAsLow(stored, tokens) ?? tokens),
+  };
+}
+
+function findAsLow(stored: Amounts, reported: TokensLeft): TokensLeft | undefined {
+  return stored.tokens.find(({ limit: limitName, left }) => limitName === reported.limit && left <= reported.left);
+}
+
+function storeQuota(target: Target, amounts: Amounts, memory: QuotaMemory, report: Report, call: Call): void {
+  const { window } = memory;
+  const retryAfterMs = call.row.throttle?.delayMs ?? null;
+  const capAtRetryAfter = (atMs: number): number =>
+    retryAfterMs === null ? atMs : Math.min(atMs, report.endedMs + retryAfterMs);
+  const resetAtMs = capAtRetryAfter(Math.min(window.endsByMs, guessedEndMs(window)));
+  const tokens = amounts.tokens.map((each) => ({ ...each, untilMs: capAtRetryAfter(each.untilMs) }));
+  target.memory.quota = memory;
+  target.quota_left = Math.max(0, amounts.calls - callsSavedForTrial(window));
+  target.quota_tokens = tokens.length === 0 ? null : tokens;
+  target.quota_size = callsAfterReset(memory, report, resetAtMs);
+  target.quota_until = resetAtMs;
+  target.quota_at = Math.max(target.quota_at ?? 0, report.endedMs);
+  // Running calls that were admitted since then count against this report.
+  target.quota_from = call.admittedMs - maxPermitMs;
+}
+
+/** Unlike a throttle, this begins no ramp. */
+function closeUntilReset(target: Target, { quota, endedMs }: Report, { row, jobId, nowMs }: Call): void {
+  const until = target.quota_until!;
+  if (until <= nowMs || until <= target.until) return;
+  const evidence = { status: row.status, header: quota.header, job_id: jobId, at: endedMs };
+  Object.assign(target, { until, reason: 'quota_used', ...evidence });
+}
+
+function forgetQuota(target: Target): void {
+  Object.assign(target, { quota_left: null, quota_size: null, quota_tokens: null });
+  Object.assign(target, { quota_until: null, quota_at: null, quota_from: null });
+  target.memory.quota = undefined;
+}

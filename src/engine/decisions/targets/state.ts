@@ -99,8 +99,8 @@ export interface Target extends TargetKey {
     /** The recent failures that no success has followed. Enough of them begin an outage (outage.ts). */
     failures?: readonly Failure[] | undefined;
     /**
-     * Set while only jobs that are probably bad suggest an outage: when that began. Such an outage ends after ten
-     * minutes, so that those jobs can use up their attempts and fail.
+     * When a *suspected* outage began: only jobs that are probably bad suggest it. It ends after ten minutes, so
+     * that those jobs can use up their attempts and fail. Earlier releases read this name.
      */
     doubtSinceMs?: number | undefined;
     /**
@@ -182,7 +182,7 @@ export interface QuotaMemory {
   readonly size: number;
   /** How many calls the last reset of an empty quota gave back. A token bucket gives back only a few. */
   readonly refill: number | null;
-  /** Until this time, Sluice does not expect a reset to restore the whole quota. */
+  /** Until this time, the quota is *unconfirmed*: a reset may restore only a part. Earlier releases read this name. */
   readonly doubtUntilMs: number;
   /** The header that reported the quota. `status` is the HTTP status of that response. */
   readonly header: string;

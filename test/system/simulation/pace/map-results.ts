@@ -1,10 +1,10 @@
 /**
- * Measures the cells of the pace's map, and compares them with the results in `map-results.tsv`.
- * The model repeats itself exactly for a seed. But a harmless change can shift the random refusals, so a cell stores several seeds.
+ * Measures the situations of the pace's map, and compares them with the results in `map-results.tsv`.
+ * The model repeats itself exactly for a seed. But a harmless change can shift the random refusals, so a situation stores several seeds.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { seedsUpTo } from '../../../support/size.ts';
-import { type Cell, nameCell, runCell } from './pace-map.ts';
+import { nameSituation, runSituation, type Situation } from './pace-map.ts';
 
 export const storedSeeds = 3;
 
@@ -18,10 +18,10 @@ const figures = [
 ] as const;
 
 /** The value of each figure, for each seed. */
-export type CellResult = Record<(typeof figures)[number]['field'], readonly number[]>;
+export type SituationResult = Record<(typeof figures)[number]['field'], readonly number[]>;
 
-export function measureCell(cell: Cell, seeds: number): CellResult {
-  const runs = seedsUpTo(seeds).map((seed) => runCell(cell, seed));
+export function measureSituation(situation: Situation, seeds: number): SituationResult {
+  const runs = seedsUpTo(seeds).map((seed) => runSituation(situation, seed));
   const toPercent = (share: number) => Math.round(1000 * share) / 10;
   return {
     used: runs.map(({ used }) => toPercent(used)),
@@ -34,9 +34,13 @@ export function meanOf(values: readonly number[]): number {
   return values.reduce((sum, value) => sum + value) / values.length;
 }
 
-/** A line that names the cell and its moved figures. null: the cell is within its tolerances. */
-export function describeMove(cell: Cell, stored: CellResult | undefined, measured: CellResult): string | null {
-  if (stored === undefined) return `${nameCell(cell)}: no result is stored`;
+/** A line that names the situation and its moved figures. null: the situation is within its tolerances. */
+export function describeMove(
+  situation: Situation,
+  stored: SituationResult | undefined,
+  measured: SituationResult,
+): string | null {
+  if (stored === undefined) return `${nameSituation(situation)}: no result is stored`;
   const moves: string[] = [];
   for (const { field, title, tolerance } of figures) {
     const [least, most] = [Math.min(...stored[field]), Math.max(...stored[field])];
@@ -44,13 +48,13 @@ export function describeMove(cell: Cell, stored: CellResult | undefined, measure
     if (mean >= least - tolerance && mean <= most + tolerance) continue;
     moves.push(`${title} is ${mean.toFixed(1)}, stored ${least} to ${most}`);
   }
-  return moves.length === 0 ? null : `${nameCell(cell)}: ${moves.join('; ')}`;
+  return moves.length === 0 ? null : `${nameSituation(situation)}: ${moves.join('; ')}`;
 }
 
-/** By the name of the cell. */
-export function readResults(): Map<string, CellResult> {
+/** By the name of the situation. */
+export function readResults(): Map<string, SituationResult> {
   const [, ...lines] = readFileSync(path, 'utf8').trimEnd().split('\n');
-  const results = new Map<string, CellResult>();
+  const results = new Map<string, SituationResult>();
   for (const line of lines) {
     const [name, ...columns] = line.split('\t');
     const values = figures.map(({ field }, nth) => [field, columns[nth]!.split(' ').map(Number)]);
@@ -59,8 +63,8 @@ export function readResults(): Map<string, CellResult> {
   return results;
 }
 
-export function writeResults(results: ReadonlyMap<string, CellResult>): void {
-  const rows = [['cell', ...figures.map(({ title }) => title)]];
+export function writeResults(results: ReadonlyMap<string, SituationResult>): void {
+  const rows = [['situation', ...figures.map(({ title }) => title)]];
   for (const [name, result] of results) rows.push([name, ...figures.map(({ field }) => result[field].join(' '))]);
   writeFileSync(path, rows.map((row) => `${row.join('\t')}\n`).join(''));
 }

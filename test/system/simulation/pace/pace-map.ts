@@ -13,7 +13,7 @@ import { runModel } from './pace-model.ts';
 
 const limiters = ['no burst', 'bucket', 'fixed', 'sliding', 'weighted', 'blocking', 'concurrency', 'random'] as const;
 
-export interface Cell {
+export interface Situation {
   readonly limiter: (typeof limiters)[number];
   readonly periodS: 1 | 60;
   /** The stated quota, as a multiple of the real one. null: none is stated. */
@@ -25,14 +25,14 @@ export interface Cell {
   readonly jitterMs: 1 | 10;
 }
 
-/** Each group has its own dice, so that a further group leaves the stored cells as they are. */
-export function listCells(): Cell[] {
-  return [...drawCells([1, 1.25, 2, null], new Dice(1)), ...drawCells([3, 5], new Dice(2))];
+/** Each group has its own dice, so that a further group leaves the stored situations as they are. */
+export function listSituations(): Situation[] {
+  return [...drawSituations([1, 1.25, 2, null], new Dice(1)), ...drawSituations([3, 5], new Dice(2))];
 }
 
 /** Each combination of the first four fields, with the other four drawn. */
-function drawCells(multiples: readonly Cell['stated'][], dice: Dice): Cell[] {
-  const cells: Cell[] = [];
+function drawSituations(multiples: readonly Situation['stated'][], dice: Dice): Situation[] {
+  const situations: Situation[] = [];
   for (const limiter of limiters)
     for (const periodS of [1, 60] as const)
       for (const stated of multiples)
@@ -40,30 +40,39 @@ function drawCells(multiples: readonly Cell['stated'][], dice: Dice): Cell[] {
           const pace = stated === null ? 'auto' : dice.pick(['auto', 'even']);
           const takesS = dice.pick([0.15, 2]);
           const trouble = dice.pick(['none', 'random refusals', 'bad job']);
-          cells.push({ limiter, periodS, stated, status, pace, takesS, trouble, jitterMs: dice.pick([1, 10]) });
+          situations.push({ limiter, periodS, stated, status, pace, takesS, trouble, jitterMs: dice.pick([1, 10]) });
         }
-  return cells;
+  return situations;
 }
 
-export function nameCell({ limiter, periodS, stated, status, pace, takesS, trouble, jitterMs }: Cell): string {
+export function nameSituation({
+  limiter,
+  periodS,
+  stated,
+  status,
+  pace,
+  takesS,
+  trouble,
+  jitterMs,
+}: Situation): string {
   const quota = stated === null ? 'not stated' : `stated x${stated}`;
   return `${limiter}, per ${periodS} s, ${quota}, ${status}, ${pace}, takes ${takesS} s, jitter ${jitterMs} ms, trouble: ${trouble}`;
 }
 
 /** Runs for the time of 1,200 calls. Returns the used share of the quota, and the refused share of the calls. */
-export function runCell(cell: Cell, seed: number): { used: number; refused: number; failed: number } {
+export function runSituation(situation: Situation, seed: number): { used: number; refused: number; failed: number } {
   const dice = new Dice(1000 + seed);
-  const quota = quotaOf(cell);
-  const limit = cell.stated === null ? undefined : cell.stated * quota;
+  const quota = quotaOf(situation);
+  const limit = situation.stated === null ? undefined : situation.stated * quota;
   // An API without a limiter takes all that the stated limit and the model's 32 slots allow.
-  const usable = cell.limiter === 'random' ? Math.min(limit ?? Infinity, 32 / cell.takesS) : quota;
+  const usable = situation.limiter === 'random' ? Math.min(limit ?? Infinity, 32 / situation.takesS) : quota;
   const seconds = Math.max(20, 1200 / usable);
   const { span, failed } = runModel({
-    limiter: buildApi(cell, dice),
+    limiter: buildApi(situation, dice),
     quota: () => quota,
-    travelMs: () => dice.next() * cell.jitterMs,
-    pace: cell.pace === 'even' ? 'even' : undefined,
-    periodS: cell.periodS,
+    travelMs: () => dice.next() * situation.jitterMs,
+    pace: situation.pace === 'even' ? 'even' : undefined,
+    periodS: situation.periodS,
     limit,
     seconds,
     seed,
@@ -73,14 +82,14 @@ export function runCell(cell: Cell, seed: number): { used: number; refused: numb
 }
 
 /** Calls per second. The slots must not be what limits slow calls. */
-function quotaOf({ limiter, periodS, takesS }: Cell): number {
+function quotaOf({ limiter, periodS, takesS }: Situation): number {
   const perSecond = takesS === 2 ? 8 : 20;
   return periodS === 1 || limiter === 'concurrency' ? perSecond : 2;
 }
 
-function buildApi(cell: Cell, dice: Dice): Limiter {
-  const { status, takesS, trouble } = cell;
-  const limiter = buildLimiter(cell, dice);
+function buildApi(situation: Situation, dice: Dice): Limiter {
+  const { status, takesS, trouble } = situation;
+  const limiter = buildLimiter(situation, dice);
   return (atS, quota, key) => {
     if (trouble === 'bad job' && key === 'k50') return { status };
     if (trouble === 'random refusals' && dice.next() < 0.02) return { status };
@@ -90,7 +99,7 @@ function buildApi(cell: Cell, dice: Dice): Limiter {
   };
 }
 
-function buildLimiter({ limiter, periodS, status, takesS }: Cell, dice: Dice): Limiter {
+function buildLimiter({ limiter, periodS, status, takesS }: Situation, dice: Dice): Limiter {
   switch (limiter) {
     case 'no burst':
       return leakyBucket(0, status);

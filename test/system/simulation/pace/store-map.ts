@@ -1,13 +1,20 @@
-/** Runs the whole map of the pace, prints the cells that have moved, and rewrites `map-results.tsv`. */
-import { type CellResult, describeMove, measureCell, readResults, storedSeeds, writeResults } from './map-results.ts';
-import { listCells, nameCell } from './pace-map.ts';
+/** Runs the whole map of the pace, prints the situations that have moved, and rewrites `map-results.tsv`. */
+import {
+  describeMove,
+  measureSituation,
+  readResults,
+  type SituationResult,
+  storedSeeds,
+  writeResults,
+} from './map-results.ts';
+import { listSituations, nameSituation } from './pace-map.ts';
 
 const stored = readResults();
-const results = new Map<string, CellResult>();
-for (const cell of listCells()) {
-  const measured = measureCell(cell, storedSeeds);
-  const move = describeMove(cell, stored.get(nameCell(cell)), measured);
+const results = new Map<string, SituationResult>();
+for (const situation of listSituations()) {
+  const measured = measureSituation(situation, storedSeeds);
+  const move = describeMove(situation, stored.get(nameSituation(situation)), measured);
   if (move !== null) process.stdout.write(`${move}\n`);
-  results.set(nameCell(cell), measured);
+  results.set(nameSituation(situation), measured);
 }
 writeResults(results);

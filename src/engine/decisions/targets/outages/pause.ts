@@ -23,9 +23,9 @@ export function pause(level: Target, call: Call, holdsJobs: boolean): void {
 }
 
 /** A pause does not outlast a suspected outage. Infinity: no such end lies ahead. */
-function suspicionLeftMs({ memory: { doubtSinceMs } }: Target, { nowMs }: Call): number {
-  if (doubtSinceMs === undefined) return Infinity;
-  const leftMs = doubtSinceMs + maxSuspicionMs - nowMs;
+function suspicionLeftMs({ memory: { doubtSinceMs: suspectedSinceMs } }: Target, { nowMs }: Call): number {
+  if (suspectedSinceMs === undefined) return Infinity;
+  const leftMs = suspectedSinceMs + maxSuspicionMs - nowMs;
   return leftMs > 0 ? leftMs : Infinity;
 }
 

@@ -14,7 +14,7 @@ const slowCallMs = 150;
 /** A reset counts as full from this share on, because tokens are converted into calls of different costs. */
 const fullShare = 0.9;
 /** To expect a full reset wrongly costs many refusals. A sliding window can look full at one reset only. */
-const distrustMs = 600_000;
+const unconfirmedMs = 600_000;
 /** The largest value of the column `quota_size`. */
 const maxCalls = 2 ** 31 - 1;
 
@@ -26,22 +26,22 @@ export function learnRefill(target: Target, report: Report): Pick<QuotaMemory, '
   const size = quota.size ?? Math.max(known.size, leftBeforeCall);
   const isFull = leftBeforeCall >= fullShare * size;
   const showsRefill = wasEmpty(target, report) || (isFull && wasMostlyUsed(target, size));
-  let { refill, doubtUntilMs } = known;
+  let { refill, doubtUntilMs: unconfirmedUntilMs } = known;
   if (isThrottled) {
-    if (quota.calls === 0) doubtUntilMs = endedMs + distrustMs;
+    if (quota.calls === 0) unconfirmedUntilMs = endedMs + unconfirmedMs;
   } else if (wentAloneAtReset(target, report) && showsRefill) {
     refill = leftBeforeCall;
-    if (!isFull) doubtUntilMs = endedMs + distrustMs;
+    if (!isFull) unconfirmedUntilMs = endedMs + unconfirmedMs;
   }
-  return { size, refill, doubtUntilMs };
+  return { size, refill, doubtUntilMs: unconfirmedUntilMs };
 }
 
 export function callsAfterReset(memory: QuotaMemory, { startMs, endedMs }: Report, resetAtMs: number): number {
-  const { window, size, refill, doubtUntilMs } = memory;
+  const { window, size, refill, doubtUntilMs: unconfirmedUntilMs } = memory;
   const wasFull = refill !== null && refill >= fullShare * size;
-  const isTrusted = doubtUntilMs < resetAtMs && !window.isTrial;
+  const isConfirmed = unconfirmedUntilMs < resetAtMs && !window.isTrial;
   const isSlow = endedMs - startMs >= slowCallMs;
-  return wasFull && isTrusted && isSlow ? Math.min(refill, size, maxCalls) : 1;
+  return wasFull && isConfirmed && isSlow ? Math.min(refill, size, maxCalls) : 1;
 }
 
 function wentAloneAtReset({ quota_until: resetAtMs, quota_size: allowedCalls }: Target, { startMs }: Report): boolean {

@@ -29,7 +29,7 @@ end $$;
 create function fn.throttled_in_row_detail(target sluice.targets, p_tenant text, p_now timestamptz) returns jsonb
 language plpgsql stable as $$
 declare
-  k_many constant int := 5;  -- as in src/engine/decisions/targets/pace/bare-throttles.ts
+  k_many constant int := 5;  -- as in src/engine/decisions/targets/pace/pace.ts
   under_pace int := case when target.pace_until > p_now then fn.bare_throttles_under_pace(target) end;
 begin
   if target.reason <> 'throttled' or target.header is not null or greatest(target.in_row, under_pace) < k_many

@@ -83,7 +83,7 @@ create function fn.knows_pace_ceiling(target sluice.targets) returns boolean lan
   select target.memory #>> '{pace,ceiling}' is not null
 $$;
 
--- The throttles in a row without Retry-After, up to five (src/engine/decisions/targets/pace/bare-throttles.ts).
+-- The throttles in a row without Retry-After, up to five (src/engine/decisions/targets/pace/pace.ts).
 create function fn.bare_throttles_under_pace(target sluice.targets) returns int language sql immutable as $$
   select (target.memory #>> '{pace,bare_throttles}')::int
 $$;

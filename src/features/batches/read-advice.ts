@@ -1,8 +1,10 @@
 /** Reads the facts for `advice.ts`. Each read has a condition, so that a healthy batch does not pay for it. */
 
 import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
 import { type Obstacle, traitsOf } from '../../engine/decisions/reports/obstacle.ts';
 import { adviseOnBatch } from '../advice/advise.ts';
+import { adviseOnFailing, type FailingFacts } from '../advice/failing.ts';
 import { type Finding, outlookOfSuspects } from '../advice/outlook.ts';
 import { withReplacements } from '../advice/replacements.ts';
 import type { Words } from '../advice/say.ts';
@@ -20,7 +22,6 @@ import {
   type RefusedPoll,
   type Warnings,
 } from './count-batch-jobs.ts';
-import { readDoublesWarning } from './doubles-warning.ts';
 
 export interface AdviceFacts {
   readonly refusal?: BatchRefusal | null;
@@ -76,6 +77,12 @@ export async function readAdvice(
     areDuplicatesStuck: outlivesCancel && (refusal?.keepsAll || (await isStuck(database, batch))),
     blockingBatch: blocker ? await findBatchOfJob(database, tenant, blocker) : null,
   };
+}
+
+/** The warning that `/failures` has for this job. null: it no longer applies. */
+async function readDoublesWarning(database: Database, jobId: string): Promise<Words | null> {
+  const [job] = await database.query<FailingFacts>(`select * from ${fn}.failing_groups($1, 1)`, [[jobId]]);
+  return job === undefined || job.repeated_status === null ? null : adviseOnFailing(job, undefined);
 }
 
 /** False for a healthy batch. */

@@ -4,10 +4,10 @@
  * Each ended call is first counted. If it is a success after refusals, `followClosure` may then begin a pace, end a needless one,
  * or find a limit on concurrency. Last, `slowDown` or `speedUp` chooses the next state, with one case for each state.
  * A call that was admitted before the present round began says nothing about the present rate, so that last step keeps the rate.
+ * Once a pace is forgotten, the target begins again in `unpaced`, or under `"even"` in `at_stated_rate`.
  */
 import { countInFlight, detectConcurrency, lowerInFlight, raiseInFlight } from './pace-concurrency.ts';
 import { answerAsJitter, narrowGaps } from './pace-jitter.ts';
-import { prolongMemory, shortenMemory } from './pace-memory.ts';
 import { beginTest, count503, hasOutrun503s, looksRandom, provesNoise } from './pace-noise.ts';
 import { endDowntime, lastSignOfLifeS } from './pace-outage.ts';
 import { beginPace, lowerRate, noteAcceptedRate, raiseRate } from './pace-rate.ts';
@@ -26,11 +26,16 @@ import {
   capExcess,
   endAsNoise,
   excuseThrottle,
+  hasRareRefusals,
   hasTooManyRefusals,
   isTolerated,
   reduceExcess,
   shortestCooldownS,
 } from './pace-tolerance.ts';
+
+/** A pace is kept until a rising one has had time to meet the limit again: longer after a cooldown, or if calls are rare. */
+const minMemoryS = 90;
+const minMemoryCalls = 200;
 
 /** Calls that leave within this time meet a limiter in the same state. */
 const togetherS = 0.01;
@@ -154,4 +159,23 @@ function followClosure(before: Pace, closure: Closure, event: PaceEvent): Pace {
 
 function isOfEarlierRound(state: PaceState, event: PaceEvent): boolean {
   return state.is !== 'unpaced' && event.admittedS <= state.round.beganS;
+}
+
+/** Random refusals prolong neither a pace, nor the memory of noise, whose tolerance could hide a real limiter for ever. */
+function prolongMemory(pace: Pace, nowS: number): Pace {
+  if (pace.noise !== null || (isLearned(pace.state) && hasRareRefusals(pace))) return pace;
+  return { ...pace, prolongedS: nowS, untilS: Math.max(pace.untilS, nowS + memoryS(pace.state)) };
+}
+
+/** A pace that has risen needs less time to meet the limit again. */
+function shortenMemory(pace: Pace): Pace {
+  if (pace.noise !== null || pace.prolongedS === null) return pace;
+  return { ...pace, untilS: Math.min(pace.untilS, pace.prolongedS + memoryS(pace.state)) };
+}
+
+function memoryS(state: PaceState): number {
+  if (state.is === 'unpaced') return minMemoryS;
+  const closedS = isLearned(state) ? Math.min(state.round.closedS, 1) : 0;
+  const calls = minMemoryCalls * (state.is === 'limiting_concurrency' ? state.maxInFlight : 1);
+  return Math.max(minMemoryS * (1 + closedS), calls / state.rate);
 }

@@ -85,7 +85,7 @@ export interface Pace {
   /** When the whole pace is forgotten, and when a refusal last postponed that. */
   readonly untilS: number;
   readonly prolongedS: number | null;
-  /** Only for reports (`bare-throttles.ts`). */
+  /** Only for reports (`countBareThrottles` in `pace.ts`). */
   readonly bareThrottles: number;
 }
 

@@ -5,7 +5,6 @@ import { amend } from '../../packs/riders.ts';
 import { backoffMs } from '../backoff.ts';
 import { isOwnRefusal, isSuccess } from '../blame.ts';
 import type { Call, Target } from '../state.ts';
-import { countBareThrottles } from './bare-throttles.ts';
 import { forgetStatusWithoutMargin } from './pace-jitter.ts';
 import { pauseUntilS } from './pace-outage.ts';
 import { nextPace } from './pace-rule.ts';
@@ -16,6 +15,7 @@ import { hasExpired, readPace, writePace } from './pace-stored.ts';
 const unpacedMs = 50;
 /** An admission that lies further ahead is from before the clock was set back, so its times do not fit the pace. */
 const aheadMs = 2_000;
+const manyThrottles = 5;
 
 /** Changes the 503s that count as refusals. Returns whether a refusal has begun or lowered the pace. */
 export function adjustPace(target: Target, calls: readonly Call[]): boolean {
@@ -107,4 +107,21 @@ function asRefusal(row: SettleRow, call: Call): SettleRow {
       ? ({ kind: 'done', state: 'failed', reason: 'throttled_too_long', evidence: null } as const)
       : later;
   return { ...row, outage: null, charge: 'throttle', next };
+}
+
+/**
+ * Counts the throttles in a row without Retry-After under a pace. Only reports read the count (sql/reports/remedies.sql). If one
+ * endpoint has spent a quota of its own, most of its throttles close nothing, so `in_row` of the target misses them.
+ * Calls to other endpoints succeed in between. So after many throttles, only the success of a throttled job ends the count.
+ */
+function countBareThrottles(before: number, { until, pace_since }: Target, calls: readonly Call[]): number {
+  let count = before;
+  for (const { row, throttles, admittedMs } of calls) {
+    if (row.throttle === null) {
+      if (isSuccess(row) && (count < manyThrottles || throttles > 0 || row.step === 'live')) count = 0;
+    } else if (row.throttle.header !== null) count = 0;
+    // A call that was already in flight says nothing new.
+    else if (admittedMs >= Math.max(until, pace_since ?? Infinity)) count = Math.min(manyThrottles, count + 1);
+  }
+  return count;
 }

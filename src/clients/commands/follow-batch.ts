@@ -9,6 +9,7 @@ import { systemClock } from '../../system/clock.ts';
 import type { BatchProgress, Outage, SluiceClient } from '../library/index.ts';
 import { SluiceConnectionError, SluiceError } from '../library/index.ts';
 import { longPollSeconds, Patience } from '../library/patience.ts';
+import { hasOnlyHeldJobs, mayHaveOnlyStoppedJobs } from '../library/stops.ts';
 import { batchArguments } from './batch-arguments.ts';
 import type { NamedBatch } from './batch-command.ts';
 import { progressIn, type ShowBatch, stateWords } from './batch-progress.ts';
@@ -163,14 +164,9 @@ async function isOver(batch: BatchProgress, following: Following): Promise<boole
   return batch.status === 'completed' || batch.status === 'cancelled' || isStuck(batch, following);
 }
 
-/** Whether all remaining jobs wait for a person. */
-async function isStuck(
-  { status, jobs, held_by }: BatchProgress,
-  { client, batchId, signal }: Following,
-): Promise<boolean> {
-  if (status !== 'processing' || jobs.scheduled + jobs.running > 0) return false;
-  if (jobs.ready === 0) return jobs.held > 0;
-  if (held_by === null) return false;
+/** Whether all remaining jobs are held or stopped. A pause does not end the wait. */
+async function isStuck(batch: BatchProgress, { client, batchId, signal }: Following): Promise<boolean> {
+  if (!mayHaveOnlyStoppedJobs(batch)) return hasOnlyHeldJobs(batch);
   // A job in a stopped lane has no time at which it could continue. Jobs in other lanes have one.
   let looked = 0;
   for await (const job of client.listJobs({ batch_id: batchId, state: 'ready' }, { signal })) {
@@ -180,5 +176,5 @@ async function isStuck(
   }
   // Check again, because a job may have started in the meantime.
   const now = await client.getBatch(batchId, { signal });
-  return JSON.stringify(now.jobs) === JSON.stringify(jobs);
+  return JSON.stringify(now.jobs) === JSON.stringify(batch.jobs);
 }

@@ -1,4 +1,4 @@
-/** Notices when jobs of a batch wait for a person. It reads the events of the batch, so the service decides what is stopped. */
+/** Says for all clients whether a batch waits for a person, and notices in its events when jobs begin to do so. */
 
 import { followEvents } from './events.ts';
 import type { BatchProgress } from './generated/api-types.ts';
@@ -13,6 +13,25 @@ export interface StopOptions {
   readonly onStop?: ((batch: BatchProgress) => unknown) | undefined;
   /** true: ends when all remaining jobs wait for a person. The batch is then still `processing`. */
   readonly endOnStop?: boolean | undefined;
+}
+
+/** The service says that no job goes on without a person, also because of a pause. An earlier release may not say so. */
+export function needsPerson({ status, waits_for_person, conclusion }: BatchProgress): boolean {
+  return waits_for_person || (status === 'processing' && conclusion !== null);
+}
+
+/** By the counts, which every release gives. A paused or stopped job counts as ready, so it is not held. */
+export function hasOnlyHeldJobs(batch: BatchProgress): boolean {
+  return isAtRest(batch) && batch.jobs.ready === 0 && batch.jobs.held > 0;
+}
+
+/** A lane is stopped, and only the ready jobs themselves show whether all of them are in such a lane. */
+export function mayHaveOnlyStoppedJobs(batch: BatchProgress): boolean {
+  return isAtRest(batch) && batch.jobs.ready > 0 && batch.held_by !== null;
+}
+
+function isAtRest({ status, jobs }: BatchProgress): boolean {
+  return status === 'processing' && jobs.scheduled + jobs.running === 0;
 }
 
 export function watchesStops({ onStop, endOnStop = false }: StopOptions): boolean {
@@ -35,12 +54,11 @@ export async function followStops(
     // This event counts stopped jobs as held. The `progress` before it has the true counts.
     if (type === 'stopped' && endOnStop && last !== undefined) return last;
     if (type !== 'progress') continue;
-    const { held_by: stop, jobs, status } = batch;
+    const { held_by: stop, jobs } = batch;
     const knownStops = seenStops.size;
     if (stop !== null) seenStops.add(JSON.stringify([stop.upstream, stop.partition_key, stop.at]));
     if (seenStops.size > knownStops || (jobs.held > 0 && !last?.jobs.held)) await onStop?.(batch);
-    const isOnlyHeld = jobs.held > 0 && jobs.scheduled + jobs.ready + jobs.running === 0;
-    if (endOnStop && status === 'processing' && isOnlyHeld) return batch;
+    if (endOnStop && hasOnlyHeldJobs(batch)) return batch;
     last = batch;
   }
   return transport.call('GET', path, { signal });

@@ -3,6 +3,7 @@
 import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
 import { findPage } from '../../engine/decisions/outcome/suspects/suspect-page.ts';
 import type { AnswerText, BatchProgress, Job, JobSummary } from '../library/index.ts';
+import { needsPerson } from '../library/stops.ts';
 import type { Action, OpenJob } from './record.ts';
 
 export function describeJob(
@@ -29,7 +30,7 @@ export function describeJob(
     isClosed: state === 'succeeded' || isErased || (isDismissed && state !== 'held'),
   };
   if (isWaiting || state === 'running') {
-    if (poll !== undefined && isStuck(poll))
+    if (poll !== undefined && needsPerson(poll))
       return { ...facts, is: 'blocked', message: poll.condition.cause ?? poll.advice ?? null };
     // One throttle can meet any job.
     const isFailing = job.failing_since !== null || job.throttles > 1;
@@ -43,11 +44,6 @@ export function describeJob(
   if (state !== 'succeeded') return { ...facts, is: 'failed' };
   // An erasure also removes the mark of a suspect.
   return { ...facts, is: suspect !== null || isErased ? 'suspect' : 'succeeded' };
-}
-
-/** None of its jobs goes on without a person. */
-export function isStuck({ status, waits_for_person, conclusion }: BatchProgress): boolean {
-  return waits_for_person || (status === 'processing' && conclusion !== null);
 }
 
 /** undefined: the answer is no whole HTML document. */

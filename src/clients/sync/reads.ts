@@ -6,9 +6,10 @@ import { randomUUID } from 'node:crypto';
 import { systemClock } from '../../system/clock.ts';
 import type { AnswerText } from '../library/index.ts';
 import { patiently } from '../library/patience.ts';
+import { needsPerson } from '../library/stops.ts';
 import { placeholdersOf } from '../spreadsheet/calls/template.ts';
 import type { Deadline } from './deadline.ts';
-import { isStuck, pageMessageOf } from './describe-job.ts';
+import { pageMessageOf } from './describe-job.ts';
 import type { Service } from './journal.ts';
 import { laneOf, type SyncOptions } from './options.ts';
 import { correlationIdOf, type Target } from './target.ts';
@@ -122,7 +123,8 @@ export class Reads {
       const poll = await client.getBatch(batchId, { signal });
       const { scheduled, ready, running } = poll.jobs;
       if (scheduled + ready + running === 0) return undefined;
-      if (isStuck(poll)) return { is: 'blocked', status: null, message: poll.condition.cause ?? poll.advice ?? null };
+      if (needsPerson(poll))
+        return { is: 'blocked', status: null, message: poll.condition.cause ?? poll.advice ?? null };
       if (this.#deadline.hasPassed(graceMs)) return late;
       const failure = pauseMs < pauses.maxMs ? undefined : await this.#findExcusedFailure(jobIds);
       if (failure !== undefined) return failure;

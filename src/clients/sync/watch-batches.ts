@@ -5,8 +5,8 @@ import { progressIn, type ShowBatch } from '../commands/batch-progress.ts';
 import type { ProgressView } from '../commands/progress-view.ts';
 import type { BatchProgress } from '../library/index.ts';
 import { patiently } from '../library/patience.ts';
+import { needsPerson } from '../library/stops.ts';
 import type { Deadline } from './deadline.ts';
-import { isStuck } from './describe-job.ts';
 import type { Service } from './journal.ts';
 
 type Counts = BatchProgress['jobs'];
@@ -52,10 +52,10 @@ export class BatchWatch {
         this.#showSum(poll, batches.size);
         if (systemClock.monotonicMs() >= rereadAtMs) news.set(batchId, poll);
         // The later batches wait behind this one, and to read a batch is expensive.
-        if (jobs.ready > 0 && !isStuck(poll)) break;
+        if (jobs.ready > 0 && !needsPerson(poll)) break;
         const look = JSON.stringify(jobs);
         // A person's retry can end in the same counts.
-        const isAtRest = isStuck(poll) || jobs.scheduled + jobs.running === 0;
+        const isAtRest = needsPerson(poll) || jobs.scheduled + jobs.running === 0;
         if (isAtRest || look !== this.#seen.get(batchId)) news.set(batchId, poll);
         this.#seen.set(batchId, look);
       }

@@ -11,7 +11,8 @@ export interface Work {
 }
 
 export interface Rival extends Work {
-  readonly id: number;
+  /** null: no stored lane, but one that a dry run would add, or one that stands for a lane that was not read. */
+  readonly id: number | null;
   readonly tenant: string;
   readonly queue: string;
   readonly upstream: string;
@@ -31,7 +32,7 @@ export function turnsAmong(rivals: readonly Rival[], unit: keyof Work): (lane: L
   const flows = [...lanesOf.values()].map((lanes) => ({ ...lanes[0]!, ...sumOf(lanes) }));
   const flowsOf = groupBy(flows, ({ tenant }) => tenant);
   return (lane, own) => {
-    const beside = (lanesOf.get(flowOf(lane)) ?? []).filter(({ id }) => id !== lane.id);
+    const beside = (lanesOf.get(flowOf(lane)) ?? []).filter(({ id }) => id === null || id !== lane.id);
     const flow = { ...lane, ...sumOf([own, ...beside.map((each) => upTo(each, 'count', own.count))]) };
     const ofTenant = (flowsOf.get(lane.tenant) ?? [])
       .filter((each) => flowOf(each) !== flowOf(lane))

@@ -89,21 +89,17 @@ export async function readEtaFacts(database: Database, question: EtaQuestion): P
   };
 }
 
-/** A shared lane that is also one of `own` still stands for those like it, under an id that no lane has. */
-function withSharedLanes(own: readonly WaitingLane[], shared: readonly WaitingLane[]): WaitingLane[] {
-  const withoutOwn = (lane: WaitingLane): WaitingLane =>
+/** A shared lane that is also one of `own` still stands for those like it. */
+function withSharedLanes(own: readonly WaitingLane[], shared: readonly WaitingLane[]) {
+  const withoutOwn = (lane: WaitingLane) =>
     own.some(({ id }) => id === lane.id)
-      ? { ...lane, id: -lane.id, partitionKey: `0 ${lane.partitionKey}`, standsFor: lane.standsFor - 1 }
+      ? { ...lane, id: null, partitionKey: `0 ${lane.partitionKey}`, standsFor: lane.standsFor - 1 }
       : lane;
   return [...own, ...shared.map(withoutOwn)];
 }
 
 function withAlikeLanes(lane: BusyLane & Pick<WaitingLane, 'standsFor'>): BusyLane[] {
-  const alike = (nth: number) => ({
-    ...lane,
-    id: lane.id + nth / maxLanes,
-    partitionKey: `${nth} ${lane.partitionKey}`,
-  });
+  const alike = (nth: number) => ({ ...lane, id: null, partitionKey: `${nth} ${lane.partitionKey}` });
   return Array.from({ length: lane.standsFor }, (_, nth) => (nth === 0 ? lane : alike(nth)));
 }
 
@@ -157,6 +153,7 @@ const fewestEnded = 3;
 
 /** A lane in which jobs wait. */
 export interface WaitingLane extends Omit<BusyLane, 'limits'> {
+  readonly id: number;
   /** The last claim found that it stays closed until something changes, so it takes no turns. */
   readonly isClosed: boolean;
   /** This lane, and those like it that were not read. */
@@ -281,13 +278,13 @@ function ownLanes(
     if (left !== undefined) own.set(nameOf(lane), { ...lane, ready: lane.ahead ?? lane, scheduled: left.scheduled });
   }
   const there = new Map(waiting.filter((lane) => lane.tenant === tenant).map((lane) => [nameOf(lane), lane]));
-  for (const [at, work] of added.entries()) {
+  for (const work of added) {
     const before = there.get(nameOf(work));
     const due = { count: work.count - (work.scheduled?.count ?? 0), cost: work.cost - (work.scheduled?.cost ?? 0) };
     own.set(nameOf(work), {
       ...work,
       costFactors: before === undefined ? work.costFactors : costFactorsAfter(before, work),
-      id: before?.id ?? -1 - at,
+      id: before?.id ?? null,
       tenant,
       ready: sumOf(before === undefined ? [due] : [before, due]),
       scheduled: bothScheduled(work.scheduled, own.get(nameOf(work))?.scheduled ?? null),

@@ -96,8 +96,6 @@ export interface Calls {
   /** For a table: what made calls of its rows. */
   readonly options?: CallOptions;
   readonly doubts: readonly Doubt[];
-  /** The doubts that compare bodies, and so depend on which columns are sent. They are also among `doubts`. */
-  readonly conflicts?: readonly Doubt[];
   readonly warnings?: readonly Sentence[];
   /** For POSTs: the keys that their rows have with another `--empty`, `--nulls` or `--merged-cells`. */
   readonly emptyVariants?: () => AsyncIterable<EmptyVariant>;

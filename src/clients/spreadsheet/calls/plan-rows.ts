@@ -101,13 +101,12 @@ export async function planRows(
       index += 1;
     }
   }
-  const conflicts = await conflicting.doubts(numberedItems());
+  const doubts = await conflicting.doubts(numberedItems());
   return {
     total: numbers.length,
     distinct: keys.size,
     defaults: {},
-    doubts: conflicts,
-    conflicts,
+    doubts,
     // In JSON, an empty value is written on purpose.
     warnings: warnings.warnings(options.empty !== undefined || unit === 'line'),
     ...(hasVariants && { emptyVariants }),

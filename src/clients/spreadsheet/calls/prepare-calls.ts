@@ -27,10 +27,9 @@ export async function prepareCalls(
 
 /** A FIFO queue sends the rows in their order, so the last of two values for one record stays. */
 async function withoutOrderedConflicts({ client, calls, defaults, signal }: Preparation): Promise<Calls> {
-  const { conflicts = [] } = calls;
-  if (client === undefined || conflicts.length === 0) return calls;
+  if (client === undefined || !calls.doubts.some((doubt) => doubt.isConflict)) return calls;
   const errors = await errorsOfOrderedSample(client, defaults, signal).catch(unlessUnreadable);
   if (!errors?.some(({ pointer, message }) => pointer?.endsWith('/ordering_key') && /fifo/i.test(message)))
     return calls;
-  return { ...calls, conflicts: [], doubts: calls.doubts.filter((doubt) => !conflicts.includes(doubt)) };
+  return { ...calls, doubts: calls.doubts.filter((doubt) => !doubt.isConflict) };
 }

@@ -43,6 +43,7 @@ export class ConflictingRows {
       cause: 'the same URL gets different values, and the calls can arrive in any order',
       remedy: sentence`Keep one row for each record. If the calls add values and overwrite none, say so with ${option('--same-url')} send`,
       option: { name: 'sameUrl', values: ['send'] },
+      isConflict: true,
     });
   }
 }

@@ -16,6 +16,8 @@ export interface Doubt {
   readonly column?: number;
   /** The run goes on without its rows. */
   readonly isWithheld?: true;
+  /** Its rows write different values to one record. That depends on which columns are sent. */
+  readonly isConflict?: true;
 }
 
 const maxListed = 5;

@@ -96,8 +96,8 @@ export async function settleResult(calls: Calls, search: ResultSearch): Promise<
     ...(result.isUpdated ? shownState && { shownState } : dispute && { shownState: asHeld }),
     result: { ...result, notes },
     doubts: [
-      ...calls.doubts.filter((doubt) => stands(doubt) && !calls.conflicts?.includes(doubt)),
-      ...(settled.conflicts ?? []),
+      ...calls.doubts.filter((doubt) => stands(doubt) && !doubt.isConflict),
+      ...settled.doubts.filter((doubt) => doubt.isConflict),
       ...(own.hasStates ? doubtful.map((at) => columnDoubt(table, at)) : []),
     ],
   };

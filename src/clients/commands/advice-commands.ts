@@ -19,16 +19,16 @@ const conditions: Readonly<Record<NonNullable<AdvisedRequest['when']>, string>> 
   not_wanted: 'If no longer wanted',
 };
 
+const receiptPath = '/v1/receipts?';
 const receiptBody = `    If a program needs the record's id, add --answer '{"id":7}' to the receipt. You cannot add it later.`;
 
 /** Indented. A service of an earlier release gives no requests, or no advice at all. */
 export function adviceLines({ advice, advised_requests = [] }: Advised, caller: Caller): string[] {
   if (!advice) return [];
-  const commands = advised_requests.flatMap((request) => {
-    const condition = request.when === null ? 'Now' : conditions[request.when];
-    return condition === undefined ? [] : `    ${condition}: ${toCommand(request, caller)}`;
-  });
-  const hasReceipt = commands.some((line) => line.includes(': sluice job receipt '));
+  const conditionOf = ({ when }: AdvisedRequest) => (when === null ? 'Now' : conditions[when]);
+  const requests = advised_requests.filter((request) => conditionOf(request) !== undefined);
+  const commands = requests.map((request) => `    ${conditionOf(request)}: ${toCommand(request, caller)}`);
+  const hasReceipt = requests.some((each) => each.path.startsWith(receiptPath) && toArguments(each) !== undefined);
   return [`  ${advice}`, ...commands, ...(hasReceipt ? [receiptBody] : [])];
 }
 
@@ -47,7 +47,7 @@ function toArguments({ path, body, idempotency_key: key }: AdvisedRequest): stri
   const { filter = {}, fresh_key, look_only, ...otherMembers } = body;
   const { like_job, in_doubt, ...otherFilters } = filter as Record<string, unknown>;
   if (Object.keys({ ...otherMembers, ...otherFilters }).length > 0) return undefined;
-  if (path.startsWith('/v1/receipts?')) return isArgument(key) ? ['job', 'receipt', key] : undefined;
+  if (path.startsWith(receiptPath)) return isArgument(key) ? ['job', 'receipt', key] : undefined;
   const [, , collection, id = '', action] = path.split('/');
   if (action !== 'retry' && action !== 'dismiss') return undefined;
   const flags = [

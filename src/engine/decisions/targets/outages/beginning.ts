@@ -34,7 +34,7 @@ export function heldOf(failures: readonly Failure[], { row }: Call): Failure[] {
   return row.outage!.failures === usualOutageFailures ? failures.filter(({ isHeld }) => isHeld) : [];
 }
 
-/** A job without attempts is saved if another one waits or has failed too, unless both may just be bad jobs. */
+/** A job without attempts is saved if another one waits or has failed too, unless all have failed within a second, as bad jobs do. */
 function savesJob(others: readonly Failure[], call: Call, own: Failure): boolean {
   const hasRiders = (call.row.jobRows?.length ?? 1) > 1;
   const hasWaitingJob =

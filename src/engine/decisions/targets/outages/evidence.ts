@@ -32,7 +32,7 @@ export function failureOf(target: Target, call: Call): Failure {
     lastMs: nowMs,
     hasEnded: next.kind === 'done' || (next.kind === 'scheduled' && next.isOvertime === true),
     foundApiDown: findsApiDown(refusalOf(call)),
-    // The person who waits for the run of a file would only wait longer.
+    // The held jobs of a named batch begin no early outage, because a person waits for that batch.
     isHeld: next.kind === 'held' && isOfRun !== true && call.isOfFile !== true,
     blame,
   };
@@ -49,7 +49,7 @@ export function withFailure({ failures, suspectedSinceMs }: Evidence, { row }: C
   return { failures: kept, lastJobId: own.jobId, suspectedSinceMs };
 }
 
-/** If a job has used up its attempts, only a later call ends its failure, or the same outage could fail a second job. */
+/** If a job has used up its attempts, only a later call ends its failure. Otherwise, the same outage could fail a second job. */
 export function withoutFailuresBefore(before: Evidence, success: Call, workedMs: number): Evidence {
   const isLater = ({ lastMs, hasEnded, firstCall }: Failure): boolean =>
     lastMs > (hasEnded && firstCall !== null ? startOf(success) : workedMs);

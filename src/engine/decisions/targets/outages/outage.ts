@@ -19,7 +19,7 @@
  * - *A suspected outage* (`review`). Only jobs that are probably bad have failed, so it expires after ten minutes.
  * - *A small outage* (`isSmall`). With `retry.for_s`, the failures of a few jobs pause only these jobs.
  * - *A host* (`afterFailure`). The failures of several accounts count together, and close all accounts on that host.
- * - *A late success* (`afterSuccess`) has left before the outage began, so it does not end it.
+ * - *A late success* (`afterSuccess`) does not end an outage if its call left before the outage began.
  */
 import { isUnavailable, refusalOf, surelyWorkedMs } from '../blame.ts';
 import { type Call, type Failure, startOf, type Target } from '../state.ts';
@@ -29,7 +29,7 @@ import { isOnlyCall } from './excuse.ts';
 
 export type Outage = NoOutage | Down;
 
-/** `up` has no failures. `isSmall` stays from an outage whose suspicion has expired, so that a success ends its last pause. */
+/** `up` has no failures. If a small outage has expired, `isSmall` stays, so that the next success ends its last pause. */
 interface NoOutage extends Evidence {
   readonly is: 'up' | 'failing';
   readonly isSmall: boolean;
@@ -49,10 +49,12 @@ export interface Level {
   readonly isProbing: boolean;
 }
 
-/** `down`: the level pauses. `expired`: its suspected outage has ended. */
 export interface Step {
   readonly outage: Outage;
-  readonly verdict: 'no_outage' | 'down' | 'expired';
+  /** The failure has begun or continued the outage, so the level pauses. */
+  readonly pauses: boolean;
+  /** The level's suspected outage has ended. Its host can take it down again at once. */
+  readonly hasExpired?: boolean | undefined;
 }
 
 /** A suspected outage excuses its jobs for this time in total … */
@@ -61,7 +63,7 @@ export const maxSuspicionMs = 600_000;
 const suspicionMemoryMs = 1_800_000;
 
 /**
- * The next states, and the excused jobs. None is excused unless the target is down afterwards, and then pauses.
+ * The next states, and the excused jobs. Jobs are excused only if the target pauses. A job can be listed twice.
  * @param host null: the target stands for its whole host
  * @param isFollowed a success of the same moment comes later in this settle, so this failure begins nothing
  */
@@ -76,17 +78,17 @@ export function afterFailure(
   // A target in its own outage says nothing new about its host.
   const isNewsForHost = host !== null && (continues(host, call) || !continues(target, call));
   const ofHost = isNewsForHost ? judge(host, call, own, isFollowed) : null;
-  const down = [ofTarget, ofHost].filter((step): step is Step => step?.verdict === 'down');
+  const down = [ofTarget, ofHost].filter((step): step is Step => step?.pauses === true);
   if (down.length === 0) return { target: ofTarget, host: ofHost, excused: [] };
   return {
-    // The target is also down if only its host is.
-    target: goDown(ofTarget.outage, call),
-    host: ofHost?.verdict === 'down' ? goDown(ofHost.outage, call) : ofHost,
+    // This call's target goes down with its host, even if its own failures are too few.
+    target: goDown(ofTarget, call),
+    host: ofHost?.pauses ? goDown(ofHost, call) : ofHost,
     excused: [own, ...down.flatMap(({ outage }) => outage.failures)],
   };
 }
 
-/** A call that was sent before an outage can succeed long after the outage began. So it ends only what is of its own time. */
+/** A call that was sent before an outage can succeed long after the outage began. So it proves only that the API worked when the call left. */
 export function afterSuccess(before: Outage, call: Call): Outage {
   const workedMs = startOf(call) + surelyWorkedMs;
   const evidence = withoutFailuresBefore(before, call, workedMs);
@@ -106,9 +108,9 @@ function judge(level: Level, call: Call, own: Failure, isFollowed: boolean): Ste
   const evidence = isCounted ? withFailure(level.outage, call, own) : level.outage;
   const outage =
     level.outage.is === 'down' ? { ...level.outage, ...evidence } : noOutage(evidence, level.outage.isSmall);
-  if (isFollowed || !mayBeOutage(outage, call)) return { outage, verdict: 'no_outage' };
+  if (isFollowed || !mayBeOutage(outage, call)) return { outage, pauses: false };
   const isDown = continues(level, call) || (isCounted && begins(level.kind, outage.failures, call, own));
-  return isDown ? review(outage, call) : { outage, verdict: 'no_outage' };
+  return isDown ? review(outage, call) : { outage, pauses: false };
 }
 
 /** The failure of a bad job counts only if it finds the API unavailable, because an API can come back for a moment. */
@@ -140,20 +142,24 @@ function mayBeOutage(outage: Outage, call: Call): boolean {
 function review(outage: Outage, { nowMs, row, lane }: Call): Step {
   const witnesses = witnessesOf(outage.failures);
   const isSuspected = witnesses.length < row.outage!.failures && witnesses.every(({ blame }) => blame === 'likely');
-  if (!isSuspected) return { outage: { ...outage, suspectedSinceMs: undefined }, verdict: 'down' };
+  if (!isSuspected) return { outage: { ...outage, suspectedSinceMs: undefined }, pauses: true };
   const areAllNew = outage.failures.every(({ firstMs }) => firstMs > (outage.suspectedSinceMs ?? 0));
   const suspected = { ...outage, suspectedSinceMs: areAllNew ? nowMs : outage.suspectedSinceMs! };
   // A job that was never called can still show whether the API works.
   const mayGetProof = witnesses.length > 0 && lane.hasUncalled;
-  if (nowMs < suspected.suspectedSinceMs + maxSuspicionMs || mayGetProof) return { outage: suspected, verdict: 'down' };
-  return { outage: noOutage(suspected, outage.isSmall), verdict: 'expired' };
+  if (nowMs < suspected.suspectedSinceMs + maxSuspicionMs || mayGetProof) return { outage: suspected, pauses: true };
+  return { outage: noOutage(suspected, outage.isSmall), pauses: false, hasExpired: true };
 }
 
-function goDown(before: Outage, call: Call): Step {
+function goDown({ outage: before, hasExpired }: Step, call: Call): Step {
   const sinceMs = before.is === 'down' ? before.sinceMs : call.nowMs;
   // These jobs have now got their attempts back.
   const failures = before.failures.map((each) => ({ ...each, firstCall: null }));
-  return { outage: { ...before, is: 'down', sinceMs, failures, isSmall: isSmall(failures, call) }, verdict: 'down' };
+  return {
+    outage: { ...before, is: 'down', sinceMs, failures, isSmall: isSmall(failures, call) },
+    pauses: true,
+    hasExpired,
+  };
 }
 
 /** With `retry.for_s`, a job loses nothing by a call into an outage. So while one broken path could explain it, other jobs pass. */

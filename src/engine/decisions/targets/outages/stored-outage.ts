@@ -41,10 +41,10 @@ export function notePathProbe(target: Target, host: Target, call: Call, verdict:
   }
 }
 
-function takeStep(level: Target, { outage, verdict }: Step, call: Call, own: Failure): void {
+function takeStep(level: Target, { outage, pauses, hasExpired }: Step, call: Call, own: Failure): void {
   writeOutage(level, outage);
-  if (verdict === 'expired') endProbing(level);
-  if (verdict !== 'down') return;
+  if (hasExpired) endProbing(level);
+  if (!pauses) return;
   if (call.row.outage!.probe_path != null) level.memory.jobProbeMs = call.nowMs + longestPathProbingMs;
   pause(level, call, own.isHeld === true);
 }

@@ -1,8 +1,8 @@
 -- What the calls of a job may have done at the API, which decides whether it is safe to send the job again. The effect
 -- is derived from `attempts` each time, so it follows when changed rules judge a stored response anew.
 
--- The `Effect` of a call, whose values src/engine/decisions/outcome/doubts/effect.ts explains. A rejection that spends no
--- attempt, such as a 401, was about the account and not the job, so its effect is `none`.
+-- The `Effect` of a call, whose values src/engine/decisions/outcome/doubts/effect.ts explains. A rejection that spends
+-- no attempt, such as a 401, was about the account and not the job, so its effect is `none`.
 create function fn.effect_of(a sluice.attempts) returns text language sql immutable as $$
   select case
     when a.code = 'unconfirmed' then 'in_doubt'  -- the error may come from a gateway in front of the API

@@ -1,6 +1,6 @@
 -- Reports *suspects*: jobs that succeeded with a response that looks like an error, such as a 200 with `"ok": false`
--- (src/engine/decisions/outcome/suspects/suspect.ts). The lists of failures and the overview propose a rule for the upstream's
--- definition. The suspects of one tenant and upstream form a group if the same rule would decide them.
+-- (src/engine/decisions/outcome/suspects/suspect.ts). The lists of failures and the overview propose a rule for the
+-- upstream's definition. The suspects of one tenant and upstream form a group if the same rule would decide them.
 
 -- The largest groups of a batch, or of the last suspects (p_batch null). The first job of each is the example. p_tenant null: all.
 -- `rules_at`: where the rule belongs in the upstream's definition. Each list in a bulk response has its own groups.

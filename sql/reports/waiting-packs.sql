@@ -1,8 +1,8 @@
 -- Predicts how waiting jobs will combine into *packs*, bulk calls for several jobs, so that estimates of time and slots
 -- count calls and not jobs. Packs do not exist until a claim forms them (sql/claim/7-take/packs.sql).
 
--- About p_max waiting jobs of a lane, as `SampledJob[]` (src/features/batches/estimates/eta-packs.ts). null: it has no packs.
--- For the other parameters, see fn.sample_lane.
+-- About p_max waiting jobs of a lane, as `SampledJob[]` (src/features/batches/estimates/eta-packs.ts). null: it has no
+-- packs. For the other parameters, see fn.sample_lane.
 create function fn.sample_for_packs(
   g sluice.lane_groups, p_lane bigint, p_last fn.position, p_jobs bigint, p_max_read int, p_max int
 ) returns json language plpgsql stable set sluice.plan = 'lookups' as $$

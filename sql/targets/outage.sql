@@ -1,6 +1,6 @@
 -- Lets new jobs through during an outage, because a few bad jobs can look like an API that is down. In an outage
--- (src/engine/decisions/targets/outages/outage.ts), an upstream or account gets only single test calls, "probes", with pauses
--- between them. In the phase `down`, no Retry-After is in force, so two rules may shorten a pause:
+-- (src/engine/decisions/targets/outages/outage.ts), an upstream or account gets only single test calls, "probes", with
+-- pauses between them. In the phase `down`, no Retry-After is in force, so two rules may shorten a pause:
 -- - In a "small" outage, few jobs have failed, and only they wait. The claim lets others pass (target-gate.sql).
 -- - Otherwise, the intake "invites" a newly submitted job to be the next probe.
 

@@ -1,5 +1,6 @@
 -- Reads the limit on the calls in flight at a target that becomes slow when many are open. The controller sets it
--- (src/engine/decisions/targets/overload/overload-rule.ts), and fn.calls_left applies it. Live calls do not count in it.
+-- (src/engine/decisions/targets/overload/overload-rule.ts), and fn.calls_left applies it. Live calls do not count in
+-- it.
 
 -- The calls that may be in flight. null: no such limit is in force.
 create function fn.overload_limit(target sluice.targets, p_now timestamptz) returns int language plpgsql stable as $$

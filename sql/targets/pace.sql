@@ -1,7 +1,7 @@
 -- Spaces the calls of all replicas to a target. That rate is the "pace", and it has two sources:
 -- - Learned: the API has refused calls, with the HTTP status in `pace_status`
 --   (src/engine/decisions/targets/pace/pace.ts). A learned pace limits either the rate, or the calls in flight
--- (`pace_in_flight`).
+--   (`pace_in_flight`).
 -- - Stated: the upstream has `"pace": "even"`, so calls are spread over its rate limits (stated-pace.sql).
 --   `pace_status` is null.
 --

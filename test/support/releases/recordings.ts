@@ -17,6 +17,7 @@ export const releases = [
   'd3f6f944',
   '0a3d8e64',
   'f31a1f56',
+  '1395e1a5',
 ] as const;
 
 /** Whether the release has accounts, paces, and names and files of batches. */

@@ -6,6 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { createInterface } from 'node:readline';
+import { json } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { type BatchProgress, SluiceClient } from 'sluice/client';
 import { startSluice } from 'sluice/testing';
@@ -56,25 +57,34 @@ async function sendBatch(sluice: SluiceClient, baseUrl: string): Promise<void> {
   await expectSuccesses(3);
 }
 
+/** The file is the same on both nights, so only the list can show the price that has changed at the API. */
 async function syncTwoNights(sluice: SluiceClient, baseUrl: string): Promise<void> {
-  const calls: string[] = [];
-  const api = createServer(({ method, url }, response) => {
-    calls.push(`${method} ${url}`);
-    response.setHeader('content-type', 'application/json').end('{"id":7}');
+  const writes: string[] = [];
+  let products: object[] = [];
+  const api = createServer(async (request, response) => {
+    const isList = request.method === 'GET';
+    if (!isList) {
+      writes.push(`${request.method} ${request.url}`);
+      products = [{ id: 7, ...((await json(request)) as object) }];
+    }
+    response.setHeader('content-type', 'application/json').end(JSON.stringify(isList ? products : products[0]));
   });
   await once(api.listen(0, '127.0.0.1').unref(), 'listening');
   const base_url = `http://127.0.0.1:${(api.address() as AddressInfo).port}`;
   await sluice.admin.upstreams.put('shop', { base_url, allow_private_addresses: true, idempotency_header: null });
   const file = `products-${process.version}.csv`;
+  writeFileSync(file, 'sku,price\nmug,8\n');
   const options = `--url ${baseUrl} --upstream shop --path /products --key-column sku --state ${file}.sync`;
-  async function night(price: number, ...flags: string[]): Promise<void> {
-    writeFileSync(file, `sku,price\nmug,${price}\n`);
+  async function night(...flags: string[]): Promise<void> {
     const args = ['node_modules/.bin/sluice', 'sync', file, ...options.split(' '), ...flags];
     await promisify(execFile)(process.execPath, args, { env: { ...process.env, no_proxy: '*' } });
   }
-  await night(8, '--new');
-  await night(9);
-  assert.deepEqual(calls, ['POST /products', 'PUT /products/7']);
+  const list = ['--list', '/products', '--next', 'none'];
+  await night(...list, '--new');
+  products = [{ id: 7, sku: 'mug', price: '9' }];
+  await night(...list);
+  assert.deepEqual(writes, ['POST /products', 'PUT /products/7']);
+  assert.deepEqual(products, [{ id: 7, sku: 'mug', price: '8' }]);
 }
 
 async function addressOf({ stdout }: ChildProcess): Promise<string> {

@@ -1,0 +1,1 @@
+-- Changes nothing. The database knows a release by its number of migrations, and must tell 1.12.0 from 1.11.0.

@@ -47,6 +47,7 @@ begin
     'sample', v_sample,
     'writes', v_writes,
     'waiting', (select coalesce(jsonb_agg(w), '[]') from fn.waiting_work(p_now, v_sample->'ready') w),
+    'tenants', v_sample->'tenants',
     'running', (select coalesce(jsonb_agg(r), '[]') from fn.running_work() r),
     'workers', (select jsonb_build_object('live', count(*), 'slots', coalesce(sum(w.concurrency), 0))
                   from sluice.workers w where w.lease_expires_at > p_now),
@@ -119,28 +120,46 @@ create function fn.sample_percent(p_table regclass) returns float8 language sql 
 $$;
 
 -- `states`: ended and parked jobs by state. `ready`: ready jobs by queue and upstream.
+-- `tenants`: those with the most ready and scheduled jobs, the largest first.
 -- p_same: a sample since which no job has changed, or null. It is used again if the tables are large.
 create function fn.sample_states(p_same jsonb) returns jsonb language plpgsql stable as $$
 declare
   k_large_bytes constant int := 4194304;
+  k_tenants constant int := 10;
   v_done float8 := fn.sample_percent('sluice.done_jobs');
   v_parked float8 := fn.sample_percent('sluice.parked_jobs');
   v_ready float8 := fn.sample_percent('sluice.ready_jobs');
-  v_states jsonb;
 begin
   if p_same is not null and pg_relation_size('sluice.done_jobs') + pg_relation_size('sluice.parked_jobs')
                           + pg_relation_size('sluice.ready_jobs') > k_large_bytes then
     return p_same;
   end if;
-  select coalesce(jsonb_object_agg(x.state, x.n), '{}') into v_states from (
-    select d.state, (count(*) * 100 / v_done)::bigint as n from sluice.done_jobs d tablesample system (v_done) repeatable (1) group by d.state
-    union all
-    select p.state, (count(*) * 100 / v_parked)::bigint from sluice.parked_jobs p tablesample system (v_parked) repeatable (1) group by p.state) x;
-  return jsonb_build_object('states', v_states, 'ready', array(
-    select jsonb_build_object('queue', g.queue, 'upstream', g.upstream, 'jobs', (sum(s.n) * 100 / v_ready)::bigint)
-      from (select r.lane_id, count(*) as n from sluice.ready_jobs r tablesample system (v_ready) repeatable (1) group by r.lane_id) s
-      join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id
-     group by g.queue, g.upstream));
+  return (
+    with parked as materialized (
+      select p.lane_id, p.state, count(*) * 100 / v_parked as n
+        from sluice.parked_jobs p tablesample system (v_parked) repeatable (1) group by 1, 2),
+    -- `due` leaves out the jobs that their ordering key blocks.
+    waiting as materialized (
+      select l.tenant, l.group_id, sum(s.due) as due, sum(s.due + s.blocked) as ready, sum(s.scheduled) as scheduled
+        from (select r.lane_id, count(*) * 100 / v_ready, 0, 0
+                from sluice.ready_jobs r tablesample system (v_ready) repeatable (1) group by r.lane_id
+              union all
+              select p.lane_id, 0, p.n * (p.state = 'ready')::int, p.n * (p.state = 'scheduled')::int
+                from parked p where p.state <> 'held') s (lane_id, due, blocked, scheduled)
+        join sluice.lanes l on l.id = s.lane_id group by 1, 2)
+    select jsonb_build_object(
+      'states', (select coalesce(jsonb_object_agg(x.state, x.n::bigint), '{}') from (
+        select d.state, count(*) * 100 / v_done as n
+          from sluice.done_jobs d tablesample system (v_done) repeatable (1) group by d.state
+        union all
+        select p.state, sum(p.n) from parked p group by p.state) x),
+      'ready', array(
+        select jsonb_build_object('queue', g.queue, 'upstream', g.upstream, 'jobs', sum(w.due)::bigint)
+          from waiting w join sluice.lane_groups g on g.id = w.group_id where w.due > 0 group by g.queue, g.upstream),
+      'tenants', array(
+        select jsonb_build_object('name', w.tenant, 'ready', sum(w.ready)::bigint,
+                                  'scheduled', sum(w.scheduled)::bigint)
+          from waiting w group by w.tenant order by sum(w.ready + w.scheduled) desc, w.tenant limit k_tenants)));
 end $$;
 
 -- Jobs by state, without running ones. `ready` has only jobs that their ordering key blocks, and is absent without any.

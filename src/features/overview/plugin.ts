@@ -65,6 +65,7 @@ export async function overviewPlugin(app: FastifyInstance, deps: ProblemDependen
         jobs: countJobs(snapshot),
         ...(snapshot.all_failing && { failing_jobs: snapshot.all_failing.jobs }),
         workers: countWorkers(snapshot),
+        tenants: [...snapshot.tenants],
         queues: glanceAtQueues(snapshot).slice(0, maxShown),
         upstreams: glanceAtUpstreams(snapshot, now).map(ifFresh),
         windows: glanceAtWindows(snapshot, now).map(ifFresh),

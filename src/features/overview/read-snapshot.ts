@@ -58,6 +58,8 @@ export interface Snapshot {
   readonly waiting: ReadonlyArray<
     Jobs & { queue: string; eligible_since: string | null; throttled_since: string | null }
   >;
+  /** Those with the most waiting jobs, the largest first. */
+  readonly tenants: ReadonlyArray<{ readonly name: string; readonly ready: number; readonly scheduled: number }>;
   /** Since when jobs lack worker slots, across short cooldowns. Only a stored snapshot has it. */
   readonly slot_waits?: ReadonlyArray<{ queue: string; upstream: string; since: string }>;
   readonly running: ReadonlyArray<Jobs & { readonly calls: number }>;

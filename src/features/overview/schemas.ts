@@ -120,6 +120,15 @@ export const overviewSchema = z
         running: count.describe('Slots in use'),
       })
       .describe('The fleet'),
+    tenants: z
+      .array(
+        z.object({
+          name: z.string().describe('Its name, as in `Sluice-Tenant`'),
+          ready: count.describe('Its jobs that are due'),
+          scheduled: count.describe('Its jobs that wait for a later time'),
+        }),
+      )
+      .describe('The ten tenants with the most waiting jobs, the largest first. Large numbers are estimates'),
     queues: z
       .array(
         z.object({
@@ -202,6 +211,7 @@ export const overviewSchema = z
         more_problems: 0,
         jobs: { ...sample.jobs, ready: 812 },
         workers: { live: 3, slots: 96, running: 0 },
+        tenants: [{ name: 'default', ready: 812, scheduled: 0 }],
         queues: [
           {
             queue: 'default',

@@ -3934,6 +3934,21 @@ export interface Overview {
      */
     running: number;
   };
+  /** The ten tenants with the most waiting jobs, the largest first. Large numbers are estimates */
+  tenants: {
+    /** Its name, as in `Sluice-Tenant` */
+    name: string;
+    /**
+     * Its jobs that are due
+     * @min 0
+     */
+    ready: number;
+    /**
+     * Its jobs that wait for a later time
+     * @min 0
+     */
+    scheduled: number;
+  }[];
   /** Queues that are paused or have jobs waiting, the fullest first, at most 20 */
   queues: {
     /** Its name */

@@ -63,6 +63,7 @@ begin
     'requiresAccount', requires_account, 'isGateway', p_upstream_json ->> 'gateway' = 'true' is true,
     'routes', coalesce(p_upstream_json -> 'routes', '[]'), 'countsRoutedAccounts', counts_routed,
     'dependsOnAccounts', depends_on_accounts, 'limits', coalesce(v_limits, '[]'),
+    'tenants', p_upstream_json -> 'tenants',
     'packs', (fn.packing_of(p_upstream_json, p_queue_json ->> 'ordering' = 'fifo' is true)).entries);
 end $$;
 

@@ -20,6 +20,7 @@ export const release1_1: Release = { name: '1.1.0', programVersion: 62 };
 export const release1_2: Release = { name: '1.2.0', programVersion: 72 };
 export const release1_3: Release = { name: '1.3.0', programVersion: 74 };
 export const release1_4: Release = { name: '1.4.0', programVersion: 80 };
+export const release1_12: Release = { name: '1.12.0', programVersion: 90 };
 
 /** A new database admits this release and later ones, so only newer features need a takeover there. */
 export const oldestAdmittedRelease = release1_3;

@@ -27,6 +27,7 @@ export type ProblemCode =
   | 'malformed_json'
   | 'unauthorized'
   | 'forbidden'
+  | 'tenant_not_allowed'
   | 'not_found'
   | 'method_not_allowed'
   | 'request_timeout'

@@ -13,7 +13,7 @@ export const jobStates = [
 export type JobState = (typeof jobStates)[number];
 
 /** The reasons that hold a job before its call. They say nothing about an earlier call. */
-export const holdsBeforeCall: readonly string[] = ['unknown_account', 'missing_secret'];
+export const holdsBeforeCall: readonly string[] = ['unknown_account', 'missing_secret', 'tenant_not_allowed'];
 
 export const methods = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] as const;
 export type Method = (typeof methods)[number];

@@ -16,6 +16,7 @@ const errors: readonly ProblemCode[] = [
   'invalid_request',
   'unauthorized',
   'forbidden',
+  'tenant_not_allowed',
   'not_found',
   'request_timeout',
   'payload_too_large',

@@ -14,10 +14,13 @@ import { filedNameOf, readFiled } from '../../engine/io/definitions/filed-defini
 import type { Account } from '../../engine/model/definitions/account.ts';
 import { hasAllowedOrigin } from '../../engine/model/definitions/account-origins.ts';
 import { isSameAddress, type Upstream } from '../../engine/model/definitions/definitions.ts';
+import { requireAllowedTenant } from '../../engine/model/definitions/tenants.ts';
 import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
 import { isObject, membersOf } from '../../system/json/members.ts';
 
-export function requireOpenUpstream(name: string, { accounts, account_origins }: Upstream): void {
+export function requireOpenUpstream(name: string, upstream: Upstream, tenant: string): void {
+  const { tenants, accounts, account_origins } = upstream;
+  requireAllowedTenant(tenant, { name, tenants });
   if (accounts === 'required' && account_origins !== undefined) return;
   const detail = `the upstream ${name} takes no accounts from applications; an operator must set "accounts": "required" and "account_origins" on it`;
   throw new ProblemError('forbidden', detail);

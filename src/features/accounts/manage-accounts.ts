@@ -164,7 +164,7 @@ export async function deleteAccount(
 
 async function readUpstream(deps: DefinitionDependencies, name: string, owner: Owner): Promise<Upstream> {
   const { definition } = await getDefinition(deps, 'upstreams', name);
-  if (owner !== undefined) requireOpenUpstream(name, definition);
+  if (owner !== undefined) requireOpenUpstream(name, definition, owner);
   return definition;
 }
 

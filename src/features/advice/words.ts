@@ -30,6 +30,7 @@ const closings: Readonly<Record<Closed, string>> = {
 const preparations: Readonly<Record<string, string>> = {
   missing_secret: 'Give the workers the missing secret first.',
   unknown_account: 'Put the missing account first.',
+  tenant_not_allowed: 'An operator must first add your tenant to "tenants" of the upstream.',
   upstream_changed: 'If base_url or the idempotency header was changed by mistake, change it back first.',
 };
 

@@ -39,6 +39,7 @@ import {
   namesInLog,
   parse,
   readCoveredNames,
+  warnOfDroppedTenants,
   warnOfEndedPause,
   warnOfRisks,
   write,
@@ -181,6 +182,7 @@ async function applyKind(application: Application, reach: GrowingReach, kind: De
         const written = await write(client, reach, kind, name, next, stored, revision, actor);
         await writeCredentials(deps, client, accountRef, given);
         warnOfEndedPause(deps, kind, stored, written, actor);
+        warnOfDroppedTenants(deps, stored, written, actor);
       },
     });
   }

@@ -5,6 +5,7 @@
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
+import { requireAllowedTenant } from '../../engine/model/definitions/tenants.ts';
 import { addressDigestOf, aliasesOf } from './aliases.ts';
 import { type DefinitionDependencies, getDefinition } from './manage-definitions.ts';
 
@@ -37,6 +38,7 @@ export function aliasRoute(app: FastifyInstance, deps: DefinitionDependencies): 
     },
     async ({ params, query, principal }) => {
       const upstream = await getDefinition(deps, 'upstreams', params.name);
+      requireAllowedTenant(principal.tenant, { name: params.name, tenants: upstream.definition.tenants });
       return {
         aliases: await aliasesOf(deps, upstream),
         address_digest: await addressDigestOf(deps, upstream, principal.tenant, query.partition_key),

@@ -120,6 +120,21 @@ export function warnOfUncovered(
   });
 }
 
+/** A definition that omits `tenants` lends its credentials to every key. Returns the warnings for the response. */
+export function warnOfDroppedTenants(
+  { logger }: DefinitionDependencies,
+  before: Stored | undefined,
+  after: Stored,
+  { by }: Actor,
+): string[] {
+  const [had, has] = [before, after].map((stored) => membersOf(stored?.definition).tenants !== undefined);
+  if (!had || has) return [];
+  const message =
+    'this change has removed "tenants", so every tenant may call the upstream with its credentials. To limit it again, set "tenants" with a PATCH';
+  logger?.warn({ upstream: after.name, by }, message);
+  return [message];
+}
+
 /** A definition that omits `paused` ends a pause, and its author may not know that. Returns whether a pause has ended. */
 export function warnOfEndedPause(
   { logger }: DefinitionDependencies,

@@ -32,6 +32,7 @@ import {
   parse,
   readCoveredNames,
   refuseIssues,
+  warnOfDroppedTenants,
   warnOfEndedPause,
   warnOfRisks,
   warnOfUncovered,
@@ -176,6 +177,7 @@ async function storeDefinition<K extends DefinitionKind>(
     warnings.push(...warnOfUncovered(deps, name, before.definition as RateLimit, stored.definition as RateLimit));
   }
   if (kind === 'upstreams') {
+    warnings.push(...warnOfDroppedTenants(deps, before, stored, actor));
     // The new definition may correct the cause of the stop.
     await resumeLanesOfUpstream(deps.database, name);
     deps.notifyWorkers?.();

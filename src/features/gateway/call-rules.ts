@@ -6,6 +6,7 @@ import { withAccountRules } from '../../engine/io/accounts/rules-of-accounts.ts'
 import { findLaneGroups, isMissing, type LaneGroup, makeLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
 import type { LiveCall } from '../../engine/io/live/ticket.ts';
 import type { Costs } from '../../engine/model/definitions/costs.ts';
+import { requireAllowedTenant } from '../../engine/model/definitions/tenants.ts';
 import { ProblemError, quoted } from '../../system/errors.ts';
 import { jointReads } from '../../system/joint-reads.ts';
 import type { ReadingThreads } from '../submit/reading-threads.ts';
@@ -23,7 +24,7 @@ const maxBytesOnLoop = 128 * 1024;
 /** The rules of the upstream in the URL, with the limits of the upstream that counts the call. */
 type CallRules = LaneGroup & Pick<LiveCall, 'routedTo'>;
 
-/** The returned function throws a ProblemError if the upstream takes no live calls. Calls of one lane share their reads. */
+/** The returned function throws a ProblemError if the upstream takes no live calls of the tenant. Calls of one lane share their reads. */
 export function createRuleReader(
   deps: RuleDependencies,
 ): (tenant: string, upstream: string, path: string, options: CallOptions) => Promise<CallRules> {
@@ -43,9 +44,11 @@ export function createRuleReader(
   return async (tenant, upstream, path, { queue, partitionKey }) => {
     const rules = await read('called', tenant, upstream, queue, partitionKey ?? '');
     if (!rules.upstreamExists) throw new ProblemError('not_found', `there is no upstream ${quoted(upstream)}`);
+    requireAllowedTenant(tenant, { name: upstream, tenants: rules.tenants });
     if (!rules.isGateway)
       throw new ProblemError('forbidden', `the upstream ${upstream} takes no live calls; set "gateway": true on it`);
-    // The upstream of a route needs no `gateway`, and its own routes do not apply. If it is deleted, the route has no effect.
+    // The upstream of a route needs no `gateway`, and its own routes and `tenants` do not apply.
+    // If it is deleted, the route has no effect.
     const routedTo = matchRoute(rules.routes, path) ?? upstream;
     if (routedTo === upstream || rules.lacksAccount) return rules;
     const { upstreamExists, limits, processLimits, lacksAccount } = await read(
@@ -79,7 +82,7 @@ export async function priceCall(
     bytes.length > maxBytesOnLoop && limits.some(({ cost_from }) => cost_from?.add)
       ? await threads.lend(tenant, (ask) => ask('costsOfBytes', [options.costs, bytes, limits]))
       : costsOfBytes(options.costs, bytes, limits);
-  const check = createItemCheck(rules, { queues: [], upstreams: [] }, 'Sluice-Partition-Key');
+  const check = createItemCheck(rules, tenant, { queues: [], upstreams: [] }, 'Sluice-Partition-Key');
   const [issue] = check({ ...options, upstream, priority: 0, headers: null }, costs);
   if (issue === undefined) return costs;
   const { code, message } = issue;

@@ -23,6 +23,8 @@ export function failureProblem({ kind, error }: LiveFailure): ProblemError {
   switch (kind) {
     case 'unknown_account':
       return new ProblemError(kind, 'the tenant has no account with this partition key at the upstream');
+    case 'tenant_not_allowed':
+      return new ProblemError(kind, error);
     case 'other_organisation':
       return new ProblemError('invalid_request', error);
     case 'not_sent':

@@ -33,8 +33,8 @@ import type { SubmitDependencies } from './submit-batch.ts';
  */
 export async function dryRunBatch(deps: SubmitDependencies, sent: BatchToInsert): Promise<DryRunAnswer> {
   const { database } = deps;
-  const { tenant, requestKey, correlationId, callback, items } = sent;
-  await checkCallback(deps, callback);
+  const { tenant, requestKey, correlationId, items } = sent;
+  await checkCallback(deps, sent);
   if (requestKey !== null) await readReplay(database, tenant, requestKey);
   const examined = await withEarlierKeys(database, tenant, await examineAhead(database, tenant, items));
   const { checked, found } = await withLaneGroups(database, async (client) => {

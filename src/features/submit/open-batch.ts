@@ -64,7 +64,7 @@ export async function openBatch(deps: StreamDependencies, stream: IncomingStream
       holdSeconds,
       async onCreated(client, batchId) {
         if (callback === null) return;
-        await checkCallback({ ...deps, database: client }, callback, '/query/callback_upstream');
+        await checkCallback({ ...deps, database: client }, stream, '/query/callback_upstream');
         await insertCallback(client, batchId, callback);
       },
     });

@@ -36,7 +36,7 @@ interface Submitted {
  */
 export async function submitBatch(deps: WithCommits, sent: BatchToInsert): Promise<Submitted> {
   try {
-    await checkCallback(deps, sent.callback);
+    await checkCallback(deps, sent);
   } catch (error) {
     // A request is replayed even if its callback has become impossible since.
     const first = error instanceof ProblemError ? await replay(deps, sent) : null;

@@ -6315,6 +6315,11 @@ export interface Upstream {
     upstream: string;
   }[];
   /**
+   * The tenants that may call it; `[]` admits no one. Default: every tenant may call it, with its headers and credentials
+   * @maxItems 1000
+   */
+  tenants?: string[] | null;
+  /**
    * `required`: an item is rejected unless its partition key names an account of its tenant
    * @default "optional"
    */
@@ -7035,6 +7040,11 @@ export interface UpstreamDefinitionInput {
     upstream: string;
   }[];
   /**
+   * The tenants that may call it; `[]` admits no one. Default: every tenant may call it, with its headers and credentials
+   * @maxItems 1000
+   */
+  tenants?: string[] | null;
+  /**
    * `required`: an item is rejected unless its partition key names an account of its tenant
    * @default "optional"
    */
@@ -7675,6 +7685,11 @@ export interface UpstreamPatchInput {
         upstream: string;
       }[]
     | null;
+  /**
+   * The tenants that may call it; `[]` admits no one. Default: every tenant may call it, with its headers and credentials
+   * @maxItems 1000
+   */
+  tenants?: string[] | null;
   /** `required`: an item is rejected unless its partition key names an account of its tenant */
   accounts?: "optional" | "required" | null;
   /** The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin */

@@ -1,11 +1,12 @@
 /**
- * Checks an item against the definitions: names and accounts that do not exist, costs above a limit, priorities in an
- * ordered queue.
+ * Checks an item against the definitions: names and accounts that do not exist, an upstream that excludes the tenant,
+ * costs above a limit, priorities in an ordered queue.
  */
 
 import { type Issue, quoted } from '../../../system/errors.ts';
 import { didYouMean } from '../../../system/near-name.ts';
 import type { Costs } from '../../model/definitions/costs.ts';
+import { tenantNotAllowed, whyExcluded } from '../../model/definitions/tenants.ts';
 import { windowCapacity } from '../../model/windows/rate-window.ts';
 import { checkItemHeaders } from '../requests/check-item.ts';
 import type { BodyRules } from './examine-body.ts';
@@ -17,6 +18,8 @@ export interface ItemRules extends BodyRules {
   readonly upstream: string;
   readonly queueExists: boolean;
   readonly upstreamExists: boolean;
+  /** null: every tenant may call the upstream. */
+  readonly tenants: readonly string[] | null;
   readonly fifo: boolean;
   readonly idempotencyHeader: string | null;
   /** The names of the limits with the scope `process` that cover them. */
@@ -38,10 +41,14 @@ export interface Suggestions {
  */
 export function createItemCheck(
   rules: ItemRules,
+  tenant: string,
   suggestions: Suggestions,
   accountField = 'partition_key',
 ): (terms: JobTerms, priced?: Costs | null) => Issue[] {
-  const { queue, upstream, queueExists, upstreamExists, fifo, idempotencyHeader } = rules;
+  const { queue, upstream, queueExists, upstreamExists, tenants, fifo, idempotencyHeader } = rules;
+  const exclusion = whyExcluded(tenant, { name: upstream, tenants });
+  // The other errors would show the upstream's accounts and limits.
+  if (exclusion !== null) return () => [{ pointer: '/upstream', code: tenantNotAllowed, message: exclusion }];
   const always: Issue[] = [];
   if (!upstreamExists) {
     const message = `there is no upstream ${upstream}${didYouMean(upstream, suggestions.upstreams)}`;

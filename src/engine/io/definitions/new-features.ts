@@ -4,7 +4,15 @@
  * So a new field is optional in its schema, and is stored and shown only while it is in use.
  */
 
-import { type Release, release1_1, release1_2, release1_3, release1_4, takeOverFor } from '../../../db/take-over.ts';
+import {
+  type Release,
+  release1_1,
+  release1_2,
+  release1_3,
+  release1_4,
+  release1_12,
+  takeOverFor,
+} from '../../../db/take-over.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import { valuesAt } from '../../../system/json/json-pointer.ts';
 import { pathSecretsIn } from '../../decisions/credentials/path-secrets.ts';
@@ -57,6 +65,7 @@ export const newFeatures: readonly NewFeature[] = [
   { kind: 'upstreams', pointer: '/rules/*/method', since: release1_4 },
   { kind: 'upstreams', pointer: '/key_format', since: release1_4 },
   { kind: 'rate_limits', pointer: '/counts_throttles', since: release1_4 },
+  { kind: 'upstreams', pointer: '/tenants', since: release1_12 },
 ];
 
 /** A new type of credentials, with the fields that no older type has. */

@@ -12,6 +12,7 @@ import { buildLiveRequest } from '../../decisions/requests/build-request.ts';
 import { otherOrganisationCode } from '../../decisions/requests/other-organisation.ts';
 import type { Costs } from '../../model/definitions/costs.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
+import { tenantNotAllowed } from '../../model/definitions/tenants.ts';
 import type { ClaimedJob, Method } from '../../model/jobs/job.ts';
 import type { CallResult, UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { type AttemptTerms, type RunAttemptDependencies, runAttempt } from '../attempt/run-attempt.ts';
@@ -117,7 +118,8 @@ function overruns({ settleFrom, cost, costs }: ClaimedJob, answer: UpstreamAnswe
 
 function failureOf({ outcome, next, error }: SettleRow, result: CallResult | undefined): LiveFailure {
   const failure = (kind: LiveFailure['kind']) => ({ kind, error: error ?? '' });
-  if (next.kind === 'held' && next.reason === 'unknown_account') return failure('unknown_account');
+  const heldFor = next.kind === 'held' ? next.reason : null;
+  if (heldFor === 'unknown_account' || heldFor === tenantNotAllowed) return failure(heldFor);
   if (result?.kind === 'not_sent' && result.code === otherOrganisationCode) return failure(otherOrganisationCode);
   if (outcome === 'not_sent') return failure('not_sent');
   return failure(result?.kind === 'no_answer' && result.reason === 'timeout' ? 'timeout' : 'lost');

@@ -318,6 +318,15 @@ export const upstreamSchema = z.strictObject({
     .describe(
       'Live calls with a matching path count under the limits and cooldowns of another upstream. They keep the address, headers and credentials of this one. The first match wins',
     ),
+  tenants: z
+    .array(definitionName)
+    .max(1000)
+    .nullable()
+    .overwrite((tenants) => tenants ?? (undefined as never))
+    .optional()
+    .describe(
+      'The tenants that may call it; `[]` admits no one. Default: every tenant may call it, with its headers and credentials',
+    ),
   accounts: z
     .enum(['optional', 'required'])
     .default('optional')

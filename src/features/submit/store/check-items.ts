@@ -64,7 +64,7 @@ export async function checkItems(
   const rulesOf = await rulesOfItems(client, tenant, items, groupOf);
   const checking = new Map<LaneGroup | undefined, CheckingGroup>();
   for (const rules of new Set(rulesOf)) {
-    if (rules !== undefined) checking.set(rules, { ...rules, check: createItemCheck(rules, suggestions) });
+    if (rules !== undefined) checking.set(rules, { ...rules, check: createItemCheck(rules, tenant, suggestions) });
   }
   const checked = items.map((item, at) => checkItem(item, indexes[at]!, checking.get(rulesOf[at])));
   return { items: checked, groups: groupOf, rules: rulesOf };

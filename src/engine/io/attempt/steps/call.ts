@@ -4,7 +4,7 @@
  */
 
 import { decideAcceptance } from '../../../decisions/operations/accept.ts';
-import { refuseUnknownAccount } from '../../../decisions/outcome/accounts/unknown-account.ts';
+import { refuseAccess } from '../../../decisions/outcome/accounts/refuse-access.ts';
 import { maxParsedBytes } from '../../../decisions/outcome/answers/answer-json.ts';
 import { decideSettlement, refuseLateResend } from '../../../decisions/outcome/settle.ts';
 import { decideAlone, findLoneElement } from '../../../decisions/packs/decide-alone.ts';
@@ -19,7 +19,7 @@ export function openCall(job: JobAt<'call'>, upstream: Upstream): OpenStep {
   const element = findLoneElement(job, upstream);
   return {
     job,
-    refuse: () => refuseUnknownAccount(job, upstream) ?? refuseLateResend(job, upstream),
+    refuse: () => refuseAccess(job, upstream) ?? refuseLateResend(job, upstream),
     build(ofAccount, sources, traceparent) {
       const request = buildOutboundRequest(job, ofAccount, sources, traceparent);
       if (element === null || 'kind' in request) return request;

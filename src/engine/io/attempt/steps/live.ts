@@ -3,7 +3,7 @@
  * stored, and `withhold.ts`, `ticket-row.ts` and `tickets.ts` in `live` say whether the call is repeated.
  */
 
-import { refuseUnknownAccount } from '../../../decisions/outcome/accounts/unknown-account.ts';
+import { refuseAccess } from '../../../decisions/outcome/accounts/refuse-access.ts';
 import { decideSettlement } from '../../../decisions/outcome/settle.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../../model/jobs/job.ts';
@@ -27,7 +27,7 @@ export function openLive(job: ClaimedJob, upstream: Upstream, caller: LiveCaller
   return {
     ...caller,
     job,
-    refuse: () => refuseUnknownAccount(job, upstream),
+    refuse: () => refuseAccess(job, upstream),
     read: (ended, context) =>
       toRow(job, terms, decideSettlement(job, terms, ended.result, context), { ...ended, response: null }),
   };

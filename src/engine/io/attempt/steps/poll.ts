@@ -4,7 +4,7 @@
  */
 import { decideEnding, decidePackEnding } from '../../../decisions/operations/ending.ts';
 import { decidePoll, findEnding, refusePoll } from '../../../decisions/operations/poll.ts';
-import { refuseUnknownAccount } from '../../../decisions/outcome/accounts/unknown-account.ts';
+import { refuseAccess } from '../../../decisions/outcome/accounts/refuse-access.ts';
 import { forAllJobs, type SettleRow } from '../../../decisions/outcome/settle-row.ts';
 import { buildQuestion } from '../../../decisions/requests/question.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
@@ -18,7 +18,7 @@ export function openPoll(job: JobAt<'poll'>, upstream: Upstream): OpenStep {
   return {
     job,
     refuse() {
-      const held = refuseUnknownAccount(job, upstream);
+      const held = refuseAccess(job, upstream);
       return held === null ? refusePoll(job, upstream) : { ...held, verdict: 'unclear' };
     },
     build: (ofAccount, sources, traceparent) =>

@@ -12,6 +12,7 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
 import { workers } from '../../db/schema.ts';
+import { forgetDeletedAccounts } from '../../engine/io/accounts/deleted-accounts.ts';
 import { eraseByAge } from './erase-by-age.ts';
 
 /** How long rows are kept after the end of their job, in days. */
@@ -88,6 +89,7 @@ export async function* retentionRound(
     yield { ...nothing, keys };
   }
   while ((await call<number>(database, 'delete_tickets($1, $2)', [before!.rows, max])) > max / 2) yield nothing;
+  while ((await forgetDeletedAccounts(database, max)) === max) yield nothing;
 }
 
 /** Whether no other worker with a valid lease comes before this one. */

@@ -2,10 +2,8 @@
  * Remembers that accounts were deleted, because their ended jobs can be retried. A claim reads these rows (sql/claim/8-lease/lease.sql), so a job
  * from before the deletion is held instead of using the upstream's address and credentials.
  */
+import type { Queryable } from '../../../db/database.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
-
-/** Each deletion removes up to this many rows that no job needs, so the table shrinks faster than it grows. */
-const maxForgotten = 1_000;
 
 /**
  * Precedes the deletion, in its transaction. The caller has locked out submissions for these accounts.
@@ -23,11 +21,18 @@ export async function noteDeletedAccounts(
          on conflict (upstream, partition_key) do update set deleted_at = excluded.deleted_at`,
     [upstream, partitionKey],
   );
+}
+
+/** Deletes up to `max` rows that no job needs. Returns how many. */
+export async function forgetDeletedAccounts(database: Queryable, max: number): Promise<number> {
   // The lowest id is the oldest job, except that the clocks of replicas differ. A day covers that.
-  await client.query(
+  const forgotten = await database.query(
     `delete from sluice.deleted_accounts where ctid = any (array(
        select d.ctid from sluice.deleted_accounts d
         where d.deleted_at < least(now(), (select j.created_at from sluice.jobs j order by j.id limit 1)) - interval '1 day'
-        order by d.deleted_at limit ${maxForgotten} for update skip locked))`,
+        order by d.deleted_at limit $1::int for update skip locked))
+     returning true`,
+    [max],
   );
+  return forgotten.length;
 }

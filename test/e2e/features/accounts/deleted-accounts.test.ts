@@ -1,5 +1,6 @@
 /** A job whose account is gone never falls back on the address or the credentials of the upstream. */
 import t, { type Test } from 'tap';
+import { retentionRound } from '../../../../src/features/retention/retention.ts';
 import { headerCredentials } from '../../../support/accounts.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { recordingServer, useVault } from '../../../support/vault-api.ts';
@@ -84,12 +85,13 @@ t.test('a job with an unknown outcome makes no reconcile call to the upstream', 
   t.same([(await api.job(id)).reason, own.calls], ['unknown_account', []]);
 });
 
-t.test('a deletion is forgotten once no job is older', async (t) => {
+t.test('retention forgets a deletion once no job is older', async (t) => {
   const stage = await setup(t);
   const { api } = stage;
   const keysAfterDeleting = async (key: string) => {
     await api.putAccount(key, {});
     await api.send('DELETE', `/admin/upstreams/api/accounts/${key}`);
+    for await (const _ of retentionRound(api.database, { retentionDays: 30, keyRetentionDays: 7 }, 100));
     const rows = await api.database.query<{ key: string }>(
       'select partition_key as key from sluice.deleted_accounts order by 1',
     );

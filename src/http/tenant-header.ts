@@ -14,6 +14,13 @@ export const tenantHeaderSchema = z.object({
     .describe("The tenant to act for. Default: the key's own. Another tenant needs the scope `admin`"),
 });
 
+/** For an operator's list that spans all tenants. The header does not narrow such a list. */
+export const tenantParameter = {
+  tenant: definitionName
+    .optional()
+    .describe('Only the entries of this tenant. Default: all, whatever `Sluice-Tenant` says'),
+};
+
 /** The tenant that the request asks for; the caller checks whether it may. Throws ProblemError `invalid_request`. */
 export function requestedTenant(headers: IncomingHttpHeaders, owner: Principal): string {
   if (headers[tenantHeader] === undefined) return owner.tenant;

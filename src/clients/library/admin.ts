@@ -1,5 +1,5 @@
 /** Methods for operators: definitions, accounts, rate windows, dead letters, workers, keys. */
-import { type Accounts, accounts } from './accounts.ts';
+import { type Accounts, type AdminAccountListOptions, accounts } from './accounts.ts';
 import type {
   ApiKey,
   ApiKeyRequestInput,
@@ -12,6 +12,7 @@ import type {
   GetOverviewParams,
   History,
   JobSummary,
+  ListApiKeysParams,
   ListDeadLettersParams,
   NewApiKey,
   Overview,
@@ -53,7 +54,7 @@ export class AdminClient {
     Patchable<Upstream, UpstreamPatchInput>;
   readonly rateLimits: Definitions<RateLimit, RateLimitDefinitionInput> & Patchable<RateLimit, RateLimitPatchInput>;
   readonly queues: Definitions<Queue, QueueDefinitionInput> & Pausable<Queue> & Patchable<Queue, QueuePatchInput>;
-  readonly accounts: Accounts;
+  readonly accounts: Accounts<AdminAccountListOptions>;
   readonly apiKeys: ApiKeys;
   readonly #transport: Transport;
 
@@ -200,7 +201,8 @@ export interface Patchable<Stored, Patch> {
 
 /** API keys, by id. The text of a key is returned only once, when it is created. */
 export interface ApiKeys {
-  list(options?: CallOptions): AsyncGenerator<ApiKey>;
+  /** Without `tenant`, the keys of all tenants. */
+  list(options?: CallOptions & Pick<ListApiKeysParams, 'tenant'>): AsyncGenerator<ApiKey>;
   get(id: string, options?: CallOptions): Promise<ApiKey>;
   create(key: ApiKeyRequestInput, options?: CallOptions): Promise<NewApiKey>;
   /** Deletes the key. No replica accepts it any more. */
@@ -211,7 +213,7 @@ function apiKeys(transport: Transport): ApiKeys {
   const path = '/admin/api-keys';
   const at = (id: string) => `${path}/${encodeURIComponent(id)}`;
   return {
-    list: (options = {}) => itemsOf<ApiKey>(transport, path, {}, options),
+    list: ({ tenant, ...options } = {}) => itemsOf<ApiKey>(transport, path, { tenant }, options),
     get: (id, options = {}) => transport.call<ApiKey>('GET', at(id), options),
     create: (key, options = {}) => transport.call<NewApiKey>('POST', path, { ...options, body: key }),
     delete: async (id, options = {}) => {

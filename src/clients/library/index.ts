@@ -1,5 +1,5 @@
 /** `sluice/client`: the library for programs that submit batches. It does not import code of the service. */
-export type { AccountListOptions, Accounts } from './accounts.ts';
+export type { AccountListOptions, Accounts, AdminAccountListOptions } from './accounts.ts';
 export {
   AdminClient,
   type ApiKeys,

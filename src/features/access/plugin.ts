@@ -3,6 +3,7 @@ import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
+import { tenantParameter } from '../../http/tenant-header.ts';
 import { scopes } from '../../system/access.ts';
 import { type ApiKeyDependencies, createApiKey, deleteApiKey, getApiKey } from './api-keys.ts';
 import { listTenants } from './list-tenants.ts';
@@ -74,15 +75,15 @@ export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): P
       schema: {
         operationId: 'listApiKeys',
         summary: 'List API keys',
-        description: 'Lists the keys of all tenants, newest first, without their secrets.',
+        description: 'Lists the keys of all tenants or of one, newest first, without their secrets.',
         tags,
-        querystring: z.strictObject(listParameters),
+        querystring: z.strictObject({ ...listParameters, ...tenantParameter }),
         response: { 200: listOf(apiKeySchema).describe('A page of keys') },
       },
     },
     async (request) => {
       const before = await request.openCursor(z.uuid());
-      const { items, next } = await listApiKeys(deps.database, before, request.query.limit);
+      const { items, next } = await listApiKeys(deps.database, before, request.query.limit, request.query.tenant);
       return { items, next_cursor: await request.sealCursor(next) };
     },
   );

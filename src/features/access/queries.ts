@@ -3,7 +3,7 @@
  * every replica refuses it. Indexes used: api_keys_pkey, revoked_keys_pkey.
  */
 
-import { desc, eq, lt, sql } from 'drizzle-orm';
+import { and, desc, eq, lt, sql } from 'drizzle-orm';
 import type { Database, Queryable } from '../../db/database.ts';
 import { isoTime, orm } from '../../db/orm.ts';
 import { apiKeys } from '../../db/schema.ts';
@@ -32,11 +32,11 @@ export async function readApiKey(database: Database, keyId: string): Promise<Api
 }
 
 /** Newest first. `next` is the id to pass as `before` for the next page, or null at the end. */
-export async function listApiKeys(database: Database, before: string | undefined, limit: number) {
+export async function listApiKeys(database: Database, before: string | undefined, limit: number, owner?: string) {
   const keys = await orm(database)
     .select(fields)
     .from(apiKeys)
-    .where(before === undefined ? undefined : lt(id, before))
+    .where(and(before === undefined ? undefined : lt(id, before), owner === undefined ? undefined : eq(tenant, owner)))
     .orderBy(desc(id))
     .limit(limit + 1);
   return { items: keys.slice(0, limit), next: keys.length > limit ? keys[limit - 1]!.id : null };

@@ -63,22 +63,22 @@ export async function getAccount(
 export async function pageOfAccounts(
   deps: DefinitionDependencies,
   upstream: string,
-  { after, limit }: { after: string; limit: number },
+  { after, limit, tenant }: { after: string; limit: number; tenant?: string | undefined },
   owner?: Owner,
 ): Promise<{ items: StoredAccount[]; next: string | null }> {
   await readUpstream(deps, upstream, owner);
-  const items = await listAccounts(deps.database, upstream, after, limit + 1, owner);
+  const items = await listAccounts(deps.database, upstream, after, limit + 1, owner ?? tenant);
   return { items: items.slice(0, limit), next: items.length > limit ? items[limit - 1]!.partitionKey : null };
 }
 
 export async function pageOfTroubled(
   deps: DefinitionDependencies,
   upstream: string,
-  query: Parameters<typeof pageByTrouble>[2],
+  query: Parameters<typeof pageByTrouble>[2] & { tenant?: string | undefined },
   owner: Owner,
 ): ReturnType<typeof pageByTrouble> {
   await readUpstream(deps, upstream, owner);
-  return pageByTrouble(deps.database, upstream, query, owner);
+  return pageByTrouble(deps.database, upstream, query, owner ?? query.tenant);
 }
 
 /** Creates or replaces an account. Throws ProblemError `invalid_definition` with every error and its JSON pointer. */

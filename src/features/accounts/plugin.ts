@@ -11,6 +11,7 @@ import type { StoredAccount } from '../../engine/io/accounts/stored-accounts.ts'
 import { addJsonParser } from '../../http/json-parser.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
+import { tenantParameter } from '../../http/tenant-header.ts';
 import type { ProblemCode } from '../../system/errors.ts';
 import type { DefinitionDependencies } from '../definitions/change-definitions.ts';
 import { warnOfRisks } from '../definitions/change-definitions.ts';
@@ -70,6 +71,9 @@ const applications: Audience = {
   ownerOf: ({ principal }) => principal.tenant,
 };
 
+const applicationQuery = z.strictObject({ ...listParameters, ...accountListParameters });
+const operatorQuery = applicationQuery.extend(tenantParameter);
+
 const readOnly = new Set([...Object.keys(added), 'trouble', 'written_by', 'warnings']);
 
 export async function accountsPlugin(app: FastifyInstance, deps: DefinitionDependencies): Promise<void> {
@@ -95,24 +99,24 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
         description: 'By partition key. To find the customers who must give consent again, set `trouble=refused`.',
         tags,
         params: upstreamParameter,
-        querystring: z.strictObject({ ...listParameters, ...accountListParameters }),
+        querystring: audience === operators ? operatorQuery : applicationQuery,
         response: { 200: listOf(listedAccountSchema).describe('The accounts') },
       },
     },
     async (request) => {
       const { name } = request.params;
-      const { trouble, order, limit } = request.query;
+      const { trouble, order, limit, tenant }: z.output<typeof operatorQuery> = request.query;
       if (trouble !== undefined || order === 'troubled_first') {
         const cursor = await request.openCursor(z.tuple([z.literal(name), z.tuple([z.string(), z.boolean()])]));
         const after: TroubleCursor = cursor?.[1] ?? ['', true];
-        const { items, next } = await pageOfTroubled(deps, name, { trouble, after, limit }, ownerOf(request));
+        const { items, next } = await pageOfTroubled(deps, name, { trouble, after, limit, tenant }, ownerOf(request));
         return {
           items: (await show(items)).map((item, at) => ({ ...item, trouble: items[at]!.trouble })),
           next_cursor: await request.sealCursor(next && [name, next]),
         };
       }
       const [, after = ''] = (await request.openCursor(z.tuple([z.literal(name), z.string()]))) ?? [];
-      const { items, next } = await pageOfAccounts(deps, name, { after, limit }, ownerOf(request));
+      const { items, next } = await pageOfAccounts(deps, name, { after, limit, tenant }, ownerOf(request));
       return {
         items: await show(items),
         next_cursor: await request.sealCursor(next === null ? null : [name, next]),

@@ -14,6 +14,7 @@ import { type DefinitionKind, definitionName, kindWords } from '../../engine/mod
 import { addJsonParser } from '../../http/json-parser.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
 import { validatorButForBody } from '../../http/request-validation.ts';
+import { isObject } from '../../system/json/members.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
 import { aliasRoute } from './alias-route.ts';
 import { accountRefOfUpstream } from './change-definitions.ts';
@@ -42,8 +43,10 @@ import {
   resumeUpstreamSchema,
   showPause,
   storedSchemas,
+  warningsSchema,
   withWarnings,
 } from './schemas.ts';
+import { sharedPauseWarnings } from './shared-pause.ts';
 import { showCredentials } from './shown-credentials.ts';
 
 const kinds = {
@@ -158,7 +161,7 @@ function addKind(app: FastifyInstance, deps: DefinitionDependencies, kind: Defin
       const { name } = request.params;
       const body = withoutReadOnly(request.body, { name }, addedMembers);
       const put = await putDefinition(deps, kind, name, body, { by: request.principal.name, reason: null });
-      return reply.code(put.created ? 201 : 200).send(await showPut(deps, kind, request.principal.tenant, put));
+      return reply.code(put.created ? 201 : 200).send(await showPut(deps, kind, request.principal.tenant, put, body));
     },
   );
 
@@ -211,13 +214,15 @@ function addPatch(app: FastifyInstance, deps: DefinitionDependencies, kind: Defi
     async ({ params: { name }, body, principal }) => {
       const patch = withoutReadOnly(body, { name }, addedMembers);
       const put = await patchDefinition(deps, kind, name, patch, { by: principal.name, reason: null });
-      return showPut(deps, kind, principal.tenant, put);
+      return showPut(deps, kind, principal.tenant, put, patch);
     },
   );
 }
 
 function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): void {
   const typed = app.withTypeProvider<ZodTypeProvider>();
+  const showControlled = async (kind: DefinitionKind, tenant: string, stored: Stored<DefinitionKind>) =>
+    withWarnings(await showOne(deps, kind, tenant, stored), sharedPauseWarnings(tenant));
   for (const kind of ['upstreams', 'queues'] as const) {
     const { path, one, id } = kinds[kind];
     const answer: z.ZodType = storedSchemas[kind];
@@ -228,7 +233,7 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
         schema: {
           operationId: `pause${id}`,
           summary: `Pause ${one}`,
-          description: 'Its jobs wait; calls in flight finish.',
+          description: 'The jobs of all tenants wait. Calls in flight finish.',
           tags: ['definitions'],
           params: nameParameter,
           body: pauseRequestSchema,
@@ -238,7 +243,7 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
       async (request) => {
         const { tenant, name: by } = request.principal;
         const actor = { by, reason: request.body?.reason ?? null };
-        return showOne(deps, kind, tenant, await setPaused(deps, kind, request.params.name, true, actor));
+        return showControlled(kind, tenant, await setPaused(deps, kind, request.params.name, true, actor));
       },
     );
   }
@@ -255,14 +260,14 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
         tags: ['fleet'],
         response: {
           200: z
-            .object({ paused: z.literal(false).describe('Whether the service is paused') })
+            .object({ paused: z.literal(false).describe('Whether the service is paused'), warnings: warningsSchema })
             .describe('Calls are made again'),
         },
       },
     },
-    async () => {
+    async ({ principal }) => {
       await resumeService(deps);
-      return { paused: false as const };
+      return withWarnings({ paused: false as const }, sharedPauseWarnings(principal.tenant));
     },
   );
 
@@ -280,7 +285,7 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
       },
     },
     async (request) =>
-      showOne(deps, 'queues', request.principal.tenant, await setPaused(deps, 'queues', request.params.name, false)),
+      showControlled('queues', request.principal.tenant, await setPaused(deps, 'queues', request.params.name, false)),
   );
 
   typed.post(
@@ -299,8 +304,7 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
       },
     },
     async (request) =>
-      showOne(
-        deps,
+      showControlled(
         'upstreams',
         request.principal.tenant,
         await resumeUpstream(deps, request.params.name, request.body?.partition_key ?? null),
@@ -313,11 +317,14 @@ async function showPut(
   kind: DefinitionKind,
   tenant: string,
   { stored, hasEndedPause, warnings }: Put<DefinitionKind>,
+  body: unknown,
 ): Promise<object> {
   const shown = await showOne(deps, kind, tenant, stored);
   const { name } = stored;
   const ofPause = `This request has ended the pause of the ${kindWords[kind]} ${name}, so its jobs are sent. To pause it again, POST ${kinds[kind].path}/${name}/pause. A PATCH without "paused" keeps a pause.`;
-  return withWarnings(shown, hasEndedPause ? [ofPause, ...warnings] : warnings);
+  const isPauseOrResume = hasEndedPause || (isObject(body) && body.paused === true);
+  const ofTenants = isPauseOrResume ? sharedPauseWarnings(tenant) : [];
+  return withWarnings(shown, [...(hasEndedPause ? [ofPause] : []), ...ofTenants, ...warnings]);
 }
 
 async function showOne(

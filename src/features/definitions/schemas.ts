@@ -63,7 +63,9 @@ export const patchSchemas = {
 export const warningsSchema = z
   .array(z.string())
   .optional()
-  .describe('For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH');
+  .describe(
+    'For people: how this change can do harm, and the cure. Only in the response to a PUT, PATCH, pause or resume',
+  );
 
 export function withWarnings<Shown extends object>(shown: Shown, warnings: readonly string[]): Shown {
   return warnings.length > 0 ? { ...shown, warnings } : shown;

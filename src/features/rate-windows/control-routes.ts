@@ -1,6 +1,8 @@
 /** Routes that pause, resume, reset and cool down a window. Each responds with the new state. */
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
+import { withWarnings } from '../definitions/schemas.ts';
+import { sharedPauseWarnings } from '../definitions/shared-pause.ts';
 import {
   coolRateWindow,
   pauseRateWindow,
@@ -36,7 +38,8 @@ export function controlRoutes(app: FastifyInstance, deps: RateWindowDependencies
     async ({ principal, params, body }) => {
       const name = { limit: params.limit, partitionKey: body?.partition_key ?? '' };
       await pauseRateWindow(deps, name, { by: principal.name, reason: body?.reason ?? null });
-      return getRateWindow(deps.database, principal.tenant, name);
+      const window = await getRateWindow(deps.database, principal.tenant, name);
+      return withWarnings(window, sharedPauseWarnings(principal.tenant));
     },
   );
 
@@ -70,7 +73,8 @@ export function controlRoutes(app: FastifyInstance, deps: RateWindowDependencies
       async ({ principal, params, body }) => {
         const name = { limit: params.limit, partitionKey: body?.partition_key ?? '' };
         await use(deps, name);
-        return getRateWindow(deps.database, principal.tenant, name);
+        const window = await getRateWindow(deps.database, principal.tenant, name);
+        return action === 'resume' ? withWarnings(window, sharedPauseWarnings(principal.tenant)) : window;
       },
     );
   }

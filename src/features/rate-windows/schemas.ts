@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { algorithmNames } from '../../engine/model/windows/rate-window.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
-import { pauseReason, pauseSchema } from '../definitions/schemas.ts';
+import { pauseReason, pauseSchema, warningsSchema } from '../definitions/schemas.ts';
 
 const partitionKey = z.string().min(1).max(255);
 
@@ -53,6 +53,7 @@ export const rateWindowSchema = z
       })
       .nullish()
       .describe('The last period, step by step. Present only when you read a single window of a `sliding_window`'),
+    warnings: warningsSchema,
   })
   .meta({
     id: 'RateWindow',

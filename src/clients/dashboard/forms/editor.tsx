@@ -10,6 +10,7 @@ import { Action } from '../action.tsx';
 import { call } from '../api.ts';
 import { said } from '../notice.tsx';
 import { refresh } from '../poll.ts';
+import { withWarnings } from '../warnings.ts';
 import { CredentialFields, typedCredentials } from './credentials.tsx';
 import { checkName, exists, pathOf, type Saved, saveEdits } from './definitions.ts';
 import { Field } from './field.tsx';
@@ -55,7 +56,7 @@ export function Create({ kind, initial }: { readonly kind: Kind; readonly initia
     }
     const stored = await call<Saved>('PUT', path, { body });
     await open(kind.link(name));
-    said.value = withWarnings(`Created ${name}.`, stored);
+    said.value = { text: withWarnings(`Created ${name}.`, stored), failed: false };
   };
   return (
     <Form form={form} submit="Create" run={run}>
@@ -83,7 +84,7 @@ export function Edit({ kind, name, stored }: { readonly kind: Kind; readonly nam
           })
         : await saveEdits(path, shown.current, definition, credentials);
     forget(form);
-    said.value = withWarnings(`Saved ${name}.`, saved);
+    said.value = { text: withWarnings(`Saved ${name}.`, saved), failed: false };
     refresh();
   };
   return (
@@ -91,10 +92,6 @@ export function Edit({ kind, name, stored }: { readonly kind: Kind; readonly nam
       <Fields kind={kind} shown={shown.current} form={form} />
     </Form>
   );
-}
-
-function withWarnings(text: string, { warnings = [] }: Saved): typeof said.value {
-  return { text: [text, ...warnings.map((warning) => `Warning: ${warning}.`)].join(' '), failed: false };
 }
 
 interface DeleteProps {

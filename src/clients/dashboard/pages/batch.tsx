@@ -18,6 +18,7 @@ import { DownloadTable } from '../run/download-table.tsx';
 import { State, type StateName, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { Ago, At, Sentence, Until } from '../time.tsx';
+import { type Warned, withWarnings } from '../warnings.ts';
 import { Callbacks } from './callbacks.tsx';
 import { FailureGroups } from './failure-groups.tsx';
 import { nameOf } from './label.tsx';
@@ -235,8 +236,8 @@ function Stopped({ path, batch, stop: { upstream, partition_key, job_id, at, rul
   const title = problem !== undefined && cause.startsWith(problem.title) ? problem.title : cause;
   const canResume = problem === undefined || problem.fix !== null;
   const resume = async () => {
-    await call('POST', `${path}/resume`);
-    return `Resumed ${upstream}. One call is tried first.`;
+    const response = await call<Warned>('POST', `${path}/resume`);
+    return withWarnings(`Resumed ${upstream}. One call is tried first.`, response);
   };
   return (
     <Problem

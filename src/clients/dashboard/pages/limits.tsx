@@ -11,6 +11,7 @@ import { link } from '../route.ts';
 import { State, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { Ago, Sentence } from '../time.tsx';
+import { type Warned, withWarnings } from '../warnings.ts';
 import { BucketRate } from './bucket-rate.tsx';
 
 export function Limits() {
@@ -155,8 +156,8 @@ export function PauseButton({ kind, name, closed, partitionKey, condition }: Pau
     <Action
       ask={askIfCooling(condition)}
       run={async () => {
-        await call('POST', `/admin/${kind}/${encodeURIComponent(name)}/${verb}`, { body });
-        return `${done} ${name}.`;
+        const response = await call<Warned>('POST', `/admin/${kind}/${encodeURIComponent(name)}/${verb}`, { body });
+        return withWarnings(`${done} ${name}.`, response);
       }}
     >
       {closed ? 'Resume' : 'Pause'}

@@ -12,6 +12,7 @@ import { link } from '../route.ts';
 import type { StateName } from '../state.tsx';
 import { forTenant, hasSeveralTenants, isOtherTenant } from '../tenants.tsx';
 import { Ago, Sentence } from '../time.tsx';
+import { type Warned, withWarnings } from '../warnings.ts';
 import { GroupAction, runsAgain } from './group-action.tsx';
 import { askIfCooling } from './limits.tsx';
 import { SuspectGroup } from './suspect-group.tsx';
@@ -181,8 +182,8 @@ function Request({ problem, condition, main }: FoundProps & { readonly main: boo
       main={main}
       ask={askFirst({ problem, condition })}
       run={async () => {
-        await call(method, path, { body, headers });
-        return `Done: ${fix.label.toLowerCase()}. The page updates within a few seconds.`;
+        const response = await call<Warned | null>(method, path, { body, headers });
+        return withWarnings(`Done: ${fix.label.toLowerCase()}. The page updates within a few seconds.`, response ?? {});
       }}
     >
       {fix.label}

@@ -59,7 +59,7 @@ export interface Account {
    * @format date-time
    */
   updated_at: string;
-  /** For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH */
+  /** For people: how this change can do harm, and the cure. Only in the response to a PUT, PATCH, pause or resume */
   warnings?: string[];
 }
 
@@ -3618,7 +3618,7 @@ export interface ListedAccount {
    * @format date-time
    */
   updated_at: string;
-  /** For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH */
+  /** For people: how this change can do harm, and the cure. Only in the response to a PUT, PATCH, pause or resume */
   warnings?: string[];
   /** Why the account cannot send; null: it can. Only with the parameter `trouble` or `order=troubled_first` */
   trouble?: {
@@ -4273,7 +4273,7 @@ export interface Queue {
     /** As it was given; null: none was */
     reason: string | null;
   } | null;
-  /** For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH */
+  /** For people: how this change can do harm, and the cure. Only in the response to a PUT, PATCH, pause or resume */
   warnings?: string[];
 }
 
@@ -4453,7 +4453,7 @@ export interface RateLimit {
    * @format date-time
    */
   updated_at: string;
-  /** For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH */
+  /** For people: how this change can do harm, and the cure. Only in the response to a PUT, PATCH, pause or resume */
   warnings?: string[];
 }
 
@@ -4759,6 +4759,8 @@ export interface RateWindow {
     /** Cost that was admitted in each of the 100 steps of one period */
     starts: number[];
   } | null;
+  /** For people: how this change can do harm, and the cure. Only in the response to a PUT, PATCH, pause or resume */
+  warnings?: string[];
 }
 
 /** The most starts in any period, from the send times on record */
@@ -6392,7 +6394,7 @@ export interface Upstream {
     /** The mean length of the recent calls */
     call_ms: number;
   }[];
-  /** For people: how this definition can do harm, and the cure. Only in the response to a PUT or PATCH */
+  /** For people: how this change can do harm, and the cure. Only in the response to a PUT, PATCH, pause or resume */
   warnings?: string[];
 }
 
@@ -8294,6 +8296,8 @@ export type PauseQueueData = Queue;
 export interface CreateResumeData {
   /** Whether the service is paused */
   paused: false;
+  /** For people: how this change can do harm, and the cure. Only in the response to a PUT, PATCH, pause or resume */
+  warnings?: string[];
 }
 
 export interface ResumeQueueParams {
@@ -8364,6 +8368,11 @@ export interface ListAccountsParams {
   trouble?: "refused" | "any";
   /** Default: `key`. `troubled_first` lists the accounts with a `trouble` first */
   order?: "key" | "troubled_first";
+  /**
+   * Only the entries of this tenant. Default: all, whatever `Sluice-Tenant` says
+   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
+   */
+  tenant?: string;
   /** Name of the upstream */
   name: string;
 }
@@ -8701,6 +8710,11 @@ export interface ListApiKeysParams {
    * @max 1000
    */
   limit?: number;
+  /**
+   * Only the entries of this tenant. Default: all, whatever `Sluice-Tenant` says
+   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
+   */
+  tenant?: string;
 }
 
 /** A page of keys */

@@ -98,11 +98,30 @@ end $$;
 create function fn.has_result_news(p_tenants text[], p_positions bigint[], p_tags bigint[]) returns boolean
 language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps' as $$
 begin
-  return (select n.id from sluice.new_results n order by n.id limit 1) is not null or exists (
-    select from unnest(p_tenants, p_positions, p_tags) p (tenant, position, tag)
+  return (select n.id from sluice.new_results n order by n.id limit 1) is not null
+      or fn.changed_feeds(p_tenants, p_positions, p_tags) <> '{}';
+end $$;
+
+-- The tenants for which one of these cursors is not the end of the feed.
+create function fn.changed_feeds(p_tenants text[], p_positions bigint[], p_tags bigint[]) returns text[]
+language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps' as $$
+begin
+  return array(
+    select distinct p.tenant from unnest(p_tenants, p_positions, p_tags) p (tenant, position, tag)
      cross join lateral (select coalesce((select f from sluice.result_feeds f where f.tenant = p.tenant collate "C"),
                                          fn.empty_feed(p.tenant)) as feed offset 0) x
      where (x.feed).last_position <> p.position or fn.tag_at(x.feed, p.position) is distinct from p.tag);
+end $$;
+
+-- fn.read_result_news for each feed that has changed after one of these cursors.
+create function fn.read_changed_feeds(p_tenants text[], p_positions bigint[], p_tags bigint[])
+returns table (tenant text, news json) language plpgsql stable as $$
+declare
+  changed text[] := fn.changed_feeds(p_tenants, p_positions, p_tags);
+begin
+  return query
+    select p.tenant, fn.read_result_news(p.tenant, array_agg(distinct p.position))
+      from unnest(p_tenants, p_positions) p (tenant, position) where p.tenant = any (changed) group by p.tenant;
 end $$;
 
 create function fn.empty_feed(p_tenant text) returns sluice.result_feeds language sql immutable as $$

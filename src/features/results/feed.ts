@@ -67,7 +67,8 @@ export class Feed {
     const untilMs = clock.monotonicMs() + waitMs;
     const given = cursor === undefined || cursor === 'now' ? null : readCursor(tenant, cursor);
     const warnings = await this.#checkFilter(request);
-    const end = await this.#readEnd(tenant);
+    const goesOnWaiting = waitMs > 0 && given !== null && this.#polls.wasEnd(tenant, given);
+    const end = goesOnWaiting ? given : await this.#readEnd(tenant);
     let page = await this.#findPage(request, cursor === 'now' ? end : given, end, reading, signal);
     while (page.items.length === 0 && !signal.aborted) {
       const leftMs = untilMs - clock.monotonicMs();

@@ -1,13 +1,13 @@
 /**
- * The polls that wait at the end of a feed. One statement in each tick says whether any feed has changed. Then one statement serves
- * all polls of a tenant. It moves a poll past the results that its filter leaves out, so a poll reads for itself only if it will
- * find something. Ticks are slower while nothing happens. Notifications only speed them up, so no result depends on one.
+ * The polls that wait at the end of a feed. One statement in each tick says whether any feed has changed. Then one statement reads
+ * the changed feeds for all polls. It moves a poll past the results that its filter leaves out, so a poll reads for itself only if it
+ * will find something. Ticks are slower while nothing happens. Notifications only speed them up, so no result depends on one.
  */
 import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import type { FeedPoint } from './cursor.ts';
-import { type FeedFilter, type FeedNews, hasNews, readNews } from './queries.ts';
+import { type FeedFilter, type FeedNews, hasNews, readNews, type TenantPoint } from './queries.ts';
 
 interface Poll {
   readonly filter: FeedFilter;
@@ -33,7 +33,9 @@ export class Polls {
   readonly #database: Database;
   readonly #clock: Clock;
   readonly #numberResults: () => Promise<void>;
-  readonly #byTenant = new Map<string, Set<Poll>>();
+  readonly #polls = new Set<Poll>();
+  /** The keys of the points that the last tick has found to be the end of their feeds. Empty unless the next tick is awaited. */
+  #ends = new Set<string>();
   readonly #work: WakeSignal;
   #idle: AbortController | undefined;
   #activeAtMs: number;
@@ -50,6 +52,11 @@ export class Polls {
     });
   }
 
+  /** Whether the last tick has found this point to be the end. A poll can then wait without a read, as if it had never left. */
+  wasEnd(tenant: string, point: FeedPoint): boolean {
+    return this.#ends.has(keyOf(tenant, point));
+  }
+
   /** Waits for news after `point`, at most `ms` milliseconds. The filter matches nothing up to the returned point. */
   async wait(
     filter: FeedFilter,
@@ -59,8 +66,7 @@ export class Polls {
   ): Promise<Pick<Poll, 'point' | 'hasNews'>> {
     const woken = new AbortController();
     const poll: Poll = { filter, point, hasNews: false, wake: () => woken.abort('woken') };
-    const own = this.#byTenant.get(filter.tenant) ?? new Set();
-    this.#byTenant.set(filter.tenant, own.add(poll));
+    this.#polls.add(poll);
     if (this.#idle === undefined) {
       this.#idle = new AbortController();
       void this.#run(this.#idle.signal);
@@ -68,9 +74,9 @@ export class Polls {
     signal.addEventListener('abort', poll.wake);
     if (!signal.aborted) await this.#clock.sleep(ms, woken.signal);
     signal.removeEventListener('abort', poll.wake);
-    own.delete(poll);
-    if (own.size === 0) this.#byTenant.delete(filter.tenant);
-    if (this.#byTenant.size === 0) {
+    this.#polls.delete(poll);
+    if (this.#polls.size === 0) {
+      this.#ends.clear();
       this.#idle?.abort();
       this.#idle = undefined;
       this.#work.set();
@@ -83,34 +89,43 @@ export class Polls {
       if (this.#clock.monotonicMs() - this.#activeAtMs > quietAfterMs) await this.#work.wait(slowTickMs - tickMs);
       await this.#clock.sleep(tickMs, idle);
       if (idle.aborted) return;
+      // If a tick is slow, a short poll can end before it. The next poll then reads for itself.
+      this.#ends.clear();
+      const polls = [...this.#polls];
       try {
-        if (!(await hasNews(this.#database, this.#points()))) continue;
-        this.#activeAtMs = this.#clock.monotonicMs();
-        await this.#numberResults();
-        for (const [tenant, own] of [...this.#byTenant]) await this.#check(tenant, [...own]);
+        await this.#check(polls);
       } catch {
         // Each poll then reads for itself, and reports the error to its client.
-        for (const own of this.#byTenant.values()) for (const poll of own) announce(poll);
+        for (const poll of this.#polls) announce(poll);
       }
+      if (idle.aborted) return;
+      this.#ends = new Set(polls.filter((poll) => !poll.hasNews).map((poll) => keyOf(poll.filter.tenant, poll.point)));
     }
   }
 
-  /** Each point once. The polls of a tenant usually share one. */
-  #points(): Array<FeedPoint & { readonly tenant: string }> {
-    return [...this.#byTenant].flatMap(([tenant, own]) => {
-      const points = new Map([...own].map(({ point }) => [`${point.position} ${point.mark}`, point]));
-      return [...points.values()].map(({ position, mark }) => ({ tenant, position, mark }));
-    });
-  }
-
-  async #check(tenant: string, polls: readonly Poll[]): Promise<void> {
-    if (polls.length === 0) return;
-    const news = await readNews(this.#database, tenant, [...new Set(polls.map(({ point }) => point.position))]);
+  async #check(polls: readonly Poll[]): Promise<void> {
+    const points = pointsOf(polls);
+    if (!(await hasNews(this.#database, points))) return;
+    this.#activeAtMs = this.#clock.monotonicMs();
+    await this.#numberResults();
+    const changed = await readNews(this.#database, points);
     for (const poll of polls) {
+      const news = changed.get(poll.filter.tenant);
+      if (news === undefined) continue;
       if (concerns(news, poll)) announce(poll);
       else poll.point = news.end;
     }
   }
+}
+
+function keyOf(tenant: string, { position, mark }: FeedPoint): string {
+  return `${tenant} ${position} ${mark}`;
+}
+
+/** Each point once. The polls of a tenant usually share one. */
+function pointsOf(polls: readonly Poll[]): TenantPoint[] {
+  const byKey = new Map(polls.map(({ filter: { tenant }, point }) => [keyOf(tenant, point), { ...point, tenant }]));
+  return [...byKey.values()];
 }
 
 function announce(poll: Poll): void {

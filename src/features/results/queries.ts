@@ -52,13 +52,16 @@ export async function readPiece(
   return row!.piece;
 }
 
+export type TenantPoint = FeedPoint & Pick<FeedFilter, 'tenant'>;
+
+function columnsOf(points: readonly TenantPoint[]): unknown[] {
+  return (['tenant', 'position', 'mark'] as const).map((name) => points.map((point) => point[name]));
+}
+
 /** Whether any of these feeds may have changed after its point. The answer has no columns, because an idle reader asks all day. */
-export async function hasNews(
-  database: Database,
-  points: ReadonlyArray<FeedPoint & Pick<FeedFilter, 'tenant'>>,
-): Promise<boolean> {
-  const columns = (['tenant', 'position', 'mark'] as const).map((name) => points.map((point) => point[name]));
-  const rows = await database.query(`select where ${fn}.has_result_news($1, $2, $3)`, columns, 'has-result-news');
+export async function hasNews(database: Database, points: readonly TenantPoint[]): Promise<boolean> {
+  const text = `select where ${fn}.has_result_news($1, $2, $3)`;
+  const rows = await database.query(text, columnsOf(points), 'has-result-news');
   return rows.length > 0;
 }
 
@@ -70,8 +73,9 @@ export interface FeedNews {
   readonly end: FeedPoint;
 }
 
-export async function readNews(database: Database, tenant: string, positions: readonly number[]): Promise<FeedNews> {
-  const text = `select ${fn}.read_result_news($1, $2) as news`;
-  const [row] = await database.query<{ news: FeedNews }>(text, [tenant, positions], 'read-result-news');
-  return row!.news;
+/** By tenant. A feed is left out if all its points are its end. */
+export async function readNews(database: Database, points: readonly TenantPoint[]): Promise<Map<string, FeedNews>> {
+  const text = `select tenant, news from ${fn}.read_changed_feeds($1, $2, $3)`;
+  const rows = await database.query<{ tenant: string; news: FeedNews }>(text, columnsOf(points), 'read-result-news');
+  return new Map(rows.map(({ tenant, news }) => [tenant, news]));
 }

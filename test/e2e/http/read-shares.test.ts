@@ -18,15 +18,19 @@ async function setup(t: Test, readLimits: Partial<ReadLimits> = {}, clock: Clock
   const { app } = feed.app;
   const baseUrl = await app.listen({ port: 0, host: '127.0.0.1' });
   const statements: string[] = [];
+  let waiting = 0;
   const { query } = feed.database;
   feed.database.query = (text, values, name, options) => {
     statements.push(name ?? '');
+    if (name === 'has-result-news') waiting = (values![0] as string[]).length;
     return query(text, values, name, options);
   };
   return {
     ...feed,
     baseUrl,
     count: (name: string) => statements.filter((each) => each === name).length,
+    /** How many different cursors the last tick has checked. */
+    waiting: () => waiting,
     get: (url: string, tenant = 'default') => app.inject({ url, headers: { 'sluice-tenant': tenant } }),
     /** Sends the requests on one connection, and stops reading at the first bytes. */
     async stall(...paths: string[]) {
@@ -160,4 +164,65 @@ t.test('a poll that ends empty has passed the results that its filter leaves out
   await eventually('a whole tick', () => count('has-result-news') >= ticks + 2);
   await app.app.close();
   t.strictSame(await poll, { ...end, warnings: ['there is no queue rare'] });
+});
+
+t.test("the polls of 50 tenants cause no statement of their own when another tenant's job ends", async (t) => {
+  const { app, get, succeed, count, submit, settle, claimAll, waiting } = await setup(t);
+  const idle = Array.from({ length: 50 }, (_, nth) => get('/v1/results?cursor=now&wait=30', `idle-${nth}`));
+  await submit(['first']);
+  const busy = get('/v1/results?cursor=now&wait=30&upstream=api');
+  await eventually('all polls wait', () => waiting() === 51);
+  const reads = count('read-results');
+  await settle(await claimAll(1));
+  t.strictSame(keysOf((await busy).json()), ['first']);
+  await succeed(['second']);
+  const ticks = count('has-result-news');
+  await eventually('a whole tick', () => count('has-result-news') >= ticks + 2);
+  t.equal(count('read-result-news'), 2, 'one for each job');
+  t.equal(count('read-results') - reads, 2, 'the end and the page of the busy tenant');
+  await app.app.close();
+  t.strictSame(new Set((await Promise.all(idle)).map((page) => page.json().items.length)), new Set([0]));
+});
+
+t.test('a poll that follows an empty one reads nothing for itself, and gets its result in the next tick', async (t) => {
+  const sleeps = new Map<number, () => void>();
+  const [tickMs, shortPollMs] = [200, 7_000];
+  const clock: Clock = {
+    ...systemClock,
+    // The time of a poll is then exactly its `wait`.
+    monotonicMs: () => 0,
+    sleep: (ms, signal) =>
+      ms === tickMs || ms === shortPollMs
+        ? new Promise((resolve) => {
+            sleeps.set(ms, resolve);
+            signal?.addEventListener('abort', () => resolve());
+          })
+        : systemClock.sleep(ms, signal),
+  };
+  const { app, get, read, succeed, count } = await setup(t, {}, clock);
+  const endSleep = async (ms: number) => {
+    const end = await eventually(`a sleep of ${ms} ms`, () => sleeps.get(ms));
+    sleeps.delete(ms);
+    end();
+  };
+  const other = get('/v1/results?cursor=now&wait=30', 'other');
+  await eventually('the ticks have begun', () => sleeps.has(tickMs));
+  const first = read('cursor=now&wait=7');
+  await eventually('the first poll waits', () => sleeps.has(shortPollMs));
+  await endSleep(tickMs);
+  await eventually('the tick has ended', () => sleeps.has(tickMs));
+  await endSleep(shortPollMs);
+  const cursor = `cursor=${(await first).next_cursor}`;
+
+  const reads = () => count('number-results') + count('read-results');
+  const before = reads();
+  const second = read(`${cursor}&wait=7`);
+  await eventually('the second poll waits', () => sleeps.has(shortPollMs));
+  t.equal(reads(), before);
+  await succeed(['a']);
+  t.strictSame(keysOf(await read(cursor)), ['a'], 'a request that does not wait reads for itself');
+  await endSleep(tickMs);
+  t.strictSame(keysOf(await second), ['a']);
+  await app.app.close();
+  await other;
 });

@@ -4,9 +4,10 @@
 
 -- The calls of the next p_ahead_ms. A worker without free slots passes 0 for p_max, which ends its reservation.
 -- ask_in_ms: when the next opening of a lane will be within p_ahead_ms; null: none is known.
+-- is_quiet: no job waits, so the worker need not ask again before fn.upstreams_with_jobs names the upstream.
 create function fn.reserve_next_calls(
   p_worker uuid, p_memory jsonb, p_upstream text, p_ahead_ms float8, p_max int,
-  out calls json, out stored json, out ask_in_ms float8
+  out calls json, out stored json, out ask_in_ms float8, out is_quiet boolean
 ) language plpgsql set sluice.plan = 'lookups generic' as $$
 declare
   k_lease constant interval := '500 milliseconds';  -- a crash delays the other workers by this time at most
@@ -16,6 +17,7 @@ declare
   v_lanes sluice.lanes[];
   must_reserve boolean;
 begin
+  is_quiet := false;
   if v_holder <> p_worker then return; end if;
   -- A claim has this lock while it books a start of the pace, and reads the reservation under it.
   if v_holder is null and not fn.try_lock_target('upstream', p_upstream, '') then
@@ -42,6 +44,25 @@ begin
     delete from sluice.reserved_upstreams r where r.upstream = p_upstream and r.worker_id = p_worker;
   end if;
   stored := (select fn.stored_upstream(u) from sluice.upstreams u where u.name = p_upstream and calls is not null);
+  if calls is null then is_quiet := fn.upstreams_with_jobs(array[p_upstream]) = '{}'; end if;
+end $$;
+
+-- The upstreams among these that may have a ready job. A lane can be empty before a claim has closed it as such.
+create function fn.upstreams_with_jobs(p_upstreams text[]) returns text[] language plpgsql stable
+set sluice.plan = 'lookups generic no_bitmaps' as $$
+declare
+  k_max_lanes constant int := 100;  -- a group with so many lanes counts as having jobs, so that the read stays short
+begin
+  return array(
+    select distinct g.upstream from sluice.lane_groups g
+     cross join lateral (select array(
+       select l.id from sluice.lanes l where l.group_id = g.id and l.closed_by is null
+       union all
+       select l.id from sluice.lanes l where l.group_id = g.id and l.closed_by <> 'empty'
+       limit k_max_lanes) offset 0) x (lanes)
+     where g.upstream = any (p_upstreams)
+       and (cardinality(x.lanes) = k_max_lanes
+            or exists (select from unnest(x.lanes) l (id) cross join fn.first_jobs(l.id, 1))));
 end $$;
 
 -- The waiting lanes, in the order in which claims serve them if their calls cost the same (next-flow.sql).

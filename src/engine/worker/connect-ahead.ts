@@ -2,6 +2,7 @@
  * Opens the connection of a call about one handshake before its start, so that the handshake costs no quota and delays no call.
  * Only while recent calls of an upstream need slow handshakes does it ask the database for the next ones. Under a pace, the
  * database then keeps these calls for this worker (sql/claim/next-calls.sql). A claim still admits each of them.
+ * An upstream without jobs is *quiet*: the worker asks for its calls again only after a call, or after a claim has left jobs waiting.
  */
 import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
@@ -9,8 +10,8 @@ import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import type { ReadSecret } from '../decisions/credentials/fill-secrets.ts';
 import { type Destination, routeOf } from '../decisions/requests/route-of.ts';
-import type { ClaimRequest } from '../io/claim/claim-jobs.ts';
-import { reserveNextCalls } from '../io/claim/next-calls.ts';
+import type { Claim, ClaimRequest } from '../io/claim/claim-jobs.ts';
+import { findUpstreamsWithJobs, reserveNextCalls } from '../io/claim/next-calls.ts';
 import { maxRoutes } from '../io/outbound/routes.ts';
 import type { Sender } from '../io/outbound/send-request.ts';
 import { minHandshakeMs, type SpareConnections } from '../io/outbound/spare-connections.ts';
@@ -56,6 +57,10 @@ export class ConnectAhead {
   readonly #recent = new Map<string, RecentCalls>();
   /** By upstream: since when a call has been due, and none was made. */
   readonly #dueSinceMs = new Map<string, number>();
+  readonly #quiet = new Set<string>();
+  /** Since the last check of the quiet upstreams, a claim has left jobs waiting at some upstream. */
+  #jobsWait = false;
+  #checkedAtMs = -Infinity;
   readonly #wake: WakeSignal;
 
   constructor(options: ConnectAheadOptions) {
@@ -67,6 +72,7 @@ export class ConnectAhead {
   called({ upstream, account, permitMs, writeGapMs }: ClaimedJob, spares: SpareConnections): void {
     if (permitMs === null && writeGapMs === null) return;
     this.#dueSinceMs.delete(upstream);
+    this.#quiet.delete(upstream);
     if (this.#recent.size === 0) this.#wake.set();
     const recent: RecentCalls = this.#recent.get(upstream) ?? new Map();
     this.#recent.set(upstream, recent);
@@ -74,6 +80,11 @@ export class ConnectAhead {
     const untilMs = this.#options.clock.monotonicMs() + Math.min(writeGapMs ?? 0, maxGapMs) + forgetMs;
     const isNewHost = account?.baseUrl !== undefined && spares.taken === 0;
     recent.set(spares, { untilMs, newUntilMs: isNewHost ? untilMs : (recent.get(spares)?.newUntilMs ?? 0) });
+  }
+
+  /** A claim follows each new job, also without notifications. If the job must wait for quota, the claim names a time. */
+  claimed({ nextInMs }: Pick<Claim, 'nextInMs'>): void {
+    this.#jobsWait ||= nextInMs !== null;
   }
 
   /** Opens a connection for a booked call while it waits for its start. */
@@ -92,6 +103,7 @@ export class ConnectAhead {
       expected = new Map();
       let pauseMs = before.size > 0 ? stepMs : maxPauseMs;
       const sinceMs = clock.monotonicMs();
+      await this.#checkQuiet().catch((err: unknown) => logger.debug({ err }, 'the waiting jobs are unknown'));
       for (const [name, recent] of this.#recent) {
         try {
           pauseMs = Math.min(pauseMs, await this.#ask(name, recent, expected, before));
@@ -107,16 +119,28 @@ export class ConnectAhead {
     }
   }
 
+  /** One statement checks all quiet upstreams, about once in the longest pause at most. */
+  async #checkQuiet(): Promise<void> {
+    const { clock, database } = this.#options;
+    for (const name of this.#quiet) if (!this.#recent.has(name)) this.#quiet.delete(name);
+    if (!this.#jobsWait || clock.monotonicMs() - this.#checkedAtMs < maxPauseMs - stepMs) return;
+    this.#jobsWait = false;
+    if (this.#quiet.size === 0) return;
+    this.#checkedAtMs = clock.monotonicMs();
+    for (const name of await findUpstreamsWithJobs(database, [...this.#quiet])) this.#quiet.delete(name);
+  }
+
   /** Adds the next calls of an upstream to `expected`. Returns how long to pause. */
   async #ask(name: string, recent: RecentCalls, expected: Expected, before: Expected): Promise<number> {
     const { database, workerId, upstreams, nextClaim } = this.#options;
     const slowestMs = this.#slowestHandshakeMs(name, recent);
-    if (slowestMs < minHandshakeMs || this.#isCutOff([...recent.keys()])) return Infinity;
+    if (this.#quiet.has(name) || slowestMs < minHandshakeMs || this.#isCutOff([...recent.keys()])) return Infinity;
     const { slots = 0, memory = {} } = nextClaim() ?? {};
     const maxCalls = Math.max(0, slots - [...expected.values()].reduce((sum, calls) => sum + calls, 0));
     const claimedBefore = new Map([...recent.keys(), ...before.keys()].map((each) => [each, each.taken + each.booked]));
     const ask = { workerId, memory, upstream: name, aheadMs: slowestMs + earlyMs, maxCalls };
     const next = await reserveNextCalls(database, ask);
+    if (next.isQuiet) this.#quiet.add(name);
     if (next.calls?.some(({ inMs }) => inMs < stepMs)) this.#noteDue(name);
     else this.#dueSinceMs.delete(name);
     if (next.calls === null) return next.askInMs ?? Infinity;

@@ -130,7 +130,10 @@ export class WorkerPool {
       clock,
       logger,
       demand: (kept) => this.#dispatcher.request(kept),
-      onClaim: (claim) => this.#dispatcher.dispatch(claim),
+      onClaim: (claim) => {
+        this.#dispatcher.dispatch(claim);
+        this.#connectAhead.claimed(claim);
+      },
       onLeaseLost: () => this.#heartbeat.renewNow(),
       recheckLeases: () => this.#dispatcher.returnUnknown(),
     });

@@ -11,7 +11,7 @@ export interface NextCall extends Written {
   readonly baseUrl: string | null;
 }
 
-export type NextCalls = { readonly askInMs: number | null } & (
+export type NextCalls = { readonly askInMs: number | null; readonly isQuiet: boolean } & (
   | { readonly calls: readonly NextCall[]; readonly stored: StoredUpstream }
   | { readonly calls: null }
 );
@@ -26,8 +26,15 @@ interface Question {
 
 export async function reserveNextCalls(database: Database, ask: Question): Promise<NextCalls> {
   const rows = await database.query<NextCalls>(
-    `select calls, stored, ask_in_ms as "askInMs" from ${fn}.reserve_next_calls($1, $2, $3, $4, $5)`,
+    `select calls, stored, ask_in_ms as "askInMs", is_quiet as "isQuiet"
+       from ${fn}.reserve_next_calls($1, $2, $3, $4, $5)`,
     [ask.workerId, ask.memory, ask.upstream, ask.aheadMs, ask.maxCalls],
   );
   return rows[0]!;
+}
+
+/** The upstreams among these that may have a ready job. */
+export async function findUpstreamsWithJobs(database: Database, upstreams: readonly string[]): Promise<string[]> {
+  const [row] = await database.query<{ names: string[] }>(`select ${fn}.upstreams_with_jobs($1) as names`, [upstreams]);
+  return row!.names;
 }

@@ -1,6 +1,6 @@
 /** Which calls a worker is told to connect for, and that they stay its own. The claims that follow are the judge. */
 import t, { type Test } from 'tap';
-import { reserveNextCalls } from '../../../../src/engine/io/claim/next-calls.ts';
+import { findUpstreamsWithJobs, reserveNextCalls } from '../../../../src/engine/io/claim/next-calls.ts';
 import { resumeUpstreamNow } from '../../../../src/engine/io/jobs/stopped-lanes.ts';
 import { duringClaim, neverLeft, newWorker, useClaims } from '../../../support/claims.ts';
 import { useSteppedClaims } from '../../../support/stepped-claims.ts';
@@ -233,4 +233,23 @@ t.test('a missed permit does not cost a lane its turn, but a second one does', a
     await store.wait(2);
   }
   t.match(turns.join(''), /^abbcc[ab]$/);
+});
+
+t.test('an upstream is quiet while it has no ready job, whatever its lanes say', async (t) => {
+  const store = await setup(t, { limit: 2, by_partition: true });
+  await store.putUpstream('other');
+  await store.addJobs({ count: 1, upstream: 'other' });
+  const ask = { workerId: store.workerId, memory: {}, upstream: 'api', aheadMs: 100, maxCalls: 100 };
+  const look = async () => [
+    (await reserveNextCalls(store.database, ask)).isQuiet,
+    await findUpstreamsWithJobs(store.database, ['api']),
+  ];
+  t.same(await look(), [true, []], 'only another upstream has a job');
+  await store.addJobs({ count: 2 });
+  t.same(await look(), [false, ['api']], 'in an open lane');
+  await store.claim(100);
+  t.same(await look(), [true, []], 'all its jobs run');
+  await store.addJobs({ count: 1 });
+  await store.fill();
+  t.same(await look(), [false, ['api']], 'a job waits for the window');
 });

@@ -14,6 +14,7 @@ import { besideBacklog } from './beside-backlog.ts';
 import { disk } from './disk.ts';
 import { distantDatabase } from './distant-database.ts';
 import { idle } from './idle.ts';
+import { idleTenants } from './idle-tenants.ts';
 import { liveLatency } from './live-latency.ts';
 import { longCalls } from './long-calls.ts';
 import { longResponses } from './long-responses.ts';
@@ -30,6 +31,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   'small-database': [smallDatabase, 'table: memory, sessions and processor time of PostgreSQL; needs pgbouncer'],
   polls: [polls, 'table: cost to PostgreSQL, rate and latency of the polls of many clients'],
   idle: [idle, 'table: statements and bytes of an idle replica, beside the previous release; needs pgbouncer'],
+  'idle-tenants': [idleTenants, 'statements that idle tenants and quiet upstreams cause, beside the previous release'],
   'one-at-a-time': [oneAtATime, 'table: calls that share no claim, beside Graphile Worker'],
   'distant-database': [distantDatabase, 'quota used with a round trip of 100 ms to PostgreSQL'],
   'small-batches': [smallBatches, 'costs, callbacks and retention with 200,000 one-item batches'],

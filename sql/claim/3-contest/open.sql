@@ -61,7 +61,7 @@ begin
         fn.spaced_lanes(rival.id) || fn.front_lanes(rival.id, fn.open_tenants(rival)), fn.at_us(v_contest.now_us));
     end loop;
   end if;
-  v_contest := fn.find_flows(v_contest, p_claim.memory);
+  v_contest := fn.find_flows(v_contest, p_claim);
   if not p_has_others and cardinality(groups) = 1 and cardinality(v_contest.flows) = 1 then
     v_contest.members[1].is_alone := true;
   end if;
@@ -85,13 +85,14 @@ begin
 end $$;
 
 -- Adds the flows of each member, and their past usage (`times`, from the windows' column `turns`).
-create function fn.find_flows(p_contest fn.contest, p_memory jsonb) returns fn.contest language plpgsql as $$
+create function fn.find_flows(p_contest fn.contest, p_claim fn.claim_state) returns fn.contest language plpgsql as $$
 declare
   v_now timestamptz := fn.at_us(p_contest.now_us);
   v_group sluice.lane_groups;
   windows fn.locked_window[];
   tenants text[];
   owed text[];
+  out_of_turn text[];
   contested text[];
   is_full boolean;
   lane_opens timestamptz;
@@ -119,9 +120,13 @@ begin
     contested := case when is_full or cardinality(tenants) > 1 or cardinality(p_contest.members) > 1
                       then fn.contested_windows(p_contest.members[nth], windows, v_now) else '{}' end;
     owed := case when contested <> '{}' then fn.tenants_owed_a_turn(v_group.id, v_now) else '{}' end;
-    if not owed <@ tenants then
-      tenants := tenants[:fn.max_groups() - cardinality(owed)];
-      tenants := tenants || array(select distinct x from unnest(owed) x where x <> all (tenants));
+    out_of_turn := owed;
+    if cardinality(tenants) = fn.max_groups() then
+      out_of_turn := owed || fn.tenants_with_share_left(p_claim, p_contest.members[nth]);
+    end if;
+    if not out_of_turn <@ tenants then
+      tenants := tenants[:fn.max_groups() - cardinality(out_of_turn)];
+      tenants := tenants || array(select distinct x from unnest(out_of_turn) x where x <> all (tenants));
     end if;
     for nth_tenant in 1 .. cardinality(tenants) loop
       v_flow := fn.flow_of(v_group.id, tenants[nth_tenant], p_contest.members[nth].weight);
@@ -138,7 +143,7 @@ begin
     p_contest.times := p_contest.times || (
       select jsonb_object_agg(n, coalesce(
                (select (w.state).turns from unnest(windows) w where (w.rule).name = n),
-               p_memory -> 'groups' -> n, '{}'))
+               p_claim.memory -> 'groups' -> n, '{}'))
         from unnest(contested) n);
   end loop;
   p_contest.windows := fn.count_in_flight(p_contest.windows);

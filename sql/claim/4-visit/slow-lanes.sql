@@ -1,5 +1,6 @@
 -- Keeps one account's slow calls or large responses from blocking a worker. fn.serve_flow applies three rules:
--- - If an upstream has several targets, one lane gets at most seven eighths of the upstream's slots.
+-- - If an upstream has several targets, one lane gets at most seven eighths of the upstream's slots. Under a
+--   `by_partition` limit, that also holds for several tenants, although they share a target.
 -- - Slow lanes leave the slots that fast lanes need. The worker measures both (src/engine/worker/slot-shares.ts).
 -- - A target is *full* if it has filled its memory for responses in this worker (src/engine/worker/answer-memory.ts).
 --   The worker takes none of its jobs, but its lanes stay open for other workers.
@@ -82,29 +83,59 @@ language sql stable as $$
   select (s.for_slow < 1) is true and (fn.left_for_speed(s, p_lane, p_call_s) < 1) is true
 $$;
 
+-- A claim reads only the next tenants in turn. Once slow lanes have used their share, these may all be unable to start
+-- a job, so it also reads some tenants that can. They replace at most half of the others.
+create function fn.tenants_with_share_left(c fn.claim_state, m fn.member) returns text[] language plpgsql stable
+set sluice.plan = 'no_sorts' as $$
+declare
+  shares fn.slot_shares := fn.slot_shares_of(c, m, fn.flow_of((m.lane_group).id, '', 1));
+  tenants text[] := '{}';
+  v_tenant text collate "C" := '';
+begin
+  while shares.for_slow < 1 and cardinality(tenants) < fn.max_groups() / 2 loop
+    select l.tenant into v_tenant
+      from sluice.lanes l
+     where l.group_id = (m.lane_group).id and l.closed_by is null and l.tenant > v_tenant
+       and not fn.has_used_share(shares, l.id, l.call_s)
+     order by l.tenant, l.virtual_time limit 1;
+    exit when not found;
+    tenants := tenants || v_tenant;
+  end loop;
+  return tenants;
+end $$;
+
 create function fn.jobs_of_lane(s fn.slot_shares, p_lane bigint) returns int language sql stable as $$
   select coalesce((s.lane_loads -> p_lane::text ->> 'jobs')::int, 0)
 $$;
 
--- How many of p_jobs a lane may get. It may turn out slow, so it leaves slots if its upstream has other targets.
+-- How many of p_jobs a lane may get. It may turn out slow, so it leaves slots to other partitions and tenants.
 create function fn.jobs_within_share(s fn.slot_shares, l sluice.lanes, p_jobs int) returns int
 language plpgsql stable as $$
 declare
   max_jobs int := s.for_one_lane - fn.jobs_of_lane(s, l.id);
 begin
-  if max_jobs < p_jobs and fn.has_other_partition(s.upstream, l.partition_key) then p_jobs := max_jobs; end if;
+  if max_jobs < p_jobs and fn.has_neighbours(s.upstream, l.partition_key, fn.tenant_of(l.tenant)) then
+    p_jobs := max_jobs;
+  end if;
   return least(p_jobs, fn.left_for_speed(s, l.id, l.call_s));
 end $$;
 
-create function fn.has_other_partition(p_upstream text, p_partition text) returns boolean language plpgsql stable as $$
+-- Whether another partition or tenant may need slots. Before its first job it has no lane, but an account or a key.
+-- An operator's key is no sign of a second tenant, and live calls have slots of their own.
+create function fn.has_neighbours(p_upstream text, p_partition text, p_tenant text) returns boolean
+language plpgsql stable as $$
 begin
   return exists (select
                    from sluice.lane_groups g
                    join sluice.lanes l on l.group_id = g.id
-                  where g.upstream = p_upstream and l.partition_key <> p_partition)
+                  where g.upstream = p_upstream
+                    and (l.partition_key <> p_partition or l.tenant <> p_tenant and not fn.is_live(l.tenant)))
       or exists (select
                    from sluice.accounts a
-                  where a.upstream = p_upstream and a.partition_key not in ('', p_partition));
+                  where a.upstream = p_upstream and a.partition_key not in ('', p_partition))
+      or exists (select
+                   from sluice.api_keys k
+                  where k.tenant <> p_tenant and 'submit' = any (k.scopes) and 'admin' <> all (k.scopes));
 end $$;
 
 -- The shares after a lane has given these jobs.

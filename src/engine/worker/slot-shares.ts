@@ -1,7 +1,7 @@
 /**
  * Measures how the lanes of each upstream use the slots of this worker, so that a claim can share them between its targets
- * (sql/claim/4-visit/slow-lanes.sql). Slow lanes leave twice the slots that the fast ones use, and at least a quarter. If the fast lanes use them all,
- * their room doubles, until each lane has an equal share of the slots' time.
+ * and tenants (sql/claim/4-visit/slow-lanes.sql). Slow lanes leave twice the slots that the fast ones use, and at least a quarter.
+ * If the fast lanes use them all, their room doubles, until each lane has an equal share of the slots' time.
  */
 import type { Clock } from '../../system/clock.ts';
 import type { SettleRow } from '../decisions/outcome/settle-row.ts';
@@ -36,19 +36,22 @@ interface Use {
 export class SlotShares {
   readonly #clock: Clock;
   readonly #size: number;
-  /** Only upstreams whose jobs have had partition keys. */
+  /** Only upstreams whose jobs have had partition keys, or several tenants. */
   readonly #uses = new Map<string, Use>();
+  /** By upstream. */
+  readonly #firstTenants = new Map<string, string>();
 
   constructor(clock: Clock, size: number) {
     this.#clock = clock;
     this.#size = size;
   }
 
-  taken(job: ClaimedJob): void {
+  taken({ upstream, partitionKey, tenant }: ClaimedJob): void {
+    if (this.#uses.has(upstream)) return;
+    if (!this.#firstTenants.has(upstream)) this.#firstTenants.set(upstream, tenant);
+    if (partitionKey === null && tenant === this.#firstTenants.get(upstream)) return;
     const nowMs = this.#clock.monotonicMs();
-    if (job.partitionKey !== null && !this.#uses.has(job.upstream)) {
-      this.#uses.set(job.upstream, { periods: [newPeriod(nowMs), newPeriod(nowMs)], fastSlots: 0, atMs: nowMs });
-    }
+    this.#uses.set(upstream, { periods: [newPeriod(nowMs), newPeriod(nowMs)], fastSlots: 0, atMs: nowMs });
   }
 
   ended(

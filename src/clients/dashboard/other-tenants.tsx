@@ -6,9 +6,9 @@ import { shownTenant } from './access.ts';
 import { call } from './api.ts';
 import { count } from './format.ts';
 import type { Page } from './read-page.ts';
-import { forTenant, otherTenants } from './tenants.tsx';
+import { forTenant, isOtherTenant, otherTenants } from './tenants.tsx';
 
-/** Each tenant takes a request. */
+/** At a time, because each tenant takes a request. */
 const maxAsked = 20;
 
 interface Found {
@@ -17,20 +17,34 @@ interface Found {
   readonly unknown: number;
 }
 
-/** The other tenants for which the first page of this list has an item. Among many, the tenants with problems are asked first. */
-export async function findInOtherTenants(path: string, query: Query): Promise<Found> {
-  const all = otherTenants.value;
-  const overview =
-    all.length > maxAsked ? await call<Overview>('GET', '/admin/overview', { query: { problems: 1_000 } }) : undefined;
-  const troubled = new Set(overview?.problems.map(({ tenant }) => tenant));
-  const asked = [...all].sort((a, b) => Number(troubled.has(b)) - Number(troubled.has(a))).slice(0, maxAsked);
-  const pages = await Promise.all(
-    asked.map((tenant) =>
-      call<Page<unknown>>('GET', path, { query: { ...query, limit: 1 }, headers: { 'sluice-tenant': tenant } }),
-    ),
-  );
-  const finished = pages.filter(({ items, next_cursor }) => items.length > 0 || next_cursor === null);
-  return { tenants: asked.filter((_, at) => pages[at]!.items.length > 0), unknown: all.length - finished.length };
+/**
+ * The other tenants for which the first page of this list has an item. The tenants that the overview names are asked first.
+ * @param isCounted the overview has counted such items, so the search goes on until it finds a tenant
+ */
+export async function findInOtherTenants(path: string, query: Query, isCounted = false): Promise<Found> {
+  const all = await likelyFirst(query);
+  let unknown = all.length;
+  for (let from = 0; ; from += maxAsked) {
+    const asked = all.slice(from, from + maxAsked);
+    const pages = await Promise.all(
+      asked.map((tenant) =>
+        call<Page<unknown>>('GET', path, { query: { ...query, limit: 1 }, headers: { 'sluice-tenant': tenant } }),
+      ),
+    );
+    unknown -= pages.filter(({ items, next_cursor }) => items.length > 0 || next_cursor === null).length;
+    const tenants = asked.filter((_, at) => pages[at]!.items.length > 0);
+    if (!isCounted || tenants.length > 0 || asked.length < maxAsked) return { tenants, unknown };
+  }
+}
+
+async function likelyFirst({ state }: Query): Promise<string[]> {
+  if (otherTenants.value.length === 0) return [];
+  // A replica of an older version names no tenants.
+  const { tenants = [], problems } = await call<Overview>('GET', '/admin/overview', { query: { problems: 1_000 } });
+  const waiting = tenants.map(({ name }) => name);
+  const troubled = problems.flatMap(({ tenant }) => tenant ?? []);
+  const named = state === 'ready' || state === 'scheduled' ? [waiting, troubled] : [troubled, waiting];
+  return [...new Set([...named.flat(), ...otherTenants.value])].filter(isOtherTenant);
 }
 
 /** Names the other tenants that have such items. It asks once, and the list itself reports an error. */

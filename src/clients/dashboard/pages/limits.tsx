@@ -2,6 +2,7 @@
 
 import { parentLimit } from '../../../system/job-limit.ts';
 import type { Condition, Queue, RateWindow } from '../../library/generated/api-types.ts';
+import { shownTenant } from '../access.ts';
 import { Action, type ActionProps } from '../action.tsx';
 import { call } from '../api.ts';
 import { SmallChart } from '../chart.tsx';
@@ -10,6 +11,7 @@ import { List } from '../list.tsx';
 import { link } from '../route.ts';
 import { State, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
+import { hasSeveralTenants } from '../tenants.tsx';
 import { Ago, Sentence } from '../time.tsx';
 import { type Warned, withWarnings } from '../warnings.ts';
 import { BucketRate } from './bucket-rate.tsx';
@@ -149,12 +151,22 @@ export function askIfCooling(condition: Condition | null | undefined): ActionPro
   );
 }
 
+/** The menu names one tenant, so an operator could take a pause for a pause of that tenant. */
+function askForAllTenants(name: string): ActionProps['ask'] {
+  return async () => (
+    <p>
+      <strong>This pause concerns all tenants that use {name}.</strong> To stop only the tenant {shownTenant.value},
+      cancel its waiting jobs under Jobs, or pause a queue that no other tenant uses.
+    </p>
+  );
+}
+
 export function PauseButton({ kind, name, closed, partitionKey, condition }: PauseProps) {
   const [verb, done] = closed ? ['resume', 'Resumed'] : ['pause', 'Paused'];
   const body = partitionKey == null ? undefined : { partition_key: partitionKey };
   return (
     <Action
-      ask={askIfCooling(condition)}
+      ask={!closed && hasSeveralTenants.value ? askForAllTenants(name) : askIfCooling(condition)}
       run={async () => {
         const response = await call<Warned>('POST', `/admin/${kind}/${encodeURIComponent(name)}/${verb}`, { body });
         return withWarnings(`${done} ${name}.`, response);

@@ -21,6 +21,7 @@ import { hasSeveralTenants } from '../tenants.tsx';
 import { batchColumns, noBatchText } from './batches.tsx';
 import { upstreamColumns, windowColumns } from './glance.tsx';
 import { Problems } from './problems.tsx';
+import { WaitingTenants } from './waiting-tenants.tsx';
 
 const headlines = {
   ok: ['tick', 'ok', 'All is well'],
@@ -58,6 +59,7 @@ export function Overview() {
       {hasSeveralTenants.value && (
         <p class="under">These numbers count all tenants. Each leads to a tenant that has such jobs.</p>
       )}
+      <WaitingTenants {...data} />
       <Activity />
       <div class="pair">
         <section>
@@ -121,7 +123,7 @@ function Empty(data: OverviewData) {
   );
 }
 
-function Figures({ jobs, workers }: OverviewData) {
+function Figures({ jobs, workers, tenants }: OverviewData) {
   const figures = [
     ['Waiting', 'ready', 'due now'],
     ['Running', 'running', `in ${counted(workers.slots, 'worker slot')}`],
@@ -134,7 +136,7 @@ function Figures({ jobs, workers }: OverviewData) {
         <div key={name}>
           <dt>{name}</dt>
           <dd>
-            <JobCount jobs={jobs[state]} filter={{ state }} /> <span class="note">{note}</span>
+            <JobCount jobs={jobs[state]} filter={{ state }} tenants={tenants} /> <span class="note">{note}</span>
           </dd>
         </div>
       ))}

@@ -4,8 +4,8 @@ import type { FormState } from './form.tsx';
 
 export interface FieldLook {
   readonly label: string;
-  /** Default: a line of text. `names` ticks some of the options, and joins them with spaces. */
-  readonly kind?: 'number' | 'secret' | 'tick' | 'choice' | 'names' | 'json' | 'secret_lines';
+  /** Default: a line of text. `names` ticks some of the options, and joins them with spaces. A `list` is typed. */
+  readonly kind?: 'number' | 'secret' | 'tick' | 'choice' | 'names' | 'list' | 'json' | 'secret_lines';
   readonly options?: ReadonlyArray<readonly [value: string, label: string]>;
   readonly hint?: string | undefined;
   readonly placeholder?: string;

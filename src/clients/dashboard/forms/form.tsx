@@ -122,9 +122,11 @@ function atField({ pointer, message }: Issue, names: readonly string[]): Issue {
   if (pointer === otherMembers) return { pointer, message: asSentence(message) };
   const [closest] = names.filter((name) => `${pointer}/`.startsWith(`${name}/`)).sort((a, b) => b.length - a.length);
   const inside = pointer.slice((closest ?? '').length + 1).replaceAll('/', '.');
+  // A pointer counts the entries of a list from 0.
+  const place = /^\d+$/.test(inside) ? `Entry ${Number(inside) + 1}` : inside;
   return {
     pointer: closest ?? (names.includes(otherMembers) ? otherMembers : ''),
-    message: inside === '' ? asSentence(message) : `${inside}: ${message}`,
+    message: inside === '' ? asSentence(message) : `${place}: ${message}`,
   };
 }
 

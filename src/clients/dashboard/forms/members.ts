@@ -10,6 +10,8 @@ export interface Member extends FieldLook {
   readonly member: string;
   /** An empty field means null. Otherwise, it omits the member. */
   readonly nullable?: boolean;
+  /** A tick before the field, for a list whose absence differs from an empty list. Without the tick, the member is omitted. */
+  readonly presence?: FieldLook;
   /** Whether the definition has this member, given its other members. Default: always. */
   readonly when?: (definition: Definition) => boolean;
 }
@@ -41,6 +43,7 @@ export function memberOf({ kind, nullable }: Member, typed: string, pointer: str
   const text = typed.trim();
   if (kind === 'tick') return text !== '';
   if (kind === 'names') return text.split(' ').filter((name) => name !== '');
+  if (kind === 'list') return [...new Set(text.match(/[^\s,]+/g))];
   if (text === '') return nullable ? null : undefined;
   if (kind === 'json') return objectIn(text, pointer);
   return kind === 'number' ? numberIn(text) : text;

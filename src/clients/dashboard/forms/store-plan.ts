@@ -39,25 +39,25 @@ export async function storePlan(
     const message = `${kind === 'limits' ? 'A limit' : 'An upstream'} “${taken}” exists already. Choose another name.`;
     throw new InvalidInput({ pointer: '/name', message });
   }
+  const kept = new Map<string, Definition>();
+  for (const name of stored.value.upstreams.keys()) kept.set(name, await restrictionsOf(name));
   if (!isCorrection) {
     // An upstream that has jobs cannot be deleted, and must then keep its limits.
     for (const name of stored.value.upstreams.keys()) await remove(stored, 'upstreams', name);
     for (const name of stored.value.limits.keys()) await remove(stored, 'limits', name);
     stored.value = { ...stored.value, preset };
   }
-  for (const [name, body] of plan.upstreams) {
-    // A PUT would end a pause that began after the first try.
-    const paused = stored.value.upstreams.has(name) && (await isPaused(name));
-    await put(stored, 'upstreams', name, paused ? { ...body, paused } : body);
-  }
+  for (const [name, body] of plan.upstreams) await put(stored, 'upstreams', name, { ...body, ...kept.get(name) });
   for (const [name, body] of plan.limits) if (!stored.value.limits.has(name)) await put(stored, 'limits', name, body);
 }
 
-async function isPaused(upstream: string): Promise<boolean> {
+/** An operator may have paused the upstream or named its tenants after the first try. A PUT would undo both. */
+async function restrictionsOf(upstream: string): Promise<Definition> {
   try {
-    return (await call<Upstream>('GET', pathOf(upstreams, upstream))).paused;
+    const { paused, tenants } = await call<Upstream>('GET', pathOf(upstreams, upstream));
+    return { ...(paused && { paused }), ...(tenants && { tenants }) };
   } catch (error) {
-    if (isNotFound(error)) return false;
+    if (isNotFound(error)) return {};
     throw error;
   }
 }

@@ -33,6 +33,17 @@ const kind: Kind = {
       hint: 'A program can then use /gateway/NAME of Sluice as the base URL of its SDK.',
     },
     {
+      member: 'tenants',
+      presence: {
+        label: 'Allow only certain tenants',
+        hint: 'Without this tick, every tenant may call the API with its credentials.',
+      },
+      label: 'Allowed tenants',
+      kind: 'list',
+      placeholder: 'no tenant',
+      hint: 'Names in lower case, separated by spaces or commas. If this is empty, no tenant may call the API. The waiting jobs of other tenants are held when their turn comes.',
+    },
+    {
       member: 'pace',
       label: 'Spread the calls evenly',
       kind: 'choice',

@@ -12,10 +12,11 @@ import type { Context } from './steps.ts';
 /** These errors concern every row, and a control settles them. */
 const optionOfError = new Map([
   ['unknown_upstream', option('--upstream')],
+  ['tenant_not_allowed', option('--upstream')],
   ['unknown_account', option('--partition-key')],
 ]);
 
-/** Throws a FileError if the service does not know the upstream or the account. */
+/** Throws a FileError if the service does not know the upstream or the account, or the upstream excludes the tenant. */
 export async function forecast(
   sending: Calls,
   { settings }: Upload,

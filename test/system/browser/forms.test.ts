@@ -213,7 +213,8 @@ t.test('an edit keeps the credentials, the other fields and what others have cha
   await sees('Saved api.');
   const after = await ask('GET', path);
   const retry = { ...(before.retry as object), max_attempts: 7 };
-  t.strictSame(after, { ...before, timeout_ms: 9000, retry, updated_at: after.updated_at });
+  // The pace of the earlier test calls ends by the clock, which can happen between the two reads.
+  t.strictSame(after, { ...before, timeout_ms: 9000, retry, updated_at: after.updated_at, paces: after.paces });
   t.strictSame([after.rules, after.reconcile], [rules, reconcile]);
 });
 

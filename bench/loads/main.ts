@@ -20,6 +20,7 @@ import { longCalls } from './long-calls.ts';
 import { longResponses } from './long-responses.ts';
 import { oneAtATime } from './one-at-a-time.ts';
 import { openSnapshot } from './open-snapshot.ts';
+import { overview } from './overview.ts';
 import { polls } from './polls.ts';
 import { type Options, Scene } from './scene.ts';
 import { smallBatches } from './small-batches.ts';
@@ -36,6 +37,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   'distant-database': [distantDatabase, 'quota used with a round trip of 100 ms to PostgreSQL'],
   'small-batches': [smallBatches, 'costs, callbacks and retention with 200,000 one-item batches'],
   'open-snapshot': [openSnapshot, 'blocks of a single event beside an open snapshot, and without one'],
+  overview: [overview, 'blocks that the overview reads with 1,000 tenants, beside the previous release'],
   'beside-backlog': [besideBacklog, 'table: calls a second of two replicas, alone and beside 50,000 waiting jobs'],
   disk: [disk, 'bytes of tables and indexes for each ended job'],
   'long-calls': [longCalls, 'use of 1,024 slots, and memory, with calls of 20 s'],

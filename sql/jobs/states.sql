@@ -37,13 +37,14 @@ begin
      from unnest(p_jobs) j where j.eligible_at is null;
   insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, cause, due_at, cost, expires_at, parked_at, epoch, calls,
                                   attempts_used, throttles, first_sent_at, outcome_unknown, reconcile_failures,
-                                  note_id, failing_since)
+                                  note_id, failing_since, tenant_upstream)
   select j.job_id, j.lane_id, j.rank, j.seq,
          case when j.is_blocked then 'ready' when j.eligible_at is null then 'held' else 'scheduled' end, j.reason, j.cause,
          case when j.is_blocked is not true then j.eligible_at end,
          j.cost, j.expires_at, v_now, coalesce(j.epoch, 0), coalesce(j.calls, 0), coalesce(j.attempts_used, 0),
          coalesce(j.throttles, 0), j.first_sent_at, j.outcome_unknown is true, coalesce(j.reconcile_failures, 0),
-         v_note, j.failing_since
+         v_note, j.failing_since,
+         case when j.is_blocked is not true and j.eligible_at is null then fn.tenant_upstream(j.job_id) end
     from unnest(p_jobs) j;
 end $$;
 
@@ -57,9 +58,11 @@ begin
          exists (select from sluice.ordered_jobs o where o.job_id = any (x.ids)) as has_orders
     into ended from (select array_agg(j.job_id) as ids from unnest(p_jobs) j) x;
   insert into sluice.done_jobs (job_id, state, reason, evidence, status, ended_at, epoch, calls, attempts_used, throttles,
-                                first_sent_at, outcome_unknown, message, cause, answer_missing, suspect, note_id)
+                                first_sent_at, outcome_unknown, message, cause, answer_missing, suspect, note_id,
+                                tenant_upstream)
   select j.job_id, j.state, j.reason, j.evidence, j.status, p_now, j.epoch, j.calls, j.attempts_used, j.throttles,
-         j.first_sent_at, j.outcome_unknown is true, j.message, j.cause, j.answer_missing, j.suspect, ended.note_id
+         j.first_sent_at, j.outcome_unknown is true, j.message, j.cause, j.answer_missing, j.suspect, ended.note_id,
+         case when j.state = 'failed' then fn.tenant_upstream(j.job_id) end
     from unnest(p_jobs) j;
   if ended.has_orders then perform fn.leave_order(ended.ids); end if;
 end $$;
@@ -73,9 +76,17 @@ declare
 begin
   update sluice.done_jobs d
      set state = j.state, reason = j.reason, evidence = j.evidence, outcome_unknown = j.outcome_unknown is true, message = j.message,
-         cause = j.cause, answer_missing = j.answer_missing, suspect = j.suspect, ended_again_at = v_now, note_id = v_note
+         cause = j.cause, answer_missing = j.answer_missing, suspect = j.suspect, ended_again_at = v_now, note_id = v_note,
+         tenant_upstream = case when j.state = 'failed' then fn.tenant_upstream(j.job_id) end
     from unnest(p_jobs) j where d.job_id = any (array[j.job_id]);
   perform fn.leave_order(array(select j.job_id from unnest(p_jobs) j));
+end $$;
+
+-- A number for the job's tenant and upstream, by which the overview finds their failed and held jobs.
+create function fn.tenant_upstream(p_job uuid) returns bigint language plpgsql stable
+set sluice.plan = 'indexes generic' as $$
+begin
+  return (select hashtextextended(j.tenant, hashtextextended(j.upstream, 0)) from sluice.jobs j where j.id = p_job);
 end $$;
 
 -- These jobs no longer block their ordering keys. The row in `order_checks` will release the next job of each key

@@ -91,7 +91,7 @@ begin
     'jobs', coalesce(v_same->'jobs', fn.count_ended_and_parked(p_sample->'states')),
     'failures', coalesce(v_failures, (select jsonb_agg(f) from fn.recent_failures(p_now) f), '[]'),
     'has_following', fn.has_following_jobs(),
-    'held', coalesce(v_same->'held', (select jsonb_agg(h) from fn.held_work() h), '[]'),
+    'held', coalesce(v_same->'held', (select jsonb_agg(h) from fn.held_work(p_sample->'held') h), '[]'),
     'blocking', coalesce(v_same->'blocking', (select jsonb_agg(b) from fn.blocking_work() b), '[]'));
 end $$;
 
@@ -121,6 +121,7 @@ $$;
 
 -- `states`: ended and parked jobs by state. `ready`: ready jobs by queue and upstream.
 -- `tenants`: those with the most ready and scheduled jobs, the largest first.
+-- `held`: held jobs by tenant and upstream.
 -- p_same: a sample since which no job has changed, or null. It is used again if the tables are large.
 create function fn.sample_states(p_same jsonb) returns jsonb language plpgsql stable as $$
 declare
@@ -140,12 +141,14 @@ begin
         from sluice.parked_jobs p tablesample system (v_parked) repeatable (1) group by 1, 2),
     -- `due` leaves out the jobs that their ordering key blocks.
     waiting as materialized (
-      select l.tenant, l.group_id, sum(s.due) as due, sum(s.due + s.blocked) as ready, sum(s.scheduled) as scheduled
-        from (select r.lane_id, count(*) * 100 / v_ready, 0, 0
+      select l.tenant, l.group_id, sum(s.due) as due, sum(s.due + s.blocked) as ready, sum(s.scheduled) as scheduled,
+             sum(s.held) as held
+        from (select r.lane_id, count(*) * 100 / v_ready, 0, 0, 0
                 from sluice.ready_jobs r tablesample system (v_ready) repeatable (1) group by r.lane_id
               union all
-              select p.lane_id, 0, p.n * (p.state = 'ready')::int, p.n * (p.state = 'scheduled')::int
-                from parked p where p.state <> 'held') s (lane_id, due, blocked, scheduled)
+              select p.lane_id, 0, p.n * (p.state = 'ready')::int, p.n * (p.state = 'scheduled')::int,
+                     p.n * (p.state = 'held')::int
+                from parked p) s (lane_id, due, blocked, scheduled, held)
         join sluice.lanes l on l.id = s.lane_id group by 1, 2)
     select jsonb_build_object(
       'states', (select coalesce(jsonb_object_agg(x.state, x.n::bigint), '{}') from (
@@ -156,10 +159,14 @@ begin
       'ready', array(
         select jsonb_build_object('queue', g.queue, 'upstream', g.upstream, 'jobs', sum(w.due)::bigint)
           from waiting w join sluice.lane_groups g on g.id = w.group_id where w.due > 0 group by g.queue, g.upstream),
+      'held', array(
+        select jsonb_build_object('tenant', w.tenant, 'upstream', g.upstream, 'jobs', sum(w.held)::bigint)
+          from waiting w join sluice.lane_groups g on g.id = w.group_id where w.held > 0 group by w.tenant, g.upstream),
       'tenants', array(
         select jsonb_build_object('name', w.tenant, 'ready', sum(w.ready)::bigint,
                                   'scheduled', sum(w.scheduled)::bigint)
-          from waiting w group by w.tenant order by sum(w.ready + w.scheduled) desc, w.tenant limit k_tenants)));
+          from waiting w where w.ready + w.scheduled > 0
+         group by w.tenant order by sum(w.ready + w.scheduled) desc, w.tenant limit k_tenants)));
 end $$;
 
 -- Jobs by state, without running ones. `ready` has only jobs that their ordering key blocks, and is absent without any.
@@ -261,7 +268,7 @@ create function fn.running_work() returns table (upstream text, jobs bigint, cal
    where r.rank <> fn.ticket_rank() group by g.upstream
 $$;
 
--- Jobs that failed in the last hour by tenant and cause, among the 1,000 failed jobs that were accepted last. The job and the message
+-- Jobs that failed in the last hour by tenant and cause, from fn.sample_failed. The job and the message
 -- come from the newest failure. Without a key column, a corrected row of a table is a new job that replaces none. So a failed row
 -- does not count if a later run of its table lacks it. Jobs that a later job of their ordering key has overtaken count
 -- apart, or not at all if it has set a newer value.
@@ -271,12 +278,10 @@ returns table (tenant text, upstream text, reason text, status int, jobs bigint,
 language sql stable as $$
   with failure as (
     select d.*, j.tenant, j.upstream, j.table_batch
-      from (select * from sluice.done_jobs x where x.state = 'failed' and x.state <> 'succeeded' and x.dismissed_at is null
-             order by x.job_id desc limit 1000) d
+      from fn.sample_failed(p_now - interval '1 hour') d
      -- The pattern matches the keys that src/clients/spreadsheet gives to the rows of a table without a key column.
      cross join lateral (select y.tenant, y.upstream, case when y.idempotency_key ~ '^row-[0-9a-f]{32}(~|$)' then y.batch_id end as table_batch
-                           from sluice.jobs y where y.id = d.job_id offset 0) j
-     where d.ended_at > p_now - interval '1 hour'),
+                           from sluice.jobs y where y.id = d.job_id offset 0) j),
   rerun as materialized (
     select b.table_batch, fn.last_rerun(b.table_batch) as id from (select distinct f.table_batch from failure f) b),
   overtaken as materialized (select * from fn.overtaken(array(select f.job_id from failure f)))

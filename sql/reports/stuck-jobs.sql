@@ -5,46 +5,61 @@
 -- `outdated` counts the jobs that are no problem, because a later job has set a newer value.
 -- `all_accepted`: the API has accepted the call of each job, so no response was lost.
 -- `has_slow_upload`: an upload has timed one of the newest jobs out (`slowUpload` of src/system/stored-phrases.ts).
-create function fn.held_work()
+-- `scale`: above 1 if the tenant has more held jobs at the upstream than were read. p_sampled: their estimated numbers.
+create function fn.held_work(p_sampled jsonb)
 returns table (tenant text, upstream text, is_overtaken boolean, jobs bigint, outdated bigint, all_accepted boolean,
-               has_slow_upload boolean)
+               has_slow_upload boolean, scale float8)
 language sql stable set sluice.plan = 'indexes' as $$
-  with held as materialized (
-    select x.job_id, x.lane_id, x.reason, x.calls from sluice.parked_jobs x
-     where x.state = 'held' and x.dismissed_at is null
-     order by x.job_id desc limit 10000),
+  with held as materialized (select x.job_id, x.lane_id, x.reason, x.calls from fn.sample_held(false) x),
   overtaken as materialized (select * from fn.overtaken(array(select p.job_id from held p))),
   slow_uploads as materialized (
     select p.job_id from (select * from held x order by x.job_id desc limit 100) p
      where (select a.error from sluice.attempts a
-             where a.job_id = p.job_id and a.number = p.calls) like '%: the upload of the body did not finish%')
-  select l.tenant::text, g.upstream::text, h.is_overtaken, sum(h.jobs)::bigint, sum(h.outdated)::bigint,
-         bool_and(h.all_accepted), bool_or(h.has_slow_upload)
-    from (select p.lane_id, p.job_id in (select o.job_id from overtaken o) as is_overtaken, count(*) as jobs,
-                 count(*) filter (where p.job_id in (select o.job_id from overtaken o where o.is_outdated)) as outdated,
-                 -- The job's operation has an unknown result, or its last call began one (`accepted_status`).
-                 bool_and(p.reason is not distinct from 'operation_unknown' or (select fn.has_follow_rules()) and (
-                   select a.accepted_status from sluice.attempts a
-                    where a.job_id = p.job_id and a.number = p.calls) is not null) as all_accepted,
-                 bool_or(p.job_id in (select s.job_id from slow_uploads s)) as has_slow_upload
-            from held p group by 1, 2) h
-   cross join lateral (select x.tenant, x.group_id from sluice.lanes x where x.id = h.lane_id offset 0) l
-   cross join lateral (select x.upstream from sluice.lane_groups x where x.id = l.group_id offset 0) g
-   group by 1, 2, 3 order by 4 desc, 1, 2, 3
+             where a.job_id = p.job_id and a.number = p.calls) like '%: the upload of the body did not finish%'),
+  counted as (
+    select l.tenant::text, g.upstream::text, h.is_overtaken, sum(h.jobs)::bigint as jobs,
+           sum(h.outdated)::bigint as outdated, bool_and(h.all_accepted) as all_accepted,
+           bool_or(h.has_slow_upload) as has_slow_upload,
+           sum(sum(h.jobs)) over (partition by l.tenant, g.upstream) as read
+      from (select p.lane_id, p.job_id in (select o.job_id from overtaken o) as is_overtaken, count(*) as jobs,
+                   count(*) filter (
+                     where p.job_id in (select o.job_id from overtaken o where o.is_outdated)) as outdated,
+                   -- The job's operation has an unknown result, or its last call began one (`accepted_status`).
+                   bool_and(p.reason is not distinct from 'operation_unknown' or (select fn.has_follow_rules()) and (
+                     select a.accepted_status from sluice.attempts a
+                      where a.job_id = p.job_id and a.number = p.calls) is not null) as all_accepted,
+                   bool_or(p.job_id in (select s.job_id from slow_uploads s)) as has_slow_upload
+              from held p group by 1, 2) h
+     cross join lateral (select x.tenant, x.group_id from sluice.lanes x where x.id = h.lane_id offset 0) l
+     cross join lateral (select x.upstream from sluice.lane_groups x where x.id = l.group_id offset 0) g
+     group by l.tenant, g.upstream, h.is_overtaken)
+  -- The last round of fn.sample_held at most doubles the jobs of a turn. So those with far fewer were read to the end,
+  -- unless they share the turn of an older release.
+  select c.tenant, c.upstream, c.is_overtaken, c.jobs, c.outdated, c.all_accepted, c.has_slow_upload,
+         greatest(1, case when (select count(*) from held) = 10000
+                           and 2 * c.read + 1 >= least(1000, max(c.read) over ())
+                          then s.jobs / c.read end)::float8 as scale
+    from counted c left join jsonb_to_recordset(p_sampled) s (tenant text, upstream text, jobs bigint)
+      on s.tenant = c.tenant and s.upstream = c.upstream
+   order by 4 desc, 1, 2, 3
 $$;
 
 -- Held jobs behind which a job waits, with the same ordering key or in a FIFO queue. The oldest one is the example.
 -- An outdated job counts too, because it blocks its key until a person decides.
+-- A dismissed one blocks a FIFO lane.
 create function fn.blocking_work()
 returns table (tenant text, upstream text, is_overtaken boolean, jobs bigint, job_id uuid, first_at timestamptz,
                partition_keys text[])
 language sql stable set sluice.plan = 'indexes' as $$
   with blocking as materialized (
     select l.tenant, g.upstream, l.partition_key, p.job_id, p.parked_at
-      from (select * from sluice.parked_jobs x where x.state = 'held' order by x.job_id desc limit 10000) p
+      from (select x.lane_id, array_agg(x) as jobs
+              from unnest('{false, true}'::boolean[]) d (is_dismissed)
+             cross join lateral fn.sample_held(d.is_dismissed) x group by x.lane_id) h
      cross join lateral (select x.tenant, x.group_id, x.partition_key from sluice.lanes x
-                          where x.id = p.lane_id offset 0) l
+                          where x.id = h.lane_id offset 0) l
      cross join lateral (select x.upstream, x.fifo from sluice.lane_groups x where x.id = l.group_id offset 0) g
+     cross join lateral unnest(h.jobs) p
      -- It is older than the next job of its FIFO lane, or its ordering key has a later unfinished job.
      where g.fifo and p.seq < (select r.seq from sluice.ready_jobs r where r.lane_id = p.lane_id
                                 order by r.rank, r.seq limit 1)

@@ -1110,6 +1110,8 @@ const failure = () => ({
   cause: bigint('cause', { mode: 'bigint' }),
   /** A person needs this job no longer: it keeps its state and is not a dead letter. */
   dismissedAt: instant('dismissed_at'),
+  /** `fn.tenant_upstream` of a failed or held job; null: of another state, or stored by 1.11.0 or earlier. */
+  tenantUpstream: bigint('tenant_upstream', { mode: 'bigint' }),
 });
 
 /** Not due: scheduled (a time will wake it), held (a person decides), or ready but blocked by its ordering key. */
@@ -1154,6 +1156,10 @@ export const parkedJobs = sluice.table(
       .on(t.state, t.jobId)
       .where(sql`${t.state} <> 'held' and (${t.calls} > 0 or ${t.outcomeUnknown})::int = 1`),
     index('parked_jobs_held').on(t.jobId).where(sql`${t.state} = 'held'`),
+    // For `fn.sample_held`. The form of the condition keeps the planner from using it for other searches.
+    index('parked_jobs_held_by_tenant')
+      .on(sql`((dismissed_at is not null)::int)`, sql`coalesce(tenant_upstream, 0)`, t.jobId)
+      .where(sql`(state = 'held')::int = 1`),
   ],
 );
 
@@ -1207,6 +1213,10 @@ export const doneJobs = sluice.table(
       .where(
         sql`(dismissed_at is not null and reason is distinct from 'superseded' or evidence = 'receipt' and calls = 0)::int = 1`,
       ),
+    // For `fn.sample_failed`.
+    index('done_jobs_failed_by_tenant')
+      .on(sql`date_trunc('hour', ended_at at time zone 'UTC')`, sql`coalesce(tenant_upstream, 0)`, t.endedAt, t.jobId)
+      .where(sql`(state = 'failed' and dismissed_at is null)::int = 1`),
     index('done_jobs_suspect').on(t.jobId).where(sql`${t.suspect} is not null`),
     index('done_jobs_replaced')
       .on(t.replacedBy)

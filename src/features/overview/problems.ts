@@ -4,6 +4,7 @@ import { type Difference, describeDifference, remedyOf } from '../../engine/deci
 import { because, causeOf, numberOfJobs, timeOfDay } from '../../engine/decisions/reports/cause.ts';
 import { upstreamCondition } from '../../engine/decisions/reports/condition.ts';
 import { slowUploadAdvice } from '../../engine/model/jobs/slow-upload.ts';
+import { groupBy } from '../../system/group-by.ts';
 import { countJobs } from './glance.ts';
 import { outageProblems } from './outages.ts';
 import { editUpstream, openLimit, problem, problemOf, seeWorkers } from './problem-of.ts';
@@ -43,8 +44,8 @@ export function findProblems(snapshot: Snapshot, now: Date, error: unknown = nul
     ...snapshot.live_refusals.map(liveRefused),
     ...snapshot.blocking.map(orderBlocked),
     ...snapshot.callbacks.map(callbackFailing),
-    ...held(snapshot),
-    ...failures.toSorted((a, b) => b.jobs - a.jobs).map(failed),
+    ...inTurns(held(snapshot)),
+    ...inTurns(failures.map(failed)),
     ...suspects.map(suspect),
     ...(failoverAt !== null && now.getTime() - failoverAt.getTime() < failoverNoticeMs
       ? [failover(failoverAt, now)]
@@ -116,6 +117,17 @@ function byUrgency(problems: readonly Problem[]): Problem[] {
     return { each, tier, urgency, round: counts.get(urgency)! };
   });
   return ranked.sort((a, b) => a.tier - b.tier || a.round - b.round || a.urgency - b.urgency).map(({ each }) => each);
+}
+
+/** The largest problem of each tenant comes before the second of any, and likewise for a tenant's upstreams. */
+function inTurns(problems: readonly Problem[]): Problem[] {
+  const takeTurns = (all: readonly Problem[], keyOf: (each: Problem) => string | null) => {
+    const rounds = new Map([...groupBy(all, keyOf).values()].flatMap((its) => its.map((each, nth) => [each, nth])));
+    return all.toSorted((a, b) => rounds.get(a)! - rounds.get(b)!);
+  };
+  const largestFirst = problems.toSorted((a, b) => b.jobs! - a.jobs!);
+  const byUpstream = takeTurns(largestFirst, ({ tenant, upstream }) => `${tenant} ${upstream}`);
+  return takeTurns(byUpstream, ({ tenant }) => tenant);
 }
 
 /** Lower is more urgent. Some kinds have a grave and a mild form. */
@@ -213,9 +225,7 @@ function callbackFailing({ first_at: since, status, message, ...group }: EndedJo
 }
 
 function held(snapshot: Snapshot): Problem[] {
-  // Above 1 if there are more held jobs than the snapshot reads.
-  const scale = snapshot.jobs.held / snapshot.held.reduce((sum, { jobs }) => sum + jobs, 0);
-  return snapshot.held.flatMap(({ tenant, upstream, is_overtaken, jobs: counted, outdated, ...calls }) => {
+  return snapshot.held.flatMap(({ tenant, upstream, is_overtaken, jobs: counted, outdated, scale, ...calls }) => {
     if (counted === outdated) return [];
     const jobs = Math.round((counted - outdated) * scale);
     const title = is_overtaken

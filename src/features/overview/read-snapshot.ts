@@ -71,7 +71,12 @@ export interface Snapshot {
   /** For these three, see sql/reports/stuck-jobs.sql. */
   readonly held: ReadonlyArray<
     Pick<JobGroup, 'tenant' | 'upstream' | 'jobs'> &
-      MaybeOvertaken & { readonly outdated: number; readonly all_accepted: boolean; readonly has_slow_upload: boolean }
+      MaybeOvertaken & {
+        readonly outdated: number;
+        readonly all_accepted: boolean;
+        readonly has_slow_upload: boolean;
+        readonly scale: number;
+      }
   >;
   readonly blocking: ReadonlyArray<JobGroup & MaybeOvertaken & { readonly partition_keys: readonly string[] }>;
   readonly callbacks: readonly EndedJobs[];

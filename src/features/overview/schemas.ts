@@ -156,7 +156,9 @@ export const overviewSchema = z
           until: instant.nullable().describe('When a cooldown ends; null: there is none'),
           waiting_jobs: count.describe('Jobs that are due'),
           running_jobs: count.describe('Jobs whose call is under way'),
-          failed_jobs: count.describe('Jobs that have failed in the last hour, up to 1,000 over all upstreams'),
+          failed_jobs: count.describe(
+            'Jobs that have failed in the last hour. Above 1,000 over all upstreams, the largest numbers are too low',
+          ),
         }),
       )
       .describe('Upstreams that have work or a problem: first those that are not open, then the busiest, at most 20'),

@@ -4000,7 +4000,7 @@ export interface Overview {
      */
     running_jobs: number;
     /**
-     * Jobs that have failed in the last hour, up to 1,000 over all upstreams
+     * Jobs that have failed in the last hour. Above 1,000 over all upstreams, the largest numbers are too low
      * @min 0
      */
     failed_jobs: number;

@@ -1,0 +1,4 @@
+ALTER TABLE "sluice"."done_jobs" ADD COLUMN "tenant_upstream" bigint;--> statement-breakpoint
+ALTER TABLE "sluice"."parked_jobs" ADD COLUMN "tenant_upstream" bigint;--> statement-breakpoint
+CREATE INDEX "done_jobs_failed_by_tenant" ON "sluice"."done_jobs" USING btree (date_trunc('hour', ended_at at time zone 'UTC'),coalesce(tenant_upstream, 0),"ended_at","job_id") WHERE (state = 'failed' and dismissed_at is null)::int = 1;--> statement-breakpoint
+CREATE INDEX "parked_jobs_held_by_tenant" ON "sluice"."parked_jobs" USING btree (((dismissed_at is not null)::int),coalesce(tenant_upstream, 0),"job_id") WHERE (state = 'held')::int = 1;

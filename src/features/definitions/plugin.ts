@@ -32,6 +32,7 @@ import {
   setPaused,
 } from './manage-definitions.ts';
 import { mergePatchType } from './merge-patch.ts';
+import { pauseWarnings } from './pause-warnings.ts';
 import { adminPresetRoutes } from './preset-routes.ts';
 import { withoutReadOnly } from './read-only-members.ts';
 import { resumeService, resumeUpstream } from './resume.ts';
@@ -46,7 +47,6 @@ import {
   warningsSchema,
   withWarnings,
 } from './schemas.ts';
-import { sharedPauseWarnings } from './shared-pause.ts';
 import { showCredentials } from './shown-credentials.ts';
 
 const kinds = {
@@ -222,7 +222,7 @@ function addPatch(app: FastifyInstance, deps: DefinitionDependencies, kind: Defi
 function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): void {
   const typed = app.withTypeProvider<ZodTypeProvider>();
   const showControlled = async (kind: DefinitionKind, tenant: string, stored: Stored<DefinitionKind>) =>
-    withWarnings(await showOne(deps, kind, tenant, stored), sharedPauseWarnings(tenant));
+    withWarnings(await showOne(deps, kind, tenant, stored), pauseWarnings(tenant));
   for (const kind of ['upstreams', 'queues'] as const) {
     const { path, one, id } = kinds[kind];
     const answer: z.ZodType = storedSchemas[kind];
@@ -267,7 +267,7 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
     },
     async ({ principal }) => {
       await resumeService(deps);
-      return withWarnings({ paused: false as const }, sharedPauseWarnings(principal.tenant));
+      return withWarnings({ paused: false as const }, pauseWarnings(principal.tenant));
     },
   );
 
@@ -323,7 +323,7 @@ async function showPut(
   const { name } = stored;
   const ofPause = `This request has ended the pause of the ${kindWords[kind]} ${name}, so its jobs are sent. To pause it again, POST ${kinds[kind].path}/${name}/pause. A PATCH without "paused" keeps a pause.`;
   const isPauseOrResume = hasEndedPause || (isObject(body) && body.paused === true);
-  const ofTenants = isPauseOrResume ? sharedPauseWarnings(tenant) : [];
+  const ofTenants = isPauseOrResume ? pauseWarnings(tenant) : [];
   return withWarnings(shown, [...(hasEndedPause ? [ofPause] : []), ...ofTenants, ...warnings]);
 }
 

@@ -1,8 +1,8 @@
 /** Routes that pause, resume, reset and cool down a window. Each responds with the new state. */
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
+import { pauseWarnings } from '../definitions/pause-warnings.ts';
 import { withWarnings } from '../definitions/schemas.ts';
-import { sharedPauseWarnings } from '../definitions/shared-pause.ts';
 import {
   coolRateWindow,
   pauseRateWindow,
@@ -39,7 +39,7 @@ export function controlRoutes(app: FastifyInstance, deps: RateWindowDependencies
       const name = { limit: params.limit, partitionKey: body?.partition_key ?? '' };
       await pauseRateWindow(deps, name, { by: principal.name, reason: body?.reason ?? null });
       const window = await getRateWindow(deps.database, principal.tenant, name);
-      return withWarnings(window, sharedPauseWarnings(principal.tenant));
+      return withWarnings(window, pauseWarnings(principal.tenant));
     },
   );
 
@@ -74,7 +74,7 @@ export function controlRoutes(app: FastifyInstance, deps: RateWindowDependencies
         const name = { limit: params.limit, partitionKey: body?.partition_key ?? '' };
         await use(deps, name);
         const window = await getRateWindow(deps.database, principal.tenant, name);
-        return action === 'resume' ? withWarnings(window, sharedPauseWarnings(principal.tenant)) : window;
+        return action === 'resume' ? withWarnings(window, pauseWarnings(principal.tenant)) : window;
       },
     );
   }

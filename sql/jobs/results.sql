@@ -94,12 +94,21 @@ begin
     'end', json_build_object('position', feed.last_position, 'mark', fn.tag_at(feed, feed.last_position)));
 end $$;
 
--- Whether a result waits for its position, or one of these cursors is not the end of its tenant's feed.
-create function fn.has_result_news(p_tenants text[], p_positions bigint[], p_tags bigint[]) returns boolean
-language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps' as $$
+-- Numbers about p_max results, and then reads each feed that has changed after one of these cursors. Returns `News`
+-- (src/features/results/queries.ts), or null if no result waited for its position and no such feed has changed.
+create function fn.gather_result_news(p_max int, p_tenants text[], p_positions bigint[], p_tags bigint[]) returns json
+language plpgsql set sluice.plan = 'lookups generic no_bitmaps' as $$
+declare
+  has_notes boolean := (select n.id from sluice.new_results n order by n.id limit 1) is not null;
+  has_more boolean := false;
+  changed text[];
 begin
-  return (select n.id from sluice.new_results n order by n.id limit 1) is not null
-      or fn.changed_feeds(p_tenants, p_positions, p_tags) <> '{}';
+  if has_notes then has_more := fn.number_results(p_max); end if;
+  changed := fn.changed_feeds(p_tenants, p_positions, p_tags);
+  if not has_notes and changed = '{}' then return null; end if;
+  return json_build_object('hasMore', has_more, 'feeds', array(
+    select json_build_array(p.tenant, fn.read_result_news(p.tenant, array_agg(distinct p.position)))
+      from unnest(p_tenants, p_positions) p (tenant, position) where p.tenant = any (changed) group by p.tenant));
 end $$;
 
 -- The tenants for which one of these cursors is not the end of the feed.
@@ -111,17 +120,6 @@ begin
      cross join lateral (select coalesce((select f from sluice.result_feeds f where f.tenant = p.tenant collate "C"),
                                          fn.empty_feed(p.tenant)) as feed offset 0) x
      where (x.feed).last_position <> p.position or fn.tag_at(x.feed, p.position) is distinct from p.tag);
-end $$;
-
--- fn.read_result_news for each feed that has changed after one of these cursors.
-create function fn.read_changed_feeds(p_tenants text[], p_positions bigint[], p_tags bigint[])
-returns table (tenant text, news json) language plpgsql stable as $$
-declare
-  changed text[] := fn.changed_feeds(p_tenants, p_positions, p_tags);
-begin
-  return query
-    select p.tenant, fn.read_result_news(p.tenant, array_agg(distinct p.position))
-      from unnest(p_tenants, p_positions) p (tenant, position) where p.tenant = any (changed) group by p.tenant;
 end $$;
 
 create function fn.empty_feed(p_tenant text) returns sluice.result_feeds language sql immutable as $$

@@ -52,7 +52,7 @@ export class Feed {
   constructor(deps: FeedDependencies) {
     this.#deps = deps;
     const number = jointReads(() => numberResults(deps.database));
-    this.#polls = new Polls(deps, number);
+    this.#polls = new Polls(deps);
     this.#readNamesNear = jointReads((kind, name) => readNamesNear(deps.database, kind, [name]));
     this.#readEnd = jointReads(async (tenant: string) => {
       await number();

@@ -1,13 +1,13 @@
 /**
- * The polls that wait at the end of a feed. One statement in each tick says whether any feed has changed. Then one statement reads
- * the changed feeds for all polls. It moves a poll past the results that its filter leaves out, so a poll reads for itself only if it
- * will find something. Ticks are slower while nothing happens. Notifications only speed them up, so no result depends on one.
+ * The polls that wait at the end of a feed. One statement in each tick reads the changed feeds for all of them. It moves a poll past
+ * the results that its filter leaves out, so a poll reads for itself only if it will find something. Ticks are slower while nothing
+ * happens. Notifications only speed them up, so no result depends on one.
  */
 import type { Database } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import type { FeedPoint } from './cursor.ts';
-import { type FeedFilter, type FeedNews, hasNews, readNews, type TenantPoint } from './queries.ts';
+import { type FeedFilter, type FeedNews, gatherNews, type TenantPoint } from './queries.ts';
 
 interface Poll {
   readonly filter: FeedFilter;
@@ -32,7 +32,6 @@ const quietAfterMs = 10_000;
 export class Polls {
   readonly #database: Database;
   readonly #clock: Clock;
-  readonly #numberResults: () => Promise<void>;
   readonly #polls = new Set<Poll>();
   /** The keys of the points that the last tick has found to be the end of their feeds. Empty unless the next tick is awaited. */
   #ends = new Set<string>();
@@ -40,10 +39,9 @@ export class Polls {
   #idle: AbortController | undefined;
   #activeAtMs: number;
 
-  constructor(deps: PollDependencies, numberResults: () => Promise<void>) {
+  constructor(deps: PollDependencies) {
     this.#database = deps.database;
     this.#clock = deps.clock;
-    this.#numberResults = numberResults;
     this.#work = new WakeSignal(deps.clock);
     this.#activeAtMs = deps.clock.monotonicMs();
     deps.onWork?.(() => {
@@ -104,16 +102,19 @@ export class Polls {
   }
 
   async #check(polls: readonly Poll[]): Promise<void> {
-    const points = pointsOf(polls);
-    if (!(await hasNews(this.#database, points))) return;
-    this.#activeAtMs = this.#clock.monotonicMs();
-    await this.#numberResults();
-    const changed = await readNews(this.#database, points);
-    for (const poll of polls) {
-      const news = changed.get(poll.filter.tenant);
-      if (news === undefined) continue;
-      if (concerns(news, poll)) announce(poll);
-      else poll.point = news.end;
+    for (let hasMore = true; hasMore; ) {
+      const waiting = polls.filter((poll) => !poll.hasNews);
+      const found = await gatherNews(this.#database, pointsOf(waiting));
+      if (found === undefined) return;
+      this.#activeAtMs = this.#clock.monotonicMs();
+      const changed = new Map(found.feeds);
+      for (const poll of waiting) {
+        const news = changed.get(poll.filter.tenant);
+        if (news === undefined) continue;
+        if (concerns(news, poll)) announce(poll);
+        else poll.point = news.end;
+      }
+      hasMore = found.hasMore;
     }
   }
 }

@@ -54,17 +54,6 @@ export async function readPiece(
 
 export type TenantPoint = FeedPoint & Pick<FeedFilter, 'tenant'>;
 
-function columnsOf(points: readonly TenantPoint[]): unknown[] {
-  return (['tenant', 'position', 'mark'] as const).map((name) => points.map((point) => point[name]));
-}
-
-/** Whether any of these feeds may have changed after its point. The answer has no columns, because an idle reader asks all day. */
-export async function hasNews(database: Database, points: readonly TenantPoint[]): Promise<boolean> {
-  const text = `select where ${fn}.has_result_news($1, $2, $3)`;
-  const rows = await database.query(text, columnsOf(points), 'has-result-news');
-  return rows.length > 0;
-}
-
 export interface FeedNews {
   /** The mark at each position that was asked for; null: the feed has no such position. */
   readonly marks: Readonly<Record<number, number | null>>;
@@ -73,9 +62,17 @@ export interface FeedNews {
   readonly end: FeedPoint;
 }
 
-/** By tenant. A feed is left out if all its points are its end. */
-export async function readNews(database: Database, points: readonly TenantPoint[]): Promise<Map<string, FeedNews>> {
-  const text = `select tenant, news from ${fn}.read_changed_feeds($1, $2, $3)`;
-  const rows = await database.query<{ tenant: string; news: FeedNews }>(text, columnsOf(points), 'read-result-news');
-  return new Map(rows.map(({ tenant, news }) => [tenant, news]));
+export interface News {
+  /** A feed is left out if all its points are its end. */
+  readonly feeds: ReadonlyArray<readonly [tenant: string, news: FeedNews]>;
+  /** More results may wait for their positions. */
+  readonly hasMore: boolean;
+}
+
+/** Numbers one step of results first. undefined: nothing has happened. That answer is short, because an idle reader asks all day. */
+export async function gatherNews(database: Database, points: readonly TenantPoint[]): Promise<News | undefined> {
+  const columns = (['tenant', 'position', 'mark'] as const).map((name) => points.map((point) => point[name]));
+  const text = `select n from ${fn}.gather_result_news($1, $2, $3, $4) n where n is not null`;
+  const [row] = await database.query<{ n: News }>(text, [jobsPerStep, ...columns], 'gather-result-news');
+  return row?.n;
 }

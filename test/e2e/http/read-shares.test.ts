@@ -4,10 +4,12 @@ import { connect } from 'node:net';
 import t, { type Test } from 'tap';
 import { SluiceClient } from '../../../src/clients/library/index.ts';
 import { DatabaseUnavailableError } from '../../../src/db/database.ts';
+import { fn } from '../../../src/db/functions.ts';
 import type { ReadLimits } from '../../../src/http/read-shares.ts';
 import { type Clock, systemClock } from '../../../src/system/clock.ts';
 import { eventually } from '../../support/eventually.ts';
 import { keysOf, useFeed } from '../../support/feed.ts';
+import { defaults } from '../../support/intake.ts';
 
 const mebibyte = 1_048_576;
 /** Longer than the buffers of a connection. */
@@ -22,13 +24,14 @@ async function setup(t: Test, readLimits: Partial<ReadLimits> = {}, clock: Clock
   const { query } = feed.database;
   feed.database.query = (text, values, name, options) => {
     statements.push(name ?? '');
-    if (name === 'has-result-news') waiting = (values![0] as string[]).length;
+    if (name === 'gather-result-news') waiting = (values![1] as string[]).length;
     return query(text, values, name, options);
   };
   return {
     ...feed,
     baseUrl,
     count: (name: string) => statements.filter((each) => each === name).length,
+    besidesTicks: () => statements.filter((each) => each !== 'gather-result-news').length,
     /** How many different cursors the last tick has checked. */
     waiting: () => waiting,
     get: (url: string, tenant = 'default') => app.inject({ url, headers: { 'sluice-tenant': tenant } }),
@@ -142,8 +145,8 @@ t.test(
     const { next_cursor } = await read('cursor=now');
     const polls = Array.from({ length: 1_000 }, () => read(`cursor=${next_cursor}&upstream=rare&wait=30`));
     const afterTwoTicks = async () => {
-      const ticks = count('has-result-news');
-      await eventually('two ticks', () => count('has-result-news') >= ticks + 2);
+      const ticks = count('gather-result-news');
+      await eventually('two ticks', () => count('gather-result-news') >= ticks + 2);
       return count('read-results');
     };
     const before = await afterTwoTicks();
@@ -158,28 +161,27 @@ t.test(
 t.test('a poll that ends empty has passed the results that its filter leaves out', async (t) => {
   const { app, read, succeed, count } = await setup(t);
   const poll = read('cursor=now&queue=rare&wait=30');
-  await eventually('the poll waits', () => count('has-result-news') > 0);
+  await eventually('the poll waits', () => count('gather-result-news') > 0);
   await succeed(['common']);
-  const [end, ticks] = [await read('cursor=now'), count('has-result-news')];
-  await eventually('a whole tick', () => count('has-result-news') >= ticks + 2);
+  const [end, ticks] = [await read('cursor=now'), count('gather-result-news')];
+  await eventually('a whole tick', () => count('gather-result-news') >= ticks + 2);
   await app.app.close();
   t.strictSame(await poll, { ...end, warnings: ['there is no queue rare'] });
 });
 
 t.test("the polls of 50 tenants cause no statement of their own when another tenant's job ends", async (t) => {
-  const { app, get, succeed, count, submit, settle, claimAll, waiting } = await setup(t);
+  const { app, get, besidesTicks, count, submit, settle, claimAll, waiting } = await setup(t);
   const idle = Array.from({ length: 50 }, (_, nth) => get('/v1/results?cursor=now&wait=30', `idle-${nth}`));
   await submit(['first']);
   const busy = get('/v1/results?cursor=now&wait=30&upstream=api');
   await eventually('all polls wait', () => waiting() === 51);
-  const reads = count('read-results');
-  await settle(await claimAll(1));
+  const claimed = await claimAll(1);
+  const before = besidesTicks();
+  await settle(claimed);
   t.strictSame(keysOf((await busy).json()), ['first']);
-  await succeed(['second']);
-  const ticks = count('has-result-news');
-  await eventually('a whole tick', () => count('has-result-news') >= ticks + 2);
-  t.equal(count('read-result-news'), 2, 'one for each job');
-  t.equal(count('read-results') - reads, 2, 'the end and the page of the busy tenant');
+  const ticks = count('gather-result-news');
+  await eventually('a whole tick', () => count('gather-result-news') >= ticks + 2);
+  t.ok(besidesTicks() - before < 10, `${besidesTicks() - before} statements for the job and its reader`);
   await app.app.close();
   t.strictSame(new Set((await Promise.all(idle)).map((page) => page.json().items.length)), new Set([0]));
 });
@@ -225,4 +227,25 @@ t.test('a poll that follows an empty one reads nothing for itself, and gets its 
   t.strictSame(keysOf(await second), ['a']);
   await app.app.close();
   await other;
+});
+
+t.test('a poll finds a result behind more results of another tenant than one statement numbers', async (t) => {
+  const { app, get, submit, database, waiting } = await setup(t);
+  const later = { run_at: '2999-01-01T00:00:00Z' };
+  const headers = { 'sluice-tenant': 'other' };
+  const jobIds: string[] = [];
+  for (const part of ['a', 'b', 'c']) {
+    const { items } = await submit(
+      Array.from({ length: 700 }, (_, nth) => `${part}${nth}`),
+      later,
+    );
+    jobIds.push(...items.map(({ job_id }) => job_id!));
+  }
+  const payload = { defaults, items: [{ idempotency_key: 'last', ...later }] };
+  const last = (await app.app.inject({ method: 'POST', url: '/v1/batches', headers, payload })).json().items[0].job_id;
+  const poll = get('/v1/results?cursor=now&wait=30', 'other');
+  await eventually('the poll waits', () => waiting() === 1);
+  const cancel = (ids: string) => `${fn}.end_jobs(${fn}.take_waiting(${ids}), 'cancelled', 'cancelled', now())`;
+  await database.query(`select ${cancel('$1')}, ${cancel('$2')}`, [jobIds, [last]]);
+  t.strictSame(keysOf((await poll).json()), ['last']);
 });

@@ -15,10 +15,7 @@ t.test('a quiet feed is checked every 0.8 s, and every 0.2 s again after new wor
   const onWork = (callback: () => void) => {
     noteWork = callback;
   };
-  const polls = new Polls(
-    { database: { query } as unknown as Database, clock, onWork },
-    async () => void t.fail('no news'),
-  );
+  const polls = new Polls({ database: { query } as unknown as Database, clock, onWork });
   const waiting = polls.wait({ tenant: 'a' }, { position: 0, mark: 0 }, 60_000, new AbortController().signal);
   const sentIn = async (ms: number) => {
     statements = 0;

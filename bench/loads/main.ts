@@ -15,6 +15,7 @@ import { disk } from './disk.ts';
 import { distantDatabase } from './distant-database.ts';
 import { idle } from './idle.ts';
 import { idleTenants } from './idle-tenants.ts';
+import { largeSubmissions } from './large-submissions.ts';
 import { liveLatency } from './live-latency.ts';
 import { longCalls } from './long-calls.ts';
 import { longResponses } from './long-responses.ts';
@@ -42,6 +43,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   disk: [disk, 'bytes of tables and indexes for each ended job'],
   'long-calls': [longCalls, 'use of 1,024 slots, and memory, with calls of 20 s'],
   'long-responses': [longResponses, 'table: jobs a second with long responses, and live calls beside them'],
+  'large-submissions': [largeSubmissions, 'table: memory of a replica to which 40 tenants each submit 12 MiB at once'],
   'live-latency': [liveLatency, 'the time that the gateway adds to a call'],
   sync: [sync, 'calls, time and memory of a sync of 100 changed rows, beside submit --dry-run'],
   'sync-list': [syncList, 'reads, time, memory and disk of a sync with --list in which nothing has changed'],

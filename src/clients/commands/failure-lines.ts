@@ -55,7 +55,8 @@ const afterACall = ['outcome_unknown', 'operation_unknown', 'replaced_outcome_un
 
 /** Whether the call of a held job may have taken effect. @param groups the failures of the batch */
 export function heldInDoubt(groups: readonly FailureGroup[], { jobs }: BatchProgress): 'none' | 'some' | 'all' {
-  const unsent = groups.reduce((sum, group) => sum + (mayHaveTakenEffect(group.reason) ? 0 : group.jobs), 0);
+  const beforeCall = groups.filter(({ reason }) => !mayHaveTakenEffect({ reason }));
+  const unsent = beforeCall.reduce((sum, { jobs, in_doubt = 0 }) => sum + jobs - in_doubt, 0);
   if (unsent === 0) return 'all';
   // The groups also count jobs that have ended, so the numbers alone prove nothing.
   return unsent >= jobs.held && !groups.some(({ reason }) => afterACall.includes(reason ?? '')) ? 'none' : 'some';

@@ -2,9 +2,14 @@
 import { holdsBeforeCall } from '../../system/job-values.ts';
 import type { BatchRetried } from './generated/api-types.ts';
 
-/** @param reason why the job is held */
-export function mayHaveTakenEffect(reason: string | null | undefined): boolean {
-  return !holdsBeforeCall.includes(reason ?? '');
+interface Held {
+  readonly reason?: string | null | undefined;
+  readonly in_doubt?: boolean | undefined;
+}
+
+/** A job that is held before its call keeps the doubt about its earlier calls. */
+export function mayHaveTakenEffect({ reason, in_doubt }: Held): boolean {
+  return in_doubt === true || !holdsBeforeCall.includes(reason ?? '');
 }
 
 const checkFirst = 'Check that at the API first.';
@@ -31,8 +36,8 @@ interface Selection {
 export function repeatWarning({ state, reason, in_doubt }: Selection): string | undefined {
   if (String(in_doubt) === 'false') return undefined;
   if (state === 'cancelled') return cancelledInDoubtNote;
-  if (state !== 'held' && in_doubt !== undefined) return inDoubtNote;
-  if (state !== 'held' || !mayHaveTakenEffect(reason)) return undefined;
+  if (state !== 'held') return in_doubt === undefined ? undefined : inDoubtNote;
+  if (!mayHaveTakenEffect({ reason })) return inDoubtNote;
   return `Held calls may have taken effect, so a retry can apply them twice. ${checkFirst}`;
 }
 
@@ -44,10 +49,11 @@ export async function countInDoubt<F extends Selection>(
   filter: F,
   count: (filter: F) => Promise<number>,
 ): Promise<number> {
-  if ((filter.state ?? 'held') !== 'held' || !mayHaveTakenEffect(filter.reason) || filter.in_doubt === false) return 0;
+  if ((filter.state ?? 'held') !== 'held' || filter.in_doubt === false) return 0;
   let jobs = await count({ ...filter, state: 'held' });
-  for (const reason of filter.reason === undefined ? holdsBeforeCall : []) {
-    if (jobs > 0) jobs -= await count({ ...filter, state: 'held', reason });
+  for (const reason of filter.in_doubt === undefined ? holdsBeforeCall : []) {
+    const isSelected = (filter.reason ?? reason) === reason;
+    if (isSelected && jobs > 0) jobs -= await count({ ...filter, state: 'held', reason, in_doubt: false });
   }
   return Math.max(0, jobs);
 }

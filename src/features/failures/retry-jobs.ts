@@ -29,6 +29,7 @@ import { findLostOperations } from '../../engine/io/jobs/operation-addresses.ts'
 import { findOvertaken, lockOrdersOf } from '../../engine/io/jobs/ordering-keys.ts';
 import { inDecision } from '../../engine/io/jobs/person-decision.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
+import { holdsBeforeCall } from '../../system/job-values.ts';
 import { JsonReader } from '../../system/json/json-reader.ts';
 
 /** The states from which a job can be retried. */
@@ -107,7 +108,7 @@ export async function retryJobs(database: Database, request: RetryRequest): Prom
     else if (lanes.size > 0) {
       const lost = Object.fromEntries(await findLostOperations(client, [...lanes.keys()]));
       if (Object.keys(lost).length > 0) await client.query(`select ${fn}.adopt_operations($1)`, [JSON.stringify(lost)]);
-      const values = [[...lanes.keys()], [...lanes.values()], freshKey, lookOnly, isProven];
+      const values = [[...lanes.keys()], [...lanes.values()], freshKey, lookOnly, isProven, holdsBeforeCall];
       await client.query(moveText, values, 'retry-jobs');
       if (isOrdered) await client.query(`select ${fn}.return_to_order($1::uuid[])`, [[...lanes.keys()]]);
     }
@@ -266,6 +267,7 @@ function fingerprintOf(row: typeof jobsTable.$inferSelect): { readonly print: st
  * `is_noted`: such a job keeps its `outcome_unknown` as it was, because one search can end the doubt about a 503.
  * `is_unknown` is about the key that the job goes on with, so a fresh key ($3) has no such call.
  * `look_only` ($4) also takes a job out of its sealed pack, and removes the marks of an earlier retry.
+ * `was_held`: it was held for a decision about its call. The retry of a job with one of the reasons $6 is no such decision.
  * `repeats_pack`: a proven retry ($5) of a held pack needs no lookup, and leaves no mark of a decision.
  */
 const moveText = `
@@ -276,7 +278,8 @@ const moveText = `
     returning d.job_id, a.lane_id, d.epoch, d.calls, d.first_sent_at, d.outcome_unknown, d.reason, false as was_held),
   held as (
     delete from sluice.parked_jobs p using asked a where p.job_id = a.job_id
-    returning p.job_id, a.lane_id, p.epoch, p.calls, p.first_sent_at, p.outcome_unknown, p.reason, true as was_held),
+    returning p.job_id, a.lane_id, p.epoch, p.calls, p.first_sent_at, p.outcome_unknown, p.reason,
+              p.reason = any ($6::text[]) is not true as was_held),
   gone as materialized (
     select x.job_id, x.lane_id, x.epoch, x.calls, x.first_sent_at, known.polls, known.inherited_at, lookup.sent_at,
            plan.is_unknown, plan.resumes, x.was_held or not (plan.is_unknown or plan.resumes) as renewed,

@@ -78,7 +78,7 @@ async function readHeld({
   ...filter
 }: Route['query']): Promise<JobSummary[]> {
   const jobs = (await readMatching({ ...filter, state, ...(state !== 'held' && { in_doubt: 'true' }) }))
-    .filter((job) => mayHaveTakenEffect(job.reason) && (reason === undefined || job.reason === reason))
+    .filter((job) => mayHaveTakenEffect(job) && (reason === undefined || job.reason === reason))
     .reverse();
   if (batchId === undefined) return jobs;
   const labels = new Map<string, string | null>();

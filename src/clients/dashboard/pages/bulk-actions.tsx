@@ -80,9 +80,7 @@ function Plan({ verb, jobs, byState }: PlanProps) {
     const length = byState === undefined ? jobs.filter((job) => job.state === state).length : byState[state];
     return length ? counted(length, `${state} job`) : [];
   });
-  const inDoubt = jobs.filter(
-    ({ state, reason, retry_polls }) => state === 'held' && !retry_polls && mayHaveTakenEffect(reason),
-  ).length;
+  const inDoubt = jobs.filter((job) => job.state === 'held' && !job.retry_polls && mayHaveTakenEffect(job)).length;
   const endedInDoubt = jobs.filter((job) => job.state !== 'held' && job.in_doubt && !job.retry_polls).length;
   return (
     <>

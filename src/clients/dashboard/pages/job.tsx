@@ -224,9 +224,9 @@ const reasons: Record<Explanation['waiting_on'][number]['kind'], string> = {
 };
 
 function Controls({ path, job }: { readonly path: string; readonly job: JobData }) {
-  const { state, reason, dismissed_at } = job;
+  const { state, dismissed_at } = job;
   const pack_id = packOf(job);
-  const isInDoubt = state === 'held' && mayHaveTakenEffect(reason);
+  const isInDoubt = state === 'held' && mayHaveTakenEffect(job);
   const { data: advised } = usePolled<Explanation>(canRetry(job) ? `${path}/explain` : undefined);
   const act = (verb: string, done: string) => async () => {
     await call('POST', `${path}/${verb}`);

@@ -18,6 +18,7 @@ export const releases = [
   '0a3d8e64',
   'f31a1f56',
   '1395e1a5',
+  '29939b20',
 ] as const;
 
 /** Whether the release has accounts, paces, and names and files of batches. */

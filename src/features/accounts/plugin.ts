@@ -47,6 +47,8 @@ interface Audience {
   readonly noun: string;
   /** Ends each summary. */
   readonly whose: string;
+  /** Of every route. */
+  readonly errors: ProblemCode[];
   readonly writeErrors: ProblemCode[];
   ownerOf(request: FastifyRequest): Owner;
 }
@@ -57,6 +59,7 @@ const operators: Audience = {
   tags: ['definitions'],
   noun: 'Account',
   whose: '',
+  errors: [],
   writeErrors: ['invalid_definition'],
   ownerOf: () => undefined,
 };
@@ -67,6 +70,7 @@ const applications: Audience = {
   tags: ['accounts'],
   noun: 'OwnAccount',
   whose: ', for your tenant',
+  errors: ['tenant_not_allowed'],
   writeErrors: ['invalid_definition', 'conflict'],
   ownerOf: ({ principal }) => principal.tenant,
 };
@@ -81,7 +85,7 @@ export async function accountsPlugin(app: FastifyInstance, deps: DefinitionDepen
 }
 
 function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience: Audience): void {
-  const { path, config, tags, noun, whose, writeErrors, ownerOf } = audience;
+  const { path, config, tags, noun, whose, errors, writeErrors, ownerOf } = audience;
   const show = (accounts: readonly StoredAccount[]) => showAccounts(deps, accounts, audience);
   const showPut = async (stored: StoredAccount) => {
     const warnings = warnOfRisks(deps, 'accounts', stored.definition, { upstream: stored.upstream });
@@ -100,6 +104,7 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
         tags,
         params: upstreamParameter,
         querystring: audience === operators ? operatorQuery : applicationQuery,
+        errors,
         response: { 200: listOf(listedAccountSchema).describe('The accounts') },
       },
     },
@@ -133,6 +138,7 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
         summary: `Read an account${whose}`,
         tags,
         params: accountParameters,
+        errors,
         response: { 200: storedAccountSchema.describe('The stored account') },
       },
     },
@@ -152,7 +158,7 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
         tags,
         params: accountParameters,
         body: putAccountSchema,
-        errors: writeErrors,
+        errors: [...errors, ...writeErrors],
         response: { 200: storedAccountSchema.describe('Replaced'), 201: storedAccountSchema.describe('Created') },
       },
     },
@@ -185,7 +191,7 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
           tags,
           params: accountParameters,
           body: { content: { [mergePatchType]: media, 'application/json': media } },
-          errors: writeErrors,
+          errors: [...errors, ...writeErrors],
           response: { 200: storedAccountSchema.describe('Changed') },
         },
       },
@@ -207,7 +213,7 @@ function addRoutes(app: FastifyInstance, deps: DefinitionDependencies, audience:
         description: 'Also deletes its credentials and tokens. 409 `in_use` while unfinished jobs depend on it.',
         tags,
         params: accountParameters,
-        errors: ['in_use'],
+        errors: [...errors, 'in_use'],
         response: { 204: z.null().describe('Deleted') },
       },
     },

@@ -34,6 +34,7 @@ export function aliasRoute(app: FastifyInstance, deps: DefinitionDependencies): 
             .describe('For `address_digest`: an account, which may have its own `base_url`'),
         }),
         response: { 200: aliasesSchema },
+        errors: ['tenant_not_allowed'],
       },
     },
     async ({ params, query, principal }) => {

@@ -125,6 +125,7 @@ t.test('a dry run counts the items that the service would reject', async (t) => 
   const { text } = await run({ dryRun: true, deriveKeys: true });
   t.match(text, /\n1 call; 3 lines would be rejected; /);
   t.match(text, /line 3: .*would be rejected/);
+  t.match(text, /\nSluice rejects line \d: .*there is no (field|upstream)/);
   const absent = await run({
     dryRun: true,
     deriveKeys: true,

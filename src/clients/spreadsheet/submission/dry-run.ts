@@ -21,6 +21,8 @@ export interface Forecast {
   readonly rejected?: Uint8Array;
   /** Whether the service has rejected some of the first items, and has not seen the others. */
   readonly mayRejectMore?: boolean;
+  /** The service's reason for the first item that it rejects, with its row or line. */
+  readonly firstRejection?: string | undefined;
   /** Of the service. */
   readonly warnings?: readonly string[] | undefined;
 }
@@ -71,6 +73,7 @@ export async function dryRunLines(calls: Calls, options: DryRunOptions): Promise
   const warnings = (options.warnings ?? []).map((warning) => `Warning: ${warning}`);
   return [
     ...lines,
+    ...(options.firstRejection === undefined ? [] : [options.firstRejection]),
     ...warnings,
     `${[count, ...refused, ...(total === 0 ? [] : [time])].join('; ')}. Nothing was sent.`,
   ];
@@ -125,11 +128,14 @@ export async function forecastOf(
     const packedCalls = saved === 0 ? undefined : Math.ceil(((counts.accepted - saved) * calls.total) / read);
     const rejected = invalid.slice();
     for (const { index, verdict } of items) if (verdict === 'rejected') rejected[indexes[index]!] = 1;
+    const first = items.find(({ verdict }) => verdict === 'rejected');
+    const reasons = first?.errors?.map(({ message }) => message).join('; ');
     return {
       seconds,
       packedCalls,
       limitedBy: eta?.limited_by,
       rejected,
+      firstRejection: first && `Sluice rejects ${calls.unit} ${calls.numberOf(indexes[first.index]!)}: ${reasons}`,
       warnings,
       mayRejectMore: counts.rejected > 0 && read < calls.total,
     };

@@ -142,3 +142,32 @@ t.test('the text of a header is reduced to ASCII, which every database can store
 t.test('a quota with room is valid without a wait', async (t) => {
   t.same(read('ietf', { ratelimit: '"a";r=2;t=0' }), [2, -1, 0]);
 });
+
+t.test('draft 12 is read, and its window is not that of the policy', async (t) => {
+  const policy = { 'ratelimit-policy': '"default";q=100;w=60' };
+  for (const form of ['ietf', 'auto'] as const) {
+    t.same(read(form, { ratelimit: '"default";a=0;w=30' }), [0, -1, 30]);
+    t.same(read(form, { ...policy, ratelimit: '"default";a=5;w=30' }), [5, 100, 30]);
+    t.same(read(form, { ...policy, ratelimit: '"default";a=5' }), [5, 100, 60]);
+    t.same(read(form, { ratelimit: ['"day";a=900;w=3000', '"burst";a=2;w=1'] }), [2, -1, 1]);
+    t.same(read(form, { ratelimit: '"default";r=5;t=7;w=60' }), [5, -1, 7], 'an earlier draft with a comment');
+    t.equal(read(form, { ...policy, ratelimit: '"default";a=0;w=soon' }), null);
+  }
+});
+
+t.test('a response from a cache reports no quota', async (t) => {
+  const reset = '2026-12-01T10:01:00Z';
+  for (const [form, headers] of [
+    ['ietf', { ratelimit: '"default";r=0;t=30' }],
+    ['delta', { 'x-ratelimit-remaining': '0', 'x-ratelimit-reset': '30' }],
+    ['epoch', { 'x-ratelimit-remaining': '0', 'x-ratelimit-reset': reset }],
+    ['openai', { 'x-ratelimit-remaining-requests': '0', 'x-ratelimit-reset-requests': '30s' }],
+    ['anthropic', { 'anthropic-ratelimit-requests-remaining': '0', 'anthropic-ratelimit-requests-reset': reset }],
+  ] as const) {
+    for (const age of ['600', '1', '600, 0', ['600', '600']]) {
+      t.equal(read(form, { ...headers, age }), null, `${form}, Age: ${age}`);
+      t.equal(read('auto', { ...headers, age }), null);
+    }
+    for (const age of ['0', '', '-1', 'old']) t.same(read(form, { ...headers, age }), [0, -1, 30], `Age: ${age}`);
+  }
+});

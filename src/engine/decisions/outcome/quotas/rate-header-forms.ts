@@ -1,6 +1,6 @@
 /**
  * The forms in which APIs report their quotas in headers. An upstream can send anything, so invalid and overlong values
- * count as absent. The IETF forms are from draft-ietf-httpapi-ratelimit-headers, versions 6 to 10.
+ * count as absent. The IETF forms are from draft-ietf-httpapi-ratelimit-headers, versions 6 to 12.
  */
 import { asAscii } from '../../../../system/storable-text.ts';
 import { durationMs } from '../duration.ts';
@@ -138,16 +138,22 @@ function dictionaries(items: readonly Item[], fromMs: number): Reported[] {
   }));
 }
 
-/** Draft 8 and later: `"burst";r=5;t=1`, with the policy of the same name, such as `"burst";q=20;w=1`. */
+/**
+ * Draft 8 and later: `"burst";r=5;t=1`, with the policy of the same name, such as `"burst";q=20;w=1`.
+ * Draft 12 writes `"burst";a=5;w=1`. That `w` is the time until the reset, while the policy's is the whole window.
+ */
 function namedQuota({ name, parameters, text }: Item, policies: readonly Item[], fromMs: number): Reported[] {
   const policy = policies.find((each) => each.name === name)?.parameters;
-  const remaining = numberOf(parameters.get('r'));
+  const [left, delay] = parameters.has('r') ? ['r', 't'] : ['a', 'w'];
+  const remaining = numberOf(parameters.get(left));
   const unit = policy?.get('qu') ?? 'requests';
   const countsCalls = /^requests?$/.test(unit);
   // Bytes say nothing about calls until none are left. A quota of concurrent calls has no reset to wait for.
   if (remaining === null || unit === 'concurrent-requests' || (!countsCalls && remaining > 0)) return [];
   const size = countsCalls ? numberOf(policy?.get('q')) : null;
-  const reset = parameters.has('t') ? delayOrTime(parameters.get('t'), fromMs) : exactly(secondsMs(policy?.get('w')));
+  const reset = parameters.has(delay)
+    ? delayOrTime(parameters.get(delay), fromMs)
+    : exactly(secondsMs(policy?.get('w')));
   return [{ unit: 'calls', remaining, size, reset, header: `RateLimit: ${text}` }];
 }
 

@@ -1,4 +1,5 @@
 /** Says where and why a body stops being JSON. */
+import { isUtf8 } from 'node:buffer';
 import { ProblemError } from '../system/errors.ts';
 import { syntaxIssueIn } from '../system/json/syntax-issue.ts';
 
@@ -13,6 +14,11 @@ export function invalidJsonProblem(text: string): ProblemError | null {
   if (issue === null) return null;
   const where = `at position ${issue.position} (line ${issue.line}, column ${issue.column})`;
   return new ProblemError('malformed_json', `the body is not valid JSON, ${where}: ${issue.cause}`);
+}
+
+/** null: the bytes are UTF-8. */
+export function encodingProblem(bytes: Uint8Array): ProblemError | null {
+  return isUtf8(bytes) ? null : new ProblemError('malformed_json', `the body ${encodingCause(bytes)}`);
 }
 
 /** Names the likely encoding of bytes that are not UTF-8. The caller adds the subject. */

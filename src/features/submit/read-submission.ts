@@ -5,7 +5,6 @@
  * ordinary data.
  */
 
-import { isUtf8 } from 'node:buffer';
 import { type RequestFingerprint, requestFingerprint } from '../../engine/decisions/items/idempotency.ts';
 import {
   defaultQueue,
@@ -13,7 +12,7 @@ import {
   type Submission,
   type SubmittedItem,
 } from '../../engine/decisions/items/submission.ts';
-import { encodingCause, invalidJsonProblem } from '../../http/invalid-json.ts';
+import { encodingProblem, invalidJsonProblem } from '../../http/invalid-json.ts';
 import { batchLimits, limitProblem } from '../../http/json-limits.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { JsonReader, type WrittenJson, writtenMember } from '../../system/json/json-reader.ts';
@@ -156,7 +155,8 @@ function withoutMaxIssues(items: readonly SubmittedItem[]): SubmittedItem[] {
 
 /** Skips a byte order mark. Throws a ProblemError if the bytes are not UTF-8. */
 export function textOf(bytes: Uint8Array): string {
-  if (!isUtf8(bytes)) throw new ProblemError('malformed_json', `the body ${encodingCause(bytes)}`);
+  const problem = encodingProblem(bytes);
+  if (problem !== null) throw problem;
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
     .toString('utf8')
     .replace(/^\ufeff/, '');

@@ -1,4 +1,5 @@
 import { connect } from 'node:net';
+import { Readable } from 'node:stream';
 import Fastify, { type FastifyInstance } from 'fastify';
 import t, { type Test } from 'tap';
 import { z } from 'zod';
@@ -58,6 +59,31 @@ t.test('query parameters that are not listed, or not of their kind', async (t) =
     t.same(await pointerOf(`/admin/queues?limit=${limit}`), ['/query/limit invalid'], limit);
   }
   t.same(await pointerOf('/admin/queues?limit=1&limit=2'), ['/query/limit invalid'], 'twice');
+});
+
+t.test('JSON that is not UTF-8 is refused, also as a merge patch and in chunks', async (t) => {
+  const { app } = await setup(t);
+  const text = '{"rules":[{"contains":"ungültig","then":"fail"}]}'; // cspell:ignore ungültig
+  for (const [method, type] of [
+    ['PUT', 'application/json'],
+    ['PATCH', 'application/merge-patch+json'],
+  ] as const) {
+    for (const [bytes, detail] of [
+      [Buffer.from(text, 'latin1'), /^the body is not UTF-8, but perhaps Windows-1252/],
+      [Buffer.from(`\ufeff${text}`, 'utf16le'), /^the body is not UTF-8, but UTF-16/],
+    ] as const) {
+      for (const payload of [bytes, Readable.from([bytes])]) {
+        const response = await app.inject({
+          method,
+          url: '/admin/upstreams/a',
+          payload,
+          headers: { 'content-type': type },
+        });
+        isProblem(t, response, 400, 'malformed_json');
+        t.match(response.json().detail, strictly(detail));
+      }
+    }
+  }
 });
 
 t.test('bodies that cannot be read', async (t) => {

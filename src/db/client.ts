@@ -33,6 +33,9 @@ export interface ClientConfig extends Omit<pg.ClientConfig, 'connectionString'> 
 /** How long the server has to close the connection after the goodbye. */
 const goodbyeMs = 2_000;
 
+/** The driver's own bound of 100,000 refuses well-hashed passwords. Without any, a server could keep us hashing for minutes. */
+export const scramBound = { scramMaxIterations: 10_000_000 };
+
 export class Client extends pg.Client {
   /** The process id of the session on the server. The driver sets it. */
   declare readonly processID: number | null;
@@ -57,6 +60,7 @@ export class Client extends pg.Client {
     const binding = parameters.channel_binding === 'require' ? new ChannelBinding() : undefined;
     super({
       ...rest,
+      ...scramBound,
       ...address,
       user,
       database: dbname,

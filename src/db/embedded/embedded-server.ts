@@ -11,6 +11,7 @@ import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import pg from 'pg';
 import type { Clock } from '../../system/clock.ts';
+import { scramBound } from '../client.ts';
 import { meaningOf } from '../error-meaning.ts';
 import { EmbeddedError, refuseIfFolderFailed } from './embedded-error.ts';
 import { userName } from './embedded-folder.ts';
@@ -155,7 +156,7 @@ export async function stopServer(server: RunningServer, setup: ServerSetup): Pro
 
 async function accepts(connectionString: string): Promise<boolean> {
   // Without `ssl`, the driver follows a PGSSLMODE that is meant for another server.
-  const client = new pg.Client({ connectionString, ssl: false, connectionTimeoutMillis: 2_000 });
+  const client = new pg.Client({ ...scramBound, connectionString, ssl: false, connectionTimeoutMillis: 2_000 });
   client.on('error', () => undefined);
   try {
     await client.connect();

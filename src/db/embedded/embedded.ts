@@ -12,6 +12,7 @@ import { type Clock, systemClock } from '../../system/clock.ts';
 import { deadlines } from '../../system/deadlines.ts';
 import { codeOf } from '../../system/error-code.ts';
 import type { Logger } from '../../system/logger.ts';
+import { scramBound } from '../client.ts';
 import { asUnavailable } from '../database.ts';
 import { type Account, canEnter, findAccount } from './embedded-account.ts';
 import { ownFolder, prepareBinaries } from './embedded-binaries.ts';
@@ -156,6 +157,7 @@ async function own(setup: ServerSetup, home: string, port?: number, signal?: Abo
 /** The connection that now holds the lock; undefined where somebody else does, or the server is just going away. */
 async function tryLock(server: RunningServer): Promise<pg.Client | undefined> {
   const client = new pg.Client({
+    ...scramBound,
     connectionString: server.connectionString,
     ssl: false,
     application_name: 'sluice owner',

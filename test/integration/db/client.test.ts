@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import t from 'tap';
 import { Client } from '../../../src/db/client.ts';
 import { clientConfig } from '../../../src/db/client-config.ts';
@@ -117,4 +118,20 @@ t.test('an unknown database that may be a part of the password stays out of the 
   t.match(error.message, /%40/);
   t.equal(error.code, '3D000');
   t.notMatch(error.stack, /sesame/);
+});
+
+t.test('a password may have more SCRAM iterations than the driver allows by default', async (t) => {
+  const { connectionString } = await createTestDatabase(t);
+  const username = `role_${randomUUID().replaceAll('-', '')}`;
+  const owner = new Client(clientConfig(connectionString, 'test'));
+  await owner.connect();
+  try {
+    await owner.query(`set scram_iterations = 100001; create role ${username} login password 'secret'`);
+    const url = (password: string) => Object.assign(new URL(connectionString), { username, password }).href;
+    t.equal(await outcomeOf(url('secret')), 'ok');
+    t.match(await outcomeOf(url('wrong')), /password authentication failed/);
+  } finally {
+    await owner.query(`drop role if exists ${username}`);
+    await owner.end();
+  }
 });

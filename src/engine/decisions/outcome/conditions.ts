@@ -12,8 +12,9 @@ export function matchesStatus(wantedStatus: Conditions['status'], actual: number
 
 export function matchesHeaders(conditions: Conditions['header'], headers: UpstreamAnswer['headers']): boolean {
   return Object.entries(conditions ?? {}).every(([name, value]) => {
-    const given = headers[name.toLowerCase()] ?? [];
-    return [given].flat().some((one) => typeof one === 'string' && matchesText(value, one));
+    const given = headers[name.toLowerCase()];
+    const matches = (one: unknown) => typeof one === 'string' && matchesText(value, one);
+    return Array.isArray(given) ? given.some(matches) : matches(given);
   });
 }
 

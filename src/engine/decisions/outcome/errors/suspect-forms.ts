@@ -92,18 +92,22 @@ const member = new RegExp(
   'gi',
 );
 
+/** Members that have no form of an error. The same ones come again and again, in a list and in an API's responses. */
+const harmless = new Set<string>();
+const maxHarmless = 1_000;
+
 /** Whether a JSON text has a member in the form of an error. Of a list, an object or a long text, only the name counts. */
 export function hasErrorForm(text: string): boolean {
-  // In a list, the same member comes again and again.
-  let harmless: Set<string> | undefined;
   member.lastIndex = 0;
   for (let found = member.exec(text); found !== null; found = member.exec(text)) {
     const [, name = '', start = ''] = found;
-    if (harmless?.has(name + start)) continue;
+    const key = `${name}:${start}`;
+    if (harmless.has(key)) continue;
     // A value that was not read is taken for one that fits every form it can have.
     const value = start === '{' || start === '[' ? ['unread'] : start === '"' ? 'rate limit' : parseJson(start);
     if (kindOf(name, value) !== null) return true;
-    harmless = (harmless ?? new Set()).add(name + start);
+    if (harmless.size === maxHarmless) harmless.clear();
+    harmless.add(key);
   }
   return false;
 }

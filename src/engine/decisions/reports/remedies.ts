@@ -9,8 +9,11 @@ export function evenPaceRemedy(upstream: string): string {
 }
 
 export function endpointRemedy({ shares_cooldown }: ThrottledInRow): string {
-  const limits = `the same limits${shares_cooldown ? ', without shares_cooldown' : ''}`;
-  return `If the API refuses only one endpoint, later items for it need an upstream of their own under ${limits}.`;
+  const limits = `the same limits and tenants${shares_cooldown ? ', without shares_cooldown' : ''}`;
+  return (
+    `If the API refuses only one endpoint, later items for it need an upstream of their own under ${limits}. ` +
+    'If the API limits each user or recipient, give each item a partition_key, and add a further rate limit with "by_partition": true and "limit": null.'
+  );
 }
 
 /**

@@ -8,7 +8,9 @@ import { strictly } from '../../../support/patterns.ts';
 type Json = any;
 
 const even = /"pace": "even" on api can avoid/;
-const ownUpstream = /only one endpoint, later items for it need an upstream of their own under the same limits/;
+const ownUpstream =
+  /only one endpoint, later items for it need an upstream of their own under the same limits and tenants/;
+const ownQuota = /each user or recipient, .*partition_key.*"by_partition": true and "limit": null/;
 
 /** A batch for the upstream `api`, under the limit `quota`. */
 async function setup(t: Test, { upstream = {}, limit = {}, item = {} } = {}) {
@@ -108,6 +110,7 @@ for (const pace of ['auto', 'off']) {
     t.match(poll.condition, strictly({ state: 'cooling', cause: ownUpstream }));
     t.equal(poll.advice ?? null, null);
     t.match(explained, strictly(ownUpstream));
+    for (const text of [poll.condition.cause, explained, overview.summary]) t.match(text, strictly(ownQuota));
     t.notMatch(JSON.stringify([poll.condition, explained, await s.get('/admin/upstreams/api')]), /contacts/);
     t.match(overview.problems, strictly([{ kind: 'cooling', needs_action: false, advice: ownUpstream }]));
     t.match(overview.summary, /POST \/contacts\b/);
@@ -125,7 +128,7 @@ t.test('throttles with Retry-After give no such remedy', async (t) => {
 t.test('the remedy rules out a shared cooldown, which would close both upstreams', async (t) => {
   const s = await setup(t, { limit: { shares_cooldown: true } });
   await s.answer(5, bareThrottle);
-  t.match((await s.poll()).condition.cause, /same limits, without shares_cooldown/);
+  t.match((await s.poll()).condition.cause, /same limits and tenants, without shares_cooldown/);
   t.notMatch(JSON.stringify((await s.overview()).problems), /No action/);
 });
 

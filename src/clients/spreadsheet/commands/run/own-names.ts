@@ -15,7 +15,7 @@ export function ownNames(
   return (text) =>
     text
       .replace(`Setting "pace": "even" on ${upstream}`, '--pace even')
-      // A run has only one endpoint.
+      // A run has only one endpoint, and makes its own limits.
       .replace(` ${endpointRemedy({ endpoint: null, shares_cooldown: false })}`, '')
       .replace(names, (_name, limit?: string) => (!limit ? scope : limit === '-in-flight' ? inFlight : '--rate'))
       .replace(`${untrustedCertificate}.`, `$& ${certificateAdvice}`);

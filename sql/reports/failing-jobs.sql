@@ -17,10 +17,13 @@ begin
              cross join lateral (select y.id, y.upstream, y.lane_id, y.rank, y.seq
                                    from sluice.jobs y where y.id = x.id offset 0) j
              cross join lateral fn.failing_state(j.id, j.lane_id, j.rank, j.seq) s
-             where s.since <= p_now - fn.long_failure() or s.calls >= fn.many_calls()
+             where fn.keeps_failing(s.since, s.calls, p_now)
             window same as (partition by j.upstream)
              order by s.since, j.id limit 1) f));
 end $$;
+
+create function fn.keeps_failing(p_since timestamptz, p_calls int, p_now timestamptz) returns boolean
+language sql stable as $$ select p_since <= p_now - fn.long_failure() or p_calls >= fn.many_calls() $$;
 
 -- Whether a job has failed only briefly, and has since waited for its turn at an API that works. The probe of an outage
 -- is the last job of its lane (probes.sql), so it keeps its failure until the whole backlog has been sent.
@@ -237,4 +240,28 @@ $$;
 create function fn.is_in_outage(p_lane bigint, p_now timestamptz) returns boolean language plpgsql stable as $$
 begin
   return exists (select from fn.targets_over(array[p_lane]) t where t.kind <> 'limit' and fn.is_down(t, p_now));
+end $$;
+
+-- A job that may be a bad record although the API looks dead, because Sluice has no other job to call: its lane has
+-- only refused jobs, or it is the first of a FIFO lane and keeps failing. It searches the tenant's lanes of p_jobs.
+create function fn.possibly_bad_job(p_jobs uuid[], p_tenant text) returns uuid language plpgsql stable
+set sluice.plan = 'lookups generic' as $$
+begin
+  return (
+    select head.job_id
+      from fn.lanes_by_id(array(select j.lane_id from sluice.jobs j where j.id = any (p_jobs))) l
+      join sluice.lane_groups g on g.id = l.group_id
+      left join sluice.stops s on s.lane_id = l.id and s.state <> 'resumed'
+     cross join lateral (
+       select r.job_id, r.rank, r.seq from fn.first_jobs(l.id, 1) r
+       union all select r.job_id, r.rank, r.seq from sluice.running_jobs r where g.fifo and r.lane_id = l.id
+       union all (select p.job_id, p.rank, p.seq from sluice.parked_jobs p
+                   where g.fifo and p.lane_id = l.id and p.state <> 'ready' order by p.seq limit 1)
+       order by seq limit 1) head
+      left join lateral fn.failing_state(head.job_id, l.id, head.rank, head.seq) f on g.fifo
+     where fn.tenant_of(l.tenant) = p_tenant
+       and (head.job_id = any (s.refused || s.suspects)
+              and (g.fifo or not fn.has_other_job(l.id, s.refused || s.suspects))
+            or fn.keeps_failing(f.since, f.calls, fn.at_us(fn.clock_us())))
+     order by head.seq limit 1);
 end $$;

@@ -99,6 +99,12 @@ export async function findThrottledAlone(database: Database, batchId: string): P
   return (await database.query<{ id: string | null }>(text, [batchId], 'find-throttled-alone'))[0]!.id;
 }
 
+/** @param jobIds they select the lanes to search */
+export async function findPossiblyBadJob(database: Database, tenant: string, jobIds: string[]): Promise<string | null> {
+  const text = `select ${fn}.possibly_bad_job($1, $2) as id`;
+  return (await database.query<{ id: string | null }>(text, [jobIds, tenant], 'find-possibly-bad-job'))[0]!.id;
+}
+
 /** A lookup or poll that the API refuses, and for which a job of the batch waits. */
 export interface BatchRefusal {
   readonly jobId: string;

@@ -14,6 +14,7 @@ import { goesOnByItself } from './conclusion.ts';
 import {
   type BatchRefusal,
   findBatchOfJob,
+  findPossiblyBadJob,
   findRefusedPoll,
   findSendingBatch,
   findThrottledAlone,
@@ -33,6 +34,8 @@ export interface AdviceFacts {
   readonly doublesWarning?: Words | null;
   /** A job that gets only 429s while other calls succeed. */
   readonly throttledAlone?: string | null;
+  /** A job that keeps failing while Sluice has no other job to test the API with. */
+  readonly possiblyBadJob?: string | null;
   /** The next step for its held and unsuccessful jobs. */
   readonly jobAdvice?: Finding | null;
   readonly suspectAdvice?: Finding | null;
@@ -63,6 +66,7 @@ export async function readAdvice(
     waitsForPerson && obstacles.find((each) => each.is === 'order' && traitsOf(each).ends === 'person')?.job_id;
   const mayBeThrottled =
     jobs.scheduled > following || obstacles.some(({ is }) => is === 'cooldown' || is === 'probing');
+  const failed = obstacles.flatMap(({ is, job_id }) => (['stop', 'outage', 'failing'].includes(is) && job_id) || []);
   const outlivesCancel = batch.cancelledAt !== null && countActive(batch) > 0;
   const refusal = warnings?.refusal ?? null;
   return {
@@ -71,6 +75,7 @@ export async function readAdvice(
     doublesWarning: warnings?.riskyJob ? await readDoublesWarning(database, warnings.riskyJob) : null,
     refusedPoll: following === 0 ? null : await findRefusedPoll(database, batchId),
     throttledAlone: mayBeThrottled ? await findThrottledAlone(database, batchId) : null,
+    possiblyBadJob: failed.length > 0 ? await findPossiblyBadJob(database, tenant, failed) : null,
     jobAdvice: mayNeedJobAdvice(counts) ? await readJobAdvice(database, tenant, { ...batch, refusal }) : null,
     suspectAdvice: suspects > 0 ? await readSuspectAdvice(database, tenant, batch) : null,
     sendingBatch: outlivesCancel ? await findSendingBatch(database, batchId) : null,

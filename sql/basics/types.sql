@@ -12,8 +12,8 @@ create type fn.position as (rank int, seq bigint);
 create type fn.choice_kind as enum (
   'in_order',             -- the front
   'ask_each_lane',        -- of a group in a small outage: only a lane can say whether it has a job that may pass
-  'anywhere',             -- a probe has failed, or a new job is invited to probe (probes.sql)
-  'passing'               -- the job at `passing_job` may pass a small outage (outage.sql)
+  'anywhere',             -- a probe has failed, a new job is invited to probe, or an outage has ended (probes.sql)
+  'passing'               -- the job at `passing_job` passes a small outage (outage.sql), or tests a stop (stop.sql)
 );
 
 -- What the next call carries. Here too, the later value wins.

@@ -1,8 +1,9 @@
 -- Which job a claim may take from a lane that has a "stop". A response such as a 401 begins a stop, because the
 -- credentials may be wrong. Single jobs then try, to show whether the job or the credentials are at fault.
 -- src/engine/decisions/targets/stop.ts sets the `state`:
--- - `asking`: a job outside `refused` may try. The `suspects`, which were refused earlier, go last.
--- - `stopped`: it was refused too. A job tries at `probe_at` (the "probe"). A new job with other headers may try.
+-- - `asking`: a job outside `refused` may try. The `suspects`, which were refused earlier, go last. If that job is
+--   refused too (`tries` is 1), a second one tries, from the far end of the lane (testing-job.sql).
+-- - `stopped`: no try is left. A job tries at `probe_at` (the "probe"). A new job with other headers may try.
 -- - `resumed`: the credentials may be new, so one call goes at a time until one succeeds.
 
 -- Returns the "gate": how many calls may start, and which jobs to avoid. It prefers a job that was never refused. The
@@ -41,7 +42,11 @@ begin
       gate := fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'stopped', g.upstream));
     end if;
   end if;
-  return fn.one_try(g, s, gate, p_now);
+  gate := fn.one_try(g, s, gate, p_now);
+  if s.state = 'asking' and s.tries = 1 and not g.fifo and gate.opens_at is null then
+    gate.choice := fn.second_try(s, gate.choice);
+  end if;
+  return gate;
 end $$;
 
 -- The jobs that earlier stops have refused. They have kept their places, so they are among the first 512 of the lane.

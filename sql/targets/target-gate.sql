@@ -72,6 +72,9 @@ begin
     if fn.needs_probe(target) then
       gate.choice.payload := greatest((gate.choice).payload, fn.probe_payload(target, p_is_live, p_now));
       if gate.calls <= 1 and not p_group.fifo then gate.choice := fn.avoid_refused_job(gate.choice, target); end if;
+    elsif fn.ramps_with_new_jobs(target) and not p_group.fifo then
+      gate.choice.kind := greatest((gate.choice).kind, 'anywhere');
+      gate.calls := least(gate.calls, 1);  -- the neighbours of the chosen job may have been called
     end if;
     if gate.calls < 1 then
       gate := fn.both(gate, fn.closed_gate(fn.recheck_target_at(target, p_now), 'probing', target.name));
@@ -79,6 +82,13 @@ begin
   end loop;
   return gate;
 end $$;
+
+-- Records that hang would fill the ramp after an outage, and keep all others waiting. So it takes jobs that were never
+-- called. If such a job fails too, the API may still hang. The lane's order then applies until the next success,
+-- because so few calls begin a new outage only if the same jobs keep failing.
+create function fn.ramps_with_new_jobs(target sluice.targets) returns boolean language sql immutable as $$
+  select target.ramp is not null and fn.was_closed_by_outage(target) and target.failed_job is null
+$$;
 
 -- What the probe of this target carries.
 create function fn.probe_payload(target sluice.targets, p_is_live boolean, p_now timestamptz) returns fn.payload

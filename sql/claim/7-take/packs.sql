@@ -85,7 +85,10 @@ declare
   max_bytes int := p_pack.entry ->> 'max_bytes';
   v_items text[] := fn.path_of_pointer(p_pack.entry ->> 'items');
   v_key text[] := fn.key_path_of(p_pack.entry);
-  v_last fn.position := fn.last_position_to_read(leader, greatest(1000, 4 * max_jobs));
+  -- A leader from the far end of the lane has no jobs behind it.
+  v_after fn.position := case when (p_gate.choice).kind = 'anywhere' then fn.lane_front()
+                              else fn.new_position(rank => leader.rank, seq => leader.seq) end;
+  v_last fn.position := fn.last_position_to_read(leader.lane_id, v_after, greatest(1000, 4 * max_jobs));
   v_ends timestamptz := clock_timestamp() + fn.time_for_riders(p_windows);
   sums boolean[] := fn.summing_windows(p_windows);
   keys text[] := array[p_element.key];
@@ -102,7 +105,7 @@ begin
   for rider in
     select fn.new_candidate(at => r.ctid, job_id => r.job_id, cost => r.cost, costs => j.costs) as job, j.body
       from sluice.ready_jobs r cross join lateral (select * from sluice.jobs x where x.id = r.job_id offset 0) j
-     where r.lane_id = leader.lane_id and (r.rank, r.seq) > (leader.rank, leader.seq)
+     where r.lane_id = leader.lane_id and (r.rank, r.seq) > (v_after.rank, v_after.seq) and r.job_id <> leader.id
        and (r.rank, r.seq) <= (v_last.rank, v_last.seq) and r.seq > coalesce((p_gate.choice).after_seq, -1)
        and (r.expires_at is null or r.expires_at > p_start) and r.job_id <> all (coalesce((p_gate.choice).defers, '{}'))
        and (j.method, j.path, j.timeout_ms, j.supersede, j.payload_version, j.pack_cap, j.headers::jsonb)
@@ -144,13 +147,15 @@ create function fn.time_for_riders(p_windows fn.locked_window[]) returns interva
    where (h.rule)."limit" is not null
 $$;
 
--- The position of the last of the next p_max ready jobs behind this one. null: there is none.
-create function fn.last_position_to_read(j sluice.jobs, p_max int) returns fn.position language plpgsql stable as $$
+-- The position of the last of the next p_max ready jobs behind p_after. null: there is none.
+create function fn.last_position_to_read(p_lane bigint, p_after fn.position, p_max int) returns fn.position
+language plpgsql stable as $$
 begin
   return (
     select fn.new_position(rank => x.rank, seq => x.seq)
       from (select r.rank, r.seq from sluice.ready_jobs r
-             where r.lane_id = j.lane_id and (r.rank, r.seq) > (j.rank, j.seq) order by r.rank, r.seq limit p_max) x
+             where r.lane_id = p_lane and (r.rank, r.seq) > (p_after.rank, p_after.seq)
+             order by r.rank, r.seq limit p_max) x
      order by x.rank desc, x.seq desc limit 1);
 end $$;
 

@@ -1,7 +1,7 @@
 -- Chooses the job for a probe. A job that always fails would make a healthy API look down, so fn.search_jobs tries
--- another job after a failed probe. The gate (sql/targets/target-gate.sql) says which jobs to avoid. For a lane whose
--- credentials were refused (a *stop*), sql/targets/stop.sql chooses the job by excluding the others. A *position* is a
--- job's (rank, seq) in its lane. The tests are in test/integration/engine/outage.test.ts.
+-- another job after a failed probe, and in the ramp after an outage. The gate (sql/targets/target-gate.sql) says which
+-- jobs to avoid. For a lane whose credentials were refused (a *stop*), sql/targets/stop.sql chooses the job.
+-- Both prefer that of sql/targets/testing-job.sql. The tests are in test/integration/engine/outage.test.ts.
 
 -- The position before all jobs.
 create function fn.lane_front() returns fn.position language sql immutable as $$
@@ -16,65 +16,13 @@ declare
   chosen sluice.ready_jobs;
 begin
   -- A stop may exclude several jobs, but the choice below can pass over only one.
-  if cardinality(p_avoids) <> 1 then return fn.lane_front(); end if;
+  if cardinality(p_avoids) > 1 then return fn.lane_front(); end if;
   v_random := fn.random_position(p_lane, v_failed);
   chosen := fn.uncalled_job(p_lane, v_random);
   if chosen.seq is null then chosen := fn.longest_rested_job(p_lane, v_random, v_failed); end if;
   if chosen.seq is not null then return fn.new_position(rank => chosen.rank, seq => chosen.seq); end if;
   if v_random.seq is null then return fn.lane_front(); end if;
   return fn.new_position(rank => v_random.rank, seq => v_random.seq + 1);
-end $$;
-
--- A random position in the lane, with at least one job other than p_not behind it. null: there is no other job.
-create function fn.random_position(p_lane bigint, p_not uuid) returns fn.position language plpgsql as $$
-declare
-  first_job sluice.ready_jobs;
-  last_job sluice.ready_jobs;
-  v_position fn.position;
-begin
-  select * into first_job
-    from sluice.ready_jobs r
-   where r.lane_id = p_lane and r.job_id is distinct from p_not
-   order by r.rank, r.seq
-   limit 1;
-  select * into last_job
-    from sluice.ready_jobs r
-   where r.lane_id = p_lane and r.job_id is distinct from p_not
-   order by r.rank desc, r.seq desc
-   limit 1;
-  v_position.rank := first_job.rank + floor(random() * (last_job.rank - first_job.rank + 1));
-  v_position.seq := least(last_job.seq, first_job.seq + floor(random() * (last_job.seq - first_job.seq + 1))) - 1;
-  return v_position;
-end $$;
-
--- Up to p_max jobs behind this position, and then as many from the front of the lane.
-create function fn.jobs_near(p_lane bigint, p_after fn.position, p_max int) returns setof sluice.ready_jobs
-language sql stable as $$
-  (select *
-     from sluice.ready_jobs r
-    where r.lane_id = p_lane and (r.rank, r.seq) > (p_after.rank, p_after.seq)
-    order by r.rank, r.seq
-    limit p_max)
-  union all
-  (select * from sluice.ready_jobs r where r.lane_id = p_lane order by r.rank, r.seq limit p_max)
-$$;
-
--- A job that was never called and has inherited no refusal, because jobs that have failed may always fail. The last job
--- of the lane must be the first choice: that is how a job that was accepted during an outage becomes the probe
--- (sql/targets/outage.sql). null: none was found.
-create function fn.uncalled_job(p_lane bigint, p_near fn.position) returns sluice.ready_jobs language plpgsql as $$
-declare
-  -- Keeps the claim short in a long lane.
-  k_max_read constant int := 1000;
-  job sluice.ready_jobs;
-begin
-  select * into job
-    from ((select * from sluice.ready_jobs r where r.lane_id = p_lane order by r.rank desc, r.seq desc limit 1)
-          union all
-          select * from fn.jobs_near(p_lane, p_near, k_max_read)) j
-   where j.calls = 0 and j.throttles = 0 and j.failing_since is null
-   limit 1;
-  return job;
 end $$;
 
 -- The job whose last call is the oldest, so that a few bad jobs cannot take every probe. Among jobs that were called
@@ -87,7 +35,7 @@ declare
 begin
   select * into job
     from fn.jobs_near(p_lane, p_near, k_max_compared) j
-   where j.job_id <> p_not
+   where j.job_id is distinct from p_not
    order by (select a.started_at from sluice.attempts a where a.job_id = j.job_id order by a.number desc limit 1),
             random()
    limit 1;

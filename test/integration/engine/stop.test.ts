@@ -20,7 +20,7 @@ async function setup(t: Parameters<typeof useClaims>[0], jobs: number) {
 const keys = async (claim: ReturnType<Claims['claim']>) => (await claim).jobs.map((job) => job.idempotencyKey);
 const stops = ({ database }: Claims) => database.query('select state, status from sluice.stops');
 
-t.test('after a 401 one other job asks; the same answer stops the lane, and no other', async (t) => {
+t.test('after a 401 two other jobs ask in turn; the same answer stops the lane, and no other', async (t) => {
   const store = await setup(t, 5);
   await store.addJobs({ count: 1, partitionKey: 'b' });
   const [first] = (await store.claim(1)).jobs.filter((job) => job.partitionKey === 'a');
@@ -32,6 +32,12 @@ t.test('after a 401 one other job asks; the same answer stops the lane, and no o
   t.equal(asking[0]!.calls, 0);
   t.equal((await store.claim(10)).jobs.filter((job) => job.partitionKey === 'a').length, 0);
   await store.settle(asking, stoppedLane);
+  const second = (await store.claim(10)).jobs;
+  t.same(
+    second.map((job) => job.idempotencyKey),
+    ['k5'],
+  );
+  await store.settle(second, stoppedLane);
   t.same(await stops(store), [{ state: 'stopped', status: 401 }]);
   t.same((await store.claimAll(10)).filter((job) => job.partitionKey === 'a').length, 0);
   const [left] = await store.database.query<{ n: number; spent: number }>(

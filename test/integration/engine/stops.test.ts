@@ -213,8 +213,8 @@ t.test('a lane counts as stopped while no other job can try', async (t) => {
 
 t.test('explain shows no stop for a later job with other headers', async (t) => {
   const { batch, read, claim, settle } = await setup(t);
-  await batch(item('a1'), item('a2'));
-  for (let call = 0; call < 2; call += 1) {
+  await batch(item('a1'), item('a2'), item('a3'));
+  for (let call = 0; call < 3; call += 1) {
     await claim(1);
     await settle(stoppedLane);
   }

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { groupBy } from '../../../system/group-by.ts';
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { countsAsQuestion } from '../outcome/step-result.ts';
-import { blameForFailure, isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
+import { isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { grow, throttle } from './cooldown.ts';
 import { haveCallsFailed } from './outages/evidence.ts';
 import { excuse, spendsInOutage } from './outages/excuse.ts';
@@ -97,11 +97,7 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
       kind === 'failure' ? fail(target, lane.scope === '' ? null : host, call, isFollowed(calls, nth)) : null;
     if (inOutage !== null) down.add(target);
     for (const each of inOutage ?? []) if (excused.get(each.jobId)?.firstCall == null) excused.set(each.jobId, each);
-    if (inOutage === null) {
-      // One success of an API that still hangs makes each retry look bad. So the ramp grows only for jobs that wait behind them.
-      const isOwnFailure = kind === 'failure' && lane.hasUncalled && blameForFailure(target, call) === 'sure';
-      for (const level of targets.over(lane)) if (widensRamp(row, level, isOwnFailure)) grow(level, call);
-    }
+    if (inOutage === null) for (const level of targets.over(lane)) if (widensRamp(row, level)) grow(level, call);
   }
   for (const call of current) {
     noteQuota(targets.ofLane(call.lane), targets.hostOf(call.lane), call, state.slots);
@@ -121,13 +117,10 @@ function speaksFor(row: SettleRow, target: Target): boolean {
   return !countsAsQuestion(row) || !haveCallsFailed(target.memory.failures);
 }
 
-/** @param isOwnFailure the call has failed, and its job is surely to blame */
-function widensRamp(row: SettleRow, target: Target, isOwnFailure: boolean): boolean {
+function widensRamp(row: SettleRow, target: Target): boolean {
   // A live call is no probe of an outage. Only its success counts.
   if (row.step === 'live' && wasClosedByOutage(target)) return isSuccess(row) && !hasUnendedOutage(target);
-  // Records that hang would otherwise fill the ramp after an outage, and keep all other jobs waiting.
-  if (!row.answeredWithoutThrottle) return isOwnFailure && wasClosedByOutage(target) && !hasUnendedOutage(target);
-  return !hasUnendedOutage(target) || speaksFor(row, target);
+  return row.answeredWithoutThrottle && (!hasUnendedOutage(target) || speaksFor(row, target));
 }
 
 /** Errors often come back faster than successes, so a run of them within one settle shows nothing. */

@@ -79,8 +79,7 @@ const rareShare = 0.2;
 
 /**
  * Each response that is no throttle and no part of an outage doubles the calls that may be in flight, up to the full rate. After a
- * throttle, time doubles them too (`fn.calls_left` in sql/targets/calls-left.sql). After an outage, so does each failure of a job
- * that is surely to blame.
+ * throttle, time doubles them too (`fn.calls_left` in sql/targets/calls-left.sql).
  */
 export function grow(target: Target, call: Call): void {
   const { memory, until } = target;

@@ -230,7 +230,7 @@ export interface Failure {
  */
 export interface Stop {
   /**
-   * `asking`: one other job may try, to show whether the job or the credentials are bad. `stopped`: that job was
+   * `asking`: other jobs try, one at a time, to show whether the job or the credentials are bad. `stopped`: they were
    * refused too. `resumed`: the credentials may be new, so the lane sends one call at a time until a call succeeds.
    */
   state: 'asking' | 'stopped' | 'resumed';

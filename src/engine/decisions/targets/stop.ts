@@ -1,8 +1,9 @@
 /**
  * Stopped lanes. After a 401, or another response that means `stop`, probably no call of the lane can succeed.
  *
- * - `asking`: one job that was not refused may try. If it succeeds, only the refused jobs fail.
- * - `stopped`: it was refused too. The stop applies to the refused batches, and a later job with other headers may try once.
+ * - `asking`: the next job that was not refused may try, and then one from the far end of the lane, because bad records often
+ *   stand together. A FIFO lane has only the first try. If a try succeeds, only the refused jobs fail.
+ * - `stopped`: the tries were refused too. The stop applies to the refused batches, and a later job with other headers may try once.
  * - `resumed`: the credentials may be new, so one call goes out at a time until one succeeds. No job fails for the old refusals.
  *   A job in `refused` has its last chance: it fails if the new token is refused too.
  *
@@ -75,7 +76,9 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
     stop?.state === 'asking' ? stop : { ...resumed(stop, call, nowMs), ...evidenceOf(call), state: 'asking' as const };
   // A job of a refused record is no second witness.
   const tries = asking.tries + Number(isTry && asking === stop && !call.isRefusedRecord);
-  const holds = asking.refused.length > 0 && { holds: [asking.job_id, jobId] };
+  // A stop that reached up to the far end would take their own try from the batches with other headers in between.
+  const isFromFarEnd = isTry && asking.tries === 1 && !call.passesStop;
+  const holds = asking.refused.length > 0 && !isFromFarEnd && { holds: [asking.job_id, jobId] };
   const next = {
     ...asking,
     ...holds,
@@ -83,7 +86,7 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
     refused: [...asking.refused, jobId].slice(-maxSuspects),
     tries,
   };
-  if (token === null || token.isNew) return tries === 0 ? next : { ...next, state: 'stopped' };
+  if (token === null || token.isNew) return tries < (lane.isFifo ? 1 : 2) ? next : { ...next, state: 'stopped' };
   const quietForMs = (token.quietUntilMs ?? 0) - nowMs;
   if (quietForMs <= 0 || tries >= triesOfOldToken) Object.assign(token, { isDropped: true, isUnproven: true });
   else if (lane.hasUntried) return isTry ? { ...next, at: nowMs } : next;

@@ -2,6 +2,7 @@
 import t, { type Test } from 'tap';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { throttledFor, unavailable } from '../../../support/claims.ts';
+import { accepting, elements, response, usePackedJobs } from '../../../support/packed-jobs.ts';
 import { useSteppedClaims } from '../../../support/stepped-claims.ts';
 
 const slots = 8;
@@ -174,4 +175,21 @@ t.test('one success of an API that still hangs does not send all its retries at 
   const hung: number[] = [];
   for (let timeouts = 0; timeouts < 4; timeouts++) hung.push((await round(() => true)).hung);
   t.ok(Math.max(...hung) <= 2, `calls in each round: ${hung}`);
+});
+
+t.test('the ramp after an outage takes its jobs from the far end, and still fills their packs', async (t) => {
+  const store = await usePackedJobs(t, { outage: { failures: 1 } });
+  await store.add(...elements('abcdefghijklm'));
+  await store.work(response(503), 1);
+  const calls: string[] = [];
+  for (let round = 0; round < 6; round++) {
+    await store.later();
+    calls.push(...(await store.work(accepting, 1)).map(({ names }) => names));
+  }
+  t.strictSame(
+    calls.map((names) => names.length),
+    [1, 4, 4, 4],
+    calls.join(),
+  );
+  t.equal(calls[1]![0], 'm');
 });

@@ -257,7 +257,7 @@ t.test('a new token that has aged unused is replaced once more, and only once', 
   await store.addJobs({ count: 6 });
   await store.call(stoppedLane);
   let tokenVersion = 1;
-  for (let nth = 0; nth < 3; nth++) {
+  for (let nth = 0; nth < 4; nth++) {
     await store.wait(1);
     const early = (await store.claim(1)).jobs;
     for (const lease of (await leaseTokens(store.database, room)).leases) {

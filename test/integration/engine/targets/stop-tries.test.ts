@@ -1,4 +1,4 @@
-/** Which job tries after a 401, if earlier stops have left refused jobs at the front of the lane. */
+/** Which job tries after a 401, if refused jobs stand together, or earlier stops have left them at the front of the lane. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { newWorker, stoppedLane, unavailable } from '../../../support/claims.ts';
@@ -54,8 +54,9 @@ for (const [which, earlier] of [
 }
 
 t.test('the probe of a stopped lane also passes the jobs that an earlier stop has refused', async (t) => {
-  const store = await setup(t, 6);
+  const store = await setup(t, 7);
   await beginSecondStop(store);
+  await store.call(refusal);
   await store.call(refusal);
   t.strictSame(await store.states(), ['stopped']);
   await store.wait(60);
@@ -87,11 +88,11 @@ for (const [which, earlier] of [
   ['a 500', failure],
   ['a 401', refusal],
 ] as const) {
-  t.test(`a bad key stops its lane after two calls if all jobs have had ${which}`, async (t) => {
+  t.test(`a bad key stops its lane after three calls if all jobs have had ${which}`, async (t) => {
     const store = await setup(t, 20, earlier);
     await store.resume();
     await store.call(refusal);
-    t.equal((await store.run(5, 1, refusal)).length, 1, 'one call follows the first');
+    t.equal((await store.run(5, 1, refusal)).length, 2, 'two calls follow the first');
     t.strictSame(await store.states(), ['stopped']);
   });
 }
@@ -129,4 +130,34 @@ t.test('a slow call does not hold back the try of a stop', async (t) => {
   await store.call(refusal);
   await store.wait(3);
   t.equal((await store.claim(1)).jobs.length, 1);
+});
+
+for (const [which, earlier] of [
+  ['are new', undefined],
+  ['have had a call, as in a redrive', failure],
+] as const) {
+  t.test(`the second try comes from the far end if the jobs ${which}, and the probe keeps the order`, async (t) => {
+    const store = await setup(t, 9, earlier);
+    t.strictSame([await store.call(refusal), await store.call(refusal), await store.call(refusal)], ['k1', 'k2', 'k9']);
+    await store.wait(60);
+    t.equal(await store.call(), 'k3');
+  });
+}
+
+t.test('the second try leaves a later batch with other headers its own try', async (t) => {
+  const single = (names, more = {}) => [...names].map((name) => element(name, { path: '/single', ...more }));
+  const other = { headers: { 'x-key': 'good' } };
+  for (const [last, calls] of [
+    [single('z'), 'abzxy'],
+    [single('z', other), 'abdxyz'],
+  ]) {
+    const store = await usePackedJobs(t);
+    await store.add(...single('abcd'));
+    await store.add(...single('xy', other));
+    await store.add(...last);
+    const api = (call) => (calls.slice(3).includes(call.names) ? response(200) : response(401));
+    let names = '';
+    for (let round = 0; round < 8; round++) names += (await store.work(api, 1)).map((call) => call.names).join('');
+    t.equal(names, calls);
+  }
 });

@@ -1,5 +1,6 @@
 /** One worker sends jobs to a model of an API, through the real SQL and with a stepped clock. Tests judge the API's log. */
 import type { Test } from 'tap';
+import { withFuseRules } from '../../../../src/engine/decisions/definitions/fuse.ts';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { SeenResponses } from '../../../../src/engine/worker/seen-responses.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
@@ -23,16 +24,23 @@ export interface LoggedRun {
   readonly seconds: number;
   readonly slots?: number;
   readonly definition?: Record<string, unknown>;
+  readonly isFifo?: boolean;
+  /** Ends the run before `seconds`. */
+  isOver?(log: readonly LoggedCall[], atS: number): boolean;
   api(job: number, atS: number, log: readonly LoggedCall[]): Reply & { takesS?: number };
 }
 
-export async function runLogged(t: Test, { jobs, seconds, slots = 32, definition = {}, api }: LoggedRun) {
+export async function runLogged(
+  t: Test,
+  { jobs, seconds, slots = 32, definition = {}, isFifo, isOver, api }: LoggedRun,
+) {
   const store = await useSteppedClaims(t);
   await store.putUpstream('api', definition);
+  if (isFifo) await store.putQueue('default', { ordering: 'fifo' });
   await store.addJobs({ count: jobs });
   const beginUs = await store.clockUs();
   let nowUs = beginUs;
-  const [worker, dice, parsed] = [new Worker(store.workerId, slots), new Dice(1), upstream(definition)];
+  const [worker, dice, parsed] = [new Worker(store.workerId, slots), new Dice(1), withFuseRules(upstream(definition))];
   const responses = new SeenResponses({ ...systemClock, monotonicMs: () => nowUs / 1000 });
   const log: LoggedCall[] = [];
   const running = new Map<ClaimedJob, { call: LoggedCall; sentAfterMs: number; endsUs: number }>();
@@ -41,7 +49,7 @@ export async function runLogged(t: Test, { jobs, seconds, slots = 32, definition
   await onRecall(store.database, (isNamed) =>
     returned.push(...[...unsent.keys()].filter((job) => isNamed(job) && unsent.delete(job))),
   );
-  while (nowUs < beginUs + seconds * 1e6) {
+  while (nowUs < beginUs + seconds * 1e6 && !isOver?.(log, (nowUs - beginUs) / 1e6)) {
     await store.setClock(nowUs);
     for (const [job, { call, sentAfterMs, endsUs }] of running) {
       if (endsUs > nowUs) continue;

@@ -45,3 +45,21 @@ for (const [good, waiting, status] of [
     t.ok(successes.length >= good + waiting - 1, `${successes.length} succeeded`);
   });
 }
+
+t.test('five minutes of 504s fail at most one of 20 FIFO jobs, and the others keep their order', async (t) => {
+  const api: LoggedRun['api'] = (_, atS) => ({ status: atS < 300 ? 504 : 200, takesS: 2 });
+  const { successes } = await runLogged(t, { jobs: 20, isFifo: true, seconds: 600, api });
+  const order = successes.map(({ job }) => job);
+  t.ok(order.length >= 19, `${order.length} succeeded`);
+  t.strictSame(
+    order,
+    order.toSorted((a, b) => a - b),
+  );
+});
+
+t.test('one success within a hang lets few of 200 jobs time out', async (t) => {
+  const api: LoggedRun['api'] = (_, atS, log) =>
+    atS > 40 && log.every(({ status }) => status !== 200) ? { status: 200 } : { status: 'timeout', takesS: 15 };
+  const { log } = await runLogged(t, { jobs: 200, seconds: 200, api });
+  t.ok(log.length < 2 * 32, `the first 32 calls, and fewer afterwards: ${log.length}`);
+});

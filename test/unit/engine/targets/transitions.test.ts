@@ -64,7 +64,7 @@ const pathProbe = {
 } as const;
 const limited: Reply = { ...error(503), ifRefused: 'repeat', acceptedAgoMs: 20 };
 const refused: Step = [0, 'a', unauthorized];
-const stopped: Step[] = [refused, [100, 'b', unauthorized]];
+const stopped: Step[] = [refused, [100, 'b', unauthorized], [200, 'z', unauthorized]];
 const auto = { paceMode: 'auto' } as const;
 
 // biome-ignore format: a table
@@ -190,7 +190,10 @@ const table: Record<string, readonly Row[]> = {
     ['calls in flight decide nothing', [refused, [0, 'b', unauthorized], [0, 'c', ok]], { stop: 'asking' }],
     ['nor does a 5xx', [refused, [100, 'b', error(500)]], { stop: 'asking' }],
     ['a successful try fails the refused job', [refused, [100, 'b', ok]], { stop: null, failed: 'a' }],
-    ['a refused try stops the lane', stopped, { stop: 'stopped', failed: '' }],
+    ['a refused try leaves a second one', stopped.slice(0, 2), { stop: 'asking' }],
+    ['but not in a FIFO lane', stopped.slice(0, 2), { stop: 'stopped' }, { isFifo: true }],
+    ['its success fails both refused jobs', [...stopped.slice(0, 2), [200, 'z', ok]], { stop: null, failed: 'ab' }],
+    ['two refused tries stop the lane', stopped, { stop: 'stopped', failed: '' }],
     ['a refused probe keeps it stopped', [...stopped, [61_000, 'c', unauthorized]], { stop: 'stopped', failed: '' }],
     ['a failed probe spends nothing', [...stopped, [61_000, 'c', error(500)]], { stop: 'stopped', lastCharge: 'none' }],
     ['a successful probe fails no job', [...stopped, [61_000, 'c', ok]], { stop: null, failed: '' }],

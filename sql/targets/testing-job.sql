@@ -1,5 +1,5 @@
--- Finds a job that can test whether the API or some records are at fault. Bad records often stand together, so it is one
--- that was never called, from the far end of its lane. The probes of an outage and its ramp take it
+-- Finds a job that can test whether the API or some records are at fault. Bad records often stand together, so it is
+-- one that was never called, from the far end of its lane. The probes of an outage and its ramp take it
 -- (sql/claim/7-take/probes.sql), and so does the second try of a stop. A *position* is a job's (rank, seq) in its lane.
 
 -- A job that was never called and has inherited no refusal, because jobs that have failed may always fail. The last job

@@ -6,10 +6,15 @@ import { type BadRun, drawBadRun, faults, playBadRun } from './bad-runs.ts';
 t.test('records 100 to 139 of 300 get a 401', async (t) => {
   for (const slots of [1, 4, 32]) {
     const run = { fault: '401', jobs: 300, first: 100, length: 40, isLastBad: false, slots } as const;
-    const { goodEndS, idleS: _, ...result } = await playBadRun(t, run, 59);
+    const { goodEndS, calls, failedGood, unfinished } = await playBadRun(t, run, 59);
     t.ok(goodEndS < 59, `before the first probe, with ${slots} slots: ${goodEndS} s`);
-    t.strictSame(result, { calls: 300, failedGood: [], unfinished: 0 });
+    t.strictSame([calls, failedGood, unfinished], [300, [], 0]);
   }
+});
+
+t.test('after an outage of 500s, the few good jobs remain to prove the blame of 25 bad ones', async (t) => {
+  const run = { fault: '500', jobs: 29, first: 1, length: 25, isLastBad: false, slots: 1 } as const;
+  t.equal((await playBadRun(t, run, 120, 120)).unfinished, 0);
 });
 
 for (const seed of seedsUpTo(bySize({ small: 4, full: 40 }))) {

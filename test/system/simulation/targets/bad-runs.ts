@@ -52,6 +52,7 @@ export async function playBadRun(
   return {
     idleS,
     calls: log.length,
+    lastCallS: log.at(-1)!.atS,
     goodEndS,
     failedGood: failedJobs.filter((job) => !isBad(job)),
     unfinished: jobs - successes.length - failedJobs.length,

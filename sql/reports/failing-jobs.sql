@@ -261,7 +261,7 @@ begin
       left join lateral fn.failing_state(head.job_id, l.id, head.rank, head.seq) f on g.fifo
      where fn.tenant_of(l.tenant) = p_tenant
        and (head.job_id = any (s.refused || s.suspects)
-              and (g.fifo or not fn.has_other_job(l.id, s.refused || s.suspects))
+              and (g.fifo or not fn.has_other_job(l.id, s.refused || s.suspects || fn.refused_at_front(s)))
             or fn.keeps_failing(f.since, f.calls, fn.at_us(fn.clock_us())))
      order by head.seq limit 1);
 end $$;

@@ -27,6 +27,7 @@ async function setup(t: Test, jobs: number, fifo: boolean) {
     ids: await jobIds(store),
     named: async (id?: string) => offer.exec(JSON.stringify(await poll(id)))?.[1],
     cancel: (jobId: string) => app.inject({ method: 'POST', url: `/v1/jobs/${jobId}/cancel` }),
+    retry: () => app.inject({ method: 'POST', url: `/v1/batches/${batchId}/retry` }),
     async answer(count: number, fields: Parameters<typeof store.settle>[1]) {
       for (let n = 0; n < count; n += 1) await store.settle((await store.claim(1)).jobs, fields);
     },
@@ -64,4 +65,16 @@ t.test('an outage names the first job of a FIFO lane once it keeps failing, to i
   t.notMatch(JSON.stringify(await s.poll()), /\/cancel/);
   const asOther = await s.database.query(`select ${fn}.possibly_bad_job($1, 'other') as id`, [s.ids]);
   t.same(asOther, [{ id: null }]);
+});
+
+t.test('in a redrive, the jobs that were refused before it count as refused', async (t) => {
+  const s = await setup(t, 7, false);
+  for (let stops = 0; stops < 2; stops += 1) {
+    await s.answer(2, stoppedLane);
+    await s.answer(1, {});
+  }
+  await s.answer(1, {});
+  t.equal((await s.retry()).json().retried, 4);
+  await s.answer(3, stoppedLane);
+  t.equal(await s.named(), s.ids[0]);
 });

@@ -84,12 +84,10 @@ begin
 end $$;
 
 -- Records that hang would fill the ramp after an outage, and keep all others waiting. So it takes jobs that were never
--- called. If such a job fails too, the API may still hang. The lane's order then applies until the next success,
--- because so few calls begin a new outage only if the same jobs keep failing.
--- It also applies after a status that bad records can cause, such as a 500. Their responses widen the ramp, and the
--- good jobs must remain, to prove the blame of the next bad ones.
+-- called. After a status that bad records can cause, such as a 500, it keeps the lane's order: their responses widen
+-- the ramp, and the good jobs must remain, to prove the blame of the next bad ones.
 create function fn.ramps_with_new_jobs(target sluice.targets) returns boolean language sql immutable as $$
-  select target.ramp is not null and fn.was_closed_by_outage(target) and target.failed_job is null
+  select target.ramp is not null and fn.was_closed_by_outage(target)
      and (target.status is null or target.status in (502, 503))
 $$;
 

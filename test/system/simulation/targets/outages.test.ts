@@ -63,3 +63,19 @@ t.test('one success within a hang lets few of 200 jobs time out', async (t) => {
   const { log } = await runLogged(t, { jobs: 200, seconds: 200, api });
   t.ok(log.length < 2 * 32, `the first 32 calls, and fewer afterwards: ${log.length}`);
 });
+
+t.test('one success within a long hang fails no job', async (t) => {
+  const api: LoggedRun['api'] = (_, atS, log) => {
+    const works = atS > 600 || (atS > 40 && log.every(({ status }) => status !== 200));
+    return works ? { status: 200 } : { status: 'timeout', takesS: 15 };
+  };
+  const { successes, failed } = await runLogged(t, { jobs: 200, seconds: 700, api });
+  t.strictSame([successes.length, failed], [200, 0]);
+});
+
+t.test('two records that hang at the far end do not leave the ramp to the 32 at the front', async (t) => {
+  const api: LoggedRun['api'] = (job) =>
+    job <= 32 || job === 78 || job === 79 ? { status: 'timeout', takesS: 15 } : { status: 200 };
+  const { successes } = await runLogged(t, { jobs: 80, seconds: 8 * 15, api });
+  t.equal(successes.length, 46);
+});

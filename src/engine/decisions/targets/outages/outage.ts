@@ -15,6 +15,7 @@
  * The exceptions each have a function below, or in the files beside this one:
  * - *Bad jobs* (`counts`). A job fails again although others have succeeded since. Its 500s say nothing about the API.
  * - *Rare calls* and *held jobs* (`beginning.ts`). Ten failures would come too late, so fewer begin an outage.
+ * - *A relapse* (`fillsRamp`). After a success, all calls of the ramp time out.
  * - *A FIFO lane* (`mayBeOutage`) has no other job to compare with.
  * - *A suspected outage* (`review`). Only jobs that are probably bad have failed, so it expires after ten minutes.
  * - *A small outage* (`isSmall`). With `retry.for_s`, the failures of a few jobs pause only these jobs.
@@ -47,6 +48,8 @@ export interface Level {
   readonly outage: Outage;
   /** Only single probes leave. */
   readonly isProbing: boolean;
+  /** The calls that may be in flight after the probe of an outage. null: there is no such ramp. */
+  readonly ramp: number | null;
 }
 
 export interface Step {
@@ -109,7 +112,8 @@ function judge(level: Level, call: Call, own: Failure, isFollowed: boolean): Ste
   const outage =
     level.outage.is === 'down' ? { ...level.outage, ...evidence } : noOutage(evidence, level.outage.isSmall);
   if (isFollowed || !mayBeOutage(outage, call)) return { outage, pauses: false };
-  const isDown = continues(level, call) || (isCounted && begins(level.kind, outage.failures, call, own));
+  const areEnough = isCounted && (begins(level.kind, outage.failures, call, own) || fillsRamp(level, outage));
+  const isDown = continues(level, call) || areEnough;
   return isDown ? review(outage, call) : { outage, pauses: false };
 }
 
@@ -121,6 +125,11 @@ function counts(call: Call, { blame }: Failure): boolean {
 /** While only probes leave, one failure is enough. */
 function continues({ outage, isProbing }: Level, call: Call): boolean {
   return outage.is === 'down' && isProbing && !hasLastedTooLong(outage, call);
+}
+
+/** An API that hangs again gets so few calls that ten would never fail together. So it is enough that a whole ramp has failed. */
+function fillsRamp({ kind, ramp }: Level, { failures }: Outage): boolean {
+  return kind !== 'host' && ramp !== null && failures.length >= ramp;
 }
 
 /** After `outage.max_s`, failures pause nothing and excuse no job, until a call succeeds. */

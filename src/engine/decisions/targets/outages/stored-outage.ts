@@ -56,7 +56,9 @@ function endProbing({ memory }: Target): void {
 }
 
 function levelOf(target: Target): Level {
-  return { kind: target.kind, outage: readOutage(target), isProbing: needsProbe(target) };
+  const isProbing = needsProbe(target);
+  const ramp = wasClosedByOutage(target) && !isProbing ? target.ramp : null;
+  return { kind: target.kind, outage: readOutage(target), isProbing, ramp };
 }
 
 function readOutage({ outage_since, failed_job, memory }: Target): Outage {

@@ -14,8 +14,8 @@ import { statOf } from '../spreadsheet/commands/run/replace-file.ts';
 import { hasErrorAt, hasRoundedIdAt } from '../spreadsheet/doubts/row-doubts.ts';
 import { openFile } from '../spreadsheet/open-file.ts';
 import type { SyncOptions } from './options.ts';
+import type { Parts } from './parts.ts';
 import { callOf, type Identity, identityOf, idOf } from './record.ts';
-import type { Parts } from './rounds.ts';
 import type { State } from './state-file.ts';
 import { idColumn } from './templates.ts';
 
@@ -109,7 +109,7 @@ export async function readAdoption(
 /** Ends the open jobs of the adopted records. Throws a UsageError if one has started meanwhile. */
 export async function closeAdoptedJobs({ ids }: Adoption, { jobs }: Parts): Promise<void> {
   for (const key of ids.keys()) {
-    if (jobs.of(key) === undefined || jobs.of(key)!.isClosed || (await jobs.close(key))) continue;
+    if (await jobs.close(key)) continue;
     throw new UsageError(
       `the call for ${quoted(key)} is in flight. Nothing was sent. When it has ended, check the record again.`,
     );

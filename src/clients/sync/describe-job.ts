@@ -5,6 +5,7 @@ import { findPage } from '../../engine/decisions/outcome/suspects/suspect-page.t
 import type { AnswerText, BatchProgress, Job, JobSummary } from '../library/index.ts';
 import { needsPerson } from '../library/stops.ts';
 import type { Action, OpenJob } from './record.ts';
+import { saysMissing } from './response.ts';
 
 export function describeJob(
   job: JobSummary,
@@ -40,7 +41,7 @@ export function describeJob(
   if (answer.state !== state) return { is: 'going' };
   if (state === 'held' && !isDismissed) return { ...facts, is: 'held' };
   const endingStatus = state === 'succeeded' ? job.response?.status : status;
-  if (action !== 'create' && (endingStatus === 404 || endingStatus === 410)) return { ...facts, is: 'missing' };
+  if (action !== 'create' && saysMissing(endingStatus)) return { ...facts, is: 'missing' };
   if (state !== 'succeeded') return { ...facts, is: 'failed' };
   // An erasure also removes the mark of a suspect.
   return { ...facts, is: suspect !== null || isErased ? 'suspect' : 'succeeded' };

@@ -7,8 +7,8 @@ import { normalForms, quotedSpelling } from '../spreadsheet/calls/normal-forms.t
 import { errorsOfOrderedSample } from '../spreadsheet/calls/ordered-sample.ts';
 import type { Service } from './journal.ts';
 import type { SyncOptions } from './options.ts';
+import type { Parts } from './parts.ts';
 import { callOf } from './record.ts';
-import type { Parts } from './rounds.ts';
 import { newStateAdvice } from './target.ts';
 
 const maxListed = 5;

@@ -61,8 +61,9 @@ export class OpenJobs {
     }
   }
 
-  /** Cancels and dismisses the job. false: it is running, or a person was faster. */
+  /** Cancels and dismisses the key's job, if it has an open one. false: it is running, or a person was faster. */
   async close(key: string): Promise<boolean> {
+    if (this.of(key) === undefined || this.of(key)!.isClosed) return true;
     const { client, signal } = this.#service;
     const { jobId } = callOf(this.#records.get(key))!;
     const isWaiting = ['scheduled', 'ready', 'held'].includes(this.of(key)!.state ?? 'ready');

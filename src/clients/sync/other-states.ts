@@ -8,6 +8,7 @@ import { soundsApplied } from './describe-job.ts';
 import { firstOf } from './guards.ts';
 import type { Entry, Service } from './journal.ts';
 import { findJob } from './open-jobs.ts';
+import { saysMissing } from './response.ts';
 import type { Source } from './source.ts';
 import { correlationIdOf, type Target } from './target.ts';
 
@@ -67,7 +68,7 @@ export function filterOfState(target: Target, name: string): string {
 function leavesRecord({ state, method, response, suspect, in_doubt }: JobSummary): boolean | undefined {
   const status = response?.status;
   if (method !== 'DELETE') return state === 'succeeded' || in_doubt || soundsApplied(status) || undefined;
-  return state === 'succeeded' && suspect === null && status !== 404 && status !== 410 ? false : undefined;
+  return state === 'succeeded' && suspect === null && !saysMissing(status) ? false : undefined;
 }
 
 /** A held job stays held when it is dismissed. */

@@ -2,6 +2,7 @@
  * GETs through the service, so that the API's limits and credentials apply. They are outside the journal and the guards.
  * The reads of a target share a correlation id, so each run also ends the reads that a killed run has left.
  */
+
 import { randomUUID } from 'node:crypto';
 import { systemClock } from '../../system/clock.ts';
 import type { AnswerText } from '../library/index.ts';
@@ -12,6 +13,7 @@ import type { Deadline } from './deadline.ts';
 import { pageMessageOf } from './describe-job.ts';
 import type { Service } from './journal.ts';
 import { laneOf, type SyncOptions } from './options.ts';
+import { saysMissing } from './response.ts';
 import { correlationIdOf, type Target } from './target.ts';
 import type { Templates } from './templates.ts';
 
@@ -153,7 +155,7 @@ function describeRead(line: AnswerText): Read {
     error ??
     line.answer.message ??
     (isUnanswered ? "no response; check the API and the upstream's timeout_ms" : reason);
-  if (status === 404 || status === 410) return { is: 'missing', status, message };
+  if (saysMissing(status)) return { is: 'missing', status, message };
   if (state === 'succeeded' && error === undefined && status !== null && status < 300)
     return { is: 'found', line, status };
   return { is: state === 'cancelled' ? 'cancelled' : 'failed', status, message };

@@ -10,8 +10,9 @@ import { differenceLines, type MemberDifference, sumDifferences } from './list/d
 import type { List } from './list/list.ts';
 import { plannedAction } from './next-step.ts';
 import type { SyncOptions } from './options.ts';
-import type { Parts, Rounds } from './rounds.ts';
+import type { Parts } from './parts.ts';
 import type { Run } from './run.ts';
+import type { Tally } from './tally.ts';
 import { describeTrouble, type TroubledRecord, troubleLines } from './trouble-lines.ts';
 
 export interface Report {
@@ -84,11 +85,11 @@ function leftOutOf(key: string, { source, ledger }: Parts): string[] {
 
 export function resultOf(run: Run): Report {
   const { rounds, parts, options, list } = run;
-  const { confirmed } = rounds.tally;
+  const { confirmed } = parts.tally;
   const counts = { created: 0, updated: 0, deleted: 0, unchanged: 0, absent: 0, unconfirmed: 0 };
   // The list has shown that such a call had not the effect that the API confirmed.
   for (const [key, action] of confirmed)
-    if (action === 'create' || parts.marks.get(key) !== 'differs') counts[`${action}d`] += 1;
+    if (action === 'create' || rounds.marks.get(key) !== 'differs') counts[`${action}d`] += 1;
   const troubled: TroubledRecord[] = [];
   for (const [key, step] of rounds.steps()) {
     if (step.do !== 'nothing') troubled.push(describeTrouble(key, step, run));
@@ -113,7 +114,7 @@ export function resultOf(run: Run): Report {
     lines: [words.join(', ')],
     json: { counts, troubles: troubled, ...listMembers(list, differences) },
     notes: [
-      ...resultNotes(rounds, options),
+      ...resultNotes(parts.tally, options),
       ...troubleLines(troubled, parts.source.unit),
       ...differenceLines(differences, true),
       ...(failure ? [failure] : []),
@@ -121,10 +122,10 @@ export function resultOf(run: Run): Report {
   };
 }
 
-function resultNotes(rounds: Rounds, { id }: SyncOptions): string[] {
-  const earlier = rounds.tally.ofEarlierRuns.size;
+function resultNotes(tally: Tally, { id }: SyncOptions): string[] {
+  const earlier = tally.ofEarlierRuns.size;
   const notes = earlier > 0 ? [`The counts include ${counted(earlier, 'result')} of earlier runs.`] : [];
-  if (rounds.tally.hasIdFrom202 && id === undefined)
+  if (tally.hasIdFrom202 && id === undefined)
     notes.push(
       "Warning: the id of a new record comes from a 202, where /id often names a task. An update would then reach another record. If it is the record's id, add --id /id. Otherwise, give the upstream a follow rule, and start a new --state with --adopt.",
     );

@@ -3,33 +3,13 @@
  * keeps failing delays no other record.
  */
 import type { Deadline } from './deadline.ts';
-import type { Change, Journal } from './journal.ts';
-import type { Ledger } from './ledger.ts';
+import type { Change } from './journal.ts';
+import { IdCheck } from './list/check-ids.ts';
+import type { Reading } from './list/list.ts';
 import { type ListMark, nextStep, plannedAction, type RunFacts, type Situation, type Step } from './next-step.ts';
-import type { OpenJobs } from './open-jobs.ts';
-import type { Reads } from './reads.ts';
+import type { Parts } from './parts.ts';
 import { type Action, callOf, identityOf, idOf, isUnfinished } from './record.ts';
-import type { Requests } from './requests.ts';
-import type { Sightings } from './sightings.ts';
-import type { Source } from './source.ts';
-import { Tally } from './tally.ts';
 import type { BatchWatch } from './watch-batches.ts';
-
-export interface Parts {
-  readonly source: Source;
-  readonly ledger: Ledger;
-  readonly jobs: OpenJobs;
-  readonly journal: Journal;
-  readonly requests: Requests;
-  readonly reads: Reads;
-  readonly sightings: Sightings;
-  /** By key. A mark ends with the record's next call. */
-  readonly marks: Map<string, ListMark>;
-  /** Comes before each update, delete or read of a record. Throws if ids may lead to other records. */
-  checkIds(): Promise<void>;
-  /** Whether a run may not delete so many records. */
-  isTooMany(count: number): boolean;
-}
 
 /** Dismissals that are sent at once. */
 const closedAtOnce = 8;
@@ -37,11 +17,13 @@ const closedAtOnce = 8;
 const partialHash = 'partial';
 
 export class Rounds {
-  readonly tally = new Tally();
   /** Why a call was not accepted, by key. */
   readonly rejections = new Map<string, string>();
   readonly #parts: Parts;
+  readonly #idCheck: IdCheck;
   #run: RunFacts;
+  /** By key. A mark ends with the record's next call. */
+  #marks = new Map<string, ListMark>();
   readonly #tried = new Map<string, Situation['tried']>();
   readonly #irreplaceable = new Set<string>();
   /** Each job is closed at most once in each of its states. */
@@ -51,9 +33,26 @@ export class Rounds {
 
   constructor(parts: Parts, options: Pick<RunFacts, 'deletes' | 'upserts'>) {
     this.#parts = parts;
+    this.#idCheck = new IdCheck(parts);
     this.#run = { ...options, needsIds: parts.requests.needsIds, areManyGone: false };
     for (const key of parts.ledger.records.keys())
       if (parts.jobs.of(key)?.is === 'missing') this.#missedBefore.add(key);
+  }
+
+  get marks(): ReadonlyMap<string, ListMark> {
+    return this.#marks;
+  }
+
+  /** Its facts replace those of the reading before. */
+  takeReading({ marks, records }: Reading): void {
+    this.#marks = new Map(marks);
+    this.#parts.sightings.listed = records;
+    this.#idCheck.listed = records;
+  }
+
+  /** Comes before each update, delete or read of a record. Throws a CommandError if ids may lead to other records. */
+  checkIds(): Promise<void> {
+    return this.#idCheck.pass();
   }
 
   /** The next step of each key in the file or in the state. */
@@ -65,9 +64,9 @@ export class Rounds {
 
   /** Stores what the jobs have shown, in memory only. Creates come first, because one may displace another key. */
   settle(): void {
-    const { ledger, marks } = this.#parts;
+    const { ledger } = this.#parts;
     const keys = [...ledger.records].flatMap(([key, record]) =>
-      callOf(record) !== undefined || marks.has(key) ? key : [],
+      callOf(record) !== undefined || this.#marks.has(key) ? key : [],
     );
     const isCreate = (key: string): boolean => ledger.records.get(key)!.is === 'creating';
     for (const key of [...keys.filter(isCreate), ...keys.filter((key) => !isCreate(key))]) {
@@ -98,7 +97,7 @@ export class Rounds {
 
   /** Reads the records that a list lacks, so that the plan knows which are gone. */
   async readUnlisted(): Promise<void> {
-    const keys = [...this.#parts.marks.keys()].filter((key) => this.#stepOf(key).do === 'read');
+    const keys = [...this.#marks.keys()].filter((key) => this.#stepOf(key).do === 'read');
     if (keys.length > 0) await this.#read(keys, true);
   }
 
@@ -122,7 +121,7 @@ export class Rounds {
   }
 
   #stepOf(key: string): Step {
-    const { source, ledger, jobs, requests, sightings, marks } = this.#parts;
+    const { source, ledger, jobs, requests, sightings } = this.#parts;
     const record = ledger.records.get(key);
     const row = source.rows.get(key);
     const job = jobs.of(key);
@@ -133,7 +132,7 @@ export class Rounds {
       isIrreplaceable: this.#irreplaceable.has(key),
       isAnsweredIdTaken: job?.id !== undefined && ledger.ownerOf(job.id) !== undefined,
       sighting: sightings.of(key)?.is,
-      mark: marks.get(key),
+      mark: this.#marks.get(key),
       run: this.#run,
     });
     const action = plannedAction(step);
@@ -146,12 +145,12 @@ export class Rounds {
   }
 
   #store(key: string, { record, confirms }: Step & { do: 'store' }): void {
-    const { source, ledger, jobs, requests } = this.#parts;
+    const { source, ledger, jobs, requests, tally } = this.#parts;
     const before = ledger.records.get(key);
-    this.tally.hasIdFrom202 ||= confirms === 'create' && jobs.of(key)!.status === 202 && requests.needsIds;
+    tally.hasIdFrom202 ||= confirms === 'create' && jobs.of(key)!.status === 202 && requests.needsIds;
     const isOfEarlierRun = jobs.of(key)?.is === 'succeeded' && !this.#tried.has(key);
-    if (confirms !== undefined) this.tally.confirm(key, confirms, isOfEarlierRun);
-    if (confirms === 'delete') this.tally.deletedIds.set(key, idOf(before));
+    if (confirms !== undefined) tally.confirm(key, confirms, isOfEarlierRun);
+    if (confirms === 'delete') tally.deletedIds.set(key, idOf(before));
     ledger.store(key, record);
     if (callOf(before)?.action !== 'delete' || !requests.templates.deletesByKey) return;
     // If the API ignores letter case, the delete has removed the record of such a row.
@@ -169,7 +168,7 @@ export class Rounds {
       else if (step.do === 'close' && !this.#closed.has(this.#markOf(key))) closing.push(key);
       else if (step.do === 'read') reading.push(key);
     }
-    if (changes.length > 0) await this.#parts.checkIds().then(() => this.#submit(changes));
+    if (changes.length > 0) await this.checkIds().then(() => this.#submit(changes));
     if (closing.length > 0) await this.#close(closing);
     if (changes.length + closing.length > 0) return 'changed';
     if (creates.length + reading.length === 0) return 'idle';
@@ -191,7 +190,7 @@ export class Rounds {
   }
 
   async #submit(changes: Change[]): Promise<void> {
-    const { jobs, journal, ledger, marks } = this.#parts;
+    const { jobs, journal, ledger } = this.#parts;
     const repeats = new Set(changes.filter(({ key, action }) => action !== 'create' && jobs.of(key)?.is === 'missing'));
     const outdated = new Map<string, undefined>();
     // A delete may free a unique value for an update.
@@ -200,7 +199,7 @@ export class Rounds {
       const { key } = change;
       if (rejection === undefined) {
         this.#tried.set(key, repeats.has(change) ? 'after_404' : 'yes');
-        marks.delete(key);
+        this.#marks.delete(key);
       } else if (rejection.code !== 'cannot_replace') this.rejections.set(key, rejection.message);
       else {
         this.#irreplaceable.add(key);
@@ -224,9 +223,9 @@ export class Rounds {
   }
 
   async #read(keys: readonly string[], mayGetWitness: boolean): Promise<boolean> {
-    const { sightings, checkIds, isTooMany } = this.#parts;
-    await checkIds();
-    const hasRead = await sightings.look(keys, this.tally.confirmed.keys(), mayGetWitness);
+    const { sightings, tally, isTooMany } = this.#parts;
+    await this.checkIds();
+    const hasRead = await sightings.look(keys, tally.confirmed.keys(), mayGetWitness);
     this.#run = { ...this.#run, areManyGone: isTooMany(sightings.countGone()) };
     return hasRead;
   }

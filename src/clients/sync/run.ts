@@ -11,12 +11,14 @@ import { List } from './list/list.ts';
 import { type Paging, parsePaging } from './list/paging.ts';
 import { OpenJobs } from './open-jobs.ts';
 import type { SyncOptions } from './options.ts';
+import type { Parts } from './parts.ts';
 import { Reads } from './reads.ts';
 import { Requests } from './requests.ts';
-import { type Parts, Rounds } from './rounds.ts';
+import { Rounds } from './rounds.ts';
 import { Sightings } from './sightings.ts';
 import { indexWithoutCase, openSource, readRows } from './source.ts';
 import { newState, readState, type State } from './state-file.ts';
+import { Tally } from './tally.ts';
 import { readTarget, refuseOtherTarget, type Target } from './target.ts';
 import { readTemplates, type Templates } from './templates.ts';
 
@@ -70,12 +72,11 @@ export async function openRun(
     requests,
     reads,
     sightings: new Sightings(ledger, requests, reads),
-    marks: new Map(),
-    checkIds: async () => list?.checkIds(rounds),
+    tally: new Tally(),
     isTooMany: (count) => isTooMany(count, known, options),
   };
-  const list: List | undefined = paging && new List({ paging, options, view, source, requests, reads }, parts);
-  const rounds: Rounds = new Rounds(parts, { deletes: options.delete === true, upserts: options.path === undefined });
+  const list = paging && new List({ paging, options, view, source, requests, reads }, parts);
+  const rounds = new Rounds(parts, { deletes: options.delete === true, upserts: options.path === undefined });
   rounds.settle();
   return { options, service, view, state, storedTarget: stored?.target, deadline, parts, rounds, list };
 }

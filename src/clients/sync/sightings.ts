@@ -2,10 +2,12 @@
  * Finds out whether records exist. A 404 can also come from a wrong path or a gateway. So a record's own 404 counts only after the
  * GET of another record, its witness, has succeeded.
  */
+
 import type { Ledger } from './ledger.ts';
 import type { Read, Reads } from './reads.ts';
 import { idOf } from './record.ts';
 import type { Requests } from './requests.ts';
+import { describeResponse } from './response.ts';
 
 export interface Sighting {
   /** `unproven`: no GET has decided it. `late`: `--max-wait` has ended the wait. */
@@ -102,6 +104,6 @@ function sightingOf(read: Read): Sighting {
 function undecided(what: string, { is, status, message }: Read): Sighting {
   return {
     is: is === 'late' ? 'late' : 'unproven',
-    message: `${what}: ${[status, message].filter(Boolean).join(' ')}`,
+    message: `${what}: ${describeResponse(status, message)}`,
   };
 }

@@ -7,12 +7,14 @@ import type { ProgressView } from '../commands/progress-view.ts';
 import { CommandError, exitCodes, failureOf, UsageError } from '../commands/run-client-command.ts';
 import type { SluiceClient } from '../library/index.ts';
 import { type Adoption, adopt, closeAdoptedJobs, describeAdoption, findVouched, readAdoption } from './adopt.ts';
+import { findDoubts } from './doubts.ts';
 import { refuseManyDeletes, refuseOtherKeys, refuseRespelledKeys } from './guards.ts';
 import type { SyncOptions } from './options.ts';
 import { filterOfState, readOtherStates, refuseRecreation } from './other-states.ts';
 import { planOf, type Report, resultOf } from './report.ts';
 import { openRun, type Run } from './run.ts';
 import { refuseDoubts } from './source.ts';
+import { verify } from './verify.ts';
 import { BatchWatch } from './watch-batches.ts';
 
 /** @param clock for the pauses that let a list catch up */
@@ -25,11 +27,11 @@ export async function syncFile(
   clock: Clock = systemClock,
 ): Promise<Report> {
   const run = await openRun(file, options, client, view, signal);
-  const { reads, jobs, checkIds } = run.parts;
+  const { reads, jobs } = run.parts;
   try {
     await takeFacts(run, await passGuards(run));
     const plan = planOf(run);
-    if (plan.changesById) await checkIds();
+    if (plan.changesById) await run.rounds.checkIds();
     if (options.dryRun) {
       if (reads.hasRead) await reads.cleanUp();
       return plan;
@@ -46,23 +48,15 @@ export async function syncFile(
 }
 
 /** Reads the list and `--adopt`, which the guards need. Changes nothing. */
-async function passGuards({
-  options,
-  service,
-  view,
-  state,
-  storedTarget,
-  parts,
-  list,
-}: Run): Promise<Adoption | undefined> {
+async function passGuards(run: Run): Promise<Adoption | undefined> {
+  const { options, service, view, state, storedTarget, parts, list } = run;
   const isNew = storedTarget === undefined;
   if (!isNew && storedTarget.keyColumn !== state.target.keyColumn) refuseOtherKeys(parts, options);
-  if (state.filled !== undefined)
-    refuseDoubts(parts.source.members.doubtsSince(state.filled, list !== undefined), options, view.say);
   const createdByOthers = isNew ? await readOtherStates(service, state.target, parts.source) : [];
   const isStartAllowed = options.new === true || options.adopt !== undefined;
   await list?.readFirst(state.batch === 0 && (!isNew || isStartAllowed));
   if (list !== undefined && isNew && !isStartAllowed) throw list.missingStateError();
+  refuseDoubts(findDoubts(run), options, view.say);
 
   const listed = (key: string): string | undefined => list?.matches.byKey.get(key)?.is;
   const isListedAmiss = (key: string): boolean => ['unlisted', 'other_key', 'id_taken'].includes(listed(key) ?? '');
@@ -94,7 +88,8 @@ async function takeFacts(
     view.say(describeAdoption(adoption, parts));
   }
   if (list !== undefined) {
-    const adopted = await list.takeFacts(rounds, vouched);
+    const { adopted, ...reading } = await list.takeFacts(vouched);
+    rounds.takeReading(reading);
     view.say(list.describeReading() + (adopted > 0 ? ` Found the ids of ${counted(adopted, 'record')}.` : ''));
     await rounds.readUnlisted();
   }
@@ -102,13 +97,15 @@ async function takeFacts(
   if (options.resend) for (const key of parts.source.rows.keys()) parts.ledger.distrust(key);
 }
 
-async function send({ service, view, state, deadline, parts, rounds, list }: Run, clock: Clock): Promise<void> {
+async function send(run: Run, clock: Clock): Promise<void> {
+  const { service, view, state, deadline, parts, rounds, list } = run;
   const { client, signal } = service;
   const firstBatch = state.batch;
   const watch = new BatchWatch(service, view);
   const play = (): Promise<boolean> => rounds.play(watch, deadline).finally(view.end);
   try {
-    if ((await play()) || list?.isMerged) await list?.verify(rounds, play, deadline, clock, signal);
+    const hasPlayed = await play();
+    if (list !== undefined && (hasPlayed || list.isMerged)) await verify(run, list, play, clock);
     await parts.journal.save();
   } catch (error) {
     if (signal.aborted) {

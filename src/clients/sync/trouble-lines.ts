@@ -5,6 +5,7 @@ import { batchArguments } from '../commands/batch-arguments.ts';
 import { shortMessage } from '../commands/failure-lines.ts';
 import type { Step } from './next-step.ts';
 import { callOf } from './record.ts';
+import { describeResponse } from './response.ts';
 import type { Run } from './run.ts';
 import { stepsWithoutRow, type Trouble, troubles, wrongMethodStep } from './troubles.ts';
 
@@ -59,7 +60,7 @@ export function troubleLines(troubled: readonly TroubledRecord[], unit: string):
   )) {
     // These messages differ for each record, although their cause is one.
     const [own, shared] = trouble === 'wrong_id' ? [`, ${message}`, null] : ['', message];
-    const response = [status, shared && shortMessage(shared).replace(/\.$/, '')].filter(Boolean).join(' ');
+    const response = describeResponse(status, shared && shortMessage(shared));
     const cause = response === '' ? step : `${response}. ${step}`;
     const names = causes.get(cause) ?? [];
     names.push(`${quoted(key)} (${row === null ? 'not in the file' : `${unit} ${row}`}${own})`);

@@ -3,19 +3,43 @@
  * wrong one, an update overwrites another record. The two may be equal for the first records or for the last, so both ends are read.
  */
 import { quoted } from '../../../system/errors.ts';
+import type { Parts } from '../parts.ts';
 import type { Read } from '../reads.ts';
-import type { Parts } from '../rounds.ts';
-import { failedRead, ListError } from './list-error.ts';
+import { idOf } from '../record.ts';
+import { endRun, failedRead, ListError } from './list-error.ts';
+import type { ListedRecord } from './match-keys.ts';
 
-export interface KnownRecord {
+interface KnownRecord {
   readonly key: string;
   readonly id: string;
 }
 
 type Probe = KnownRecord & { readonly path: string; readonly read: Read };
 
+export class IdCheck {
+  /** The records of the last reading. undefined: the run has no list, and checks nothing. */
+  listed: ReadonlyMap<string, ListedRecord> | undefined;
+  readonly #parts: Parts;
+  #hasPassed = false;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** It reads once. If the list is empty, the records that this run has created serve. Throws a CommandError. */
+  async pass(): Promise<void> {
+    if (this.listed === undefined || this.#hasPassed) return;
+    const { tally, ledger } = this.#parts;
+    const created = [...tally.confirmed.keys()].map((key) => ({ key, id: idOf(ledger.records.get(key)) }));
+    const all = this.listed.size > 0 ? [...this.listed.values()] : created;
+    const records = all.filter((each): each is KnownRecord => each.key !== undefined && each.id !== undefined);
+    await checkIds(records, this.#parts).catch(endRun);
+    this.#hasPassed = records.length > 0;
+  }
+}
+
 /** Throws a ListError. If all GETs are refused, the API has no such route, and nothing can be checked. */
-export async function checkIds(unsorted: readonly KnownRecord[], parts: Parts): Promise<void> {
+async function checkIds(unsorted: readonly KnownRecord[], parts: Parts): Promise<void> {
   // Numbers of equal length sort like texts.
   const records = unsorted.toSorted((a, b) => a.id.length - b.id.length || (a.id < b.id ? -1 : 1));
   const probes = await probe([records[0], records.at(-1)], parts);

@@ -1,6 +1,8 @@
 /** A list counts only if it is whole. This error ends a reading that is not. */
-import { exitCodes } from '../../commands/run-client-command.ts';
+
+import { CommandError, exitCodes } from '../../commands/run-client-command.ts';
 import type { Read } from '../reads.ts';
+import { describeResponse } from '../response.ts';
 
 /** `options`: only other options can help. `person`: a pause or a stop. `time`: the next run may succeed. */
 const exitCodesByNeed = { options: exitCodes.usage, person: exitCodes.held, time: exitCodes.notAll };
@@ -15,10 +17,20 @@ export class ListError extends Error {
 }
 
 export function failedRead(path: string, { is, status, message }: Read): ListError {
-  const response = [status, message?.replace(/\.$/, '')].filter(Boolean).join(' ');
+  const response = describeResponse(status, message);
   if (is !== 'blocked') return new ListError('time', `GET ${path}: ${response}.`);
   return new ListError(
     'person',
     `GET ${path}: ${response}. The run has cancelled its read. Once the cause is fixed, run it again.`,
   );
+}
+
+/** Throws a ListError as the CommandError that ends the run. */
+export function endRun(error: unknown): never {
+  if (!(error instanceof ListError)) throw error;
+  throw new CommandError({
+    exitCode: error.exitCode,
+    code: 'list_failed',
+    lines: [`the list cannot be used: ${error.message}`],
+  });
 }

@@ -1,24 +1,25 @@
 /**
  * The readings of `--list` in one run: one before the plan, and more after the calls. The list only gives facts; `rounds.ts` makes
- * each call.
+ * each call, and keeps the marks.
  */
 
-import type { Clock } from '../../../system/clock.ts';
 import { counted } from '../../../system/counted.ts';
-import { CommandError, UsageError } from '../../commands/run-client-command.ts';
-import type { Deadline } from '../deadline.ts';
+import { UsageError } from '../../commands/run-client-command.ts';
 import type { ListMark } from '../next-step.ts';
-import { callOf, idOf, isUnfinished } from '../record.ts';
-import type { Parts, Rounds } from '../rounds.ts';
-import { checkIds, type KnownRecord } from './check-ids.ts';
+import type { Parts } from '../parts.ts';
+import { callOf, isUnfinished } from '../record.ts';
 import type { Difference } from './equal-values.ts';
-import { ListError } from './list-error.ts';
+import { endRun, ListError } from './list-error.ts';
 import { type ListedRecord, type Matches, matchKeys } from './match-keys.ts';
 import { type Listing, type ListReader, readList } from './read-list.ts';
-import { adoptListed, findAdoptions, isAwaited, takeFirstFacts, takeLaterFacts, wasRefused } from './take-facts.ts';
+import { adoptListed, findAdoptions, isAwaited, laterMarks, takeFirstFacts, wasRefused } from './take-facts.ts';
 
-/** A list can lag behind the calls, as a search index does. */
-const lagPausesMs = [5_000, 20_000];
+/** What one reading tells the steps. */
+export interface Reading {
+  /** By key. */
+  readonly marks: ReadonlyMap<string, ListMark>;
+  readonly records: Listing['records'];
+}
 
 export class List {
   /** Why the last reading after the calls has failed. */
@@ -31,7 +32,6 @@ export class List {
   #matches: Matches = { byKey: new Map(), strangers: [] };
   /** The keys that are in the state only because the last reading still had their deleted records. */
   #undeleted: string[] = [];
-  #hasCheckedIds = false;
 
   constructor(reader: ListReader, parts: Parts) {
     this.#reader = reader;
@@ -74,48 +74,13 @@ export class List {
     ]);
   }
 
-  /** Gives the first reading's facts to the steps, and returns the number of adopted ids. */
-  async takeFacts(rounds: Rounds, vouched: ReadonlySet<string>): Promise<number> {
-    this.#restoreDeleted(rounds);
+  /** Notes in the ledger what the first reading proves. `adopted`: the number of ids that it has given. */
+  async takeFacts(vouched: ReadonlySet<string>): Promise<Reading & { readonly adopted: number }> {
+    this.#restoreDeleted();
     this.#match();
-    takeFirstFacts(this.#matches.byKey, vouched, this.#parts);
-    this.#parts.sightings.listed = this.#listing.records;
-    return this.#adopt(findAdoptions(this.#matches.byKey, this.#parts));
-  }
-
-  /** It reads once. If the list is empty, the records that this run has created serve. Throws a CommandError. */
-  async checkIds({ tally }: Rounds): Promise<void> {
-    if (this.#hasCheckedIds) return;
-    const created = [...tally.confirmed.keys()].map((key) => ({ key, id: idOf(this.#parts.ledger.records.get(key)) }));
-    const all = this.#listing.records.size > 0 ? [...this.#listing.records.values()] : created;
-    const records = all.filter((each): each is KnownRecord => each.key !== undefined && each.id !== undefined);
-    await checkIds(records, this.#parts).catch(endRun);
-    this.#hasCheckedIds = records.length > 0;
-  }
-
-  /**
-   * Reads again after the calls, and after a pause while the list shows new trouble.
-   * @param play takes the steps that a reading allows, and says whether it has made or awaited a call
-   */
-  async verify(
-    rounds: Rounds,
-    play: () => Promise<boolean>,
-    deadline: Deadline,
-    clock: Clock,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { marks } = this.#parts;
-    const earlierMarks: ReadonlyMap<string, ListMark> = new Map(marks);
-    const pausesMs = [...lagPausesMs];
-    while ((await this.#readLater(rounds)) && !deadline.hasPassed()) {
-      if (await play()) continue;
-      const mayLag = [...marks].some(([key, mark]) => earlierMarks.get(key) !== mark);
-      if (!mayLag || pausesMs.length === 0) return;
-      this.#reader.view.say(
-        `The list does not show all changes. It may lag, so it is read again in ${pausesMs[0]! / 1000} s.`,
-      );
-      await clock.sleep(pausesMs.shift()!, signal);
-    }
+    const marks = takeFirstFacts(this.#matches.byKey, vouched, this.#parts);
+    const adopted = await this.#adopt(findAdoptions(this.#matches.byKey, this.#parts));
+    return { marks, records: this.#listing.records, adopted };
   }
 
   differencesOf(key: string): readonly Difference[] {
@@ -123,28 +88,28 @@ export class List {
     return (match !== undefined && 'record' in match && match.record.comparison?.differences) || [];
   }
 
-  /** false: it has failed. */
-  async #readLater(rounds: Rounds): Promise<boolean> {
-    const { ledger, marks, source } = this.#parts;
+  /** A reading after calls. undefined: it has failed. @param before the marks that no call has ended */
+  async readLater(before: Reading['marks']): Promise<Reading | undefined> {
+    const { ledger, source, tally } = this.#parts;
     try {
       this.#listing = await readList(this.#reader);
     } catch (error) {
       if (!(error instanceof ListError)) throw error;
       this.failure = error.message;
-      return false;
+      return undefined;
     }
     for (const key of this.#undeleted) ledger.store(key, undefined);
     this.#match();
-    takeLaterFacts(this.#matches.byKey, this.#parts);
+    const marks = laterMarks(this.#matches.byKey, before, this.#parts);
     for (const key of marks.keys()) if (!source.rows.has(key) && !this.#reader.options.delete) marks.delete(key);
-    this.#undeleted = this.#restoreDeleted(rounds);
+    this.#undeleted = this.#restoreDeleted();
     for (const key of this.#undeleted) marks.set(key, 'differs');
     const adoptions = [...findAdoptions(this.#matches.byKey, this.#parts)];
     const awaited = new Map(adoptions.filter(([key]) => isAwaited(ledger.records.get(key))));
     const mayBeOwn = [...awaited.keys()].filter((key) => ledger.records.has(key) && !wasRefused(key, this.#parts));
     await this.#adopt(awaited);
-    for (const key of mayBeOwn) if (awaited.has(key)) rounds.tally.confirm(key, 'create', false);
-    return true;
+    for (const key of mayBeOwn) if (awaited.has(key)) tally.confirm(key, 'create', false);
+    return { marks, records: this.#listing.records };
   }
 
   #match(): void {
@@ -158,8 +123,8 @@ export class List {
   }
 
   /** A record that stays after its DELETE stays in the state. Returns their keys. */
-  #restoreDeleted({ tally }: Rounds): string[] {
-    const { ledger } = this.#parts;
+  #restoreDeleted(): string[] {
+    const { ledger, tally } = this.#parts;
     const stays = ({ key, id }: ListedRecord): string => JSON.stringify([key?.toLowerCase(), id]);
     const strangers = new Set(this.#matches.strangers.map(stays));
     const restored = [...tally.deletedIds].filter(
@@ -177,20 +142,11 @@ export class List {
   async #adopt(adoptions: Map<string, ListedRecord>): Promise<number> {
     const { jobs, ledger } = this.#parts;
     for (const key of this.#reader.options.dryRun ? [] : adoptions.keys()) {
-      if (jobs.of(key) === undefined || jobs.of(key)!.isClosed || (await jobs.close(key))) continue;
+      if (await jobs.close(key)) continue;
       adoptions.delete(key);
       await jobs.read(new Map([[callOf(ledger.records.get(key))!.batchId, undefined]]));
     }
     adoptListed(adoptions, this.#parts);
     return adoptions.size;
   }
-}
-
-function endRun(error: unknown): never {
-  if (!(error instanceof ListError)) throw error;
-  throw new CommandError({
-    exitCode: error.exitCode,
-    code: 'list_failed',
-    lines: [`the list cannot be used: ${error.message}`],
-  });
 }

@@ -5,21 +5,19 @@
 
 import { namesFurtherPage } from '../../../engine/decisions/outcome/lookups/further-page.ts';
 import { counted } from '../../../system/counted.ts';
-import { quoted } from '../../../system/errors.ts';
-import { valueAt } from '../../../system/json/json-pointer.ts';
 import { shortMessage } from '../../commands/failure-lines.ts';
 import type { ProgressView } from '../../commands/progress-view.ts';
 import type { AnswerText } from '../../library/index.ts';
 import { digestOf } from '../../spreadsheet/calls/digest.ts';
 import { RowProblem } from '../../spreadsheet/calls/problems.ts';
 import type { SyncOptions } from '../options.ts';
+import type { Parts } from '../parts.ts';
 import type { Read } from '../reads.ts';
-import type { Parts } from '../rounds.ts';
-import { compareValues } from './equal-values.ts';
-import { type JsonObject, parseExactly, textOf } from './exact-json.ts';
+import type { JsonObject } from './exact-json.ts';
 import { failedRead, ListError } from './list-error.ts';
-import { type ListedRecord, rowKeyFor } from './match-keys.ts';
-import { besideRecords, idIn, keyPointerIn, type Page, readPage } from './page.ts';
+import { toListed } from './listed-record.ts';
+import type { ListedRecord } from './match-keys.ts';
+import { besideRecords, idIn, type Page, readPage } from './page.ts';
 import { nextPath, type Paging, pagingAdvice } from './paging.ts';
 
 export interface Listing {
@@ -120,19 +118,6 @@ function identityOf(record: JsonObject, { requests, paging }: ListReader): strin
     'options',
     'a record has no id. Add an --id with its place in a listed record, such as --id /id.',
   );
-}
-
-function toListed(record: JsonObject, { source, requests, options }: ListReader): ListedRecord {
-  const keyPointer = options.listKey ?? keyPointerIn(record, options.keyColumn);
-  const key = textOf(valueAt(record, keyPointer))?.trim();
-  const id = requests.needsIds ? idIn(record, requests.idPlaces) : undefined;
-  const rowKey = key === undefined ? undefined : rowKeyFor(key, source);
-  if (rowKey === undefined) return { key, id, comparison: undefined };
-  if (id !== undefined && !requests.isId(id, rowKey))
-    throw new ListError('options', `the id ${quoted(id)} of ${quoted(rowKey)} does not fit into a call. Check --id.`);
-  const body = parseExactly(requests.updateBodyOf(source.rows.get(rowKey)!.request!, id));
-  const comparison = compareValues(body, record, { key: rowKey, keyPointer, unchecked: options.unchecked ?? [] });
-  return { key, id, comparison };
 }
 
 /** For a list that has ended with its first page. */

@@ -5,14 +5,16 @@
  * record whose create had no clear result.
  */
 import type { ListMark } from '../next-step.ts';
+import type { Parts } from '../parts.ts';
 import { callOf, idOf, type SyncRecord } from '../record.ts';
-import type { Parts } from '../rounds.ts';
 import type { ListedRecord, Match } from './match-keys.ts';
 
 type Matches = ReadonlyMap<string, Match>;
+type Marks = Map<string, ListMark>;
 
-/** @param vouched the keys whose id a person has just given again, whatever the list shows */
-export function takeFirstFacts(matches: Matches, vouched: ReadonlySet<string>, { ledger, marks }: Parts): void {
+/** Returns the marks. @param vouched the keys whose id a person has just given again, whatever the list shows */
+export function takeFirstFacts(matches: Matches, vouched: ReadonlySet<string>, { ledger }: Parts): Marks {
+  const marks: Marks = new Map();
   for (const [key, match] of matches) {
     const record = ledger.records.get(key);
     switch (match.is) {
@@ -34,15 +36,16 @@ export function takeFirstFacts(matches: Matches, vouched: ReadonlySet<string>, {
       case 'new':
     }
   }
+  return marks;
 }
 
-export function takeLaterFacts(matches: Matches, { ledger, marks }: Parts): void {
-  const before = new Map(marks);
-  marks.clear();
+export function laterMarks(matches: Matches, before: ReadonlyMap<string, ListMark>, { ledger }: Parts): Marks {
+  const marks: Marks = new Map();
   for (const [key, match] of matches) {
     const mark = laterMark(match, ledger.records.get(key), before.get(key));
     if (mark !== undefined) marks.set(key, mark);
   }
+  return marks;
 }
 
 function laterMark(match: Match, record: SyncRecord | undefined, before: ListMark | undefined): ListMark | undefined {

@@ -1,0 +1,11 @@
+/** What the sync reads from the status of any response, and how it quotes one. */
+
+/** Whether the API says that it lacks the record, whatever a rule of the upstream says. */
+export function saysMissing(status: number | null | undefined): boolean {
+  return status === 404 || status === 410;
+}
+
+/** Such as `404 Not Found`, without a full stop. Empty: both are unknown. */
+export function describeResponse(status: number | null | undefined, message: string | null | undefined): string {
+  return [status, message?.replace(/\.$/, '')].filter(Boolean).join(' ');
+}

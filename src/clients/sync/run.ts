@@ -29,6 +29,8 @@ export interface Run {
   readonly state: State;
   /** What the state file belonged to. undefined: there was none. */
   readonly storedTarget: Target | undefined;
+  /** No earlier night has shown that the options are right. */
+  readonly isFirstNight: boolean;
   readonly deadline: Deadline;
   readonly parts: Parts;
   readonly rounds: Rounds;
@@ -78,7 +80,8 @@ export async function openRun(
   const list = paging && new List({ paging, options, view, source, requests, reads }, parts);
   const rounds = new Rounds(parts, { deletes: options.delete === true, upserts: options.path === undefined });
   rounds.settle();
-  return { options, service, view, state, storedTarget: stored?.target, deadline, parts, rounds, list };
+  const isFirstNight = stored === undefined;
+  return { options, service, view, state, storedTarget: stored?.target, isFirstNight, deadline, parts, rounds, list };
 }
 
 function pagingOf({ list, next, listItems, listKey, unchecked }: SyncOptions): Paging | undefined {

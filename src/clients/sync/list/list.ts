@@ -28,7 +28,7 @@ export class List {
   isMerged = false;
   readonly #reader: ListReader;
   readonly #parts: Parts;
-  #listing: Listing = { records: new Map(), pages: 0 };
+  #listing: Listing = { records: new Map(), pages: 0, statedTotal: undefined };
   #matches: Matches = { byKey: new Map(), strangers: [] };
   /** The keys that are in the state only because the last reading still had their deleted records. */
   #undeleted: string[] = [];
@@ -48,13 +48,13 @@ export class List {
     this.#match();
     // A deletion between two pages can hide a record, which would then be created again.
     if (startsState && this.#countUnlistedRows() > 0) {
-      const { records, pages } = await readList(this.#reader).catch(endRun);
+      const { records, pages, statedTotal } = await readList(this.#reader).catch(endRun);
       // Without ids, a record that has changed between the readings would count twice.
       const keys = new Set([...records.values()].map(({ key }) => key));
       const hidden = [...this.#listing.records].filter(
         ([name, { key, id }]) => !records.has(name) && (id !== undefined || !keys.has(key)),
       );
-      this.#listing = { records: new Map([...hidden, ...records]), pages };
+      this.#listing = { records: new Map([...hidden, ...records]), pages, statedTotal };
       this.isMerged = hidden.length > 0;
       this.#match();
     }

@@ -19,11 +19,14 @@ import { toListed } from './listed-record.ts';
 import type { ListedRecord } from './match-keys.ts';
 import { besideRecords, idIn, type Page, readPage } from './page.ts';
 import { nextPath, type Paging, pagingAdvice } from './paging.ts';
+import { type StatedTotal, StatedTotals } from './stated-total.ts';
 
 export interface Listing {
   /** By what tells one record from the others. */
   readonly records: ReadonlyMap<string, ListedRecord>;
   readonly pages: number;
+  /** A total beside the records. It may be something else, such as a sum of money. */
+  readonly statedTotal: StatedTotal | undefined;
 }
 
 export interface ListReader extends Pick<Parts, 'source' | 'requests' | 'reads'> {
@@ -56,6 +59,7 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
   const { paging, options, requests, view } = reader;
   const records = new Map<string, ListedRecord>();
   const paths = new Set<string>();
+  const totals = new StatedTotals();
   let pointer = options.listItems;
   let first: { line: AnswerText; page: Page } | undefined;
   let emptyPages = 0;
@@ -69,6 +73,7 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
       throw new ListError('options', `its paging is not named. ${describePaging(line, page)} ${pagingAdvice}`);
     first ??= { line, page };
     total = Math.min(total, Number(line.answer.headers['x-total-count'] ?? total));
+    totals.note(besideRecords(page.body, page.pointer));
     const before = records.size;
     for (const record of page.records) records.set(identityOf(record, reader), toListed(record, reader));
     const isEmpty = page.records.length === 0;
@@ -96,7 +101,7 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
     const place = options.listKey ?? `/${options.keyColumn}`;
     throw new ListError('options', `no record has a key at ${place}. Name its place with --list-key POINTER.`);
   }
-  return { records, pages: paths.size };
+  return { records, pages: paths.size, statedTotal: totals.highest() };
 }
 
 async function getPage(path: string, earlierPages: number, { reads, paging }: ListReader): Promise<AnswerText> {

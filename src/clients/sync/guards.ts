@@ -9,6 +9,7 @@ import type { Service } from './journal.ts';
 import type { SyncOptions } from './options.ts';
 import type { Parts } from './parts.ts';
 import { callOf } from './record.ts';
+import type { State } from './state-file.ts';
 import { newStateAdvice } from './target.ts';
 
 const maxListed = 5;
@@ -23,6 +24,30 @@ export function refuseWrongStart(hasFile: boolean, { state, new: isNew, adopt, l
     `there is no state ${state}. If it is lost, restore a copy. Nothing was sent.`,
     'To start one, add --new if the API has none of these records, or --adopt FILE with the ids of those that it has. With --list, the sync finds these ids itself.',
   ]);
+}
+
+/** Only a list can end the trial, and without it, the run would send all creates. */
+export function refuseTrialWithoutList(stored: State | undefined, { state, list }: SyncOptions): void {
+  if (stored?.trial === undefined || list !== undefined) return;
+  throw new UsageError([
+    `${state} was started with --list, and no create has shown yet that the list is whole. Nothing was sent.`,
+    'Run again with --list.',
+  ]);
+}
+
+/** With `--yes`, it only warns. */
+export function refuseDoubts(
+  doubts: readonly string[],
+  stored: State | undefined,
+  { yes }: SyncOptions,
+  say: (line: string) => void,
+): void {
+  const trial = stored?.trial
+    ? ' That also ends the test of the list by a first create, so all missing rows are created.'
+    : '';
+  if (doubts.length > 0 && !yes)
+    throw new UsageError([...doubts, `Nothing was sent. To send the file as it is, add --yes.${trial}`]);
+  for (const doubt of doubts) say(`Warning: ${doubt}`);
 }
 
 /** The service would reject every call, for example in a FIFO queue. A key that cannot submit is refused here too. */

@@ -83,7 +83,8 @@ function leftOutOf(key: string, { source, ledger }: Parts): string[] {
   return ledger.records.has(key) ? source.members.leftOutOf(source.rows.get(key)!.request!.updateBody) : [];
 }
 
-export function resultOf(run: Run): Report {
+/** @param trialStop why the trial has kept all other calls back */
+export function resultOf(run: Run, trialStop: readonly string[] | undefined): Report {
   const { rounds, parts, options, list } = run;
   const { confirmed } = parts.tally;
   const counts = { created: 0, updated: 0, deleted: 0, unchanged: 0, absent: 0, unconfirmed: 0 };
@@ -92,11 +93,12 @@ export function resultOf(run: Run): Report {
     if (action === 'create' || rounds.marks.get(key) !== 'differs') counts[`${action}d`] += 1;
   const troubled: TroubledRecord[] = [];
   for (const [key, step] of rounds.steps()) {
-    if (step.do !== 'nothing') troubled.push(describeTrouble(key, step, run));
+    if (trialStop !== undefined && step.do !== 'nothing' && step.do !== 'report') counts.unconfirmed += 1;
+    else if (step.do !== 'nothing') troubled.push(describeTrouble(key, step, run));
     else if (step.is === 'absent') counts.absent += 1;
     else if (step.is === 'unchanged' && !confirmed.has(key)) counts.unchanged += 1;
   }
-  counts.unconfirmed = troubled.length;
+  counts.unconfirmed += troubled.length;
   const { created, updated, deleted, unchanged, absent, unconfirmed } = counts;
   const words = [
     `${created} created, ${updated} updated, ${deleted} deleted, ${unchanged} unchanged`,
@@ -110,14 +112,20 @@ export function resultOf(run: Run): Report {
     list?.failure && `The results are kept, but the list could not be read after the calls: ${list.failure}`;
   const withoutPerson = unconfirmed > 0 || failure ? exitCodes.notAll : exitCodes.ok;
   return {
-    exitCode: troubled.some((record) => record.needs_person) ? exitCodes.held : withoutPerson,
+    exitCode: trialStop || troubled.some((record) => record.needs_person) ? exitCodes.held : withoutPerson,
     lines: [words.join(', ')],
-    json: { counts, troubles: troubled, ...listMembers(list, differences) },
+    json: {
+      counts,
+      troubles: troubled,
+      ...listMembers(list, differences),
+      ...(trialStop && { list_error: trialStop.join(' ') }),
+    },
     notes: [
       ...resultNotes(parts.tally, options),
       ...troubleLines(troubled, parts.source.unit),
       ...differenceLines(differences, true),
       ...(failure ? [failure] : []),
+      ...(trialStop ?? []),
     ],
   };
 }

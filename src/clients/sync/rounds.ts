@@ -6,6 +6,7 @@ import type { Deadline } from './deadline.ts';
 import type { Change } from './journal.ts';
 import { IdCheck } from './list/check-ids.ts';
 import type { Reading } from './list/list.ts';
+import { wasRefused } from './list/take-facts.ts';
 import { type ListMark, nextStep, plannedAction, type RunFacts, type Situation, type Step } from './next-step.ts';
 import type { Parts } from './parts.ts';
 import { type Action, callOf, identityOf, idOf, isUnfinished } from './record.ts';
@@ -93,6 +94,33 @@ export class Rounds {
       isLast = deadline.hasPassed();
       await jobs.read(isLast ? new Map([...batches.keys()].map((batchId) => [batchId, news.get(batchId)])) : news);
     }
+  }
+
+  /** In the order of the file. */
+  keysToCreate(): string[] {
+    return [...this.steps()].flatMap(([key, step]) => (step.do === 'send' && step.action === 'create' ? key : []));
+  }
+
+  /** Sends these of `keysToCreate` ahead of all other calls. */
+  async create(keys: readonly string[]): Promise<void> {
+    await this.#submit(keys.map((key) => this.changeOf(key, this.#stepOf(key) as Step & { do: 'send' })));
+  }
+
+  /** Waits until each of their calls has ended, has failed once or is blocked. It sends nothing. */
+  async awaitFirstResults(keys: readonly string[], watch: BatchWatch, deadline: Deadline): Promise<void> {
+    const { jobs } = this.#parts;
+    while (!deadline.hasPassed()) {
+      const going = keys.filter((key) => jobs.of(key)?.is === 'going');
+      if (going.length === 0) break;
+      await jobs.read(await watch.news(this.#unfinishedBatches(going), deadline, true));
+    }
+    this.settle();
+  }
+
+  /** A create that went ahead of the updates and deletes may have needed a unique value that they free. So it goes again. */
+  repeatRefusedCreates(): void {
+    if (![...this.steps()].some(([, step]) => (plannedAction(step) ?? 'create') !== 'create')) return;
+    for (const key of this.#tried.keys()) if (wasRefused(key, this.#parts)) this.#tried.delete(key);
   }
 
   /** Reads the records that a list lacks, so that the plan knows which are gone. */

@@ -4,7 +4,7 @@ import type { ProgressView } from '../commands/progress-view.ts';
 import { UsageError } from '../commands/run-client-command.ts';
 import type { SluiceClient } from '../library/index.ts';
 import { Deadline } from './deadline.ts';
-import { isTooMany, refuseUnfitLane, refuseWrongStart } from './guards.ts';
+import { isTooMany, refuseDoubts, refuseTrialWithoutList, refuseUnfitLane, refuseWrongStart } from './guards.ts';
 import { Journal, type Service } from './journal.ts';
 import { Ledger } from './ledger.ts';
 import { List } from './list/list.ts';
@@ -16,7 +16,7 @@ import { Reads } from './reads.ts';
 import { Requests } from './requests.ts';
 import { Rounds } from './rounds.ts';
 import { Sightings } from './sightings.ts';
-import { indexWithoutCase, openSource, readRows } from './source.ts';
+import { doubtsOfFile, indexWithoutCase, openSource, readRows } from './source.ts';
 import { newState, readState, type State } from './state-file.ts';
 import { Tally } from './tally.ts';
 import { readTarget, refuseOtherTarget, type Target } from './target.ts';
@@ -31,6 +31,8 @@ export interface Run {
   readonly storedTarget: Target | undefined;
   /** No earlier night has shown that the options are right. */
   readonly isFirstNight: boolean;
+  /** The doubts about the file that wait for the first reading. */
+  readonly deferredDoubts: readonly string[];
   readonly deadline: Deadline;
   readonly parts: Parts;
   readonly rounds: Rounds;
@@ -51,6 +53,12 @@ export async function openRun(
   const requests = new Requests(options, templates);
   const calls = await openSource(file, options, templates, view.say, signal);
   const stored = await readState(options.state);
+  const isFirstNight = stored === undefined || stored.trial !== undefined;
+  // A first night shows them together with the doubts about its list, so that `--yes` passes none unseen.
+  const fileDoubts = doubtsOfFile(calls, options);
+  const deferredDoubts = isFirstNight && paging !== undefined ? fileDoubts : [];
+  refuseTrialWithoutList(stored, options);
+  if (deferredDoubts.length === 0) refuseDoubts(fileDoubts, stored, options, view.say);
   refuseWrongStart(stored !== undefined, options);
   const target = await readTarget(client, options, signal);
   if (stored !== undefined && !options.moved) refuseOtherTarget(options.state, stored.target, target);
@@ -80,8 +88,19 @@ export async function openRun(
   const list = paging && new List({ paging, options, view, source, requests, reads }, parts);
   const rounds = new Rounds(parts, { deletes: options.delete === true, upserts: options.path === undefined });
   rounds.settle();
-  const isFirstNight = stored === undefined;
-  return { options, service, view, state, storedTarget: stored?.target, isFirstNight, deadline, parts, rounds, list };
+  return {
+    options,
+    service,
+    view,
+    state,
+    storedTarget: stored?.target,
+    isFirstNight,
+    deferredDoubts,
+    deadline,
+    parts,
+    rounds,
+    list,
+  };
 }
 
 function pagingOf({ list, next, listItems, listKey, unchecked }: SyncOptions): Paging | undefined {

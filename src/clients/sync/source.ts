@@ -3,7 +3,6 @@
 import { quoted } from '../../system/errors.ts';
 import { groupBy } from '../../system/group-by.ts';
 import { exactCanonicalJson } from '../../system/json/canonical-json.ts';
-import { UsageError } from '../commands/run-client-command.ts';
 import type { Calls } from '../spreadsheet/calls/calls.ts';
 import { digestOf } from '../spreadsheet/calls/digest.ts';
 import { Problems, RowProblem } from '../spreadsheet/calls/problems.ts';
@@ -34,7 +33,7 @@ export interface Source {
 /** Hex digits: 80 bits. */
 const hashLength = 20;
 
-/** Checks the whole file. Throws a UsageError. */
+/** Checks the whole file, except for its doubts. Throws a UsageError. */
 export async function openSource(
   file: string,
   options: SyncOptions,
@@ -54,21 +53,13 @@ export async function openSource(
   );
   if (options.path === undefined && options.body !== undefined && updateBody !== undefined)
     say('Warning: without --path, each row is sent as an update, so --body is not used.');
-  const leavesRowsOut = (doubt: Doubt): boolean => options.delete === true && doubt.option?.name === 'rows';
-  const deletion = ' With --rows visible and --delete, the records of the hidden rows would be deleted.';
-  refuseDoubts(
-    calls.doubts.map((doubt) => doubtLine(doubt) + (leavesRowsOut(doubt) ? deletion : '')),
-    options,
-    say,
-  );
   return calls;
 }
 
-/** Throws a UsageError, or warns with `--yes`. */
-export function refuseDoubts(doubts: readonly string[], { yes }: SyncOptions, say: (line: string) => void): void {
-  if (doubts.length > 0 && !yes)
-    throw new UsageError([...doubts, 'Nothing was sent. To send the file as it is, add --yes.']);
-  for (const doubt of doubts) say(`Warning: ${doubt}`);
+export function doubtsOfFile({ doubts }: Calls, options: SyncOptions): string[] {
+  const leavesRowsOut = (doubt: Doubt): boolean => options.delete === true && doubt.option?.name === 'rows';
+  const deletion = ' With --rows visible and --delete, the records of the hidden rows would be deleted.';
+  return doubts.map((doubt) => doubtLine(doubt) + (leavesRowsOut(doubt) ? deletion : ''));
 }
 
 /** Throws a FileError. @param isSettled whether a row needs no call in this run */

@@ -26,6 +26,8 @@ export interface State {
   adopted?: string | undefined;
   /** Of the last file that has passed the guards. */
   filled?: MemberCounts | undefined;
+  /** An open trial (`trial.ts`): the keys that it has sent, and the number of records that the list had before. */
+  trial?: { readonly keys: readonly string[]; readonly records: number } | undefined;
   readonly records: Map<string, SyncRecord>;
 }
 
@@ -41,7 +43,9 @@ const firstVersions: Readonly<Record<SyncRecord['is'], number>> = {
   kept: 2,
   crossed: 2,
 };
-const latestVersion = Math.max(...Object.values(firstVersions));
+/** An earlier release would ignore an open trial, and send all creates. */
+const trialVersion = 3;
+const latestVersion = Math.max(trialVersion, ...Object.values(firstVersions));
 const charactersPerWrite = 262_144;
 
 export function newState(target: Target): State {
@@ -75,8 +79,8 @@ export async function readState(path: string): Promise<State | undefined> {
       `${path} is no state of sluice sync, or is damaged. Restore a copy, or start a new state with --adopt.`,
     );
   }
-  const { name, target, batch, noted, adopted, filled } = header;
-  return { name, target, batch, noted, adopted, filled, records };
+  const { name, target, batch, noted, adopted, filled, trial } = header;
+  return { name, target, batch, noted, adopted, filled, trial, records };
 }
 
 /** After a crash, the file has its old content or its new one. Each run has its own draft, because two may write at once. */
@@ -100,7 +104,7 @@ export function anotherRunError(): CommandError {
 }
 
 function* linesOf({ records, ...header }: State): Generator<string> {
-  let version = 1;
+  let version = header.trial === undefined ? 1 : trialVersion;
   for (const { is } of records.values()) version = Math.max(version, firstVersions[is]);
   let text = `${JSON.stringify({ format, version, ...header, records: records.size })}\n`;
   for (const entry of records) {

@@ -8,12 +8,12 @@ import { CommandError, exitCodes, failureOf, UsageError } from '../commands/run-
 import type { SluiceClient } from '../library/index.ts';
 import { type Adoption, adopt, closeAdoptedJobs, describeAdoption, findVouched, readAdoption } from './adopt.ts';
 import { findDoubts } from './doubts.ts';
-import { refuseManyDeletes, refuseOtherKeys, refuseRespelledKeys } from './guards.ts';
+import { refuseDoubts, refuseManyDeletes, refuseOtherKeys, refuseRespelledKeys } from './guards.ts';
 import type { SyncOptions } from './options.ts';
 import { filterOfState, readOtherStates, refuseRecreation } from './other-states.ts';
 import { planOf, type Report, resultOf } from './report.ts';
 import { openRun, type Run } from './run.ts';
-import { refuseDoubts } from './source.ts';
+import { playTrial, reviewTrial } from './trial.ts';
 import { verify } from './verify.ts';
 import { BatchWatch } from './watch-batches.ts';
 
@@ -28,6 +28,7 @@ export async function syncFile(
 ): Promise<Report> {
   const run = await openRun(file, options, client, view, signal);
   const { reads, jobs } = run.parts;
+  let trialStop: string[] | undefined;
   try {
     await takeFacts(run, await passGuards(run));
     const plan = planOf(run);
@@ -37,14 +38,14 @@ export async function syncFile(
       return plan;
     }
     for (const line of plan.notes) view.say(line);
-    await send(run, clock);
+    trialStop = await send(run, clock);
   } catch (error) {
     if (reads.hasRead && (error instanceof UsageError || error instanceof CommandError)) await reads.cleanUp();
     throw error;
   }
   await reads.cleanUp();
   await jobs.readMessagesOfFailing();
-  return resultOf(run);
+  return resultOf(run, trialStop);
 }
 
 /** Reads the list and `--adopt`, which the guards need. Changes nothing. */
@@ -54,9 +55,8 @@ async function passGuards(run: Run): Promise<Adoption | undefined> {
   if (!isNew && storedTarget.keyColumn !== state.target.keyColumn) refuseOtherKeys(parts, options);
   const createdByOthers = isNew ? await readOtherStates(service, state.target, parts.source) : [];
   const isStartAllowed = options.new === true || options.adopt !== undefined;
-  await list?.readFirst(state.batch === 0 && (!isNew || isStartAllowed));
+  await list?.readFirst((state.batch === 0 || run.isFirstNight) && (!isNew || isStartAllowed));
   if (list !== undefined && isNew && !isStartAllowed) throw list.missingStateError();
-  refuseDoubts(findDoubts(run), options, view.say);
 
   const listed = (key: string): string | undefined => list?.matches.byKey.get(key)?.is;
   const isListedAmiss = (key: string): boolean => ['unlisted', 'other_key', 'id_taken'].includes(listed(key) ?? '');
@@ -64,6 +64,7 @@ async function passGuards(run: Run): Promise<Adoption | undefined> {
     options.adopt === undefined
       ? undefined
       : await readAdoption(options.adopt, options, state, parts, isListedAmiss, service.signal);
+  refuseDoubts(findDoubts(run, adoption), state, options, view.say);
   const otherKeys = [...(adoption?.keys ?? []), ...(list?.matches.strangers.map(({ key }) => key!) ?? [])];
   if (options.spelling === undefined) refuseRespelledKeys(parts, otherKeys, (key) => listed(key) === 'new');
   if (options.delete) refuseManyDeletes(parts);
@@ -76,10 +77,8 @@ async function passGuards(run: Run): Promise<Adoption | undefined> {
 }
 
 /** Changes the state in memory, and ends the jobs of adopted records. */
-async function takeFacts(
-  { options, view, state, parts, rounds, list }: Run,
-  adoption: Adoption | undefined,
-): Promise<void> {
+async function takeFacts(run: Run, adoption: Adoption | undefined): Promise<void> {
+  const { options, view, state, parts, rounds, list } = run;
   const vouched = adoption === undefined ? new Set<string>() : findVouched(adoption, parts);
   if (adoption !== undefined) {
     if (!options.dryRun) await closeAdoptedJobs(adoption, parts);
@@ -92,21 +91,28 @@ async function takeFacts(
     rounds.takeReading(reading);
     view.say(list.describeReading() + (adopted > 0 ? ` Found the ids of ${counted(adopted, 'record')}.` : ''));
     await rounds.readUnlisted();
+    reviewTrial(run, list);
   }
   state.filled = parts.source.members.counts();
   if (options.resend) for (const key of parts.source.rows.keys()) parts.ledger.distrust(key);
 }
 
-async function send(run: Run, clock: Clock): Promise<void> {
+/** Returns why the trial has stopped the run. */
+async function send(run: Run, clock: Clock): Promise<string[] | undefined> {
   const { service, view, state, deadline, parts, rounds, list } = run;
   const { client, signal } = service;
   const firstBatch = state.batch;
   const watch = new BatchWatch(service, view);
   const play = (): Promise<boolean> => rounds.play(watch, deadline).finally(view.end);
   try {
-    const hasPlayed = await play();
-    if (list !== undefined && (hasPlayed || list.isMerged)) await verify(run, list, play, clock);
+    const stop = state.trial && (await playTrial(run, list!, watch, clock));
+    if (stop === undefined) {
+      rounds.repeatRefusedCreates();
+      const hasCalled = (await play()) || state.batch > firstBatch;
+      if (list !== undefined && (hasCalled || list.isMerged)) await verify(run, list, play, clock);
+    }
     await parts.journal.save();
+    return stop;
   } catch (error) {
     if (signal.aborted) {
       const filter = batchArguments(filterOfState(state.target, state.name), client);

@@ -4,6 +4,7 @@
  */
 
 import { counted } from '../../../system/counted.ts';
+import { quoted } from '../../../system/errors.ts';
 import { UsageError } from '../../commands/run-client-command.ts';
 import type { ListMark } from '../next-step.ts';
 import type { Parts } from '../parts.ts';
@@ -26,6 +27,10 @@ export class List {
   failure: string | undefined;
   /** The plan counts on records that the last reading has lacked, so another must follow. */
   isMerged = false;
+  /** The number of records in the last reading. */
+  size = 0;
+  /** The keys whose ids the readings have given. */
+  readonly adopted = new Set<string>();
   readonly #reader: ListReader;
   readonly #parts: Parts;
   #listing: Listing = { records: new Map(), pages: 0, statedTotal: undefined };
@@ -44,11 +49,11 @@ export class List {
 
   /** Changes nothing. Throws a CommandError. @param startsState whether this run may create the first records of a state */
   async readFirst(startsState: boolean): Promise<void> {
-    this.#listing = await readList(this.#reader).catch(endRun);
+    this.#listing = await this.#read().catch(endRun);
     this.#match();
     // A deletion between two pages can hide a record, which would then be created again.
-    if (startsState && this.#countUnlistedRows() > 0) {
-      const { records, pages, statedTotal } = await readList(this.#reader).catch(endRun);
+    if (startsState && this.#unlistedRows().length > 0) {
+      const { records, pages, statedTotal } = await this.#read().catch(endRun);
       // Without ids, a record that has changed between the readings would count twice.
       const keys = new Set([...records.values()].map(({ key }) => key));
       const hidden = [...this.#listing.records].filter(
@@ -60,6 +65,16 @@ export class List {
     }
   }
 
+  /** For a first night that would create these rows. Empty: no total says that the list is short. */
+  doubtsOfTotal(isAdopted: (key: string) => boolean): string[] {
+    const total = this.#listing.statedTotal;
+    const rows = this.#unlistedRows().filter((key) => !isAdopted(key)).length;
+    if (total === undefined || total.count <= this.size || rows === 0) return [];
+    return [
+      `the list says ${total.count} at ${quoted(total.pointer)}, but only ${counted(this.size, 'record')} came, and ${counted(rows, this.#parts.source.unit)} would be created. If the pages count from 0, use {page-1}. If the API limits the size of a page, use {offset}. Check --next too. If that number counts something else, the list may be whole.`,
+    ];
+  }
+
   describeReading(): string {
     const { records, pages } = this.#listing;
     return `Read ${counted(records.size, 'record')} in ${counted(pages, 'page')} from the API.`;
@@ -69,7 +84,7 @@ export class List {
   missingStateError(): UsageError {
     return new UsageError([
       `there is no state ${this.#reader.options.state}. If it is lost, restore a copy. Nothing was sent.`,
-      `${this.describeReading()} ${this.#countUnlistedRows()} of ${counted(this.#parts.source.rows.size, this.#parts.source.unit)} are not listed, and would be created.`,
+      `${this.describeReading()} ${this.#unlistedRows().length} of ${counted(this.#parts.source.rows.size, this.#parts.source.unit)} are not listed, and would be created.`,
       'If the API has no records besides the listed ones, start the state with --new. A filter in --list can hide records.',
     ]);
   }
@@ -92,7 +107,7 @@ export class List {
   async readLater(before: Reading['marks']): Promise<Reading | undefined> {
     const { ledger, source, tally } = this.#parts;
     try {
-      this.#listing = await readList(this.#reader);
+      this.#listing = await this.#read();
     } catch (error) {
       if (!(error instanceof ListError)) throw error;
       this.failure = error.message;
@@ -112,14 +127,21 @@ export class List {
     return { marks, records: this.#listing.records };
   }
 
+  async #read(): Promise<Listing> {
+    const listing = await readList(this.#reader);
+    this.size = listing.records.size;
+    this.failure = undefined;
+    return listing;
+  }
+
   #match(): void {
     const { source, ledger, jobs } = this.#parts;
     const listed = [...this.#listing.records.values()];
     this.#matches = matchKeys(listed, source, ledger.records, (key) => isUnfinished(jobs.of(key)));
   }
 
-  #countUnlistedRows(): number {
-    return [...this.#parts.source.rows.keys()].filter((key) => !this.#matches.byKey.has(key)).length;
+  #unlistedRows(): string[] {
+    return [...this.#parts.source.rows.keys()].filter((key) => !this.#matches.byKey.has(key));
   }
 
   /** A record that stays after its DELETE stays in the state. Returns their keys. */
@@ -147,6 +169,7 @@ export class List {
       await jobs.read(new Map([[callOf(ledger.records.get(key))!.batchId, undefined]]));
     }
     adoptListed(adoptions, this.#parts);
+    for (const key of adoptions.keys()) this.adopted.add(key);
     return adoptions.size;
   }
 }

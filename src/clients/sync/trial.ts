@@ -1,0 +1,105 @@
+/**
+ * The first create proves the list. With wrong paging or a wrong key, a list lacks records that the API has, and a new state would
+ * create them all again. So one create goes alone, and the other writes wait until a reading shows its record.
+ *
+ * A list that is cut after its newest records shows that record too. So the number of records must have changed as well.
+ */
+import type { Clock } from '../../system/clock.ts';
+import { counted } from '../../system/counted.ts';
+import { quoted } from '../../system/errors.ts';
+import { LagPauses } from './lag-pauses.ts';
+import type { List } from './list/list.ts';
+import { wasRefused } from './list/take-facts.ts';
+import { idOf, isUnfinished } from './record.ts';
+import type { Run } from './run.ts';
+import type { BatchWatch } from './watch-batches.ts';
+
+/** Opens a new state's trial, or ends an earlier one. It comes after the first reading, and changes the state in memory. */
+export function reviewTrial(run: Run, list: List): void {
+  const { state, storedTarget, options, rounds } = run;
+  if (storedTarget === undefined && rounds.keysToCreate().length > 1) state.trial = { keys: [], records: list.size };
+  else if (options.yes) state.trial = undefined;
+  else endIfProven(run, list);
+}
+
+/** A reading after calls, which can end the trial. false: it has failed. */
+export async function readAgain(run: Run, list: List): Promise<boolean> {
+  const reading = await list.readLater(run.rounds.marks);
+  if (reading === undefined) return false;
+  run.rounds.takeReading(reading);
+  endIfProven(run, list);
+  return true;
+}
+
+function endIfProven({ state }: Run, list: List): void {
+  const isShown = (key: string): boolean =>
+    list.matches.byKey.get(key)?.is === 'known' && list.size !== state.trial!.records;
+  if (state.trial?.keys.some((key) => isShown(key) || list.adopted.has(key))) state.trial = undefined;
+}
+
+/**
+ * For a state with an open trial. Sends creates until one has succeeded, twice as many each time. Returns why nothing else may be
+ * written. undefined: the trial has passed, or cannot decide in this run.
+ */
+export async function playTrial(run: Run, list: List, watch: BatchWatch, clock: Clock): Promise<string[] | undefined> {
+  const { state, rounds, parts, deadline } = run;
+  const tried = new Set<string>();
+  // The first reading has lacked such a record of an earlier run.
+  let lacked = findCreated(run);
+  let keys = state.trial!.keys;
+  while (lacked === undefined) {
+    await rounds.awaitFirstResults(keys, watch, deadline).finally(run.view.end);
+    const blocked = state.trial!.keys.find((key) => parts.jobs.of(key)?.is === 'blocked');
+    if (blocked !== undefined)
+      return [
+        `The create of ${quoted(blocked)} tests the list, so nothing else was sent. Once it can go on, run again without --new.`,
+      ];
+    const created = findCreated(run);
+    if (created !== undefined || keys.some((key) => tried.has(key) && mayBeListed(key, run))) {
+      if (deadline.hasPassed() || !(await readAgain(run, list)) || state.trial === undefined) return undefined;
+    }
+    lacked = created;
+    if (lacked !== undefined) break;
+    keys = rounds
+      .keysToCreate()
+      .filter((key) => !tried.has(key))
+      .slice(0, tried.size + 1);
+    if (keys.length === 0 || (tried.size > 0 && deadline.hasPassed())) return undefined;
+    for (const key of keys) tried.add(key);
+    state.trial = { keys: [...new Set([...state.trial!.keys, ...keys])], records: list.size };
+    await rounds.create(keys);
+  }
+  const pauses = new LagPauses(run, clock);
+  while (!deadline.hasPassed() && (await pauses.wait()) && (await readAgain(run, list)))
+    if (state.trial === undefined) return undefined;
+  return describeFailure(lacked, run, list);
+}
+
+/** A key of the trial whose create has succeeded, unless its record is gone. */
+function findCreated({ state, parts: { ledger, jobs }, rounds }: Run): string | undefined {
+  const toCreate = new Set(rounds.keysToCreate());
+  return state.trial!.keys.find((key) => {
+    const is = ledger.records.get(key)?.is;
+    if (is === 'creating') return jobs.of(key)!.is === 'succeeded';
+    return is !== undefined && is !== 'forgotten' && !toCreate.has(key);
+  });
+}
+
+/** A create that is held or in doubt may have taken effect, and the list then gives its id. */
+function mayBeListed(key: string, { parts }: Run): boolean {
+  const job = parts.jobs.of(key);
+  return job !== undefined && !isUnfinished(job) && !wasRefused(key, parts);
+}
+
+function describeFailure(key: string, { parts }: Run, list: List): string[] {
+  const id = idOf(parts.ledger.records.get(key));
+  const shows = {
+    known: `shows it, but has ${counted(list.size, 'record')} as before, so it may be cut`,
+    twice: 'has its key twice',
+  }[String(list.matches.byKey.get(key)?.is)];
+  return [
+    `The sync has created ${quoted(key)}${id === undefined ? '' : ` with the id ${quoted(id)}`} to test the list. The list ${shows ?? 'does not show that record with its key and id'}. So it may lack other records too, and nothing else was sent.`,
+    'The likely causes are wrong paging, a limit on the size of a page, a filter in --list, or a wrong --list-key or --id. Correct the options. If the record now exists twice, delete the new one. Then run again without --new.',
+    'Only if the list lags or hides drafts, run again with --yes instead of --new.',
+  ];
+}

@@ -1,5 +1,6 @@
 /** The doubts of a run about its file and its list. Each line names its way on. */
 import type { Adoption } from './adopt.ts';
+import { findValueDoubts } from './list/value-doubts.ts';
 import type { Run } from './run.ts';
 
 /** For a run that has read its list, if it has one, and has changed nothing yet. */
@@ -9,7 +10,10 @@ export function findDoubts(run: Run, adoption: Adoption | undefined): string[] {
   const mayDouble = isFirstNight && list !== undefined && options.path !== undefined;
   return [
     ...run.deferredDoubts,
-    ...(state.filled === undefined ? [] : parts.source.members.doubtsSince(state.filled, list !== undefined)),
+    ...(state.filled === undefined
+      ? []
+      : parts.source.members.doubtsSince(state.filled, list ? 'run_with_list' : 'run')),
+    ...findValueDoubts(run),
     ...(mayDouble ? list.doubtsOfTotal((key) => Boolean(adoption?.ids.get(key))) : []),
   ];
 }

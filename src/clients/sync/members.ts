@@ -12,15 +12,22 @@ export interface MemberCounts {
   readonly members: Readonly<Record<string, { readonly rows: number; readonly hasDates?: true | undefined }>>;
 }
 
+interface Count {
+  readonly place: number;
+  filled: number;
+  dated: number;
+  lastRow: number;
+}
+
 /** Up to so many cells may be cleared or rewritten on purpose. */
-const fewRows = 10;
+export const fewRows = 10;
 /** Rows of JSON can use values as names. */
 const maxMembers = 1_000;
 const isoDateOrTime = /^(?:\d{4}-\d\d-\d\d(?:$|[T ]\d\d:\d\d)|\d\d:\d\d:\d\d$)/;
 
 export class Members {
   #rows = 0;
-  readonly #counts = new Map<string, { filled: number; dated: number; lastRow: number }>();
+  readonly #counts = new Map<string, Count>();
 
   /** @param shape has the members that the options name, in case that each row omits one */
   constructor(shape: unknown) {
@@ -35,7 +42,7 @@ export class Members {
       if (count === undefined || !isFilled || count.lastRow === this.#rows) continue;
       count.lastRow = this.#rows;
       count.filled += 1;
-      if (typeof value === 'string' && isoDateOrTime.test(value)) count.dated += 1;
+      if (isIsoDateOrTime(value)) count.dated += 1;
     }
   }
 
@@ -46,15 +53,31 @@ export class Members {
     return { rows: this.#rows, members: Object.fromEntries(members) };
   }
 
-  /** @param hasList without one, a sparse column raises no doubt, because released commands must keep working */
-  doubtsSince({ rows: allRows, members }: MemberCounts, hasList: boolean): string[] {
+  /** In the order of their places. */
+  pointers(): string[] {
+    return [...this.#counts.keys()];
+  }
+
+  placeOf(pointer: string): number | undefined {
+    return this.#counts.get(pointer)?.place;
+  }
+
+  /** The members that have no others inside. */
+  leaves(): string[] {
+    const parents = new Set(this.pointers().map(parentOf));
+    return this.pointers().filter((pointer) => !parents.has(pointer));
+  }
+
+  /** @param origin of the counts. Without a list, a sparse column raises no doubt, because released commands must keep working */
+  doubtsSince({ rows: allRows, members }: MemberCounts, origin: 'run' | 'run_with_list' | 'list'): string[] {
     return Object.entries(members).flatMap(([pointer, { rows, hasDates }]) => {
       const { filled = 0, dated = 0 } = this.#counts.get(pointer) ?? {};
       const name = `the member ${quoted(pointer)}`;
-      if (filled === 0 && (hasList || rows * 10 >= allRows * 9))
-        return `${name} is empty or missing in every row, but ${counted(rows, 'row')} filled it in the last run. Check that the export has not lost or renamed a column, unless you have changed the template.`;
+      const before = origin === 'list' ? counted(rows, 'listed record') : `${counted(rows, 'row')} of the last run`;
+      if (filled === 0 && this.#rows > fewRows && (origin !== 'run' || rows * 10 >= allRows * 9))
+        return `${name} is empty or missing in every row, but was filled in ${before}. Check that the export has not lost or renamed a column, unless you have changed the template.`;
       if (hasDates && filled > 0 && dated === 0)
-        return `${name} had ISO dates or times in the last run, and now has none. If a spreadsheet has saved the file, export it again.`;
+        return `${name} had ISO dates or times in ${before}, and the file has none. If a spreadsheet has saved the file, export it again.`;
       return [];
     });
   }
@@ -63,14 +86,14 @@ export class Members {
   leftOutOf(body: string): string[] {
     const own = new Map(membersIn(JSON.parse(body)));
     return [...this.#counts.keys()].filter((pointer) => {
-      const parent = own.get(pointer.slice(0, pointer.lastIndexOf('/')));
+      const parent = own.get(parentOf(pointer));
       return !own.has(pointer) && typeof parent === 'object' && parent !== null && !Array.isArray(parent);
     });
   }
 
-  #countOf(pointer: string): { filled: number; dated: number; lastRow: number } | undefined {
+  #countOf(pointer: string): Count | undefined {
     if (!this.#counts.has(pointer) && this.#counts.size < maxMembers)
-      this.#counts.set(pointer, { filled: 0, dated: 0, lastRow: 0 });
+      this.#counts.set(pointer, { place: this.#counts.size, filled: 0, dated: 0, lastRow: 0 });
     return this.#counts.get(pointer);
   }
 }
@@ -82,6 +105,14 @@ function membersIn(value: unknown, pointer = '', found: [string, unknown][] = []
   for (const [name, inner] of Object.entries(value))
     membersIn(inner, Array.isArray(value) ? `${pointer}/*` : pointerTo(pointer, name), found);
   return found;
+}
+
+export function isIsoDateOrTime(value: unknown): boolean {
+  return typeof value === 'string' && isoDateOrTime.test(value);
+}
+
+function parentOf(pointer: string): string {
+  return pointer.slice(0, pointer.lastIndexOf('/'));
 }
 
 export function pointerTo(parent: string, name: string): string {

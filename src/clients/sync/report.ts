@@ -57,14 +57,14 @@ export function planOf(run: Run): Report & { readonly changesById: boolean } {
     notes.push(
       `Warning: some updates leave out ${[...leftOut].slice(0, maxMembersShown).map(quoted).join(', ')}, so the API may keep the old values. To clear a value, send null or an empty text, for example with --empty null.`,
     );
-  const differences = list && options.dryRun ? sumDifferences(updated, list) : [];
+  const differences = list && options.dryRun ? sumDifferences(updated, list, source) : [];
   const json = { plan, requests, ...listMembers(list, differences) };
   const changesById = plan.update + plan.delete > 0 || (plan.create > 0 && parts.requests.templates.isCreatePartial);
   return {
     exitCode: exitCodes.ok,
     lines: requests.flat(),
     json,
-    notes: [...notes, ...differenceLines(differences, false), ...(options.dryRun ? dryRunNotes(run) : [])],
+    notes: [...notes, ...differenceLines(differences), ...(options.dryRun ? dryRunNotes(run) : [])],
     changesById,
   };
 }
@@ -107,7 +107,7 @@ export function resultOf(run: Run, trialStop: readonly string[] | undefined): Re
     ...(unconfirmed > 0 ? [`${unconfirmed} not confirmed`] : []),
   ];
   const differing = troubled.flatMap(({ key, trouble }) => (trouble === 'differs' ? key : []));
-  const differences = list ? sumDifferences(differing, list) : [];
+  const differences = list ? sumDifferences(differing, list, parts.source) : [];
   const failure =
     list?.failure && `The results are kept, but the list could not be read after the calls: ${list.failure}`;
   const withoutPerson = unconfirmed > 0 || failure ? exitCodes.notAll : exitCodes.ok;
@@ -123,7 +123,7 @@ export function resultOf(run: Run, trialStop: readonly string[] | undefined): Re
     notes: [
       ...resultNotes(parts.tally, options),
       ...troubleLines(troubled, parts.source.unit),
-      ...differenceLines(differences, true),
+      ...differenceLines(differences, list),
       ...(failure ? [failure] : []),
       ...(trialStop ?? []),
     ],
@@ -149,8 +149,9 @@ function strangerWords(list: List | undefined): string[] {
   return count > 0 ? [`${count} only at the API`] : [];
 }
 
-function listMembers(list: List | undefined, differences: readonly MemberDifference[]): object {
+function listMembers(list: List | undefined, members: readonly MemberDifference[]): object {
   if (list === undefined) return {};
   const only_at_api = list.matches.strangers.map(({ key, id = null }) => ({ key, id }));
+  const differences = members.map(({ member, records, example }) => ({ member, records, example }));
   return { only_at_api, differences, list_error: list.failure ?? null };
 }

@@ -61,20 +61,26 @@ export class Requests {
     return updateBody.replaceAll(idMark, () => JSON.stringify(id).slice(1, -1));
   }
 
+  /** Throws a RowProblem. */
+  deleteBodyOf(key: string, id: string | undefined): string | undefined {
+    const { deleteBody } = this.templates;
+    return deleteBody && fillBody(deleteBody, this.#valuesOf(key, id), 'keep').body;
+  }
+
   /** The members of an item, as JSON text without braces. Throws a RowProblem. */
   membersOf(action: Action, key: string, id: string | undefined, row: RowRequest = noRow): string {
     if (action === 'create') return itemMembers('POST', row.path, row.headers, row.createBody);
     if (this.#needsNumbers && !/^-?(0|[1-9]\d*)$/.test(id ?? ''))
       throw new RowProblem(`its id ${quoted(id ?? '')} is no whole number, as {${idColumn}:number} demands`);
     const { updateMethod, deleteMethod } = this.#options;
-    const { recordPath, deletePath, deleteBody, headers } = this.templates;
+    const { recordPath, deletePath, headers } = this.templates;
     const values = this.#valuesOf(key, id);
     if (action === 'update') {
       const path = fillPath(recordPath, values, '');
       return `"supersede":true,${itemMembers(updateMethod, path, row.headers, this.updateBodyOf(row, id))}`;
     }
     const filled = JSON.stringify(Object.fromEntries(headers.map((each) => [each.name, fillHeader(each, values)])));
-    const body = deleteBody && fillBody(deleteBody, values, 'keep').body;
+    const body = this.deleteBodyOf(key, id);
     return `"supersede":true,${itemMembers(deleteMethod, fillPath(deletePath, values, ''), filled, body)}`;
   }
 

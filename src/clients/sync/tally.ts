@@ -6,11 +6,15 @@ export class Tally {
   readonly confirmed = new Map<string, Action>();
   /** The keys in `confirmed` whose call an earlier run has submitted. */
   readonly ofEarlierRuns = new Set<string>();
+  /** The keys whose create no other call has followed. */
+  readonly onlyCreated = new Set<string>();
   /** The id that each deleted key had. */
   readonly deletedIds = new Map<string, string | undefined>();
   hasIdFrom202 = false;
 
   confirm(key: string, action: Action, isOfEarlierRun: boolean): void {
+    if (action === 'create') this.onlyCreated.add(key);
+    else this.onlyCreated.delete(key);
     if (this.confirmed.get(key) === 'create') return;
     this.confirmed.set(key, action);
     if (isOfEarlierRun) this.ofEarlierRuns.add(key);

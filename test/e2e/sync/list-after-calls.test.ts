@@ -37,7 +37,7 @@ t.test('a member that the API ignores differs, until --unchecked leaves it out',
   const file = { ...prices, mug: 9, pot: 31 };
   const differing = { mug: 'differs', pot: 'differs' };
   const { stderr, report } = await night(file, 1, ['PUT mug', 'PUT pot'], differing);
-  t.match(stderr, /^\/price.*2 records.*mug.*"9".*8.*--unchecked \/price$/m);
+  t.match(stderr, /^\/price.*2 records.*mug.*"9".*8.*--unchecked \/price,/m);
   t.match(report, strictly({ counts: { updated: 0 }, differences: [{ member: '/price', records: 2 }] }));
   await night(file, 1, ['PUT mug', 'PUT pot'], differing);
   const flags = ['--unchecked', '/price'];

@@ -62,8 +62,33 @@ const rules = {
     "" ≠ 1
     "" ≠ true
     "" ≠ {"raw":"","rendered":"x"}
-    0 ≠ null
-    false ≠ missing`,
+    0 ≠ null`,
+  'a sent 0 or false equals a missing member': `
+    false = missing
+    0 = missing
+    "FALSE" = missing
+    "0.00" = missing
+    true ≠ missing
+    "NO" ≠ missing
+    "000" ≠ missing`,
+  'a sent boolean equals its usual spellings, and a listed 1 or 0 is one': `
+    true = 1
+    false = 0
+    true = "1"
+    false = "N"
+    "TRUE" = 1
+    true ≠ 0
+    true ≠ 2
+    "false" ≠ 1`,
+  'a date equals 00:00 of that date, in any zone or none': `
+    "2026-02-02" = "2026-02-02T00:00:00.000Z"
+    "2026-02-02" = "2026-02-02T00:00:00-0800"
+    "2026-02-02" = "2026-02-02 00:00"
+    "2026-02-02T00:00:00+01:00" = "2026-02-02"
+    "2026-02-02" ≠ "2026-02-03T00:00:00Z"
+    "2026-02-02" ≠ "2026-02-02T00:00:00.001Z"
+    "2026-02-02" ≠ "2026-02-01T23:00:00Z"
+    "2026-02-02T00:00:00Z" ≠ "2026-02-02T00:00:00+01:00"`,
   'ISO times with zones are compared as instants': `
     "2026-03-01T12:00:00Z" = "2026-03-01T13:00:00+01:00"
     "2026-03-01T12:00Z" = "2026-03-01T12:00:00.000Z"
@@ -116,8 +141,8 @@ t.test('the key and the members that the body lacks do not count', async (t) => 
 t.test('nested members are compared one by one, and a difference has both values', async (t) => {
   const body = '{"sku":"mug","size":{"w":1,"h":2,"a/b":"x"}}';
   t.strictSame(compare(body, '{"size":{"w":1,"h":3,"depth":4}}').differences, [
-    { pointer: '/size/h', sent: '2', listed: '3' },
-    { pointer: '/size/a~1b', sent: '"x"', listed: 'nothing' },
+    { pointer: '/size/h', sent: '2', listed: '3', isMissing: false },
+    { pointer: '/size/a~1b', sent: '"x"', listed: 'nothing', isMissing: true },
   ]);
 });
 

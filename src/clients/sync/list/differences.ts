@@ -1,32 +1,66 @@
-/** One line for each member in which listed records differ from their rows. */
+/** One line for each member in which listed records differ from their rows, or archived ones from `--delete-body`. */
 import { counted } from '../../../system/counted.ts';
 import { quoted } from '../../../system/errors.ts';
+import type { Source } from '../source.ts';
 import type { List } from './list.ts';
+import { findLackedMembers } from './listed-members.ts';
 
 export interface MemberDifference {
   readonly member: string;
-  readonly records: number;
+  records: number;
   /** The first of them. */
   readonly example: { readonly key: string; readonly file: string; readonly api: string };
+  /** Of the sent value. */
+  readonly origin: 'the file' | '--delete-body';
+  /** No listed record has the member, or a part of it. So it may be a password. */
+  readonly isLacked: boolean;
 }
 
 const maxLines = 50;
 
-export function sumDifferences(keys: Iterable<string>, list: List): MemberDifference[] {
-  const members = new Map<string, MemberDifference>();
+export function sumDifferences(keys: Iterable<string>, list: List, { rows, members }: Source): MemberDifference[] {
+  const lacked = findLackedMembers(list.records, members).filter((pointer) => !pointer.endsWith('/*'));
+  const sums = new Map<string, MemberDifference>();
   for (const key of keys) {
-    for (const { pointer, sent, listed } of list.differencesOf(key)) {
-      const { records = 0, example = { key, file: sent, api: listed } } = members.get(pointer) ?? {};
-      members.set(pointer, { member: pointer, records: records + 1, example });
+    const record = list.recordOf(key);
+    const origin = rows.has(key) ? 'the file' : '--delete-body';
+    const differences = rows.has(key) ? record?.comparison?.differences : record?.contradictions;
+    for (const { pointer, sent, listed } of differences ?? []) {
+      if (!sums.has(origin + pointer)) {
+        const isInside = (other: string): boolean =>
+          `${other}/`.startsWith(`${record!.comparison!.wrapper}${pointer}/`);
+        const isLacked = rows.has(key) && lacked.some(isInside);
+        const example = { key, file: isLacked ? 'a value that is not shown' : sent, api: listed };
+        sums.set(origin + pointer, { member: pointer, records: 0, example, origin, isLacked });
+      }
+      sums.get(origin + pointer)!.records += 1;
     }
   }
-  return [...members.values()];
+  return [...sums.values()];
 }
 
-export function differenceLines(members: readonly MemberDifference[], isAfterCalls: boolean): string[] {
-  return members.slice(0, maxLines).map(({ member, records, example: { key, file, api } }) => {
-    const argument = /^[\w/.-]+$/.test(member) ? member : `'${member.replaceAll("'", "'\\''")}'`;
-    const advice = isAfterCalls ? `. If the API rewrites or hides it, add --unchecked ${argument}` : '';
-    return `${member} differs in ${counted(records, 'record')}, such as ${quoted(key)}: the file has ${file}, and the API ${api}${advice}`;
+/** @param list after the calls. Without it, the lines have no step */
+export function differenceLines(members: readonly MemberDifference[], list?: List): string[] {
+  return members.slice(0, maxLines).map((difference) => {
+    const { member, records, origin, example } = difference;
+    const step = list === undefined ? '' : `. ${stepFor(difference, list)}`;
+    return `${member} differs in ${counted(records, 'record')}, such as ${quoted(example.key)}: ${origin} has ${example.file}, and the API ${example.api}${step}`;
   });
+}
+
+function stepFor({ member, origin, isLacked }: MemberDifference, list: List): string {
+  const unchecked = `add ${uncheckedOption(member)}, but that hides all edits of this member at the API`;
+  if (origin === '--delete-body')
+    return `Check --delete-body, --delete-method and --delete-path. If the record is archived, and the API only rewrites the value, ${unchecked}`;
+  const compared = list.records.flatMap(({ comparison }) => comparison ?? []);
+  const equal = compared.filter(({ differences }) => differences.every(({ pointer }) => pointer !== member));
+  const step =
+    equal.length * 2 > compared.length
+      ? 'It is equal in most records, so correct these rows to a value that the API keeps'
+      : `If the API rewrites or hides it, ${unchecked}`;
+  return isLacked ? `If it is a password, give an --update-body without it. ${step}` : step;
+}
+
+export function uncheckedOption(member: string): string {
+  return `--unchecked ${/^[\w/.-]+$/.test(member) ? member : `'${member.replaceAll("'", "'\\''")}'`}`;
 }

@@ -15,12 +15,16 @@ export interface Difference {
   /** Both are shortened, for a message. */
   readonly sent: string;
   readonly listed: string;
+  /** The record has no such member. */
+  readonly isMissing: boolean;
 }
 
 export interface Comparison {
   readonly differences: readonly Difference[];
   /** The body has a member that `--unchecked` leaves out. */
   readonly hasUnchecked: boolean;
+  /** Where the record's members are in the body, with `*` for the element of a list. */
+  readonly wrapper: string;
 }
 
 export interface Exclusions {
@@ -29,12 +33,14 @@ export interface Exclusions {
   readonly unchecked: readonly string[];
 }
 
+type Scalar = string | boolean | JsonNumber;
 type Listed = Json | undefined;
 /** Whether the member at this pointer is left out. `*` stands for the elements of a list. */
 type Skips = (pointer: string, sent: Json, listed: Listed) => boolean;
 
 const number = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[-+]?\d+)?$/i;
 const timeWithZone = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d)?)(?:[.,](\d+))?(Z|[-+]\d\d)(?::?(\d\d))?$/i;
+const dateOrMidnight = /^(\d{4}-\d\d-\d\d)(?:[T ]00:00(?::00(?:[.,]0+)?)?(?:Z|[-+]\d\d(?::?\d\d)?)?)?$/i;
 /** Beside the words of `{column:boolean}`. */
 const shortBooleans = { true: ['t', 'y', 'on'], false: ['f', 'n', 'off'] };
 
@@ -47,7 +53,8 @@ export function compareValues(body: Json, record: JsonObject, { key, keyPointer,
     const isKey =
       pointer === keyPointer ||
       (isScalar(sent) && String(sent).trim() === key && (listed === undefined || keyPointer.startsWith(`${pointer}/`)));
-    const isUnchecked = left.size > 0 && ['', wrapper, `${wrapper}/*`].some((start) => left.has(start + pointer));
+    const isUnchecked =
+      left.size > 0 && ['', wrapper.replace(/\/\*$/, ''), wrapper].some((start) => left.has(start + pointer));
     hasUnchecked ||= isUnchecked && !isKey;
     return isKey || isUnchecked;
   };
@@ -57,22 +64,21 @@ export function compareValues(body: Json, record: JsonObject, { key, keyPointer,
     if (isObject(sent) && isObject(listed)) {
       for (const [name, inner] of Object.entries(sent)) compare(inner, listed[name], pointerTo(pointer, name));
     } else if (!isEqual(sent, listed, pointer, skips)) {
-      differences.push({ pointer, sent: show(sent), listed: show(listed) });
+      differences.push({ pointer, sent: show(sent), listed: show(listed), isMissing: listed === undefined });
     }
   };
   compare(inside, record, '');
-  return { differences, hasUnchecked };
+  return { differences, hasUnchecked, wrapper };
 }
 
 /** As in `{"issue":{…}}` or `{"Contacts":[{…}]}`. */
-function unwrap(body: Json, record: JsonObject): { inside: Json; wrapper: string } {
+export function unwrap(body: Json, record: JsonObject): { inside: Json; wrapper: string } {
   const [only, ...others] = isObject(body) ? Object.entries(body) : [];
   const isWrapped = only !== undefined && others.length === 0 && !(only[0] in record);
   const content = isWrapped ? only[1] : body;
   const inside: Json = Array.isArray(content) && content.length === 1 ? content[0] : content;
-  return isObject(inside)
-    ? { inside, wrapper: isWrapped ? pointerTo('', only[0]) : '' }
-    : { inside: body, wrapper: '' };
+  const wrapper = (isWrapped ? pointerTo('', only[0]) : '') + (inside === content ? '' : '/*');
+  return isObject(inside) ? { inside, wrapper } : { inside: body, wrapper: '' };
 }
 
 function isEqual(sent: Json, listed: Listed, pointer: string, skips: Skips): boolean {
@@ -88,7 +94,8 @@ function isEqual(sent: Json, listed: Listed, pointer: string, skips: Skips): boo
   if (isObject(listed)) return referencesIn(listed, sent).some((member) => isEqual(sent, member, pointer, skips));
   if (Array.isArray(sent))
     return Array.isArray(listed) && canPair(sent, listed, (inner, other) => isEqualAt(inner, other, `${pointer}/*`));
-  return isScalar(listed) && isEqualScalar(String(sent).trim(), listed);
+  if (listed === undefined) return isZeroOrFalse(String(sent).trim());
+  return isScalar(listed) && isEqualScalar(sent as Scalar, listed);
 }
 
 const noMembers: JsonObject = Object.create(null);
@@ -101,14 +108,25 @@ function referencesIn(listed: JsonObject, sent: Json): Json[] {
   return sent instanceof JsonNumber && ids.length > 0 ? ids : members;
 }
 
-function isEqualScalar(sent: string, listed: string | boolean | JsonNumber): boolean {
-  const text = String(listed).trim();
+/** Some APIs leave such a member out. */
+function isZeroOrFalse(text: string): boolean {
+  return text.toLowerCase() === 'false' || (number.test(text) && exactNumber(text) === '0');
+}
+
+function isEqualScalar(value: Scalar, listed: Scalar): boolean {
+  const [sent, text] = [String(value).trim(), String(listed).trim()];
   if (sent === text) return true;
-  if (typeof listed === 'boolean')
-    return booleanOf(sent) === text || shortBooleans[`${listed}`].includes(sent.toLowerCase());
+  if (typeof listed === 'boolean') return spells(sent, listed);
+  if (typeof value === 'boolean') return spells(text, value);
   if (number.test(sent) && number.test(text)) return exactNumber(sent) === exactNumber(text);
+  if (listed instanceof JsonNumber) return (text === '1' || text === '0') && spells(sent, text === '1');
+  if (dateOrMidnight.exec(sent)?.[1] === text || dateOrMidnight.exec(text)?.[1] === sent) return true;
   const instant = instantOf(sent);
   return instant !== undefined && instant === instantOf(text);
+}
+
+function spells(text: string, value: boolean): boolean {
+  return booleanOf(text) === `${value}` || shortBooleans[`${value}`].includes(text.toLowerCase());
 }
 
 function instantOf(text: string): string | undefined {
@@ -132,7 +150,7 @@ function canPair(sent: readonly Json[], listed: readonly Json[], fits: (sent: Js
   return sent.length === listed.length && sent.every((element) => place(element, new Set()));
 }
 
-function isScalar(value: Listed): value is string | boolean | JsonNumber {
+function isScalar(value: Listed): value is Scalar {
   return typeof value === 'string' || typeof value === 'boolean' || value instanceof JsonNumber;
 }
 
@@ -143,7 +161,7 @@ function isEmpty(value: Listed): boolean {
 }
 
 /** How APIs show a value that was cleared. */
-function isBlank(listed: Listed): boolean {
+export function isBlank(listed: Listed): boolean {
   if (isObject(listed)) return Object.values(listed).every(isBlank);
   return isEmpty(listed) || listed === false || (listed instanceof JsonNumber && exactNumber(String(listed)) === '0');
 }

@@ -8,8 +8,7 @@ import { quoted } from '../../../system/errors.ts';
 import { UsageError } from '../../commands/run-client-command.ts';
 import type { ListMark } from '../next-step.ts';
 import type { Parts } from '../parts.ts';
-import { callOf, isUnfinished } from '../record.ts';
-import type { Difference } from './equal-values.ts';
+import { callOf, isUnfinished, type SyncRecord } from '../record.ts';
 import { endRun, ListError } from './list-error.ts';
 import { type ListedRecord, type Matches, matchKeys } from './match-keys.ts';
 import { type Listing, type ListReader, readList } from './read-list.ts';
@@ -35,8 +34,8 @@ export class List {
   readonly #parts: Parts;
   #listing: Listing = { records: new Map(), pages: 0, statedTotal: undefined };
   #matches: Matches = { byKey: new Map(), strangers: [] };
-  /** The keys that are in the state only because the last reading still had their deleted records. */
-  #undeleted: string[] = [];
+  /** The keys whose delete the last reading has contradicted, with what that delete had left in the state. */
+  #undeleted = new Map<string, SyncRecord | undefined>();
 
   constructor(reader: ListReader, parts: Parts) {
     this.#reader = reader;
@@ -98,9 +97,13 @@ export class List {
     return { marks, records: this.#listing.records, adopted };
   }
 
-  differencesOf(key: string): readonly Difference[] {
+  get records(): ListedRecord[] {
+    return [...this.#listing.records.values()];
+  }
+
+  recordOf(key: string): ListedRecord | undefined {
     const match = this.#matches.byKey.get(key);
-    return (match !== undefined && 'record' in match && match.record.comparison?.differences) || [];
+    return match !== undefined && 'record' in match ? match.record : undefined;
   }
 
   /** A reading after calls. undefined: it has failed. @param before the marks that no call has ended */
@@ -113,12 +116,19 @@ export class List {
       this.failure = error.message;
       return undefined;
     }
-    for (const key of this.#undeleted) ledger.store(key, undefined);
+    for (const [key, record] of this.#undeleted) ledger.store(key, record);
     this.#match();
     const marks = laterMarks(this.#matches.byKey, before, this.#parts);
     for (const key of marks.keys()) if (!source.rows.has(key) && !this.#reader.options.delete) marks.delete(key);
+    for (const key of this.#undeleted.keys()) marks.delete(key);
     this.#undeleted = this.#restoreDeleted();
-    for (const key of this.#undeleted) marks.set(key, 'differs');
+    for (const key of this.#undeleted.keys()) marks.set(key, 'differs');
+    // A create may ignore a value, so such a record first gets one update.
+    for (const key of tally.onlyCreated)
+      if (marks.get(key) === 'differs' && this.#matches.byKey.get(key)?.is === 'known' && source.rows.has(key)) {
+        ledger.distrust(key);
+        marks.delete(key);
+      }
     const adoptions = [...findAdoptions(this.#matches.byKey, this.#parts)];
     const awaited = new Map(adoptions.filter(([key]) => isAwaited(ledger.records.get(key))));
     const mayBeOwn = [...awaited.keys()].filter((key) => ledger.records.has(key) && !wasRefused(key, this.#parts));
@@ -144,20 +154,22 @@ export class List {
     return [...this.#parts.source.rows.keys()].filter((key) => !this.#matches.byKey.has(key));
   }
 
-  /** A record that stays after its DELETE stays in the state. Returns their keys. */
-  #restoreDeleted(): string[] {
+  /** A record that stays after its DELETE, or contradicts the body of its delete, stays in the state. Returns their former entries. */
+  #restoreDeleted(): Map<string, SyncRecord | undefined> {
     const { ledger, tally } = this.#parts;
     const stays = ({ key, id }: ListedRecord): string => JSON.stringify([key?.toLowerCase(), id]);
     const strangers = new Set(this.#matches.strangers.map(stays));
-    const restored = [...tally.deletedIds].filter(
-      ([key, id]) =>
-        !ledger.records.has(key) &&
-        ledger.ownerOf(id ?? '') === undefined &&
-        strangers.has(stays({ key, id, comparison: undefined })),
+    const isUnarchived = (key: string): boolean =>
+      this.#matches.byKey.get(key)?.is === 'known' && (this.recordOf(key)!.contradictions ?? []).length > 0;
+    const restored = [...tally.deletedIds].filter(([key, id]) =>
+      ledger.records.has(key)
+        ? ledger.records.get(key)!.is === 'kept' && isUnarchived(key)
+        : ledger.ownerOf(id ?? '') === undefined && strangers.has(stays({ key, id, comparison: undefined })),
     );
+    const former = new Map(restored.map(([key]) => [key, ledger.records.get(key)]));
     for (const [key, id] of restored) ledger.store(key, { is: 'stale', id });
     if (restored.length > 0) this.#match();
-    return restored.map(([key]) => key);
+    return former;
   }
 
   /** A job that cannot be ended has started again, so its result decides. */

@@ -3,9 +3,10 @@ import { quoted } from '../../../system/errors.ts';
 import { valueAt } from '../../../system/json/json-pointer.ts';
 import type { SyncOptions } from '../options.ts';
 import type { Parts } from '../parts.ts';
-import { compareValues } from './equal-values.ts';
+import { compareValues, type Difference, type Exclusions, unwrap } from './equal-values.ts';
 import { type JsonObject, parseExactly, textOf } from './exact-json.ts';
 import { ListError } from './list-error.ts';
+import { fillsOf } from './listed-members.ts';
 import { type ListedRecord, rowKeyFor } from './match-keys.ts';
 import { idIn, keyPointerIn } from './page.ts';
 
@@ -13,16 +14,37 @@ interface RecordReader extends Pick<Parts, 'source' | 'requests'> {
   readonly options: SyncOptions;
 }
 
+const none: readonly Difference[] = [];
+
 /** Throws a ListError. */
 export function toListed(record: JsonObject, { source, requests, options }: RecordReader): ListedRecord {
   const keyPointer = options.listKey ?? keyPointerIn(record, options.keyColumn);
   const key = textOf(valueAt(record, keyPointer))?.trim();
   const id = requests.needsIds ? idIn(record, requests.idPlaces) : undefined;
   const rowKey = key === undefined ? undefined : rowKeyFor(key, source);
-  if (rowKey === undefined) return { key, id, comparison: undefined };
+  const unchecked = options.unchecked ?? [];
+  if (rowKey === undefined) {
+    const [anyRow] = source.rows.values();
+    const { wrapper } = unwrap(parseExactly(requests.updateBodyOf(anyRow!.request!)), record);
+    const contradictions =
+      key === undefined ? none : contradictionsOf(record, id, { key, keyPointer, unchecked }, requests);
+    return { key, id, comparison: undefined, contradictions, fills: fillsOf(record, wrapper, source.members) };
+  }
   if (id !== undefined && !requests.isId(id, rowKey))
     throw new ListError('options', `the id ${quoted(id)} of ${quoted(rowKey)} does not fit into a call. Check --id.`);
   const body = parseExactly(requests.updateBodyOf(source.rows.get(rowKey)!.request!, id));
-  const comparison = compareValues(body, record, { key: rowKey, keyPointer, unchecked: options.unchecked ?? [] });
-  return { key, id, comparison };
+  const comparison = compareValues(body, record, { key: rowKey, keyPointer, unchecked });
+  return { key, id, comparison, fills: fillsOf(record, comparison.wrapper, source.members) };
+}
+
+function contradictionsOf(
+  record: JsonObject,
+  id: string | undefined,
+  exclusions: Exclusions,
+  requests: Parts['requests'],
+): readonly Difference[] {
+  const { key } = exclusions;
+  if (requests.templates.deleteBody === undefined || requests.problemOf('delete', key, id) !== undefined) return none;
+  const { differences } = compareValues(parseExactly(requests.deleteBodyOf(key, id)!), record, exclusions);
+  return differences.filter(({ isMissing }) => !isMissing);
 }

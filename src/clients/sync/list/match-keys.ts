@@ -2,7 +2,7 @@
 import { groupBy } from '../../../system/group-by.ts';
 import { idOf, type SyncRecord } from '../record.ts';
 import type { Source } from '../source.ts';
-import type { Comparison } from './equal-values.ts';
+import type { Comparison, Difference } from './equal-values.ts';
 
 export interface ListedRecord {
   readonly key: string | undefined;
@@ -10,6 +10,10 @@ export interface ListedRecord {
   readonly id: string | undefined;
   /** With the row that its key can match. */
   readonly comparison: Comparison | undefined;
+  /** Without a row: the members that it has, with other values than `--delete-body`. */
+  readonly contradictions?: readonly Difference[];
+  /** From `fillsOf`. */
+  readonly fills?: string;
 }
 
 export type Match =

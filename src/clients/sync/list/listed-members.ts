@@ -1,0 +1,31 @@
+/** Notes which members of the file's updates a listed record has, and how it fills them, without keeping a value. */
+import { isIsoDateOrTime, type Members, pointerTo } from '../members.ts';
+import { isBlank } from './equal-values.ts';
+import { isObject, type Json, type JsonObject } from './exact-json.ts';
+import type { ListedRecord } from './match-keys.ts';
+
+export const fill = { missing: '-', blank: 'b', filled: 'f', dated: 'd' } as const;
+
+/** One letter of `fill` at the place of each member. A run keeps that for each record, so it must be small. */
+export function fillsOf(record: JsonObject, wrapper: string, members: Members): string {
+  const fills: string[] = [];
+  const look = (value: Json, pointer: string): void => {
+    const place = members.placeOf(pointer);
+    if (place === undefined) return;
+    if (fills[place] === undefined || fills[place] === fill.blank)
+      fills[place] = isBlank(value) ? fill.blank : isIsoDateOrTime(value) ? fill.dated : fill.filled;
+    if (Array.isArray(value)) for (const inner of value) look(inner, `${pointer}/*`);
+    else if (isObject(value)) for (const name in value) look(value[name]!, pointerTo(pointer, name));
+  };
+  look(record, wrapper);
+  return Array.from(fills, (each) => each ?? fill.missing).join('');
+}
+
+export function fillAt({ fills }: ListedRecord, place: number): string {
+  return fills?.[place] ?? fill.missing;
+}
+
+/** The members of the file's updates that no listed record has, with their wrapper. */
+export function findLackedMembers(records: readonly ListedRecord[], members: Members): string[] {
+  return members.pointers().filter((_, place) => records.every((record) => fillAt(record, place) === fill.missing));
+}

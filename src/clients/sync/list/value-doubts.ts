@@ -1,0 +1,57 @@
+/** The doubts about the values that a run would write to listed records. */
+import { counted } from '../../../system/counted.ts';
+import { quoted } from '../../../system/errors.ts';
+import { fewRows, type MemberCounts, type Members } from '../members.ts';
+import type { Parts } from '../parts.ts';
+import type { Run } from '../run.ts';
+import { uncheckedOption } from './differences.ts';
+import type { List } from './list.ts';
+import { fill, fillAt, findLackedMembers } from './listed-members.ts';
+import type { ListedRecord } from './match-keys.ts';
+import { findAdoptions } from './take-facts.ts';
+
+export function findValueDoubts({ list, parts, isFirstNight }: Run): string[] {
+  if (list === undefined) return [];
+  const { rows, members } = parts.source;
+  const adopted = [...findAdoptions(list.matches.byKey, parts)].flatMap(([key, record]) =>
+    rows.has(key) ? record : [],
+  );
+  return [
+    ...(isFirstNight ? members.doubtsSince(countFills(adopted, members), 'list') : []),
+    ...doubtLackedMembers([...adopted, ...findUnchanged(list, parts)], list, members),
+  ];
+}
+
+/** On a first night, the records stand in for the last run. */
+function countFills(records: readonly ListedRecord[], members: Members): MemberCounts {
+  const counts = members.leaves().flatMap((pointer) => {
+    const fills = records.map((record) => fillAt(record, members.placeOf(pointer)!));
+    const dated = fills.filter((each) => each === fill.dated).length;
+    const rows = dated + fills.filter((each) => each === fill.filled).length;
+    return rows > fewRows ? [[pointer, { rows, hasDates: dated === rows || undefined }] as const] : [];
+  });
+  return { rows: records.length, members: Object.fromEntries(counts) };
+}
+
+function findUnchanged(list: List, { source, ledger }: Parts): ListedRecord[] {
+  return [...list.matches.byKey].flatMap(([key, match]) => {
+    const record = ledger.records.get(key);
+    const isUnchanged = record?.is === 'confirmed' && record.hash === source.rows.get(key)?.hash;
+    return match.is === 'known' && isUnchanged ? match.record : [];
+  });
+}
+
+/** @param records those that get an update only if they differ */
+function doubtLackedMembers(records: readonly ListedRecord[], list: List, members: Members): string[] {
+  const lacked = new Set(findLackedMembers(list.records, members));
+  const counts = new Map<string, number>();
+  for (const { comparison } of records)
+    for (const { pointer, isMissing } of comparison?.differences ?? [])
+      if (isMissing && lacked.has(comparison!.wrapper + pointer)) counts.set(pointer, (counts.get(pointer) ?? 0) + 1);
+  return [...counts]
+    .filter(([, count]) => count > fewRows || count === records.length)
+    .map(
+      ([pointer, count]) =>
+        `no listed record has the member ${quoted(pointer)}, so ${counted(count, 'row')} would get an update for it, and again in each run while the list lacks it. If it is a password, or only a create needs it, give an --update-body without it. Otherwise, let --list show it, or add ${uncheckedOption(pointer)}, which still sends it with each update.`,
+    );
+}

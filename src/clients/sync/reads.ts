@@ -5,7 +5,8 @@
 
 import { randomUUID } from 'node:crypto';
 import { systemClock } from '../../system/clock.ts';
-import type { AnswerText } from '../library/index.ts';
+import { shortMessage } from '../commands/failure-lines.ts';
+import type { AnswerText, Job } from '../library/index.ts';
 import { patiently } from '../library/patience.ts';
 import { needsPerson } from '../library/stops.ts';
 import { placeholdersOf } from '../spreadsheet/calls/template.ts';
@@ -13,7 +14,7 @@ import type { Deadline } from './deadline.ts';
 import { pageMessageOf } from './describe-job.ts';
 import type { Service } from './journal.ts';
 import { laneOf, type SyncOptions } from './options.ts';
-import { saysMissing } from './response.ts';
+import { describeResponse, saysMissing } from './response.ts';
 import { correlationIdOf, type Target } from './target.ts';
 import type { Templates } from './templates.ts';
 
@@ -25,8 +26,14 @@ export type Read =
       readonly is: 'missing' | 'failed' | 'cancelled' | 'blocked' | 'late';
       readonly status: number | null;
       readonly message: string | null;
+      /** Of a suspect success. */
+      readonly line?: AnswerText;
     };
 
+/** Is told, again and again, why a page that is still tried has not come. */
+type OnFailure = (failure: string) => void;
+
+/** For the read of a record. */
 const attempts = 3;
 /** It outlasts a quota per hour, and ends before the next night's run. */
 const lifetimeMs = 6 * 3_600_000;
@@ -39,7 +46,7 @@ const watchedJobs = 3;
 const pauses = { firstMs: 10, growth: 1.3, maxMs: 1_000 };
 /** Reads go on for so long after `--max-wait`, so that a short list works with any wait. */
 const graceMs = 3_000;
-const late: Read = { is: 'late', status: null, message: '--max-wait has ended the wait' };
+const late = { is: 'late', status: null, message: '--max-wait has ended the wait' } satisfies Read;
 
 export class Reads {
   hasRead = false;
@@ -56,7 +63,6 @@ export class Reads {
       ...laneOf(options),
       method: 'GET',
       headers: Object.fromEntries(constants.map(({ name, value }) => [name, value.join('')])),
-      max_attempts: attempts,
       priority,
     };
     this.#correlationId = `${correlationIdOf(target)}-reads`;
@@ -74,6 +80,11 @@ export class Reads {
     return reads;
   }
 
+  /** A night is lost without its list, so a page is tried as any other call, until it expires. */
+  async getPage(path: string, onFailure: OnFailure): Promise<Read> {
+    return this.#deadline.hasPassed(graceMs) ? late : (await this.#getPart([path], onFailure))[0]!;
+  }
+
   /** Cancels and dismisses all reads of the target, so that none is left for a person. */
   async cleanUp(): Promise<void> {
     const { client, signal } = this.#service;
@@ -87,22 +98,26 @@ export class Reads {
     }, this.#service);
   }
 
-  /** A run that ends meanwhile cancels these reads too, so a cancelled read is made once more. */
-  async #getPart(paths: readonly string[]): Promise<Read[]> {
-    const reads = await this.#submit(paths);
-    return reads.some(({ is }) => is === 'cancelled') ? this.#submit(paths) : reads;
+  /**
+   * A run that ends meanwhile cancels these reads too, so a cancelled read is made once more.
+   * @param onFailure only for a page
+   */
+  async #getPart(paths: readonly string[], onFailure?: OnFailure): Promise<Read[]> {
+    const reads = await this.#submit(paths, onFailure);
+    return reads.some(({ is }) => is === 'cancelled') ? this.#submit(paths, onFailure) : reads;
   }
 
-  async #submit(paths: readonly string[]): Promise<Read[]> {
+  async #submit(paths: readonly string[], onFailure: OnFailure | undefined): Promise<Read[]> {
     const { client, signal } = this.#service;
     this.hasRead = true;
     const expires_at = new Date(systemClock.wallMs() + lifetimeMs).toISOString();
     const items = paths.map((path) => ({ idempotency_key: `sync-read-${randomUUID()}`, path, expires_at }));
-    const batch = JSON.stringify({ correlation_id: this.#correlationId, defaults: this.#defaults, items });
+    const defaults = onFailure === undefined ? { ...this.#defaults, max_attempts: attempts } : this.#defaults;
+    const batch = JSON.stringify({ correlation_id: this.#correlationId, defaults, items });
     const options = { idempotencyKey: randomUUID(), signal };
     const { batch_id, items: verdicts } = await patiently(() => client.submitBatch(batch, options), this.#service);
     const jobIds = verdicts.slice(0, watchedJobs).flatMap(({ job_id }) => job_id ?? []);
-    const unended = await patiently(() => this.#awaitEnd(batch_id, jobIds), this.#service);
+    const unended = await patiently(() => this.#awaitEnd(batch_id, jobIds, onFailure), this.#service);
     const reads = verdicts.map(
       ({ errors }): Read => ({ is: 'failed', status: null, message: errors?.[0]?.message ?? null }),
     );
@@ -117,7 +132,7 @@ export class Reads {
   }
 
   /** Returns what an unfinished read of the batch counts as. undefined: all have ended. */
-  async #awaitEnd(batchId: string, jobIds: readonly string[] = []): Promise<Read | undefined> {
+  async #awaitEnd(batchId: string, jobIds: readonly string[] = [], onFailure?: OnFailure): Promise<Read | undefined> {
     const { client, signal } = this.#service;
     this.#deadline.start();
     for (let pauseMs = pauses.firstMs; ; pauseMs *= pauses.growth) {
@@ -127,24 +142,32 @@ export class Reads {
       if (scheduled + ready + running === 0) return undefined;
       if (needsPerson(poll))
         return { is: 'blocked', status: null, message: poll.condition.cause ?? poll.advice ?? null };
-      if (this.#deadline.hasPassed(graceMs)) return late;
-      const failure = pauseMs < pauses.maxMs ? undefined : await this.#findExcusedFailure(jobIds);
-      if (failure !== undefined) return failure;
+      const isLate = this.#deadline.hasPassed(graceMs);
+      const watched = pauseMs < pauses.maxMs && !isLate ? [] : jobIds;
+      const jobs = await Promise.all(watched.map((jobId) => client.getJob(jobId, { signal })));
+      // In an outage, a read can wait without a call of its own.
+      const failure = jobs.map((job) => lastFailureOf(job) ?? poll.condition.cause)[0];
+      if (isLate) return failure ? { ...late, message: `${late.message} (${failure})` } : late;
+      if (failure) onFailure?.(failure);
+      const excused = onFailure === undefined ? jobs.map(excusedFailureOf).find(Boolean) : undefined;
+      if (excused !== undefined) return excused;
     }
   }
+}
 
-  /** An outage gives a job its attempts back. If only the GETs fail, that would last until they expire. */
-  async #findExcusedFailure(jobIds: readonly string[]): Promise<Read | undefined> {
-    const { client, signal } = this.#service;
-    for (const jobId of jobIds) {
-      const job = await client.getJob(jobId, { signal });
-      const failed = job.attempts.filter(({ outcome }) => outcome !== 'throttled');
-      if (job.ended_at !== null || failed.length < attempts) continue;
-      const { status, message, error } = failed.at(-1)!;
-      return { is: 'failed', status, message: message ?? error };
-    }
-    return undefined;
-  }
+function lastFailureOf(job: Job): string | undefined {
+  const last = job.attempts.findLast(({ status, error }) => status !== null || error !== null);
+  return last && job.ended_at === null
+    ? shortMessage(describeResponse(last.status, last.message ?? last.error))
+    : undefined;
+}
+
+/** An outage gives a job its attempts back. If only the GETs of records fail, that would last until they expire. */
+function excusedFailureOf(job: Job): Read | undefined {
+  const failed = job.attempts.filter(({ outcome }) => outcome !== 'throttled');
+  if (job.ended_at !== null || failed.length < attempts) return undefined;
+  const { status, message, error } = failed.at(-1)!;
+  return { is: 'failed', status, message: message ?? error };
 }
 
 function describeRead(line: AnswerText): Read {
@@ -158,5 +181,5 @@ function describeRead(line: AnswerText): Read {
   if (saysMissing(status)) return { is: 'missing', status, message };
   if (state === 'succeeded' && error === undefined && status !== null && status < 300)
     return { is: 'found', line, status };
-  return { is: state === 'cancelled' ? 'cancelled' : 'failed', status, message };
+  return { is: state === 'cancelled' ? 'cancelled' : 'failed', status, message, ...(suspect && { line }) };
 }

@@ -45,9 +45,9 @@ const cases: Record<string, Case> = {
       before: (page, response) => page === 2 && response.writeHead(200, { 'content-type': 'text/html' }).end(html),
     },
   },
-  'a page is cut': { code: 2, message: /is cut/, upstream: { answers: { max_bytes: 40 } } },
+  'a page is cut': { code: 2, message: /is cut.*max_bytes/, upstream: { answers: { max_bytes: 40 } } },
   'a page has no list': { code: 2, message: /--list-items/, list: onPage(1, 200, { count: 3 }) },
-  'a later page has no list': { code: 2, message: /no list/, list: onPage(2, 200, { warnings: [] }) },
+  'a later page has no list': { code: 2, message: /no list/, list: onPage(2, 200, { moved: [{ id: 3 }] }) },
   'one record has no id': {
     code: 2,
     message: /no id.*--id/,

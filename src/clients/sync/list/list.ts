@@ -9,6 +9,7 @@ import { UsageError } from '../../commands/run-client-command.ts';
 import type { ListMark } from '../next-step.ts';
 import type { Parts } from '../parts.ts';
 import { callOf, isUnfinished, type SyncRecord } from '../record.ts';
+import { refuseDoubtfulKey } from './default-key.ts';
 import { endRun, ListError } from './list-error.ts';
 import { type ListedRecord, type Matches, matchKeys } from './match-keys.ts';
 import { type Listing, type ListReader, readList } from './read-list.ts';
@@ -49,6 +50,7 @@ export class List {
   /** Changes nothing. Throws a CommandError. @param startsState whether this run may create the first records of a state */
   async readFirst(startsState: boolean): Promise<void> {
     this.#listing = await this.#read().catch(endRun);
+    refuseDoubtfulKey(this.#listing, this.#reader.options, this.#parts);
     this.#match();
     // A deletion between two pages can hide a record, which would then be created again.
     if (startsState && this.#unlistedRows().length > 0) {

@@ -1,6 +1,8 @@
 /** Finds the records in the answer of one page, and the id and key of each. It is pure. */
 
-import { namesOf, valueAt } from '../../../system/json/json-pointer.ts';
+import { findSigns } from '../../../engine/decisions/outcome/suspects/suspect-signs.ts';
+import { groupBy } from '../../../system/group-by.ts';
+import { namesOf, parseJson, valueAt } from '../../../system/json/json-pointer.ts';
 import type { AnswerText } from '../../library/index.ts';
 import type { AddedColumn } from '../../spreadsheet/result/added-cells.ts';
 import { columnKey } from '../../spreadsheet/table/table.ts';
@@ -13,31 +15,83 @@ export interface Page {
   readonly records: readonly JsonObject[];
   /** Where the records are. */
   readonly pointer: string;
+  /** The body without its records, whose own members say nothing about the page. */
+  readonly beside: unknown;
 }
 
+/** The id and the key of a record, as far as it has them. */
+export type Identifiers = (record: JsonObject) => readonly string[];
+
+/** A list of objects, or a record that stands under its id in the object at `pointer`. */
+type Find = { readonly pointer: string; readonly list?: readonly JsonObject[] };
+
 /** Throws a ListError. @param known where the records are, by `--list-items` or an earlier page */
-export function readPage({ answer, text }: AnswerText, known: string | undefined): Page {
-  if (!answer.complete)
+export function readPage(line: AnswerText, known: string | undefined, identifiers: Identifiers): Page {
+  const body = bodyOf(line);
+  const pageAt = (pointer: string, records: readonly JsonObject[] = []): Page => ({
+    body,
+    records,
+    pointer,
+    beside: besideRecords(body, pointer),
+  });
+  if (body === null) return pageAt('');
+  const atKnown = known === undefined ? undefined : valueAt(body, known);
+  // Some servers write an empty list as null.
+  if (atKnown === null || isRecordList(atKnown)) return pageAt(known!, atKnown ?? []);
+
+  const finds = findsIn(body, '', identifiers);
+  const filled = finds.filter(({ list }) => list?.length);
+  if (known === undefined && filled.length === 1) return pageAt(filled[0]!.pointer, filled[0]!.list);
+  const byId = finds.find(({ list }) => list === undefined);
+  if (known === undefined && filled.length > 1) {
+    const pointers = filled.map(({ pointer }) => pointer).join(', ');
+    throw new ListError('options', `a page has several lists: ${pointers}. Name one with --list-items.`);
+  }
+  if (byId !== undefined)
     throw new ListError(
       'options',
-      "a page is cut. Ask for smaller pages in --list, or let the upstream's answers keep more.",
+      `a page has records by their ids${byId.pointer && ` at ${byId.pointer}`}, and not in a list. In --list, ask for a list. If those are not the records, name the list with --list-items POINTER.`,
     );
-  const body = (parseExactly(text) as JsonObject).body ?? null;
-  const pointer = known ?? findRecords(body);
-  const records = pointer === undefined ? undefined : valueAt(body, pointer);
-  // Some servers write an empty list as null.
-  if (records === null && known) return { body, records: [], pointer: known };
-  if (isRecordList(records)) return { body, records, pointer: pointer! };
+  // On an empty page, any empty list is as good.
+  if (known === undefined && finds.length > 0) return pageAt(finds[0]!.pointer);
+  const isLeftOut = atKnown === undefined || (isObject(atKnown) && Object.keys(atKnown).length === 0);
+  if (known !== undefined && isObject(body) && isLeftOut && filled.every(({ list }) => list!.every(isLink)))
+    return pageAt(known);
   const where = known ? ` at ${known}` : '';
   const message = `a page has no list of records${where}. Check --list, and name the list with --list-items POINTER.`;
   throw new ListError(typeof body === 'string' ? 'time' : 'options', message);
 }
 
-/** A record's own members must not be taken for signs of a further page. */
-export function besideRecords(body: unknown, pointer: string): unknown {
-  const without = (value: unknown, [name, ...rest]: string[]): unknown =>
-    name === undefined ? undefined : { ...(value as object), [name]: without((value as JsonObject)[name], rest) };
-  return without(body, namesOf(pointer));
+/** Whether only the members of its records make a page suspect, as an account with the code 420 does. Throws a ListError. */
+export function hasOnlySuspectRecords(line: AnswerText, known: string | undefined, identifiers: Identifiers): boolean {
+  const body = bodyOf(line);
+  const [, place, index] = /^(.*?)(\/\d+)\//.exec(line.answer.suspect?.pointer ?? '') ?? [];
+  if (place === undefined || place !== (known ?? place)) return false;
+  const record = valueAt(body, place + index);
+  // An answer names only its first sign, so others may stand beside the records.
+  return isObject(record) && identifiers(record).length > 0 && findSigns(besideRecords(body, place)).length === 0;
+}
+
+function bodyOf({ answer, text }: AnswerText): Json {
+  if (answer.status === 204) return null;
+  if (!answer.complete)
+    throw new ListError(
+      'options',
+      "a page is cut. Ask for smaller pages in --list, or raise the upstream's answers.max_bytes.",
+    );
+  const { body = '' } = parseExactly(text) as JsonObject;
+  // Some servers label their JSON as text or HTML.
+  return typeof body === 'string' && parseJson(body.trim()) !== undefined ? parseExactly(body.trim()) : body;
+}
+
+/** As plain JSON. undefined: the body has nothing else. */
+function besideRecords(body: Json, pointer: string): unknown {
+  const without = (value: unknown, [name, ...rest]: string[]): unknown => {
+    if (name === undefined) return undefined;
+    if (!isObject(value) && !Array.isArray(value)) return value;
+    return { ...value, [name]: without((value as JsonObject)[name], rest) };
+  };
+  return parseJson(JSON.stringify(without(body, namesOf(pointer))) ?? '');
 }
 
 export function idIn(record: JsonObject, places: readonly AddedColumn[]): string | undefined {
@@ -55,19 +109,27 @@ export function keyPointerIn(record: JsonObject, keyColumn: string): string {
   return pointerTo('', keyColumn in record ? keyColumn : (similar() ?? keyColumn));
 }
 
-/** The only list of objects. On an empty page, any empty list is as good. */
-function findRecords(body: Json): string | undefined {
-  const lists = listsIn(body, '');
-  const filled = lists.filter(([, records]) => records.length > 0).map(([pointer]) => pointer);
-  if (filled.length <= 1) return filled[0] ?? lists[0]?.[0];
-  throw new ListError('options', `a page has several lists: ${filled.join(', ')}. Name one with --list-items.`);
+function findsIn(value: Json, pointer: string, identifiers: Identifiers): Find[] {
+  if (isRecordList(value)) return [{ pointer, list: value }];
+  if (!isObject(value)) return [];
+  const byShape = groupBy(Object.values(value).filter(isObject), shapeOf);
+  const standsById = (name: string, inner: JsonObject): boolean => {
+    const own = identifiers(inner);
+    const hasTwin = byShape.get(shapeOf(inner))!.length > 1;
+    // A wrapper can have an id too, but it is single, and its name is a word.
+    return own.length > 0 ? hasTwin || own.includes(name) || /^-|\d/.test(name) : hasTwin && /^\d+$/.test(name);
+  };
+  return Object.entries(value).flatMap(([name, inner]) =>
+    isObject(inner) && standsById(name, inner) ? { pointer } : findsIn(inner, pointerTo(pointer, name), identifiers),
+  );
 }
 
-function listsIn(value: Json, pointer: string): [string, readonly JsonObject[]][] {
-  if (isRecordList(value)) return [[pointer, value]];
-  return isObject(value)
-    ? Object.entries(value).flatMap(([name, inner]) => listsIn(inner, pointerTo(pointer, name)))
-    : [];
+function shapeOf(object: JsonObject): string {
+  return Object.keys(object).join();
+}
+
+function isLink({ rel, relation, href, url }: JsonObject): boolean {
+  return (rel ?? relation) !== undefined && (href ?? url) !== undefined;
 }
 
 function isRecordList(value: unknown): value is readonly JsonObject[] {

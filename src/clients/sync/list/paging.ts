@@ -91,8 +91,9 @@ function fill(template: Template, pages: number, records: number, value = ''): s
 
 /** RFC 8288 */
 function nextLinkIn(header: string): string | undefined {
-  for (const [, url, parameters] of header.matchAll(/<([^>]*)>((?:"[^"]*"|[^,"<])*)/g)) {
-    const [, inQuotes, bare] = /;\s*rel\s*=\s*(?:"([^"]*)"|([^\s;]+))/i.exec(parameters!) ?? [];
+  for (const [, url, parameters] of header.matchAll(/<([^>]*)>((?:"(?:[^"\\]|\\.)*"|[^,"<])*)/g)) {
+    const all = [...parameters!.matchAll(/;\s*([^\s;="]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s;]+))/g)];
+    const [, , inQuotes, bare] = all.find(([, name]) => name!.toLowerCase() === 'rel') ?? [];
     if ((inQuotes ?? bare)?.toLowerCase().split(/\s+/).includes('next')) return url;
   }
   return undefined;

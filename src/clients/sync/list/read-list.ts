@@ -3,8 +3,9 @@
  * only its key, its id and its differences stay in memory.
  */
 
-import { namesFurtherPage } from '../../../engine/decisions/outcome/lookups/further-page.ts';
+import { namesFurtherPage, placeOfPage } from '../../../engine/decisions/outcome/lookups/further-page.ts';
 import { counted } from '../../../system/counted.ts';
+import { valueAt } from '../../../system/json/json-pointer.ts';
 import { shortMessage } from '../../commands/failure-lines.ts';
 import type { ProgressView } from '../../commands/progress-view.ts';
 import type { AnswerText } from '../../library/index.ts';
@@ -13,11 +14,11 @@ import { RowProblem } from '../../spreadsheet/calls/problems.ts';
 import type { SyncOptions } from '../options.ts';
 import type { Parts } from '../parts.ts';
 import type { Read } from '../reads.ts';
-import type { JsonObject } from './exact-json.ts';
+import { type JsonObject, textOf } from './exact-json.ts';
 import { failedRead, ListError } from './list-error.ts';
 import { toListed } from './listed-record.ts';
 import type { ListedRecord } from './match-keys.ts';
-import { besideRecords, idIn, type Page, readPage } from './page.ts';
+import { hasOnlySuspectRecords, type Identifiers, idIn, keyPointerIn, type Page, readPage } from './page.ts';
 import { nextPath, type Paging, pagingAdvice } from './paging.ts';
 import { type StatedTotal, StatedTotals } from './stated-total.ts';
 
@@ -25,6 +26,8 @@ export interface Listing {
   /** By what tells one record from the others. */
   readonly records: ReadonlyMap<string, ListedRecord>;
   readonly pages: number;
+  /** Where the first record with a key has it. */
+  readonly keyPointer?: string | undefined;
   /** A total beside the records. It may be something else, such as a sum of money. */
   readonly statedTotal: StatedTotal | undefined;
 }
@@ -63,33 +66,51 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
   let pointer = options.listItems;
   let first: { line: AnswerText; page: Page } | undefined;
   let emptyPages = 0;
+  let keyPointer: string | undefined;
+  /** Whether the page before says that it is the last. Some APIs say so on each page, so the next one is still read. */
+  let isAfterLast = false;
+  let hasFalseLast = false;
+  const keyPointerOf = (record: JsonObject): string => options.listKey ?? keyPointerIn(record, options.keyColumn);
+  const keyOf = (record: JsonObject): string | undefined => textOf(valueAt(record, keyPointerOf(record)));
+  const identifiers: Identifiers = (record) => [idIn(record, requests.idPlaces) ?? [], keyOf(record) ?? []].flat();
+  const show = (rest = ''): void =>
+    view.show(records.size, null, `records listed in ${counted(paths.size, 'page')}${rest}`);
   /** The lowest of all pages, because records can be deleted meanwhile. */
   let total = Number.POSITIVE_INFINITY;
   for (let path: string | undefined = paging.firstPath; path !== undefined; ) {
-    const line = await getPage(path, paths.size, reader);
+    const read = await reader.reads.getPage(path, (failure) => show(`; waiting for the next one (${failure})`));
+    if (isAfterLast && isRefused(read)) break;
+    const { line } = read;
+    if (line === undefined || (read.is !== 'found' && !hasOnlySuspectRecords(line, pointer, identifiers)))
+      throw failedPage(path, read, paths.size, paging);
     paths.add(path);
-    const page = readPage(line, pointer);
+    const page = readPage(line, pointer, identifiers);
     if (paging.is === 'unnamed')
       throw new ListError('options', `its paging is not named. ${describePaging(line, page)} ${pagingAdvice}`);
     first ??= { line, page };
     total = Math.min(total, Number(line.answer.headers['x-total-count'] ?? total));
-    totals.note(besideRecords(page.body, page.pointer));
+    totals.note(page.beside);
     const before = records.size;
     for (const record of page.records) records.set(identityOf(record, reader), toListed(record, reader));
     const isEmpty = page.records.length === 0;
-    if (!isEmpty && records.size === before) return repeatedPage();
+    const isRepeated = !isEmpty && records.size === before;
+    if (isRepeated && isAfterLast) break;
+    if (isRepeated) return repeatedPage();
     if (records.size < before + page.records.length) return repeatedRecord();
     if (!isEmpty) pointer = page.pointer;
+    keyPointer ??= page.records.filter(keyOf).map(keyPointerOf)[0];
+    hasFalseLast ||= isAfterLast && !isEmpty;
+    isAfterLast = !hasFalseLast && placeOfPage(line.answer.headers, page.beside) === 'last';
     emptyPages = isEmpty ? emptyPages + 1 : 0;
     if (emptyPages === maxEmptyPages) throw new ListError('options', 'its empty pages do not end. Check --next.');
-    view.show(records.size, null, `records listed in ${counted(paths.size, 'page')}`);
+    show();
 
     const lastId = isEmpty ? undefined : idIn(page.records.at(-1)!, requests.idPlaces);
     const { link } = line.answer.headers;
     path = nextPath(paging, { pages: paths.size, records: records.size, isEmpty, lastId, link, body: page.body });
     if (path === undefined || !paths.has(path)) continue;
     // Some APIs end a list with an empty page that repeats its cursor.
-    if (!isEmpty) return repeatedPage();
+    if (!isEmpty && !isAfterLast) return repeatedPage();
     path = undefined;
   }
   if (records.size === first!.page.records.length) refuseLostPages(first!.line, first!.page, paths.size);
@@ -101,18 +122,20 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
     const place = options.listKey ?? `/${options.keyColumn}`;
     throw new ListError('options', `no record has a key at ${place}. Name its place with --list-key POINTER.`);
   }
-  return { records, pages: paths.size, statedTotal: totals.highest() };
+  return { records, pages: paths.size, keyPointer, statedTotal: totals.highest() };
 }
 
-async function getPage(path: string, earlierPages: number, { reads, paging }: ListReader): Promise<AnswerText> {
-  const [read] = (await reads.get([path])) as [Read];
-  if (read.is === 'found') return read.line;
+function isRefused({ status }: Read): boolean {
+  return status === 400 || status === 404;
+}
+
+function failedPage(path: string, read: Read, earlierPages: number, paging: Paging): ListError {
   const error = failedRead(path, read);
-  if (read.status !== 400 && read.status !== 404) throw error;
-  if (earlierPages === 0) throw new ListError('options', `${error.message} Check --list.`);
-  if (paging.is !== 'page') throw error;
+  if (!isRefused(read)) return error;
+  if (earlierPages === 0) return new ListError('options', `${error.message} Check --list.`);
+  if (paging.is !== 'page') return error;
   const advice = 'If the API refuses the page after its last one, use --next link or --next POINTER instead of {page}.';
-  throw new ListError('options', `${error.message} ${advice}`);
+  return new ListError('options', `${error.message} ${advice}`);
 }
 
 function identityOf(record: JsonObject, { requests, paging }: ListReader): string {
@@ -127,16 +150,16 @@ function identityOf(record: JsonObject, { requests, paging }: ListReader): strin
 
 /** For a list that has ended with its first page. */
 function refuseLostPages(line: AnswerText, page: Page, pages: number): void {
-  const { headers, body } = line.answer;
+  const { headers } = line.answer;
   const hasMore = Number(headers['x-total-count']) > page.records.length;
   // A further page that was read, and is empty, answers for itself.
-  if (!hasMore && (pages > 1 || !namesFurtherPage(headers, besideRecords(body, page.pointer)))) return;
+  if (!hasMore && (pages > 1 || !namesFurtherPage(headers, page.beside))) return;
   const cause = `it ends with its first page of ${counted(page.records.length, 'record')}, but that says that there are more.`;
   throw new ListError('options', `${cause} ${describePaging(line, page)} ${pagingAdvice}`);
 }
 
-function describePaging({ answer: { headers, body } }: AnswerText, { pointer }: Page): string {
-  const beside = JSON.stringify(besideRecords(body, pointer) ?? {}, (_, value: unknown) =>
+function describePaging({ answer: { headers } }: AnswerText, page: Page): string {
+  const beside = JSON.stringify(page.beside ?? {}, (_, value: unknown) =>
     typeof value === 'string' ? shortMessage(value) : value,
   );
   const total = headers['x-total-count'] === undefined ? '' : `X-Total-Count: ${headers['x-total-count']}, `;

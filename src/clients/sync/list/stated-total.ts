@@ -1,7 +1,7 @@
 /** The number of records that the pages of a list state beside their records. It is pure. */
 
 import { pointerTo } from '../members.ts';
-import { isObject, textOf } from './exact-json.ts';
+import { isObject } from './exact-json.ts';
 
 export interface StatedTotal {
   readonly pointer: string;
@@ -21,8 +21,9 @@ export class StatedTotals {
     for (const [name, value] of isObject(beside) ? Object.entries(beside) : []) {
       const pointer = pointerTo(parent, name);
       this.note(value, pointer);
-      if (!namesTotal.test(name.toLowerCase().replace(/[^a-z]/g, '')) || !/^\d+$/.test(textOf(value) ?? '')) continue;
-      this.#counts.set(pointer, Math.min(Number(textOf(value)), this.#counts.get(pointer) ?? Number.POSITIVE_INFINITY));
+      if (typeof value === 'object') continue;
+      if (!namesTotal.test(name.toLowerCase().replace(/[^a-z]/g, '')) || !/^\d+$/.test(String(value))) continue;
+      this.#counts.set(pointer, Math.min(Number(value), this.#counts.get(pointer) ?? Number.POSITIVE_INFINITY));
     }
   }
 

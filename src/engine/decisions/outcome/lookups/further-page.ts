@@ -21,13 +21,18 @@ export function hasFurtherPage(answer: UpstreamAnswer): boolean {
 }
 
 export function namesFurtherPage(headers: UpstreamAnswer['headers'], json: unknown): boolean {
+  return placeOfPage(headers, json) === 'before_more';
+}
+
+/** undefined: the page does not say. */
+export function placeOfPage(headers: UpstreamAnswer['headers'], json: unknown): 'before_more' | 'last' | undefined {
   const members = [...headerMembers(headers), ...membersIn(json, maxDepth)];
   const has = (name: RegExp, wanted: string) =>
     members.some(([each, value]) => name.test(each) && (value === wanted || value === (wanted === 'true')));
-  if (has(saysIncomplete, 'true') || has(saysMore, 'true') || members.some(isMissedPart)) return true;
+  if (has(saysIncomplete, 'true') || has(saysMore, 'true') || members.some(isMissedPart)) return 'before_more';
   // Many APIs send a cursor with the last page too.
-  if (has(saysMore, 'false') || has(saysLast, 'true')) return false;
-  return has(saysLast, 'false') || members.some(isNextPage);
+  if (has(saysMore, 'false') || has(saysLast, 'true')) return 'last';
+  return has(saysLast, 'false') || members.some(isNextPage) ? 'before_more' : undefined;
 }
 
 type Member = readonly [name: string, value: unknown];

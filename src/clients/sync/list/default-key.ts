@@ -1,0 +1,49 @@
+/** Without `--list-key`, the member with the key column's name counts as the key. If it is something else, rows match strangers. */
+
+import { namesOf } from '../../../system/json/json-pointer.ts';
+import { parseBody, templatesIn } from '../../spreadsheet/calls/request-template.ts';
+import { placeholdersOf } from '../../spreadsheet/calls/template.ts';
+import { columnKey } from '../../spreadsheet/table/table.ts';
+import { pointerTo } from '../members.ts';
+import type { SyncOptions } from '../options.ts';
+import type { Parts } from '../parts.ts';
+import { idOf } from '../record.ts';
+import { endRun, ListError } from './list-error.ts';
+import type { Listing } from './read-list.ts';
+
+/** Throws a CommandError. */
+export function refuseDoubtfulKey(listing: Listing, { listKey, keyColumn }: SyncOptions, parts: Parts): void {
+  const { needsIds, idPlaces, templates } = parts.requests;
+  if (listKey !== undefined || !needsIds || showsMostOfState(listing, parts)) return;
+  const pointer = listing.keyPointer ?? pointerTo('', keyColumn);
+  const sentAs = membersWith(keyColumn, templates.texts.create);
+  const isRenamed = sentAs.length > 0 && !sentAs.some((name) => columnKey(name) === columnKey(namesOf(pointer)[0]!));
+  const isId = idPlaces.some((place) => 'path' in place && place.path.reduce(pointerTo, '') === pointer);
+  if (!isRenamed && !isId) return;
+  const cause = isRenamed
+    ? `a create sends the key as ${sentAs.join(' and ')}`
+    : "that is also the place of the API's id";
+  const advice = isRenamed
+    ? `such as --list-key ${pointerTo('', sentAs[0]!)}`
+    : `and give --list-key ${pointer} only if the file's keys are the API's own ids`;
+  const message = `${pointer} in a listed record may not be its key, because ${cause}. Name the key's place with --list-key POINTER, ${advice}.`;
+  endRun(new ListError('options', message));
+}
+
+function showsMostOfState({ records }: Listing, { ledger }: Parts): boolean {
+  const known = [...ledger.records].filter(([, record]) => record.is !== 'kept' && idOf(record) !== undefined);
+  const shown = known.filter(([key, record]) => records.get(idOf(record)!)?.key?.toLowerCase() === key.toLowerCase());
+  return shown.length * 2 > known.length;
+}
+
+/** The names of the members that have this column. @param body undefined: each column has its own name */
+function membersWith(column: string, body = '{}'): string[] {
+  const names: string[] = [];
+  JSON.parse(body, (name, value: unknown) => {
+    const cells =
+      typeof value === 'string' ? templatesIn(parseBody(JSON.stringify([value]))).flatMap(placeholdersOf) : [];
+    if (cells.some((cell) => columnKey(cell.column) === columnKey(column))) names.push(name);
+    return value;
+  });
+  return names;
+}

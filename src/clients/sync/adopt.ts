@@ -15,7 +15,7 @@ import { hasErrorAt, hasRoundedIdAt } from '../spreadsheet/doubts/row-doubts.ts'
 import { openFile } from '../spreadsheet/open-file.ts';
 import type { SyncOptions } from './options.ts';
 import type { Parts } from './parts.ts';
-import { callOf, type Identity, identityOf, idOf } from './record.ts';
+import { callOf, type Identity, identityOf, idOf, lastIdOf } from './record.ts';
 import type { State } from './state-file.ts';
 import { idColumn } from './templates.ts';
 
@@ -126,10 +126,7 @@ export function adopt({ ids, keptIds }: Adoption, { ledger, requests }: Parts): 
 
 /** The keys whose entry repeats the id that the state has, or has lost. */
 export function findVouched({ ids }: Adoption, { ledger }: Parts): Set<string> {
-  const hadId = ([key, id]: [string, string]): boolean => {
-    const record = ledger.records.get(key);
-    return id === (record?.is === 'displaced' ? record.formerId : idOf(record));
-  };
+  const hadId = ([key, id]: [string, string]): boolean => id === lastIdOf(ledger.records.get(key));
   return new Set([...ids].filter(hadId).map(([key]) => key));
 }
 

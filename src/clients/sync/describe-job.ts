@@ -5,13 +5,14 @@ import { findPage } from '../../engine/decisions/outcome/suspects/suspect-page.t
 import type { AnswerText, BatchProgress, Job, JobSummary } from '../library/index.ts';
 import { needsPerson } from '../library/stops.ts';
 import type { Action, OpenJob } from './record.ts';
-import { saysMissing } from './response.ts';
+import { type GoneStatus, saysMissing } from './response.ts';
 
 export function describeJob(
   job: JobSummary,
   { answer }: AnswerText,
   action: Action,
   poll: BatchProgress | undefined,
+  goneStatus: GoneStatus | undefined,
 ): OpenJob {
   const { state, suspect, method, evidence } = job;
   const status = job.response?.status ?? job.last_call?.status ?? null;
@@ -24,6 +25,7 @@ export function describeJob(
     method,
     idempotencyKey: job.idempotency_key,
     message: suspect?.message ?? answer.message ?? (isErased ? 'its answer was erased' : job.reason),
+    lastCallAt: job.last_call?.ended_at,
     isInDoubt: job.in_doubt,
     wasAccepted: status === 202,
     isIndirect: evidence === 'receipt' || evidence === 'reconciled',
@@ -41,7 +43,7 @@ export function describeJob(
   if (answer.state !== state) return { is: 'going' };
   if (state === 'held' && !isDismissed) return { ...facts, is: 'held' };
   const endingStatus = state === 'succeeded' ? job.response?.status : status;
-  if (action !== 'create' && saysMissing(endingStatus)) return { ...facts, is: 'missing' };
+  if (action !== 'create' && saysMissing(endingStatus, goneStatus)) return { ...facts, is: 'missing' };
   if (state !== 'succeeded') return { ...facts, is: 'failed' };
   // An erasure also removes the mark of a suspect.
   return { ...facts, is: suspect !== null || isErased ? 'suspect' : 'succeeded' };

@@ -1,5 +1,6 @@
 /** The doubts of a run about its file and its list. Each line names its way on. */
 import type { Adoption } from './adopt.ts';
+import { redactedDoubts } from './list/redacted-doubt.ts';
 import { findValueDoubts } from './list/value-doubts.ts';
 import type { Run } from './run.ts';
 
@@ -15,5 +16,6 @@ export function findDoubts(run: Run, adoption: Adoption | undefined): string[] {
       : parts.source.members.doubtsSince(state.filled, list ? 'run_with_list' : 'run')),
     ...findValueDoubts(run),
     ...(mayDouble ? list.doubtsOfTotal((key) => Boolean(adoption?.ids.get(key))) : []),
+    ...(mayDouble ? redactedDoubts(list.matches, parts, adoption) : []),
   ];
 }

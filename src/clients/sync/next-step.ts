@@ -46,8 +46,9 @@ export interface Situation {
 /**
  * What is wrong with a key in the API's list. `id_taken`: its id or its listed record belongs to another key. `unlisted`: the
  * first reading lacks its record. `vanished` and `differs` come from a reading after the calls, which may lag, so they cause no call.
+ * `redacted`: the state has no id for it, and it fits a listed key with a redacted secret.
  */
-export type ListMark = 'twice' | 'id_taken' | 'unlisted' | 'vanished' | 'differs';
+export type ListMark = 'twice' | 'id_taken' | 'redacted' | 'unlisted' | 'vanished' | 'differs';
 
 export interface RunFacts {
   readonly deletes: boolean;
@@ -87,7 +88,12 @@ function followRecord(record: SyncRecord | undefined, at: Situation): Step {
     case 'creating':
       return whileOpen(at.job!) ?? afterCreate(record.call, at.job!, at);
     case 'changing':
-      return revokeDelete(record.call, at.job!, at) ?? whileOpen(at.job!) ?? afterChange(record, at.job!, at);
+      return (
+        revokeDelete(record.call, at.job!, at) ??
+        revokeUpdate(record, at.job!, at) ??
+        whileOpen(at.job!) ??
+        afterChange(record, at.job!, at)
+      );
     case 'forgotten':
       return needsAdoption('forgotten', at);
     case 'displaced':
@@ -109,15 +115,17 @@ function followMark(record: SyncRecord | undefined, at: Situation): Step | undef
       return report('listed_twice');
     case 'id_taken':
       return report('id_reused');
+    case 'redacted':
+      return action === 'update' ? report('redacted_key') : undefined;
     case 'vanished':
       return report('unlisted');
     case 'differs':
       return report('differs');
     case 'unlisted':
       if (job?.is === 'succeeded') return undefined;
-      // A filter or a trash hides the record. A failed update is still repeated, because it may restore an archived record.
-      if (at.sighting === 'found') return action === 'delete' || job !== undefined ? undefined : report('unlisted');
-      return afterRead(action, identityOf(record), at);
+      if (at.sighting !== 'found') return afterRead(action, identityOf(record), at);
+      // A filter or a trash hides the record. Any call that is due is still made, because an update may bring it back.
+      return record?.is === 'confirmed' && record.hash === at.hash ? report('unlisted') : undefined;
   }
 }
 
@@ -147,6 +155,18 @@ function whileOpen(job: OpenJob): Step | undefined {
 function revokeDelete({ action }: Call, job: OpenJob, { hash, isIrreplaceable }: Situation): Step | undefined {
   if (action !== 'delete' || hash === undefined || !job.isUnsent || isIrreplaceable) return undefined;
   return { do: 'send', action: 'update', replaces: job.idempotencyKey };
+}
+
+/**
+ * The old value may be why the update fails, and its retries can last for a day. The job is cancelled first, and read again: a retry
+ * may meanwhile leave it in doubt, and Sluice would then hold an item with `replaces`.
+ */
+function revokeUpdate({ call }: Changing, job: OpenJob, at: Situation): Step | undefined {
+  // After a 202, the API is still at work on it.
+  const awaitsRetry = job.is === 'failing' && job.state !== 'running' && !job.wasAccepted;
+  const action = wantedChange(at);
+  if (call.action !== 'update' || !awaitsRetry || call.hash === at.hash || action === undefined) return undefined;
+  return { do: 'close', before: action };
 }
 
 /** Only a create that has surely had no effect is repeated. */

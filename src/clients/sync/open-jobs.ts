@@ -6,6 +6,7 @@ import type { Service } from './journal.ts';
 import type { Ledger } from './ledger.ts';
 import { type Call, callOf, idOf, type OpenJob, type SyncRecord } from './record.ts';
 import type { Requests } from './requests.ts';
+import type { GoneStatus } from './response.ts';
 
 /** The keys of open calls, by the id of their job. */
 type Keys = ReadonlyMap<string, string>;
@@ -18,14 +19,16 @@ export class OpenJobs {
   readonly #ledger: Ledger;
   readonly #records: Map<string, SyncRecord>;
   readonly #requests: Requests;
+  readonly #goneStatus: GoneStatus | undefined;
   /** By key. */
   readonly #jobs = new Map<string, OpenJob & { readonly jobId: string }>();
 
-  constructor(service: Service, ledger: Ledger, requests: Requests) {
+  constructor(service: Service, ledger: Ledger, requests: Requests, goneStatus: GoneStatus | undefined) {
     this.#service = service;
     this.#ledger = ledger;
     this.#records = ledger.records;
     this.#requests = requests;
+    this.#goneStatus = goneStatus;
   }
 
   /** undefined: the key has no open call. A job that was not read yet is `going`. */
@@ -100,7 +103,7 @@ export class OpenJobs {
         replacements.set(await this.#followReplacement(key, call, job), undefined);
         continue;
       }
-      const described = describeJob(job, line, call.action, poll);
+      const described = describeJob(job, line, call.action, poll, this.#goneStatus);
       this.#jobs.set(key, { ...described, ...(await this.#readAnswer(key, described, line)), jobId: job.job_id });
     }
   }

@@ -5,6 +5,7 @@ import { integerOption } from '../../system/integer-option.ts';
 import { clientCommand, type ServiceOptions } from '../commands/run-client-command.ts';
 import { type FileOptions, fileOptions } from '../spreadsheet/commands/open-calls.ts';
 import { type AddedColumn, addedColumn } from '../spreadsheet/result/added-cells.ts';
+import { type GoneStatus, goneStatuses } from './response.ts';
 
 export interface SyncOptions extends FileOptions, ServiceOptions {
   readonly upstream: string;
@@ -31,6 +32,7 @@ export interface SyncOptions extends FileOptions, ServiceOptions {
   readonly adopt?: string;
   readonly moved?: true;
   readonly maxMissing?: number;
+  readonly goneStatus?: GoneStatus;
   readonly spelling?: 'new';
   readonly yes?: true;
   /** In milliseconds. */
@@ -77,6 +79,7 @@ export function syncOptions(command: Command): Command {
     .option('--adopt <file>', 'a table with the key column and api_id, for records that the API already has')
     .option('--moved', 'the state belongs to these records, although their address has changed')
     .option('--max-missing <count>', 'the most records that may be deleted or gone', integerOption(0, 1e9))
+    .addOption(new Option('--gone-status <status>', 'means a missing record, as 404 and 410 do').choices(goneStatuses))
     .addOption(new Option('--spelling <what>', 'another spelling of a known key is a new record').choices(['new']))
     .option('--yes', 'send despite a doubt about the file')
     .option('--max-wait <time>', 'end the wait after this time, such as 2h; the calls go on', parseWait)

@@ -8,7 +8,7 @@ import { soundsApplied } from './describe-job.ts';
 import { firstOf } from './guards.ts';
 import type { Entry, Service } from './journal.ts';
 import { findJob } from './open-jobs.ts';
-import { saysMissing } from './response.ts';
+import { type GoneStatus, saysMissing } from './response.ts';
 import type { Source } from './source.ts';
 import { correlationIdOf, type Target } from './target.ts';
 
@@ -16,7 +16,12 @@ import { correlationIdOf, type Target } from './target.ts';
  * Returns the keys of the file whose records another state may have left at the API. Throws a UsageError while one of its jobs is open,
  * because a retry could create a record that the new state does not know, or overwrite a newer value.
  */
-export async function readOtherStates(service: Service, target: Target, { rows }: Source): Promise<string[]> {
+export async function readOtherStates(
+  service: Service,
+  target: Target,
+  { rows }: Source,
+  goneStatus: GoneStatus | undefined,
+): Promise<string[]> {
   const { client, signal } = service;
   const correlation_id = correlationIdOf(target);
   const filters = new Set<string>();
@@ -33,7 +38,7 @@ export async function readOtherStates(service: Service, target: Target, { rows }
       job = await findJob(service, job.replaced_by);
       if (job !== undefined && isOpen(job)) filters.add(`--ordering-key ${listed.ordering_key}`);
     }
-    const verdict = job && leavesRecord(job);
+    const verdict = job && leavesRecord(job, goneStatus);
     if (verdict !== undefined && !exists.has(entry.key)) exists.set(entry.key, verdict);
   }
   if (filters.size === 0) return [...exists.keys()].filter((key) => exists.get(key));
@@ -65,10 +70,13 @@ export function filterOfState(target: Target, name: string): string {
 }
 
 /** Whether the record may exist after this job. undefined: the job has changed nothing. */
-function leavesRecord({ state, method, response, suspect, in_doubt }: JobSummary): boolean | undefined {
+function leavesRecord(
+  { state, method, response, suspect, in_doubt }: JobSummary,
+  goneStatus: GoneStatus | undefined,
+): boolean | undefined {
   const status = response?.status;
   if (method !== 'DELETE') return state === 'succeeded' || in_doubt || soundsApplied(status) || undefined;
-  return state === 'succeeded' && suspect === null && !saysMissing(status) ? false : undefined;
+  return state === 'succeeded' && suspect === null && !saysMissing(status, goneStatus) ? false : undefined;
 }
 
 /** A held job stays held when it is dismissed. */

@@ -14,7 +14,7 @@ import type { Deadline } from './deadline.ts';
 import { pageMessageOf } from './describe-job.ts';
 import type { Service } from './journal.ts';
 import { laneOf, type SyncOptions } from './options.ts';
-import { describeResponse, saysMissing } from './response.ts';
+import { describeResponse, type GoneStatus, saysMissing } from './response.ts';
 import { correlationIdOf, type Target } from './target.ts';
 import type { Templates } from './templates.ts';
 
@@ -54,10 +54,12 @@ export class Reads {
   readonly #deadline: Deadline;
   readonly #defaults: object;
   readonly #correlationId: string;
+  readonly #goneStatus: GoneStatus | undefined;
 
   constructor(service: Service, options: SyncOptions, target: Target, { headers }: Templates, deadline: Deadline) {
     this.#service = service;
     this.#deadline = deadline;
+    this.#goneStatus = options.goneStatus;
     const constants = headers.filter(({ value }) => placeholdersOf(value).length === 0);
     this.#defaults = {
       ...laneOf(options),
@@ -124,7 +126,7 @@ export class Reads {
     for await (const line of client.answerLines(batch_id, { signal })) {
       const { index, state } = line.answer;
       const isWaiting = state === 'scheduled' || state === 'ready' || state === 'running';
-      reads[index] = isWaiting && unended !== undefined ? unended : describeRead(line);
+      reads[index] = isWaiting && unended !== undefined ? unended : describeRead(line, this.#goneStatus);
       // Its end would take one more request.
       if (index === paths.length - 1) break;
     }
@@ -170,7 +172,7 @@ function excusedFailureOf(job: Job): Read | undefined {
   return { is: 'failed', status, message: message ?? error };
 }
 
-function describeRead(line: AnswerText): Read {
+function describeRead(line: AnswerText, goneStatus: GoneStatus | undefined): Read {
   const { state, status, suspect, reason } = line.answer;
   const error = suspect?.message ?? pageMessageOf(line);
   const isUnanswered = status === null && reason === 'attempts_exhausted';
@@ -178,7 +180,7 @@ function describeRead(line: AnswerText): Read {
     error ??
     line.answer.message ??
     (isUnanswered ? "no response; check the API and the upstream's timeout_ms" : reason);
-  if (saysMissing(status)) return { is: 'missing', status, message };
+  if (saysMissing(status, goneStatus)) return { is: 'missing', status, message };
   if (state === 'succeeded' && error === undefined && status !== null && status < 300)
     return { is: 'found', line, status };
   return { is: state === 'cancelled' ? 'cancelled' : 'failed', status, message, ...(suspect && { line }) };

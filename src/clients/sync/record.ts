@@ -56,6 +56,11 @@ export function idOf(record: SyncRecord | undefined): string | undefined {
   return record !== undefined && 'id' in record ? record.id : undefined;
 }
 
+/** Also the id that a displaced record has lost. */
+export function lastIdOf(record: SyncRecord | undefined): string | undefined {
+  return record?.is === 'displaced' ? record.formerId : idOf(record);
+}
+
 export function identityOf(record: SyncRecord | undefined): Identity {
   return { id: idOf(record), idIs: record !== undefined && 'idIs' in record ? record.idIs : undefined };
 }
@@ -73,6 +78,7 @@ export interface OpenJob {
   readonly status?: number | null;
   readonly message?: string | null;
   readonly method?: string;
+  readonly lastCallAt?: string | undefined;
   /** The API's id, in the answer to a create. For an update: the id in its answer, if that is not the record's. */
   readonly id?: string | undefined;
   /** Its call has got a 202 or was followed, so the id in its answer often names a task. */

@@ -27,7 +27,7 @@ export class Rounds {
   #marks = new Map<string, ListMark>();
   readonly #tried = new Map<string, Situation['tried']>();
   readonly #irreplaceable = new Set<string>();
-  /** Each job is closed at most once in each of its states. */
+  /** Each job is closed at most once in each of its states, and again after each of its calls. */
   readonly #closed = new Set<string>();
   /** The keys whose 404 came before this run. A later one is this run's first. */
   readonly #missedBefore = new Set<string>();
@@ -196,7 +196,7 @@ export class Rounds {
       else if (step.do === 'close' && !this.#closed.has(this.#markOf(key))) closing.push(key);
       else if (step.do === 'read') reading.push(key);
     }
-    if (changes.length > 0) await this.checkIds().then(() => this.#submit(changes));
+    if (changes.length > 0) await this.#idCheck.pass(changes).then(() => this.#submit(changes));
     if (closing.length > 0) await this.#close(closing);
     if (changes.length + closing.length > 0) return 'changed';
     if (creates.length + reading.length === 0) return 'idle';
@@ -247,7 +247,8 @@ export class Rounds {
   }
 
   #markOf(key: string): string {
-    return `${callOf(this.#parts.ledger.records.get(key))!.jobId} ${this.#parts.jobs.of(key)!.state}`;
+    const { state, lastCallAt } = this.#parts.jobs.of(key)!;
+    return `${callOf(this.#parts.ledger.records.get(key))!.jobId} ${state} ${lastCallAt}`;
   }
 
   async #read(keys: readonly string[], mayGetWitness: boolean): Promise<boolean> {

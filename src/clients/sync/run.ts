@@ -68,7 +68,7 @@ export async function openRun(
   const ledger = new Ledger(state.records);
   const journal = new Journal(service, options, state, ledger, stored !== undefined);
   if (stored !== undefined) await journal.catchUp(stored.target);
-  const jobs = new OpenJobs(service, ledger, requests);
+  const jobs = new OpenJobs(service, ledger, requests, options.goneStatus);
   await jobs.read();
   const source = await readRows(calls, settledRows(state, options, templates), requests, signal);
   const known = ledger.countKnown();
@@ -85,7 +85,7 @@ export async function openRun(
     tally: new Tally(),
     isTooMany: (count) => isTooMany(count, known, options),
   };
-  const list = paging && new List({ paging, options, view, source, requests, reads }, parts);
+  const list = paging && new List({ paging, options, view, source, ledger, requests, reads }, parts);
   const rounds = new Rounds(parts, { deletes: options.delete === true, upserts: options.path === undefined });
   rounds.settle();
   return {

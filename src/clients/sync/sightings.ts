@@ -13,6 +13,8 @@ export interface Sighting {
   /** `unproven`: no GET has decided it. `late`: `--max-wait` has ended the wait. */
   readonly is: 'gone' | 'found' | 'unproven' | 'late';
   readonly message?: string;
+  /** Of the record's own GET, if that has decided nothing. */
+  readonly status?: number | null;
 }
 
 interface Witness {
@@ -98,7 +100,7 @@ export class Sightings {
 
 function sightingOf(read: Read): Sighting {
   if (read.is === 'found') return { is: 'found' };
-  return read.is === 'missing' ? { is: 'gone' } : undecided('its GET', read);
+  return read.is === 'missing' ? { is: 'gone' } : { ...undecided('its GET', read), status: read.status };
 }
 
 function undecided(what: string, { is, status, message }: Read): Sighting {

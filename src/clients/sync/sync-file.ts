@@ -53,7 +53,7 @@ async function passGuards(run: Run): Promise<Adoption | undefined> {
   const { options, service, view, state, storedTarget, parts, list } = run;
   const isNew = storedTarget === undefined;
   if (!isNew && storedTarget.keyColumn !== state.target.keyColumn) refuseOtherKeys(parts, options);
-  const createdByOthers = isNew ? await readOtherStates(service, state.target, parts.source) : [];
+  const createdByOthers = isNew ? await readOtherStates(service, state.target, parts.source, options.goneStatus) : [];
   const isStartAllowed = options.new === true || options.adopt !== undefined;
   await list?.readFirst((state.batch === 0 || run.isFirstNight) && (!isNew || isStartAllowed));
   if (list !== undefined && isNew && !isStartAllowed) throw list.missingStateError();

@@ -3,15 +3,30 @@
 import { quoted } from '../../system/errors.ts';
 import { batchArguments } from '../commands/batch-arguments.ts';
 import { shortMessage } from '../commands/failure-lines.ts';
+import { uncheckedOption } from './list/differences.ts';
+import { keyPlaceOf } from './list/listed-record.ts';
+import type { ListedRecord } from './list/match-keys.ts';
 import type { Step } from './next-step.ts';
-import { callOf } from './record.ts';
-import { describeResponse } from './response.ts';
+import { callOf, lastIdOf } from './record.ts';
+import { describeResponse, goneStatuses } from './response.ts';
 import type { Run } from './run.ts';
-import { stepsWithoutRow, type Trouble, troubles, wrongMethodStep } from './troubles.ts';
+import {
+  goneStatusStep,
+  renamedStep,
+  rewrittenKeysStep,
+  stepsWithoutRow,
+  type Trouble,
+  troubles,
+  wrongMethodStep,
+} from './troubles.ts';
 
 export interface TroubledRecord {
   readonly key: string;
   readonly row: number | null;
+  /** Its id at the API, or else that of the listed record which may be its own. */
+  readonly id: string | null;
+  /** The key that the list shows for that id, if it is another. */
+  readonly listed_key: string | null;
   readonly trouble: Trouble;
   readonly needs_person: boolean;
   readonly status: number | null;
@@ -24,7 +39,8 @@ export interface TroubledRecord {
 /** `--json` has them all. */
 const [maxCauses, maxKeysOfCause] = [50, 20];
 
-export function describeTrouble(key: string, step: Step, { rounds, parts, options }: Run): TroubledRecord {
+export function describeTrouble(key: string, step: Step, run: Run): TroubledRecord {
+  const { rounds, parts, options } = run;
   const { source, ledger, jobs, sightings } = parts;
   const trouble = step.do === 'report' ? step.trouble : step.do === 'read' ? 'missing' : 'unfinished';
   const rejection = rounds.rejections.get(key);
@@ -36,30 +52,62 @@ export function describeTrouble(key: string, step: Step, { rounds, parts, option
   const crossing = record?.is === 'crossed' ? `ids ${quoted(record.id)} and ${quoted(record.otherId)}` : undefined;
   const sighting = trouble === 'unproven' ? sightings.of(key)?.message : undefined;
   const isWrongMethod = trouble === 'refused' && job?.status === 405;
+  const { id, key: listedKey } = namesAtApi(key, run);
+  const isRenamed = trouble === 'id_reused' && listedKey !== undefined && row !== null;
+  const mainStep = isRenamed ? renamedStep : (row === null && stepsWithoutRow[trouble]) || advice;
   return {
     key,
     row,
+    id: id ?? null,
+    listed_key: listedKey ?? null,
     trouble,
     needs_person: needsPerson,
     status: job?.status ?? null,
     message: rejection ?? crossing ?? sighting ?? job?.message ?? null,
-    step: (isWrongMethod ? wrongMethodStep : (row === null && stepsWithoutRow[trouble]) || advice).replace(
-      'BATCH',
-      batchArguments(call?.batchId ?? 'BATCH', options),
-    ),
+    step: [isWrongMethod ? wrongMethodStep : mainStep, ...optionSteps(key, trouble, listedKey, run)]
+      .join('. ')
+      .replace('BATCH', batchArguments(call?.batchId ?? 'BATCH', options)),
     job_id: call?.jobId ?? null,
     batch_id: call?.batchId ?? null,
   };
 }
 
+/** The record's id, and any other key that the list shows for it. */
+function namesAtApi(key: string, { parts, list }: Run): Pick<ListedRecord, 'id' | 'key'> {
+  const match = list?.matches.byKey.get(key);
+  const id = match?.is === 'redacted' ? match.fits.id : lastIdOf(parts.ledger.records.get(key));
+  const listedKey = match?.is === 'redacted' ? match.fits.key : parts.sightings.listed.get(id)?.key;
+  return { id, key: listedKey === key ? undefined : listedKey };
+}
+
+/** Each of these options ends a check, so it is named only if the API shows that it needs it. */
+function optionSteps(key: string, trouble: Trouble, listedKey: string | undefined, { parts, options }: Run): string[] {
+  const goneStatus = goneStatuses.find((status) => Number(status) === parts.sightings.of(key)?.status);
+  if (trouble === 'unproven' && goneStatus !== undefined) return [goneStatusStep(goneStatus)];
+  if (trouble !== 'id_reused' || listedKey === undefined) return [];
+  // No colleague renames a record in the moment after its call.
+  const isRewritten = parts.tally.confirmed.has(key) || lettersOf(key) === lettersOf(listedKey);
+  return isRewritten ? [rewrittenKeysStep(uncheckedOption(keyPlaceOf(options)))] : [];
+}
+
+/** What is left of a key after an API has escaped it for HTML, or made a slug of it. */
+function lettersOf(key: string): string {
+  return key
+    .normalize('NFKD')
+    .replace(/&#?\w+;|[^\p{L}\p{N}]/gu, '')
+    .toLowerCase();
+}
+
 /** One line for each cause. Those that need a person come first. */
 export function troubleLines(troubled: readonly TroubledRecord[], unit: string): string[] {
   const causes = new Map<string, string[]>();
-  for (const { key, row, trouble, status, message, step } of troubled.toSorted(
+  for (const { key, row, id, listed_key, trouble, status, message, step } of troubled.toSorted(
     (a, b) => +b.needs_person - +a.needs_person,
   )) {
     // These messages differ for each record, although their cause is one.
-    const [own, shared] = trouble === 'wrong_id' ? [`, ${message}`, null] : ['', message];
+    const atApi =
+      (id === null ? '' : `, id ${quoted(id)}`) + (listed_key === null ? '' : `, listed as ${quoted(listed_key)}`);
+    const [own, shared] = trouble === 'wrong_id' ? [`, ${message}`, null] : [atApi, message];
     const response = describeResponse(status, shared && shortMessage(shared));
     const cause = response === '' ? step : `${response}. ${step}`;
     const names = causes.get(cause) ?? [];

@@ -39,6 +39,10 @@ export const troubles = {
     needsPerson: true,
     step: `The API has its id under another key, or its key under an id that another key has. ${adopt}`,
   },
+  redacted_key: {
+    needsPerson: true,
+    step: 'Its key fits a listed key in which Sluice has redacted a secret of the upstream, such as its login, so it is not created. Look that id up at the API, and run once with --adopt FILE. If it is this record, give that id as its api_id. Otherwise, give that id to the listed key, with its stars',
+  },
   unproven: {
     needsPerson: true,
     step: `No GET has shown that the record is gone, so check --record-path and the values of its row. If they are right: ${adopt}`,
@@ -79,6 +83,18 @@ export const troubles = {
 
 export const wrongMethodStep =
   'The API does not take this method. Check --update-method, --delete-method and the paths';
+
+/** The record exists, so a search by its old key would mislead. */
+export const renamedStep =
+  'The API has its id under another key. If that is its record, restore its key at the API, or run once with --adopt FILE and give that id as api_id, which overwrites the record. Only if it is another record, give the right id, or an empty api_id if the API has none';
+
+export function rewrittenKeysStep(option: string): string {
+  return `If the API rewrites keys, add ${option} instead. The sync then matches known records by their ids, and cannot see that one is renamed or that its id is reused`;
+}
+
+export function goneStatusStep(status: string): string {
+  return `If the API answers ${status} for a missing record, add --gone-status ${status} instead. A record that the token may not see can then be created again`;
+}
 
 /** For a delete, which has no row to correct. */
 export const stepsWithoutRow: Partial<Record<Trouble, string>> = {

@@ -16,8 +16,8 @@ const pageSize = 2;
 
 const withLink: Layout = (records, { next }) => [records, next && { link: `</list?page=${next}>; rel="next"` }];
 
-export async function useListedShops() {
-  const service = await useShops();
+export async function useListedShops(secrets?: Record<string, string>) {
+  const service = await useShops(secrets);
 
   /** @param existing the products that the shop has before any run */
   async function setup(t: Test, existing: Prices = {}, { flags = [...usualFlags, ...byLink], upstream = {} } = {}) {

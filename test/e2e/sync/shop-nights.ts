@@ -50,8 +50,8 @@ export function callsFor(method: string, prices: Prices): string[] {
   return Object.keys(prices).map((sku) => `${method} ${sku}`);
 }
 
-export async function useShops() {
-  const { url, client, database } = await useComposedService(thisFile as Test);
+export async function useShops(secrets: Record<string, string> = {}) {
+  const { url, client, database } = await useComposedService(thisFile as Test, secrets);
   const { key } = await client.admin.apiKeys.create({ name: 'sync', scopes: ['submit', 'read'] });
   let shops = 0;
 

@@ -14,27 +14,39 @@ interface KnownRecord {
   readonly id: string;
 }
 
+type AnyRecord = Partial<Pick<ListedRecord, 'key' | 'id'>>;
 type Probe = KnownRecord & { readonly path: string; readonly read: Read };
 
 export class IdCheck {
   /** The records of the last reading. undefined: the run has no list, and checks nothing. */
   listed: ReadonlyMap<string, ListedRecord> | undefined;
   readonly #parts: Parts;
-  #hasPassed = false;
+  readonly #passed = new Set<'listed' | 'created'>();
 
   constructor(parts: Parts) {
     this.#parts = parts;
   }
 
-  /** It reads once. If the list is empty, the records that this run has created serve. Throws a CommandError. */
-  async pass(): Promise<void> {
-    if (this.listed === undefined || this.#hasPassed) return;
+  /**
+   * Checks the ids of the list once. The answer to a create can have another kind of id, so those are checked once too, before the
+   * first call by one. Throws a CommandError. @param changes the calls that are about to be submitted
+   */
+  async pass(changes: readonly AnyRecord[] = []): Promise<void> {
+    const { listed } = this;
+    if (listed === undefined) return;
+    if (!this.#passed.has('listed')) await this.#check('listed', [...listed.values()]);
     const { tally, ledger } = this.#parts;
-    const created = [...tally.confirmed.keys()].map((key) => ({ key, id: idOf(ledger.records.get(key)) }));
-    const all = this.listed.size > 0 ? [...this.listed.values()] : created;
+    const isOnlyCreated = ({ key, id }: AnyRecord): boolean =>
+      tally.confirmed.get(key!) === 'create' && listed.get(id!)?.key?.toLowerCase() !== key!.toLowerCase();
+    if (this.#passed.has('created') || !changes.some(isOnlyCreated)) return;
+    const confirmed = [...tally.confirmed.keys()].map((key) => ({ key, id: idOf(ledger.records.get(key)) }));
+    await this.#check('created', confirmed.filter(isOnlyCreated));
+  }
+
+  async #check(source: 'listed' | 'created', all: readonly AnyRecord[]): Promise<void> {
     const records = all.filter((each): each is KnownRecord => each.key !== undefined && each.id !== undefined);
     await checkIds(records, this.#parts).catch(endRun);
-    this.#hasPassed = records.length > 0;
+    if (records.length > 0) this.#passed.add(source);
   }
 }
 
@@ -58,7 +70,7 @@ async function checkIds(unsorted: readonly KnownRecord[], parts: Parts): Promise
     if (otherId !== undefined) throw wrongId(`GET ${path} gives the record with the id ${quoted(otherId)}`);
     if (read.is === 'missing' && hasFound())
       throw wrongId(
-        `GET ${path} gets a ${read.status}, although the list has that id. If the record was just deleted, run again`,
+        `GET ${path} gets a ${read.status}, although the API has given that id. If the record was just deleted, run again`,
       );
     if (!hasFound() && (read.status === null || read.status >= 500)) throw failedRead(path, read);
   }

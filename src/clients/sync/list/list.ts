@@ -11,9 +11,9 @@ import type { Parts } from '../parts.ts';
 import { callOf, isUnfinished, type SyncRecord } from '../record.ts';
 import { refuseDoubtfulKey } from './default-key.ts';
 import { endRun, ListError } from './list-error.ts';
-import { type ListedRecord, type Matches, matchKeys } from './match-keys.ts';
+import { isAwaited, type ListedRecord, type Matches, matchKeys, withKnownKeys } from './match-keys.ts';
 import { type Listing, type ListReader, readList } from './read-list.ts';
-import { adoptListed, findAdoptions, isAwaited, laterMarks, takeFirstFacts, wasRefused } from './take-facts.ts';
+import { adoptListed, findAdoptions, laterMarks, takeFirstFacts, wasRefused } from './take-facts.ts';
 
 /** What one reading tells the steps. */
 export interface Reading {
@@ -148,7 +148,7 @@ export class List {
 
   #match(): void {
     const { source, ledger, jobs } = this.#parts;
-    const listed = [...this.#listing.records.values()];
+    const listed = withKnownKeys([...this.#listing.records.values()], ledger.records, this.#parts.tally.deletedIds);
     this.#matches = matchKeys(listed, source, ledger.records, (key) => isUnfinished(jobs.of(key)));
   }
 

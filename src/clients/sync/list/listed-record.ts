@@ -1,6 +1,7 @@
 /** Reduces a listed record to what a run keeps of it: its key, its id, and how it differs from its row. */
 import { quoted } from '../../../system/errors.ts';
 import { valueAt } from '../../../system/json/json-pointer.ts';
+import { pointerTo } from '../members.ts';
 import type { SyncOptions } from '../options.ts';
 import type { Parts } from '../parts.ts';
 import { compareValues, type Difference, type Exclusions, unwrap } from './equal-values.ts';
@@ -9,32 +10,49 @@ import { ListError } from './list-error.ts';
 import { fillsOf } from './listed-members.ts';
 import { type ListedRecord, rowKeyFor } from './match-keys.ts';
 import { idIn, keyPointerIn } from './page.ts';
+import { isRedacted } from './redacted-keys.ts';
 
-interface RecordReader extends Pick<Parts, 'source' | 'requests'> {
+interface RecordReader extends Pick<Parts, 'source' | 'ledger' | 'requests'> {
   readonly options: SyncOptions;
 }
 
 const none: readonly Difference[] = [];
 
+/** As a user writes it. A record may spell the member differently. */
+export function keyPlaceOf({ listKey, keyColumn }: SyncOptions): string {
+  return listKey ?? pointerTo('', keyColumn);
+}
+
 /** Throws a ListError. */
-export function toListed(record: JsonObject, { source, requests, options }: RecordReader): ListedRecord {
+export function toListed(record: JsonObject, { source, ledger, requests, options }: RecordReader): ListedRecord {
   const keyPointer = options.listKey ?? keyPointerIn(record, options.keyColumn);
   const key = textOf(valueAt(record, keyPointer))?.trim();
   const id = requests.needsIds ? idIn(record, requests.idPlaces) : undefined;
-  const rowKey = key === undefined ? undefined : rowKeyFor(key, source);
+  const isMatchedById =
+    options.unchecked?.some((place) => place === keyPointer || place === keyPlaceOf(options)) ||
+    (key !== undefined && isRedacted(key) && !source.rows.has(key));
+  const knownKey = (isMatchedById && id !== undefined ? ledger.ownerOf(id)?.key : undefined) ?? key;
+  const rowKey = knownKey === undefined ? undefined : rowKeyFor(knownKey, source);
   const unchecked = options.unchecked ?? [];
   if (rowKey === undefined) {
     const [anyRow] = source.rows.values();
     const { wrapper } = unwrap(parseExactly(requests.updateBodyOf(anyRow!.request!)), record);
     const contradictions =
       key === undefined ? none : contradictionsOf(record, id, { key, keyPointer, unchecked }, requests);
-    return { key, id, comparison: undefined, contradictions, fills: fillsOf(record, wrapper, source.members) };
+    return {
+      key,
+      id,
+      isMatchedById,
+      comparison: undefined,
+      contradictions,
+      fills: fillsOf(record, wrapper, source.members),
+    };
   }
   if (id !== undefined && !requests.isId(id, rowKey))
     throw new ListError('options', `the id ${quoted(id)} of ${quoted(rowKey)} does not fit into a call. Check --id.`);
   const body = parseExactly(requests.updateBodyOf(source.rows.get(rowKey)!.request!, id));
   const comparison = compareValues(body, record, { key: rowKey, keyPointer, unchecked });
-  return { key, id, comparison, fills: fillsOf(record, comparison.wrapper, source.members) };
+  return { key, id, isMatchedById, comparison, fills: fillsOf(record, comparison.wrapper, source.members) };
 }
 
 function contradictionsOf(

@@ -1,14 +1,17 @@
 /** Says what a list shows of each key in the file or in the state. It is pure. */
 import { groupBy } from '../../../system/group-by.ts';
-import { idOf, type SyncRecord } from '../record.ts';
+import { idOf, lastIdOf, type SyncRecord } from '../record.ts';
 import type { Source } from '../source.ts';
 import type { Comparison, Difference } from './equal-values.ts';
+import { indexRedacted } from './redacted-keys.ts';
 
 export interface ListedRecord {
   readonly key: string | undefined;
   /** undefined: the calls need none. */
   readonly id: string | undefined;
-  /** With the row that its key can match. */
+  /** Its key may not be the one that was sent, because the API rewrites keys or Sluice has redacted a secret. */
+  readonly isMatchedById?: boolean;
+  /** With the row that it can match. */
   readonly comparison: Comparison | undefined;
   /** Without a row: the members that it has, with other values than `--delete-body`. */
   readonly contradictions?: readonly Difference[];
@@ -19,6 +22,8 @@ export interface ListedRecord {
 export type Match =
   /** `known`: the state has this record. `new`: the state lacks it, or has another id. */
   | { readonly is: 'known' | 'new'; readonly record: ListedRecord }
+  /** The key has no id, and fits the redacted key of a record that is no one's. */
+  | { readonly is: 'redacted'; readonly fits: ListedRecord }
   /** `id_taken`: the listed id belongs to another key of the state. `other_key`: the key's id is listed with another key. */
   | { readonly is: 'twice' | 'id_taken' | 'other_key' | 'unlisted' };
 
@@ -43,15 +48,50 @@ export function matchKeys(
   const byId = new Map(listed.map((record) => [record.id, record]));
   const byKey = new Map<string, Match>();
   const claimed = new Set<ListedRecord>();
+  /** The keys that the list shows with another id than the state has. */
+  const moved = new Set<string>();
   for (const key of new Set([...file.rows.keys(), ...known.keys()])) {
     const records = recordsOf(key, withoutCase.get(key.toLowerCase()) ?? [], file);
     const id = idOf(known.get(key));
     const match = matchOf(key, records, id === undefined ? undefined : byId.get(id), known.get(key), file);
-    for (const record of match !== undefined && 'record' in match ? [match.record] : records) claimed.add(record);
-    if (match !== undefined && !isUnfinished(key)) byKey.set(key, match);
+    for (const record of match !== undefined && 'record' in match ? [match.record] : file.rows.has(key) ? records : [])
+      claimed.add(record);
+    if (isUnfinished(key)) continue;
+    if (match !== undefined) byKey.set(key, match);
+    if (records.length === 1 && match?.is !== 'known') moved.add(key);
   }
-  for (const key of keysWithTakenIds(byKey, known)) byKey.set(key, { is: 'id_taken' });
-  return { byKey, strangers: keyed.filter((record) => !claimed.has(record)) };
+  for (const key of keysWithTakenIds(byKey, known, moved)) byKey.set(key, { is: 'id_taken' });
+  const strangers = keyed.filter((record) => !claimed.has(record));
+  const findRedacted = indexRedacted(strangers, 'partly');
+  for (const key of file.rows.keys()) {
+    const fits = byKey.has(key) || isUnfinished(key) || !isAwaited(known.get(key)) ? undefined : findRedacted(key);
+    if (fits !== undefined) byKey.set(key, { is: 'redacted', fits });
+  }
+  return { byKey, strangers };
+}
+
+/**
+ * Gives each record that is matched by its id the key which has that id, or which had it last.
+ * @param deletedIds of the keys that this run has deleted, because their records may still be listed
+ */
+export function withKnownKeys(
+  listed: readonly ListedRecord[],
+  known: ReadonlyMap<string, SyncRecord>,
+  deletedIds: ReadonlyMap<string, string | undefined>,
+): readonly ListedRecord[] {
+  if (!listed.some((record) => record.isMatchedById)) return listed;
+  const keys = new Map([...deletedIds].map(([key, id]) => [id, key]));
+  for (const [key, record] of known) if (record.is === 'displaced') keys.set(record.formerId, key);
+  for (const [key, record] of known) keys.set(idOf(record), key);
+  keys.delete(undefined);
+  return listed.map((record) =>
+    record.isMatchedById && keys.has(record.id) ? { ...record, key: keys.get(record.id) } : record,
+  );
+}
+
+/** Whether the key's record is yet to be created or found. */
+export function isAwaited(record: SyncRecord | undefined): boolean {
+  return record === undefined || record.is === 'creating' || record.is === 'forgotten';
 }
 
 /** The row with which a listed key can match. */
@@ -90,18 +130,23 @@ function matchOf(
     own !== undefined && (rows.has(key) ? records.includes(own) : own.key?.toLowerCase() === key.toLowerCase());
   if (isOwn && exists) return { is: 'known', record: own };
   const [record, other] = records;
-  if (record !== undefined && other === undefined)
+  // Once its row has left, a record with the key and a new id is someone else's, and must not be deleted.
+  const isForeign = !rows.has(key) && known?.is !== 'kept' && (lastIdOf(known) ?? record?.id) !== record?.id;
+  if (record !== undefined && other === undefined && !(isForeign && record.id !== undefined))
     return { is: exists && record.id === undefined ? 'known' : 'new', record };
   if (!exists) return undefined;
   return { is: own === undefined ? 'unlisted' : 'other_key' };
 }
 
 /** An id passes to another key only if the list shows its present key with a new id. */
-function keysWithTakenIds(matches: ReadonlyMap<string, Match>, known: ReadonlyMap<string, SyncRecord>): string[] {
+function keysWithTakenIds(
+  matches: ReadonlyMap<string, Match>,
+  known: ReadonlyMap<string, SyncRecord>,
+  moved: ReadonlySet<string>,
+): string[] {
   const taken = new Set<string | undefined>();
   for (const [key, record] of known) {
-    if (record.is !== 'kept' && matches.get(key)?.is !== 'new')
-      taken.add(record.is === 'displaced' ? record.formerId : idOf(record));
+    if (record.is !== 'kept' && !moved.has(key)) taken.add(lastIdOf(record));
   }
   taken.delete(undefined);
   return [...matches].flatMap(([key, match]) => (match.is === 'new' && taken.has(match.record.id) ? key : []));

@@ -32,7 +32,7 @@ export interface Listing {
   readonly statedTotal: StatedTotal | undefined;
 }
 
-export interface ListReader extends Pick<Parts, 'source' | 'requests' | 'reads'> {
+export interface ListReader extends Pick<Parts, 'source' | 'ledger' | 'requests' | 'reads'> {
   readonly paging: Paging;
   readonly options: SyncOptions;
   readonly view: ProgressView;

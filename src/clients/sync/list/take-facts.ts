@@ -7,7 +7,7 @@
 import type { ListMark } from '../next-step.ts';
 import type { Parts } from '../parts.ts';
 import { callOf, idOf, type SyncRecord } from '../record.ts';
-import type { ListedRecord, Match } from './match-keys.ts';
+import { isAwaited, type ListedRecord, type Match } from './match-keys.ts';
 
 type Matches = ReadonlyMap<string, Match>;
 type Marks = Map<string, ListMark>;
@@ -24,6 +24,7 @@ export function takeFirstFacts(matches: Matches, vouched: ReadonlySet<string>, {
         break;
       case 'twice':
       case 'id_taken':
+      case 'redacted':
         marks.set(key, match.is);
         break;
       case 'other_key':
@@ -49,7 +50,7 @@ export function laterMarks(matches: Matches, before: ReadonlyMap<string, ListMar
 }
 
 function laterMark(match: Match, record: SyncRecord | undefined, before: ListMark | undefined): ListMark | undefined {
-  if (match.is === 'twice' || match.is === 'id_taken') return match.is;
+  if (match.is === 'twice' || match.is === 'id_taken' || match.is === 'redacted') return match.is;
   if (match.is === 'unlisted' && before === 'unlisted') return before;
   // Any other record has a trouble of its own, or a call to come.
   if (record?.is !== 'confirmed' && before === undefined) return undefined;
@@ -63,11 +64,6 @@ function laterMark(match: Match, record: SyncRecord | undefined, before: ListMar
     case 'known':
       return match.record.comparison?.differences.length && record!.is === 'confirmed' ? 'differs' : undefined;
   }
-}
-
-/** Whether the key's record is yet to be created or found. */
-export function isAwaited(record: SyncRecord | undefined): boolean {
-  return record === undefined || record.is === 'creating' || record.is === 'forgotten';
 }
 
 /** The records whose ids the state takes. */

@@ -12,7 +12,7 @@ export interface MemberDifference {
   readonly example: { readonly key: string; readonly file: string; readonly api: string };
   /** Of the sent value. */
   readonly origin: 'the file' | '--delete-body';
-  /** No listed record has the member, or a part of it. So it may be a password. */
+  /** No listed record has the member, or one inside it. So it may be a password. */
   readonly isLacked: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** Reduces a listed record to what a run keeps of it: its key, its id, and how it differs from its row. */
+/** Reduces a listed record to the little that a run keeps: its key, its id, and how it differs from its row. */
 import { quoted } from '../../../system/errors.ts';
 import { valueAt } from '../../../system/json/json-pointer.ts';
 import { pointerTo } from '../members.ts';

@@ -53,8 +53,11 @@ export function describeTrouble(key: string, step: Step, run: Run): TroubledReco
   const sighting = trouble === 'unproven' ? sightings.of(key)?.message : undefined;
   const isWrongMethod = trouble === 'refused' && job?.status === 405;
   const { id, key: listedKey } = namesAtApi(key, run);
+  const batch = batchArguments(call?.batchId ?? 'BATCH', options);
   const isRenamed = trouble === 'id_reused' && listedKey !== undefined && row !== null;
-  const mainStep = isRenamed ? renamedStep : (row === null && stepsWithoutRow[trouble]) || advice;
+  const mainStep = isRenamed
+    ? renamedStep
+    : (row === null && stepsWithoutRow[trouble]) || advice.replace('BATCH', batch);
   return {
     key,
     row,
@@ -64,9 +67,7 @@ export function describeTrouble(key: string, step: Step, run: Run): TroubledReco
     needs_person: needsPerson,
     status: job?.status ?? null,
     message: rejection ?? crossing ?? sighting ?? job?.message ?? null,
-    step: [isWrongMethod ? wrongMethodStep : mainStep, ...optionSteps(key, trouble, listedKey, run)]
-      .join('. ')
-      .replace('BATCH', batchArguments(call?.batchId ?? 'BATCH', options)),
+    step: [isWrongMethod ? wrongMethodStep : mainStep, ...optionSteps(key, trouble, listedKey, run)].join('. '),
     job_id: call?.jobId ?? null,
     batch_id: call?.batchId ?? null,
   };

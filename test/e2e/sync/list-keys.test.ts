@@ -124,7 +124,7 @@ t.test("one run sees a colleague's edit, deletion, trashed record and new record
   shop.add({ sku: 'jug', price: 5 });
   const file = { ...prices, lid: 2, jug: 5 };
   await night(file, 5, ['PUT mug', 'POST pot'], { cup: 'unlisted' });
-  await night({ ...file, cup: 5 }, 5, [], { cup: 'unlisted' });
+  await night({ ...file, cup: 5 }, 5, ['PUT cup'], { cup: 'unlisted' });
   await synced({ mug: 8, pot: 30, lid: 2, jug: 5 }, ['DELETE cup']);
 });
 

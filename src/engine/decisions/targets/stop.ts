@@ -82,6 +82,8 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   const next = {
     ...asking,
     ...holds,
+    // Other headers may be refused for another reason.
+    ...(call.passesStop && evidenceOf(call)),
     ...firstProbe(call),
     refused: [...asking.refused, jobId].slice(-maxSuspects),
     tries,

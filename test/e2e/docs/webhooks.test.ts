@@ -75,7 +75,7 @@ t.test('a 410 disables the endpoint, and its events arrive after the repair', as
     return endpoints.disabled.has('shop-1');
   });
   await reach('cancelled', 20);
-  t.ok(seen.length <= 5, `${seen.length} calls: four at once, and one to confirm`);
+  t.ok(seen.length <= 6, `${seen.length} calls: four at once, and two to confirm`);
   status = 200;
   await putAccount();
   await sendMissedEvents(sluice);

@@ -9,7 +9,12 @@ import { jobIds, neverLeft, stoppedLane, throttledFor, unavailable, useClaims } 
 
 const plain401 = { ...stoppedLane, next: { kind: 'stopped', probeSeconds: 60 } } as const;
 
-async function setup(t: Test, count: number, refusal: typeof stoppedLane = plain401, queue = {}) {
+async function setup(
+  t: Test,
+  count: number,
+  refusal: typeof stoppedLane = plain401,
+  queue: { ordering?: 'fifo' } = {},
+) {
   const store = await useClaims(t);
   await store.putUpstream('api');
   await store.putQueue('default', queue);
@@ -20,12 +25,13 @@ async function setup(t: Test, count: number, refusal: typeof stoppedLane = plain
     await store.setClock(nowUs);
     return (await store.claim(slots)).jobs;
   };
-  for (let nth = 0; nth < Math.min(count, 2); nth++) await store.settle(await claimAfter(1, 1), refusal);
+  const refusals = Math.min(count, queue.ordering === 'fifo' ? 2 : 3);
+  for (let nth = 0; nth < refusals; nth++) await store.settle(await claimAfter(1, 1), refusal);
   const shown = () => store.database.query(`select ${fn}.reported_stop_state(s), s.at from sluice.stops s`);
   return { store, claimAfter, shown };
 }
 
-for (const count of [1, 4]) {
+for (const count of [1, 2, 4]) {
   t.test(`a stopped lane with ${count} jobs tries after growing waits, and no job fails`, async (t) => {
     const { store, claimAfter, shown } = await setup(t, count);
     const stop = await shown();
@@ -69,7 +75,7 @@ t.test('a try that gets a 503 or a throttle spends nothing, and is repeated late
   t.equal((await claimAfter(119)).length, 0);
   await store.settle(await claimAfter(1), throttledFor(1000));
   t.strictSame(await store.database.query('select charged, count(*)::int from sluice.attempts group by 1'), [
-    { charged: 'none', count: 4 },
+    { charged: 'none', count: 5 },
   ]);
   t.strictSame(await shown(), stop);
   t.equal((await claimAfter(240)).length, 1);

@@ -76,8 +76,8 @@ for (const [cause, undecided] of [
       await after(80_000, findsAll);
     },
     async 'a stop'({ add, work }) {
-      await add(order('x'), order('y'));
-      for (const _ of 'xy') await work(response(418), 1);
+      await add(order('x'), order('y'), order('z'));
+      for (const _ of 'xyz') await work(response(418), 1);
     },
   })) {
     t.test(`${cause}: behind ${obstacle}, the job is ${undecided}`, async (t) => {

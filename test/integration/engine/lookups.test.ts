@@ -91,9 +91,8 @@ t.test('a lookup as the probe of a stop fails no job, and the next call is a try
   const { lose, add, after, states } = await setup(t, { retry: { base_ms: 1 } });
   await lose(order('a'));
   await after(20, listing());
-  await add(order('b'), order('c'), order('d'));
-  await after(0, response(401), 1);
-  await after(0, response(401), 1);
+  await add(order('b'), order('c'), order('d'), order('e'));
+  for (let call = 0; call < 3; call++) await after(0, response(401), 1);
   t.same(await after(70, findsAll), ['GET /orders?ref=a']);
   t.same(await after(0, created), ['POST /orders']);
   t.equal((await states()).failed, undefined);

@@ -133,7 +133,7 @@ t.test('another secret ends the stop and the wait that the wrong one has caused'
   }
   const local = await start({ headers: [['Authorization', 'Bearer right']] });
   await until(local, await send(local, range(1, 3)), 'succeeded', 3);
-  t.equal(calls.length, 6);
+  t.equal(calls.length, 7);
 });
 
 t.test('a window counts across runs, and a changed rate applies to it', async (t) => {

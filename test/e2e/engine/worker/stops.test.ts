@@ -83,8 +83,8 @@ t.test(
       await read(),
       strictly({ status: 'processing', held_by: { reason: 'stopped', upstream: 'api', status: 401 } }),
     );
-    // The calls in flight, and the other job that tries once.
-    const most = replicas * concurrency + 1;
+    // The calls in flight, and the two other jobs that try.
+    const most = replicas * concurrency + 2;
     const first = upstream.calls.get('Bearer old-credential')!;
     t.ok(first >= 2 && first <= most, `${first} calls`);
 

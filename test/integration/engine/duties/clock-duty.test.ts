@@ -142,8 +142,7 @@ t.test('a move from before the step hides no outage', async (t) => {
 
 t.test('a change from before the step excuses no 401', async (t) => {
   const { claim, settle, database } = await afterMove(t);
-  await settle((await claim(1)).jobs, stoppedLane);
-  await settle((await claim(1)).jobs, stoppedLane);
+  for (let call = 0; call < 3; call++) await settle((await claim(1)).jobs, stoppedLane);
   t.strictSame(await database.query('select state from sluice.stops'), [{ state: 'stopped' }]);
 });
 

@@ -40,7 +40,7 @@ async function setup(t: Test) {
 t.test('a list without time to count gives each batch the condition and held_by of a single read', async (t) => {
   const s = await setup(t);
   const stopped = await s.submit('stopped', 300);
-  for (let i = 0; i < 2; i += 1) await s.answer(stoppedLane);
+  for (let i = 0; i < 3; i += 1) await s.answer(stoppedLane);
   const cooling = await s.submit('cooling', 30);
   await s.answer(throttledFor(900_000));
   const held = await s.submit('held', 1);

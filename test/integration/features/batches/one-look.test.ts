@@ -155,6 +155,8 @@ t.test('paused and stopped jobs wait for a person, unless one job of the batch i
   await s.settle(await s.claim(1), stoppedLane);
   t.strictSame(await s.waits(stopped), [false], 'another job checks the refusal');
   await s.settle(await s.claim(1), stoppedLane);
+  t.strictSame(await s.waits(stopped), [false], 'the last job checks it too');
+  await s.settle(await s.claim(1), stoppedLane);
   const passing = await s.batch(item('d'), item('e', { headers: { 'x-key': 'new' } }), item('f'));
   t.strictSame(await s.waits(stopped, passing), [true, false]);
   await s.post(`/v1/batches/${stopped}/resume`);

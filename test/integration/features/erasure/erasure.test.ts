@@ -172,14 +172,14 @@ t.test('a callback that is being stored does not bring back the message of a sto
   const callback = { upstream: 'hook', path: '/', events: ['needs_action'] };
   const payload = { callback, defaults, items: [...'abc'].map((idempotency_key) => ({ idempotency_key })) };
   await app.inject({ method: 'POST', url: '/v1/batches', payload });
-  for (const _ of 'ab') await store.work(echo(401), 1);
+  for (const _ of 'abc') await store.work(echo(401), 1);
   const [stop] = await store.database.query('select job_id from sluice.stops where message = $1', [marker]);
   store.ids.set('quoted', stop.job_id);
   const report = () => storeCallbacks(store.database, testLogger());
   t.equal(await store.eraseDuring('quoted', report), 0);
   await passTime(store, 2_000);
   t.equal(await report(), 1);
-  t.strictSame(await store.marked(), ['answers', 'attempts'], 'only the other refused job has it');
+  t.strictSame(await store.marked(), ['answers', 'attempts'], 'only the other refused jobs have it');
 });
 
 t.test('the other jobs of a pack lose its shared response, also in the receipt of a deleted job', async (t) => {

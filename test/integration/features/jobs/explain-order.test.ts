@@ -117,4 +117,7 @@ t.test('a stopped lane of the other queue', async (t) => {
   t.match(order.detail, containing(`/v1/batches/${(await job('f1')).batch_id}/resume`));
   t.equal(condition.cause, `${behind('f1')} cannot start. api refuses all calls (401).`);
   t.equal(held_by, null, 'a resume of this batch would not help');
+
+  await store.database.query(`update sluice.stops set state = 'asking'`);
+  t.hasStrict(await views('f2'), { condition, eta: null }, 'the same if no job is left for a try');
 });

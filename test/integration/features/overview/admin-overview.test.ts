@@ -60,7 +60,7 @@ t.test('each fault is named, the most urgent first, and its fix ends it', async 
   for (const name of ['revoked', 'cool', 'broken']) await store.putUpstream(name);
   await store.putQueue('off', { paused: true });
   await store.addJobs({ count: 4, upstream: 'revoked' });
-  for (let i = 0; i < 2; i += 1)
+  for (let i = 0; i < 3; i += 1)
     await store.settle((await store.claim(1)).jobs, { ...stoppedLane, excerpt: '{"error":"Invalid API key"}' });
   await store.addJobs({ count: 1, upstream: 'cool' });
   await store.settle((await store.claim(1)).jobs, throttledFor(300_000));
@@ -112,7 +112,7 @@ t.test('problems name their tenant, and a fix retries the jobs of that tenant al
     await store.settle(await store.claimAll(count), end);
   }
   await store.addJobs({ count: 3, tenant: 'third' });
-  for (let i = 0; i < 2; i += 1) await store.settle((await store.claim(1)).jobs, stoppedLane);
+  for (let i = 0; i < 3; i += 1) await store.settle((await store.claim(1)).jobs, stoppedLane);
   const found = async () => (await read()).problems.map(({ kind, tenant, jobs }: Json) => `${kind} ${tenant} ${jobs}`);
   t.same(await found(), ['stopped third 3', 'held acme 1', 'failed acme 2', 'failed other 1']);
   await fix((await read()).problems[2]);

@@ -92,7 +92,7 @@ t.test('an obstacle of an upstream is also the condition of its limit and its ba
   await everywhere('outage', /^api is down/);
 
   await s.database.query('delete from sluice.targets');
-  for (let i = 0; i < 2; i += 1) await s.answer(1, { ...stoppedLane, excerpt: '{"error":"Invalid API key"}' });
+  for (let i = 0; i < 3; i += 1) await s.answer(1, { ...stoppedLane, excerpt: '{"error":"Invalid API key"}' });
   await everywhere('stopped', /^api refuses all calls \(401.*\)\.$/);
 });
 
@@ -240,7 +240,7 @@ t.test('an old snapshot shows neither an old condition nor a problem that has en
 t.test('an old snapshot shows no stop of an upstream that was resumed and cools down', async (t) => {
   const s = await setup(t);
   await s.submit(20);
-  for (let i = 0; i < 2; i += 1) await s.answer(1, stoppedLane);
+  for (let i = 0; i < 3; i += 1) await s.answer(1, stoppedLane);
   t.match((await s.overview()).problems, strictly([{ kind: 'stopped' }]));
   await s.database.query(`update sluice.snapshots set taken_at = now() + interval '1 hour'`);
   await s.send('POST', '/admin/upstreams/api/resume');

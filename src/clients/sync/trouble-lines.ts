@@ -91,7 +91,7 @@ function optionSteps(key: string, trouble: Trouble, listedKey: string | undefine
   return isRewritten ? [rewrittenKeysStep(uncheckedOption(keyPlaceOf(options)))] : [];
 }
 
-/** What is left of a key after an API has escaped it for HTML, or made a slug of it. */
+/** What is left of a key after an API has escaped it for HTML, or turned it into a slug. */
 function lettersOf(key: string): string {
   return key
     .normalize('NFKD')

@@ -86,11 +86,11 @@ t.test('wrong ids are found although both ends get a 404', async (t) => {
   await listFails({ p1: 2 }, 2, '--id', isNew);
 });
 
-t.test('if the list is empty, the ids of the first creates are checked before their updates', async (t) => {
+t.test('if the list is empty, a wrong id in the answer to the first create stops all other writes', async (t) => {
   const bodies = ['--body', '{"sku":"{sku}"}', '--update-body', '{"price":"{price}"}'];
   const { shop, run } = await setup(t, {}, { flags: [...usualFlags, ...byLink, ...bodies] });
   shop.answerOf = (number) => `{"id":${Number(number) + 1}}`;
   const { code, stderr } = await run(prices, isNew);
-  t.strictSame([code, shop.calls.toSorted()], [1, ['POST cup', 'POST mug', 'POST pot']]);
+  t.strictSame([code, shop.calls], [5, ['POST mug']]);
   t.match(stderr, /--id/);
 });

@@ -1,21 +1,24 @@
 /**
  * A seed draws many nights of `sluice sync` at the real service, and the API's records judge. `SEEDS=7,12` plays only these seeds.
- * The seeds above 1,000 have `--list`. The calls race, so a seed repeats its draw, but not always its story.
+ * The seeds above 1,000 have `--list`, and those above 2,000 begin with wrong options or rewritten keys.
+ * The calls race, so a seed repeats its draw, but not always its story.
  */
 import t from 'tap';
 import type { Database } from '../../../src/db/database.ts';
 import { useComposedService } from '../../support/composed-service.ts';
 import { retain } from '../../support/old-rows.ts';
 import { bySize, seedsUpTo } from '../../support/size.ts';
-import { lastSeedWithoutList } from './nights/draw.ts';
+import { lastSeedWithoutList, lastSeedWithoutPitfalls } from './nights/draw.ts';
 import { Play } from './nights/play.ts';
-import { events, listEvents, sharedEvents } from './nights/story.ts';
+import { events, listEvents, pitfallEvents, sharedEvents } from './nights/story.ts';
 
 const chosenSeeds = process.env.SEEDS?.split(',').map(Number);
 /** The small seeds have an API that deletes, one that upserts and one that archives, and each kind of event between them. */
 const plainSeeds = bySize({ small: [2, 7, 16], full: seedsUpTo(48) });
 const listSeeds = bySize({ small: [1, 2, 6], full: seedsUpTo(36) }).map((seed) => lastSeedWithoutList + seed);
-const seeds = chosenSeeds ?? [...plainSeeds, ...listSeeds];
+/** The small seeds have several pitfalls each, and few nights. */
+const pitfallSeeds = bySize({ small: [91, 148], full: seedsUpTo(24) }).map((seed) => lastSeedWithoutPitfalls + seed);
+const seeds = chosenSeeds ?? [...plainSeeds, ...listSeeds, ...pitfallSeeds];
 const seedsAtOnce = 12;
 /** What expires after each night. Retention acts on the whole database, so all seeds share this calendar. */
 const calendar = [null, 'keys', null, null, 'older batches', 'keys', 'all batches', null] as const;
@@ -55,6 +58,6 @@ t.test('many nights double no record, touch no other record, and end with the re
   if (chosenSeeds !== undefined) return;
   const unseen = events.filter((event) => !seen.has(event));
   t.strictSame(unseen, [], 'each kind of event has occurred');
-  const unseenWithList = [...listEvents, ...sharedEvents].filter((event) => !seenWithList.has(event));
+  const unseenWithList = [...listEvents, ...pitfallEvents, ...sharedEvents].filter((event) => !seenWithList.has(event));
   t.strictSame(unseenWithList, [], 'and each kind with a list');
 });

@@ -34,6 +34,8 @@ export interface Witness {
 export const notFound: Answer = [404, '{"message":"not found"}'];
 /** The API refuses a title with one of these beginnings: a bad one with 422, and an odd one with 404. */
 export const faultyTitle = /^(bad|odd)/;
+/** The API answers an update to this title with 500, as if the failure could pass. */
+export const overlongTitle = 'overlong';
 const halfMade = 'half made';
 const blank: Fields = { sku: '', title: 'untitled', password: '', archived: false, trashed: false };
 
@@ -55,6 +57,12 @@ export class Catalog {
 
   search(sku: string): Product[] {
     return [...this.products.values()].filter((product) => product.sku === sku);
+  }
+
+  /** The SKU as the list shows it. */
+  listedKey(sku: string): string {
+    const isRewritten = { 'no key': false, 'even keys': /[02468]$/.test(sku), 'all keys': true };
+    return isRewritten[this.#setting.rewrites] ? `shop-${sku}` : sku;
   }
 
   create(fields: Partial<Fields>, by: Actor): Product {
@@ -101,6 +109,7 @@ export class Catalog {
     const mayCreate = name === undefined || (this.#setting.upserts && fields.sku !== undefined);
     if (product === undefined && !mayCreate) return notFound;
     if (faultyTitle.test(fields.title ?? '')) return this.#refuse(fields.title!, product);
+    if (fields.title === overlongTitle) return [500, '{"message":"the title is too long"}'];
     if (product !== undefined) {
       this.#witness.onChange(sender, product, fields);
       if (method !== 'DELETE') return this.#update(product, fields);

@@ -4,6 +4,9 @@ import type { Product } from './catalog.ts';
 import { type Deed, diceOf, drawListNight } from './draw.ts';
 import type { Site } from './site.ts';
 
+/** If the API rewrites keys, only ids match records. Nothing then shows that a person has given a key to another record. */
+const deedsThatKeepKeys: readonly Deed[] = ['edits', 'deletes', 'trashes'];
+
 export class Colleague {
   readonly #site: Site;
   #deeds = 0;
@@ -58,8 +61,8 @@ export class Colleague {
   }
 
   #act(deed: Deed, dice: Dice, products = [...this.#site.catalog.products.values()]): void {
-    const { catalog, everSeen, judge, story } = this.#site;
-    if (products.length === 0) return;
+    const { catalog, everSeen, judge, setting, story } = this.#site;
+    if (products.length === 0 || (setting.rewrites !== 'no key' && !deedsThatKeepKeys.includes(deed))) return;
     const [product, other] = [dice.pick(products), dice.pick(products)];
     const { id, sku } = product;
     const stamp = ++this.#deeds;

@@ -1,7 +1,8 @@
 /** What a seed draws. Each night has its own dice, so a race in one night leaves the next night's draw as it is. */
 import { Dice } from '../../simulation/dice.ts';
 
-export type Setting = ReturnType<typeof drawSetting>;
+export type Setting = ReturnType<typeof drawBasics> & Pitfalls;
+export type Correction = NonNullable<ReturnType<typeof drawCorrection>>;
 export type Night = ReturnType<typeof drawNight>;
 export type Weather = Night['weather'];
 export type ListSetting = ReturnType<typeof drawList>;
@@ -9,15 +10,41 @@ export type ListFault = ReturnType<typeof drawListNight>['fault'];
 
 export type Deed = (typeof deeds)[number];
 
+/** What is wrong with the first command. */
+export type Mistake = (typeof pagingMistakes | typeof keyMistakes)[number] | 'updates the password';
+
+interface Pitfalls {
+  readonly mistakes: readonly Mistake[];
+  /** Whether each page says how many records the list has. */
+  readonly showsTotal: boolean;
+  /** The list shows these SKUs with a prefix. */
+  readonly rewrites: 'no key' | 'even keys' | 'all keys';
+  /** The first run is killed at this moment. */
+  readonly firstKill?: number;
+  /** So many nights follow the first. undefined: the whole calendar. */
+  readonly nights?: number | undefined;
+}
+
+export const pagingMistakes = ['counts pages from 1', 'expects a Link', 'overlooks a cap'] as const;
+/** The first has the key column `id`, and no `--list-key`. */
+export const keyMistakes = ['takes the id for the key', 'takes the title for the key'] as const;
 const deeds = ['edits', 'deletes', 'trashes', 'renames', 'swaps', 'makes', 'doubles', 'remakes'] as const;
 /** The seeds above this one have a list. */
 export const lastSeedWithoutList = 1_000;
+/** The seeds above this one also have wrong options, or an API that rewrites keys. */
+export const lastSeedWithoutPitfalls = 2_000;
 
 export function diceOf(seed: number, ...parts: number[]): Dice {
   return new Dice(parts.reduce((sum, part) => Math.imul(sum, 1_009) + part, seed) | 0);
 }
 
-export function drawSetting(seed: number) {
+export function drawSetting(seed: number): Setting {
+  const basics = drawBasics(seed);
+  if (seed > lastSeedWithoutPitfalls) return drawPitfalls(basics, diceOf(seed, -3));
+  return { ...basics, mistakes: [], showsTotal: false, rewrites: 'no key' };
+}
+
+function drawBasics(seed: number) {
   const dice = diceOf(seed);
   const upserts = dice.next() < 0.2;
   return {
@@ -53,6 +80,47 @@ function drawList(dice: Dice) {
     pageSize: dice.int(4, 6),
     showsArchived: dice.next() < 0.5,
   };
+}
+
+/** Draws only mistakes that a total or a new record reveals. A list that hides only older records, without a total, is left out. */
+function drawPitfalls(basics: ReturnType<typeof drawBasics>, dice: Dice): Setting {
+  const pagingMistake = dice.pick([...pagingMistakes, undefined]);
+  const keyMistake = dice.pick([...keyMistakes, undefined, undefined]);
+  const passwordMistake = dice.pick(['updates the password', undefined, undefined]);
+  const mistakes = [pagingMistake, keyMistake, passwordMistake].filter((mistake) => mistake !== undefined);
+  const drawnRewrites = dice.pick(['even keys', 'all keys', ...Array<'no key'>(2 * mistakes.length).fill('no key')]);
+  // Rewritten keys need `--adopt`. Each of its entries gets an update without a doubt, which would reset the password.
+  const rewrites = passwordMistake ? 'no key' : drawnRewrites;
+  const list = { ...basics.list! };
+  if (pagingMistake === 'counts pages from 1') list.paging = 'page-1';
+  else if (pagingMistake !== undefined) list.paging = dice.pick(['page', 'offset', 'last_id', 'cursor']);
+  const rows = list.pageSize + dice.int(2, 4);
+  return {
+    ...basics,
+    upserts: false,
+    createBody: passwordMistake ? 'with a password' : basics.createBody,
+    // If only ids match records, nothing shows that an id has passed to another record.
+    ids: rewrites === 'no key' ? basics.ids : 'never reused',
+    rows,
+    // With the foreign record, these fill the first page. At least two rows are left to create.
+    existing: mistakes.length > 0 ? dice.int(list.pageSize - 1, rows - 2) : basics.existing,
+    list,
+    mistakes,
+    showsTotal: pagingMistake === 'counts pages from 1' || dice.next() < 0.4,
+    rewrites,
+    ...dice.maybe(0.3, { firstKill: dice.int(20, 120) }),
+    nights: dice.pick([0, 2, undefined]),
+  };
+}
+
+/** After the last night, a row gets a title that the API answers with 500, and is then corrected. */
+export function drawCorrection(seed: number) {
+  const dice = diceOf(seed, -4);
+  return dice.maybe(0.4, {
+    /** With a short pause, the correction can meet a call in flight. */
+    retryMs: dice.pick([200, 600_000]),
+    row: dice.pick(['gets a new title', 'gets its former title', 'goes']),
+  });
 }
 
 /** What a night has besides, if there is a list. */

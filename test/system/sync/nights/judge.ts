@@ -38,7 +38,7 @@ export class Judge implements Witness {
   }
 
   onCreate(product: Product, by: Actor): void {
-    const twin = [...this.#products].find((other) => other.sku === product.sku && !this.mayDouble(other, by));
+    const twin = [...this.#products].find((other) => other.sku === product.sku && !this.mayDouble(other, by, product));
     if (twin !== undefined) this.complain(`${product.sku} has two records, ${twin.id} and ${product.id}`);
     this.#products.add(product);
     this.#formerIds.delete(product.sku);
@@ -82,7 +82,7 @@ export class Judge implements Witness {
     }
   }
 
-  protected mayDouble(twin: Product, _by: Actor): boolean {
+  protected mayDouble(twin: Product, _by: Actor, _product: Product): boolean {
     return this.#sharers.has(twin);
   }
 

@@ -6,12 +6,18 @@
  * - No reading shows a record in the trash, or one that slips between two pages. But a new state reads twice.
  * - Exit code 0 says nothing about what people have changed since the last reading began. If the list lags, a reading begins
  *   at the moment that it shows.
+ * - If wrong options hide records, and no total says so, only a new record can reveal it. So one record at a time may be doubled.
  */
 import type { Actor, Fields, Product } from './catalog.ts';
+import { type Mistake, pagingMistakes, type Setting } from './draw.ts';
 import { Judge, type Rows } from './judge.ts';
 
 export class ListJudge extends Judge {
-  readonly #showsArchived: boolean;
+  readonly #setting: Setting;
+  /** Those that the command still has. */
+  readonly #mistakes: ReadonlySet<Mistake>;
+  /** The record that wrong options have doubled, until it is deleted. */
+  #double: Product | undefined;
   #moments = 0;
   #runs = 0;
   #runStart = 0;
@@ -29,9 +35,10 @@ export class ListJudge extends Judge {
   /** When a person has last changed a record of each SKU. */
   readonly #touched = new Map<string, number>();
 
-  constructor(note: (line: string) => void, showsArchived: boolean) {
+  constructor(note: (line: string) => void, setting: Setting, mistakes: ReadonlySet<Mistake>) {
     super(note);
-    this.#showsArchived = showsArchived;
+    this.#setting = setting;
+    this.#mistakes = mistakes;
   }
 
   now(): number {
@@ -39,7 +46,7 @@ export class ListJudge extends Judge {
   }
 
   isHidden({ trashed, archived }: Product): boolean {
-    return trashed || (archived && !this.#showsArchived);
+    return trashed || (archived && !this.#setting.list!.showsArchived);
   }
 
   /** @param moment what the list shows at its start */
@@ -68,6 +75,8 @@ export class ListJudge extends Judge {
   }
 
   onSlip(product: Product): void {
+    // A page that the command skips is no excuse.
+    if (this.#mistakes.size > 0) return;
     if (this.#slippedOnce?.has(product) === false) this.#slippedOnce.add(product);
     else this.#shownSince.set(product, this.now());
   }
@@ -94,6 +103,7 @@ export class ListJudge extends Judge {
 
   override onDelete(product: Product, by: Actor): void {
     if (by === 'a person') this.#touched.set(product.sku, this.now());
+    if (product === this.#double) this.#double = undefined;
     super.onDelete(product, by);
   }
 
@@ -104,7 +114,11 @@ export class ListJudge extends Judge {
     }
   }
 
-  protected override mayDouble(twin: Product, by: Actor): boolean {
+  protected override mayDouble(twin: Product, by: Actor, product: Product): boolean {
+    if (this.#hidesRecordsSilently()) {
+      this.#double ??= product;
+      return this.#double === product;
+    }
     return by === 'a person' || (!this.#known.has(twin) && this.#isUnseen(twin, this.#plans.get(twin.sku)));
   }
 
@@ -118,6 +132,11 @@ export class ListJudge extends Judge {
 
   protected override mayStay(product: Product): boolean {
     return !this.#known.has(product) || this.mayDiffer(product.sku);
+  }
+
+  #hidesRecordsSilently(): boolean {
+    if (this.#mistakes.has('takes the title for the key')) return true;
+    return !this.#setting.showsTotal && pagingMistakes.some((mistake) => this.#mistakes.has(mistake));
   }
 
   #isUnseen(product: Product, reading = this.now()): boolean {

@@ -28,7 +28,7 @@ export class ModelApi {
 
   constructor(setting: Setting, story: Story, witness: Witness) {
     this.catalog = new Catalog(setting, story, witness);
-    if (witness instanceof ListJudge) this.list = new PagedList(setting.list!, this.catalog, story, witness);
+    if (witness instanceof ListJudge) this.list = new PagedList(setting, this.catalog, story, witness);
     this.#setting = setting;
     this.#story = story;
     this.#witness = witness;

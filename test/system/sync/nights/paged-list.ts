@@ -1,10 +1,10 @@
 /**
  * The catalog's list, in the order of its ids. It lags, repeats records and fails. It leaves out the trash, and may leave out
- * archived records.
+ * archived records. A page has at most its drawn size, whatever limit the request names.
  */
 import type { ServerResponse } from 'node:http';
 import { type Catalog, type Product, textOf } from './catalog.ts';
-import type { ListFault, ListSetting } from './draw.ts';
+import type { ListFault, ListSetting, Setting } from './draw.ts';
 import type { ListJudge } from './list-judge.ts';
 import type { Story } from './story.ts';
 
@@ -18,6 +18,7 @@ export class PagedList {
   /** Is called before each page. */
   onPage: ((isFirst: boolean) => void) | undefined;
   readonly #setting: ListSetting;
+  readonly #showsTotal: boolean;
   readonly #catalog: Catalog;
   readonly #story: Story;
   readonly #judge: ListJudge;
@@ -27,8 +28,9 @@ export class PagedList {
   #fault: ListFault | undefined;
   #requests = 0;
 
-  constructor(setting: ListSetting, catalog: Catalog, story: Story, judge: ListJudge) {
-    this.#setting = setting;
+  constructor({ list, showsTotal }: Setting, catalog: Catalog, story: Story, judge: ListJudge) {
+    this.#setting = list!;
+    this.#showsTotal = showsTotal;
     this.#catalog = catalog;
     this.#story = story;
     this.#judge = judge;
@@ -89,9 +91,11 @@ export class PagedList {
       'content-type': 'application/json',
       ...(paging === 'link' && hasMore && { link: `<${nextUrl}>; rel="next"` }),
     });
-    response.end(
-      paging === 'url' || paging === 'cursor' ? `{"data":${records},"next":${JSON.stringify(next)}}` : records,
-    );
+    const beside = [
+      ...(paging === 'url' || paging === 'cursor' ? [`"next":${JSON.stringify(next)}`] : []),
+      ...(this.#showsTotal ? [`"meta":{"total":${all.length}}`] : []),
+    ];
+    response.end(beside.length > 0 ? `{"data":${records},${beside.join()}}` : records);
   }
 
   #isFirst(query: URLSearchParams): boolean {
@@ -108,7 +112,7 @@ export class PagedList {
     return [...this.#catalog.products.values()]
       .filter((product) => !this.#judge.isHidden(product))
       .sort((a, b) => Number(BigInt(a.id) - BigInt(b.id)))
-      .map((product) => ({ product, text: textOf(product) }));
+      .map((product) => ({ product, text: textOf({ ...product, sku: this.#catalog.listedKey(product.sku) }) }));
   }
 
   /** Tells the judge when a reading begins, and which records have slipped into a page that it has read already. */

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import type { Dice } from '../../simulation/dice.ts';
 import { AdviceReader } from './advice-reader.ts';
-import { faultyTitle } from './catalog.ts';
+import { faultyTitle, type Product } from './catalog.ts';
+import { OptionsReader } from './options-reader.ts';
 import type { Output, Site } from './site.ts';
 
 export class Person {
@@ -11,6 +12,7 @@ export class Person {
   copies: string[] = [];
   /** The state is a backup that no run has brought up to date. */
   hasOldCopy = false;
+  readonly #options: OptionsReader;
   readonly #site: Site;
   readonly #dice: Dice;
   /** The keys of the last search. */
@@ -20,6 +22,7 @@ export class Person {
     this.#site = site;
     this.#dice = dice;
     this.advice = new AdviceReader(site, dice);
+    this.#options = new OptionsReader(site);
   }
 
   restoreCopy(): void {
@@ -32,7 +35,9 @@ export class Person {
   }
 
   /** Takes the printed steps, and returns the flags for the next run. */
-  async follow({ exit_code, error, troubles = [] }: Output): Promise<string[]> {
+  async follow(output: Output): Promise<string[]> {
+    const { exit_code, error, list_error, troubles = [] } = output;
+    if (this.#options.correct(output)) return this.#site.state === undefined ? this.startState() : [];
     if (error?.code === 'list_failed') {
       // The options are right, so the person runs again, after the end of any pause.
       if (exit_code === 5) await this.advice.follow();
@@ -41,6 +46,8 @@ export class Person {
     if (exit_code === 2) return this.#passGuard(error!.message);
     const { catalog, rows, story } = this.#site;
     const [flags, searched, decided]: [string[], string[], string[]] = [[], [], []];
+    // The person has checked the options, so only a lag or a colleague can have hidden the new record.
+    if (/run again with --yes/.test(list_error ?? '') && this.#dice.next() < 0.5) flags.push('--yes');
     for (const { key, step, job_id } of troubles) {
       const correct = () => {
         rows.set(key, rows.get(key)!.replace(faultyTitle, 'good'));
@@ -76,7 +83,9 @@ export class Person {
     const products = [...site.catalog.products.values()];
     site.api.list?.lag(0);
     // `--new` is true only if the list shows all records of the file.
-    if (site.listJudge && !products.some((each) => site.rows.has(each.sku) && site.listJudge!.isHidden(each))) {
+    const isUnlisted = (each: Product) =>
+      site.listJudge!.isHidden(each) || site.catalog.listedKey(each.sku) !== each.sku;
+    if (site.listJudge && !products.some((each) => site.rows.has(each.sku) && isUnlisted(each))) {
       site.story.tell('a person starts a state from the list');
       this.forgetOldState([]);
       return ['--new'];
@@ -85,7 +94,7 @@ export class Person {
     site.story.note(`a person starts a state with ${entries.join(' ')}`);
     const adopts = entries.some(([sku]) => site.rows.has(sku));
     this.forgetOldState(adopts ? entries.map(([sku]) => sku) : []);
-    return adopts ? ['--adopt', site.writeTable(['sku', 'api_id'], entries)] : ['--new'];
+    return adopts ? ['--adopt', site.writeTable(['api_id'], entries)] : ['--new'];
   }
 
   /** A new state begins, which knows only the keys of the file and the adopted ones. */
@@ -125,7 +134,7 @@ export class Person {
     const entries = keys.map((sku) => [sku, site.catalog.search(sku)[0]?.id ?? ''] as const);
     for (const [sku, id] of entries)
       site.story.tell(id === '' ? 'a person reports a missing record' : 'a person adopts an id', `${sku} ${id}`);
-    return ['--adopt', site.writeTable(['sku', 'api_id'], entries)];
+    return ['--adopt', site.writeTable(['api_id'], entries)];
   }
 
   async #passGuard(message: string): Promise<string[]> {
@@ -135,6 +144,8 @@ export class Person {
       this.restoreCopy();
       return [];
     }
+    // The options are right, so the list has changed during its reading.
+    if (/the list says \d+/.test(message)) return this.#site.state === undefined ? this.startState() : [];
     await this.runCommands(message);
     if (/--recreate/.test(message)) return this.#startAfterOtherState();
     const others = [...message.matchAll(/belongs to "(\w+)"\. .* add a row for that key/g)].map(([, key]) => key!);

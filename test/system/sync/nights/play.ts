@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import type { Scope } from '../../../support/scope.ts';
 import type { Dice } from '../../simulation/dice.ts';
 import { Colleague } from './colleague.ts';
-import { diceOf, drawNight, drawSetting, type Night } from './draw.ts';
+import { diceOf, drawCorrection, drawNight, drawSetting, type Night } from './draw.ts';
+import { correctFailingRow } from './failing-row.ts';
 import { Person } from './person.ts';
 import { type OnMoment, type Output, type Service, Site } from './site.ts';
 
@@ -38,17 +39,25 @@ export class Play {
   }
 
   async begin(t: Scope): Promise<void> {
-    const { api, catalog, rows, setting } = this.site;
+    const { api, catalog, mistakes, rows, setting } = this.site;
     await this.site.open(t);
     this.#addForeignRecord();
     for (let nth = 0; nth < setting.rows; nth++) this.#addRow('first');
     for (const sku of [...rows.keys()].slice(0, setting.existing)) catalog.create({ sku, title: 'old' }, 'a person');
-    api.setWeather(drawNight(setting.seed, 0).weather, setting.rows);
-    this.#output = await this.site.run(await this.#person.startState());
+    // A person watches the first night, so wrong options meet no other fault than a kill.
+    if (mistakes.size === 0) api.setWeather(drawNight(setting.seed, 0).weather, setting.rows);
+    const flags = await this.#person.startState();
+    if (setting.firstKill === undefined) this.#output = await this.site.run(flags);
+    else this.#output = await this.#runKilled(flags, setting.firstKill);
+    for (let runs = 1; mistakes.size > 0 && this.complaint === undefined; runs++) {
+      assert(runs < maxLastRuns, `No printed step corrects a command that ${[...mistakes].join(' and ')}.`);
+      await this.#followAndRun();
+    }
   }
 
   async night(number: number): Promise<void> {
     const site = this.site;
+    if (number > (site.setting.nights ?? number)) return;
     const person = this.#person;
     const night = drawNight(site.setting.seed, number);
     const dice = diceOf(site.setting.seed, number, 0);
@@ -88,7 +97,7 @@ export class Play {
 
   async recover(): Promise<void> {
     const { api, judge, rows, setting, story } = this.site;
-    this.#colleague.leaveTroubles();
+    if (setting.nights === undefined) this.#colleague.leaveTroubles();
     story.note('--- the faults end');
     api.setWeather('fine', 0);
     api.list?.setFault();
@@ -99,6 +108,8 @@ export class Play {
       assert(runs < maxLastRuns, 'The printed steps do not lead to exit code 0.');
       await this.#followAndRun();
     }
+    const correction = drawCorrection(setting.seed);
+    if (correction !== undefined) await correctFailingRow(this.site, correction);
     // Any advice that is left must do no harm.
     await this.#person.advice.follow();
     await this.site.jobsAtRest();
@@ -113,7 +124,11 @@ export class Play {
     for (let tries = 0; tries < 2 && site.state === undefined; tries++) {
       await site.jobsAtRest();
       const created = [...site.catalog.createdByCalls];
-      if (!created.some(([{ sku, archived }, firstSku]) => sku === firstSku && site.rows.has(sku) && !archived)) return;
+      const skus = created.flatMap(([{ sku, archived }, firstSku]) =>
+        sku === firstSku && site.rows.has(sku) && !archived ? sku : [],
+      );
+      // A new state cannot find a rewritten key in the list, so only that key's job can stop it.
+      if (!skus.some((sku) => site.setting.rewrites === 'no key' || site.catalog.listedKey(sku) !== sku)) return;
       site.story.tell('a runner starts with --new although its records exist');
       this.#remember(await site.run(['--new']));
       if (site.state !== undefined) return this.#person.forgetOldState([]);
@@ -148,10 +163,7 @@ export class Play {
         site.story.tell('a run does not wait');
         return site.run([...flags, '--max-wait', '0s']);
       case 'killed':
-        return runWith((kill) => {
-          site.story.tell('a run is killed', `at moment ${moment}`);
-          kill();
-        });
+        return this.#runKilled(flags, moment);
       case 'doubled':
         site.story.tell('runs overlap');
         return (await Promise.all([site.run(), site.run()]))[1];
@@ -167,6 +179,15 @@ export class Play {
           return this.#person.advice.follow();
         });
     }
+  }
+
+  #runKilled(flags: readonly string[], moment: number): Promise<Output> {
+    let moments = 0;
+    return this.site.run(flags, (kill) => {
+      if (++moments !== moment) return;
+      this.site.story.tell('a run is killed', `at moment ${moment}`);
+      kill();
+    });
   }
 
   #changeRows(stamp: string, dice: Dice): void {

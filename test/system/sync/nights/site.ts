@@ -9,11 +9,11 @@ import { startRecordingApi } from '../../../support/recording-api.ts';
 import type { Scope } from '../../../support/scope.ts';
 import { syncHere } from '../../../support/sync.ts';
 import type { Catalog } from './catalog.ts';
-import type { Setting } from './draw.ts';
+import type { Mistake, Setting } from './draw.ts';
 import { Judge } from './judge.ts';
 import { ListJudge } from './list-judge.ts';
 import { ModelApi } from './model-api.ts';
-import { requestOptions } from './request-options.ts';
+import { keyColumnOf, requestOptions } from './request-options.ts';
 import { Story } from './story.ts';
 
 export interface Service {
@@ -29,7 +29,15 @@ export interface Output {
   readonly exit_code: number;
   readonly error?: { readonly code: string; readonly message: string };
   readonly list_error?: string | null;
-  readonly troubles?: readonly { key: string; trouble: string; step: string; job_id: string | null }[];
+  readonly troubles?: readonly Trouble[];
+}
+
+export interface Trouble {
+  readonly key: string;
+  readonly trouble: string;
+  readonly message: string | null;
+  readonly step: string;
+  readonly job_id: string | null;
 }
 
 /** Is called before and after each request of a run. */
@@ -47,6 +55,10 @@ export class Site {
   readonly rows = new Map<string, string>();
   /** The SKUs that the file has ever had. */
   readonly everSeen = new Set<string>();
+  /** What is still wrong with the command. */
+  readonly mistakes: Set<Mistake>;
+  /** The members for which a person has added `--unchecked` to the command. */
+  readonly unchecked = new Set<string>();
   readonly setting: Setting;
   readonly service: Service;
   readonly api: ModelApi;
@@ -54,13 +66,15 @@ export class Site {
   readonly upstream: string;
   readonly #folder: string;
   readonly #statePath: string;
+  #apiUrl = '';
   #files = 0;
 
   constructor(service: Service, setting: Setting) {
     this.service = service;
     this.setting = setting;
+    this.mistakes = new Set(setting.mistakes);
     const note = (line: string) => this.story.note(line);
-    this.listJudge = setting.list && new ListJudge(note, setting.list.showsArchived);
+    this.listJudge = setting.list && new ListJudge(note, setting, this.mistakes);
     this.judge = this.listJudge ?? new Judge(note);
     this.api = new ModelApi(setting, this.story, this.judge);
     this.catalog = this.api.catalog;
@@ -70,13 +84,18 @@ export class Site {
   }
 
   async open(t: Scope): Promise<void> {
-    const { hasLookup, detectsOutages, accepts404 } = this.setting;
     const { url } = await startRecordingApi(t, (response, request) => this.api.respond(response, request));
-    const lookup = { method: 'POST', path: '/products', key: '/sku', get: '/products?sku={key}', list: '' };
+    this.#apiUrl = url;
     mkdirSync(this.#folder);
-    await this.service.client.putUpstream(this.upstream, url, {
+    await this.defineUpstream({ max_attempts: 2, base_ms: 50, cap_ms: 100 });
+  }
+
+  async defineUpstream(retry: Record<string, number>): Promise<void> {
+    const { hasLookup, detectsOutages, accepts404 } = this.setting;
+    const lookup = { method: 'POST', path: '/products', key: '/sku', get: '/products?sku={key}', list: '' };
+    await this.service.client.putUpstream(this.upstream, this.#apiUrl, {
       idempotency_header: null,
-      retry: { max_attempts: 2, base_ms: 50, cap_ms: 100 },
+      retry,
       outage: detectsOutages ? { probe_path: '/products' } : null,
       lookups: hasLookup ? [{ ...lookup, record_key: '/sku', absent_after_s: 1 }] : [],
       rules: accepts404 ? [{ method: 'DELETE', status: 404, then: 'success' }] : [],
@@ -93,8 +112,9 @@ export class Site {
     else writeFileSync(this.#statePath, text);
   }
 
-  /** Returns the path of a new file. */
-  writeTable(columns: readonly string[], rows: Iterable<readonly string[]>): string {
+  /** Returns the path of a new file. Its first column is the key. */
+  writeTable(otherColumns: readonly string[], rows: Iterable<readonly string[]>): string {
+    const columns = [keyColumnOf(this.setting), ...otherColumns];
     const path = join(this.#folder, `${columns[1]}-${++this.#files}.csv`);
     writeFileSync(path, [columns, ...rows].map((line) => `${line.join()}\n`).join(''));
     return path;
@@ -105,8 +125,9 @@ export class Site {
     const { deletes } = this.setting;
     const rows = new Map(this.rows);
     const args = [
-      ...[this.#writeSource(), '--upstream', this.upstream, '--key-column', 'sku', '--state', this.#statePath],
-      ...[...requestOptions(this.setting), '--json', ...flags],
+      ...[this.#writeSource(), '--upstream', this.upstream, '--state', this.#statePath],
+      ...[...this.unchecked].flatMap((member) => ['--unchecked', member]),
+      ...[...requestOptions(this.setting, this.mistakes), '--json', ...flags],
     ];
     this.story.note(`run ${flags.filter((flag) => !flag.endsWith('.csv')).join(' ')} on ${[...rows].join(' ')}`);
     this.listJudge?.onRun(rows, this.api.list!.moment, this.state !== undefined);
@@ -141,7 +162,8 @@ export class Site {
 
   #tellOfList({ error, list_error, troubles = [] }: Output): void {
     if (error?.code === 'list_failed') this.story.tell('the first reading fails');
-    if (list_error) this.story.tell('a later reading fails', list_error);
+    if (list_error?.includes('to test the list')) this.story.tell('a new record stops a run', list_error);
+    else if (list_error) this.story.tell('a later reading fails', list_error);
     for (const trouble of ['differs', 'unlisted', 'listed_twice', 'id_reused'] as const)
       if (this.listJudge && troubles.some((each) => each.trouble === trouble))
         this.story.tell(`a run reports ${trouble}`);
@@ -149,9 +171,9 @@ export class Site {
 
   /** Each export has other first passwords. */
   #writeSource(): string {
-    if (this.setting.createBody !== 'with a password') return this.writeTable(['sku', 'title'], this.rows);
+    if (this.setting.createBody !== 'with a password') return this.writeTable(['title'], this.rows);
     const rows = [...this.rows].map((row) => [...row, `first-${this.#files}`]);
-    return this.writeTable(['sku', 'title', 'password'], rows);
+    return this.writeTable(['title', 'password'], rows);
   }
 
   async #command(args: readonly string[], onMoment?: OnMoment): Promise<Output> {

@@ -72,6 +72,18 @@ export const listEvents = [
   'a run reports id_reused',
 ] as const;
 
+/** Each of these must occur in some story that begins with pitfalls. */
+export const pitfallEvents = [
+  'a total reveals wrong paging',
+  'a new record stops a run',
+  'a new record reveals wrong options',
+  'a person corrects the key',
+  'a person takes the password out of the updates',
+  'a person leaves rewritten keys unchecked',
+  'a person deletes a doubled record',
+  'a person corrects a row while its update fails',
+] as const;
+
 /** These must occur both without a list and with one. */
 export const sharedEvents: readonly Event[] = [
   'a person deletes a record',
@@ -84,7 +96,7 @@ export const sharedEvents: readonly Event[] = [
   'the state is restored',
 ];
 
-export type Event = (typeof events | typeof listEvents)[number];
+export type Event = (typeof events | typeof listEvents | typeof pitfallEvents)[number];
 
 export class Story {
   readonly lines: string[] = [];

@@ -30,7 +30,7 @@ export type Read =
       readonly line?: AnswerText;
     };
 
-/** Is told, again and again, why a page that is still tried has not come. */
+/** A read calls it repeatedly with the last failure of a page that is still tried. */
 type OnFailure = (failure: string) => void;
 
 /** For the read of a record. */

@@ -44,7 +44,7 @@ export class Rounds {
     return this.#marks;
   }
 
-  /** Its facts replace those of the reading before. */
+  /** Its marks and records replace the earlier ones. */
   takeReading({ marks, records }: Reading): void {
     this.#marks = new Map(marks);
     this.#parts.sightings.listed = records;

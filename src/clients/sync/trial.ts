@@ -94,7 +94,7 @@ function mayBeListed(key: string, { parts }: Run): boolean {
 function describeFailure(key: string, { parts }: Run, list: List): string[] {
   const id = idOf(parts.ledger.records.get(key));
   const shows = {
-    known: `shows it, but has ${counted(list.size, 'record')} as before, so it may be cut`,
+    known: `shows it, but has ${counted(list.size, 'record')} as before`,
     twice: 'has its key twice',
   }[String(list.matches.byKey.get(key)?.is)];
   return [

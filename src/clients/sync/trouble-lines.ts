@@ -82,12 +82,14 @@ function namesAtApi(key: string, { parts, list }: Run): Pick<ListedRecord, 'id' 
 }
 
 /** Each of these options ends a check, so it is named only if the API shows that it needs it. */
-function optionSteps(key: string, trouble: Trouble, listedKey: string | undefined, { parts, options }: Run): string[] {
+function optionSteps(key: string, trouble: Trouble, listedKey: string | undefined, run: Run): string[] {
+  const { parts, options, state } = run;
   const goneStatus = goneStatuses.find((status) => Number(status) === parts.sightings.of(key)?.status);
   if (trouble === 'unproven' && goneStatus !== undefined) return [goneStatusStep(goneStatus)];
   if (trouble !== 'id_reused' || listedKey === undefined) return [];
-  // No colleague renames a record in the moment after its call.
-  const isRewritten = parts.tally.confirmed.has(key) || lettersOf(key) === lettersOf(listedKey);
+  // No colleague renames a record in the moment after its call. But until the trial has passed, `--list-key` may be wrong.
+  const isRewritten =
+    (parts.tally.confirmed.has(key) && state.trial === undefined) || lettersOf(key) === lettersOf(listedKey);
   return isRewritten ? [rewrittenKeysStep(uncheckedOption(keyPlaceOf(options)))] : [];
 }
 

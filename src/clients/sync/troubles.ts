@@ -22,7 +22,7 @@ export const troubles = {
   rejected: { needsPerson: false, step: 'Sluice has not accepted the call. Correct its row or the options' },
   unfinished: {
     needsPerson: false,
-    step: 'Its call has not ended. The next run goes on with it. See: sluice watch BATCH',
+    step: 'Its call has not ended. The next run goes on with it, or replaces a failing update if you have corrected its row. See: sluice watch BATCH',
   },
   blocked: { needsPerson: true, step: 'Its call waits until that is resolved. See: sluice watch BATCH' },
   held: {
@@ -77,7 +77,7 @@ export const troubles = {
   },
   many_gone: {
     needsPerson: true,
-    step: `More records are gone than a run may delete. If that is true, run once with a higher --max-missing. Otherwise: ${adopt}`,
+    step: 'More records are gone than a run may delete. Check the token and the paths. If the records are gone, run once with a higher --max-missing',
   },
 } as const;
 

@@ -32,6 +32,12 @@ t.test('a total above the records that came stops a first night that would creat
   await synced(existing, [], { flags: ['--new', ...corrected.flags] });
 });
 
+t.test('under {last_id}, only the first total counts, because the filter shortens the later ones', async (t) => {
+  const { run, list } = await setup(t, existing, { flags: [...usualFlags, '--list', '/list?after={last_id}'] });
+  list.layout = (items, { total }) => (list.paths.at(-1) === '/list' ? [{ items, total }] : [{ items: [], total: 0 }]);
+  t.match(await run(existing, isNew), strictly({ code: 2, stderr: /says 7 at "\/total", but only 2 records came/ }));
+});
+
 t.test('without a total, one record is doubled, and the advice ends with 0', async (t) => {
   const { night, synced, shop, state, corrected } = await setupFromZero(t);
   // As at an API that lists the newest first.
@@ -61,7 +67,8 @@ t.test('a list that is cut after its newest records fails the trial, and so does
 
   const wrong = await setup(t, existing, { flags: [...usualFlags, ...byLink, '--list-key', '/name'] });
   wrong.list.view = (records) => records.map((record) => ({ ...record, name: `Product ${record.id}` }));
-  await wrong.night(existing, 5, ['POST p0'], { p0: 'id_reused' }, isNew);
+  const { stderr } = await wrong.night(existing, 5, ['POST p0'], { p0: 'id_reused' }, isNew);
+  t.notMatch(stderr, /--unchecked/, 'with that option, each other record would be doubled');
 });
 
 t.test('a right list lets the updates and the other creates follow, also if it lags', async (t) => {

@@ -89,7 +89,8 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
       throw new ListError('options', `its paging is not named. ${describePaging(line, page)} ${pagingAdvice}`);
     first ??= { line, page };
     total = Math.min(total, Number(line.answer.headers['x-total-count'] ?? total));
-    totals.note(page.beside);
+    // Under `{last_id}`, a later page counts only the records behind that id.
+    if (paging.is !== 'last_id' || paths.size === 1) totals.note(page.beside);
     const before = records.size;
     for (const record of page.records) records.set(identityOf(record, reader), toListed(record, reader));
     const isEmpty = page.records.length === 0;

@@ -13,7 +13,7 @@ import type { SyncOptions } from './options.ts';
 import { filterOfState, readOtherStates, refuseRecreation } from './other-states.ts';
 import { planOf, type Report, resultOf } from './report.ts';
 import { openRun, type Run } from './run.ts';
-import { playTrial, reviewTrial } from './trial.ts';
+import { dropFromTrial, playTrial, reviewTrial } from './trial.ts';
 import { verify } from './verify.ts';
 import { BatchWatch } from './watch-batches.ts';
 
@@ -82,6 +82,7 @@ async function takeFacts(run: Run, adoption: Adoption | undefined): Promise<void
   const vouched = adoption === undefined ? new Set<string>() : findVouched(adoption, parts);
   if (adoption !== undefined) {
     if (!options.dryRun) await closeAdoptedJobs(adoption, parts);
+    dropFromTrial(run, adoption.ids);
     adopt(adoption, parts);
     state.adopted = adoption.mark;
     view.say(describeAdoption(adoption, parts));

@@ -9,6 +9,7 @@ import { counted } from '../../system/counted.ts';
 import { quoted } from '../../system/errors.ts';
 import { LagPauses } from './lag-pauses.ts';
 import type { List } from './list/list.ts';
+import { isAwaited } from './list/match-keys.ts';
 import { wasRefused } from './list/take-facts.ts';
 import { idOf, isUnfinished } from './record.ts';
 import type { Run } from './run.ts';
@@ -20,6 +21,13 @@ export function reviewTrial(run: Run, list: List): void {
   if (storedTarget === undefined && rounds.keysToCreate().length > 1) state.trial = { keys: [], records: list.size };
   else if (options.yes) state.trial = undefined;
   else endIfProven(run, list);
+}
+
+/** Comes before these keys get their ids from `--adopt`. Unless its create has succeeded, such a record may be older than the trial. */
+export function dropFromTrial({ state, parts: { ledger, jobs } }: Run, adopted: ReadonlyMap<string, string>): void {
+  if (state.trial === undefined) return;
+  const mayBeOlder = (key: string): boolean => isAwaited(ledger.records.get(key)) && jobs.of(key)?.is !== 'succeeded';
+  state.trial = { ...state.trial, keys: state.trial.keys.filter((key) => !(adopted.has(key) && mayBeOlder(key))) };
 }
 
 /** A reading after calls, which can end the trial. false: it has failed. */
@@ -75,10 +83,11 @@ export async function playTrial(run: Run, list: List, watch: BatchWatch, clock: 
   return describeFailure(lacked, run, list);
 }
 
-/** A key of the trial whose create has succeeded, unless its record is gone. */
-function findCreated({ state, parts: { ledger, jobs }, rounds }: Run): string | undefined {
+/** A key of the trial whose create has succeeded, unless its record is gone. Once its row has left, no one may expect it in the list. */
+function findCreated({ state, parts: { source, ledger, jobs }, rounds }: Run): string | undefined {
   const toCreate = new Set(rounds.keysToCreate());
   return state.trial!.keys.find((key) => {
+    if (!source.rows.has(key)) return false;
     const is = ledger.records.get(key)?.is;
     if (is === 'creating') return jobs.of(key)!.is === 'succeeded';
     return is !== undefined && is !== 'forgotten' && !toCreate.has(key);

@@ -8,7 +8,8 @@ import { readAgain } from './trial.ts';
 /** @param play takes the steps that a reading allows, and says whether it has made or awaited a call */
 export async function verify(run: Run, list: List, play: () => Promise<boolean>, clock: Clock): Promise<void> {
   const { rounds, deadline } = run;
-  const earlierMarks = new Map(rounds.marks);
+  // These two come from a reading of the trial, which may have lagged too.
+  const earlierMarks = new Map([...rounds.marks].filter(([, mark]) => mark !== 'vanished' && mark !== 'differs'));
   const pauses = new LagPauses(run, clock);
   while ((await readAgain(run, list)) && !deadline.hasPassed()) {
     if (await play()) continue;

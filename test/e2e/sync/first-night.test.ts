@@ -138,3 +138,30 @@ t.test('a stopped lane keeps the other creates back', async (t) => {
   await client.call('POST', `/admin/upstreams/${upstream}/resume`);
   await synced(numbered(3), callsFor('POST', numbered(3)));
 });
+
+t.test('once the row of a lacked record has left, the next create tests the list', async (t) => {
+  const { night, synced, list, shop } = await setup(t, { old: 1 });
+  list.view = (records) => records.filter(({ sku }) => sku !== 'p0');
+  await night({ old: 1, ...numbered(3) }, 5, ['POST p0'], { p0: 'unlisted' }, isNew);
+  shop.remove('p0');
+  await synced({ old: 1, p1: 1, p2: 1 }, ['POST p1', 'POST p2']);
+});
+
+t.test('a record that is adopted after its refused create does not fail the trial', async (t) => {
+  const { night, synced, list, shop, adopting } = await setup(t, { ...numbered(2, 9), old: 1 });
+  const file = { ...numbered(2), old: 1 };
+  // The update brings them back from the archive.
+  list.view = (records) => records.filter(({ price }) => price !== 9);
+  shop.faults.set('POST', 409);
+  await night(file, 1, ['POST p0', 'POST p1'], { p0: 'refused', p1: 'refused' }, isNew);
+  await synced(file, ['PUT p0', 'PUT p1'], { flags: adopting({ p0: '1', p1: '2' }) });
+});
+
+t.test('a record of the trial that the list shows later than another gets the pause for a lag', async (t) => {
+  const { night, list } = await setup(t);
+  list.view = (records) => records.filter(({ sku }) => sku !== 'p2');
+  const sleep = async () => {
+    list.view = (records) => records;
+  };
+  await night({ ...numbered(3), p0: 0 }, 1, callsFor('POST', numbered(3)), { p0: 'refused' }, { ...isNew, sleep });
+});

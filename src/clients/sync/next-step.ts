@@ -162,11 +162,14 @@ function revokeDelete({ action }: Call, job: OpenJob, { hash, isIrreplaceable }:
  * may meanwhile leave it in doubt, and Sluice would then hold an item with `replaces`.
  */
 function revokeUpdate({ call }: Changing, job: OpenJob, at: Situation): Step | undefined {
+  return isOutdatedUpdate(call, job, at.hash, at.run.deletes) ? { do: 'close', before: wantedChange(at)! } : undefined;
+}
+
+/** It waits for its retry, and its row has changed or is to be deleted. @param hash of the key's row */
+export function isOutdatedUpdate(call: Call, job: OpenJob, hash: string | undefined, deletes: boolean): boolean {
   // After a 202, the API is still at work on it.
   const awaitsRetry = job.is === 'failing' && job.state !== 'running' && !job.wasAccepted;
-  const action = wantedChange(at);
-  if (call.action !== 'update' || !awaitsRetry || call.hash === at.hash || action === undefined) return undefined;
-  return { do: 'close', before: action };
+  return call.action === 'update' && awaitsRetry && call.hash !== hash && (hash !== undefined || deletes);
 }
 
 /** Only a create that has surely had no effect is repeated. */

@@ -1,5 +1,6 @@
 /** Keys and ids that the list shows differently: redacted, rewritten, renamed, hidden, or taken by a colleague. */
 import t from 'tap';
+import { eventually } from '../../support/eventually.ts';
 import { strictly } from '../../support/patterns.ts';
 import { sendJson } from '../../support/recording-api.ts';
 import { byLink, isNew, useListedShops } from './listed-shop.ts';
@@ -122,3 +123,23 @@ t.test('the id from a create is checked before its update, although the list has
   t.match(await run({ ...prices, lid: 2 }), strictly({ code: 1, stderr: /products\/104.*--id/ }));
   t.strictSame(shop.calls, ['POST lid']);
 });
+
+for (const [action, file] of [
+  ['an update', { mug: 7, pot: 30 }],
+  ['a delete', { pot: 30 }],
+] as const) {
+  t.test(`${action} does not replace a failing update whose id is listed with another key`, async (t) => {
+    const upstream = { retry: { for_s: 86_400, base_ms: 3_600_000, cap_ms: 3_600_000 } };
+    const { shop, run, night, jobOf } = await setupKnown(t, { mug: 8, pot: 30 }, { upstream });
+    shop.nextFaults.set('mug', 500);
+    const kill = new AbortController();
+    const killedRun = run({ mug: 9, pot: 30 }, { signal: kill.signal });
+    await eventually('a failed call', async () => shop.calls.length > 0 && (await jobOf('mug')).state === 'scheduled');
+    kill.abort();
+    await killedRun;
+    shop.add({ sku: 'jug', price: 5 }, '1');
+    await night(file, 5, ['PUT mug'], { mug: 'id_reused' });
+    t.strictSame(shop.list(), ['jug 5', 'pot 30']);
+    t.equal((await jobOf('mug')).state, 'cancelled');
+  });
+}

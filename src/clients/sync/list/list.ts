@@ -6,7 +6,7 @@
 import { counted } from '../../../system/counted.ts';
 import { quoted } from '../../../system/errors.ts';
 import { UsageError } from '../../commands/run-client-command.ts';
-import type { ListMark } from '../next-step.ts';
+import { isOutdatedUpdate, type ListMark } from '../next-step.ts';
 import type { Parts } from '../parts.ts';
 import { callOf, isUnfinished, type SyncRecord } from '../record.ts';
 import { refuseDoubtfulKey } from './default-key.ts';
@@ -147,9 +147,18 @@ export class List {
   }
 
   #match(): void {
-    const { source, ledger, jobs } = this.#parts;
+    const { source, ledger } = this.#parts;
     const listed = withKnownKeys([...this.#listing.records.values()], ledger.records, this.#parts.tally.deletedIds);
-    this.#matches = matchKeys(listed, source, ledger.records, (key) => isUnfinished(jobs.of(key)));
+    this.#matches = matchKeys(listed, source, ledger.records, (key) => this.#hasLastingCall(key));
+  }
+
+  /** The list must speak for an update that this run replaces, or the new call could reach another key's record. */
+  #hasLastingCall(key: string): boolean {
+    const { source, ledger, jobs } = this.#parts;
+    const job = jobs.of(key);
+    if (!isUnfinished(job)) return false;
+    const deletes = this.#reader.options.delete === true;
+    return !isOutdatedUpdate(callOf(ledger.records.get(key))!, job!, source.rows.get(key)?.hash, deletes);
   }
 
   #unlistedRows(): string[] {

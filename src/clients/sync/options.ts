@@ -57,7 +57,10 @@ export function syncOptions(command: Command): Command {
       'of the id in the answer to a create and in a listed record, or header:NAME; repeatable (default: /id)',
       addIdPlace,
     )
-    .option('--list <path>', "the API's list of all records; it can have {page}, {offset}, {cursor} or {last_id}")
+    .option(
+      '--list <path>',
+      "the API's list of all records; it can have {page}, {page-1}, {offset}, {cursor} or {last_id}",
+    )
     .option('--next <place>', 'of the next page: link, a JSON pointer to a URL or cursor, or none', parseNext)
     .option('--list-items <pointer>', 'of the records in a page (default: its only list of objects)', parsePointer)
     .option('--list-key <pointer>', "of the key in a listed record (default: the key column's name)", parsePointer)

@@ -106,7 +106,9 @@ export function resultOf(run: Run, trialStop: readonly string[] | undefined): Re
     ...strangerWords(list),
     ...(unconfirmed > 0 ? [`${unconfirmed} not confirmed`] : []),
   ];
-  const differing = troubled.flatMap(({ key, trouble }) => (trouble === 'differs' ? key : []));
+  // The list has failed the trial, so its values may belong to other records.
+  const shown = trialStop === undefined ? troubled : troubled.filter(({ trouble }) => trouble !== 'differs');
+  const differing = shown.flatMap(({ key, trouble }) => (trouble === 'differs' ? key : []));
   const differences = list ? sumDifferences(differing, list, parts.source) : [];
   const failure =
     list?.failure && `The results are kept, but the list could not be read after the calls: ${list.failure}`;
@@ -122,7 +124,7 @@ export function resultOf(run: Run, trialStop: readonly string[] | undefined): Re
     },
     notes: [
       ...resultNotes(parts.tally, options),
-      ...troubleLines(troubled, parts.source.unit),
+      ...troubleLines(shown, parts.source.unit),
       ...differenceLines(differences, list),
       ...(failure ? [failure] : []),
       ...(trialStop ?? []),

@@ -13,7 +13,7 @@ import type { SyncOptions } from './options.ts';
 import { filterOfState, readOtherStates, refuseRecreation } from './other-states.ts';
 import { planOf, type Report, resultOf } from './report.ts';
 import { openRun, type Run } from './run.ts';
-import { dropFromTrial, playTrial, reviewTrial } from './trial.ts';
+import { dropFromTrial, findDoubled, playTrial, reviewTrial } from './trial.ts';
 import { verify } from './verify.ts';
 import { BatchWatch } from './watch-batches.ts';
 
@@ -88,7 +88,7 @@ async function takeFacts(run: Run, adoption: Adoption | undefined): Promise<void
     view.say(describeAdoption(adoption, parts));
   }
   if (list !== undefined) {
-    const { adopted, ...reading } = await list.takeFacts(vouched);
+    const { adopted, ...reading } = await list.takeFacts(vouched, await findDoubled(run, list));
     rounds.takeReading(reading);
     view.say(list.describeReading() + (adopted > 0 ? ` Found the ids of ${counted(adopted, 'record')}.` : ''));
     await rounds.readUnlisted();

@@ -8,12 +8,30 @@ import type { Clock } from '../../system/clock.ts';
 import { counted } from '../../system/counted.ts';
 import { quoted } from '../../system/errors.ts';
 import { LagPauses } from './lag-pauses.ts';
+import { uncheckedOption } from './list/differences.ts';
 import type { List } from './list/list.ts';
-import { isAwaited } from './list/match-keys.ts';
+import { keyPlaceOf } from './list/listed-record.ts';
+import { isAwaited, type Match } from './list/match-keys.ts';
 import { wasRefused } from './list/take-facts.ts';
-import { idOf, isUnfinished } from './record.ts';
+import { idOf, isUnfinished, lastIdOf } from './record.ts';
 import type { Run } from './run.ts';
 import type { BatchWatch } from './watch-batches.ts';
+
+/**
+ * The keys of the trial that the first reading shows with another id, although their created records still exist. To adopt such an
+ * older twin would end the trial that it disproves.
+ */
+export async function findDoubled({ state, parts: { ledger, requests, reads } }: Run, list: List): Promise<string[]> {
+  const doubled: string[] = [];
+  for (const key of state.trial?.keys ?? []) {
+    const id = idOf(ledger.records.get(key));
+    const path = id !== undefined && list.matches.byKey.get(key)?.is === 'new' && requests.readPathOf(key, id);
+    const [read] = path ? await reads.get([path]) : [];
+    // After a wrong `--id`, the path can lead to any other record.
+    if (read?.is === 'found' && read.line.text.includes(JSON.stringify(key).slice(1, -1))) doubled.push(key);
+  }
+  return doubled;
+}
 
 /** Opens a new state's trial, or ends an earlier one. It comes after the first reading, and changes the state in memory. */
 export function reviewTrial(run: Run, list: List): void {
@@ -100,15 +118,31 @@ function mayBeListed(key: string, { parts }: Run): boolean {
   return job !== undefined && !isUnfinished(job) && !wasRefused(key, parts);
 }
 
-function describeFailure(key: string, { parts }: Run, list: List): string[] {
-  const id = idOf(parts.ledger.records.get(key));
-  const shows = {
-    known: `shows it, but has ${counted(list.size, 'record')} as before`,
-    twice: 'has its key twice',
-  }[String(list.matches.byKey.get(key)?.is)];
+function describeFailure(key: string, { parts, options }: Run, list: List): string[] {
+  const id = lastIdOf(parts.ledger.records.get(key));
+  const otherKey = list.records.find((record) => id !== undefined && record.id === id && record.key !== key)?.key;
+  const shows =
+    otherKey === undefined
+      ? describeMatch(list.matches.byKey.get(key), list)
+      : `shows it with the key ${quoted(otherKey)}`;
+  const rewriting = `If --list-key is right, the API rewrites keys, so the list cannot show which rows exist. Then give the ids of all existing rows with --adopt, and add ${uncheckedOption(keyPlaceOf(options))}.`;
   return [
-    `The sync has created ${quoted(key)}${id === undefined ? '' : ` with the id ${quoted(id)}`} to test the list. The list ${shows ?? 'does not show that record with its key and id'}. So it may lack other records too, and nothing else was sent.`,
-    'The likely causes are wrong paging, a limit on the size of a page, a filter in --list, or a wrong --list-key or --id. Correct the options. If the record now exists twice, delete the new one. Then run again without --new.',
+    `The sync has created ${quoted(key)}${id === undefined ? '' : ` with the id ${quoted(id)}`} to test the list. The list ${shows}. So it may lack other records too, and nothing else was sent.`,
+    'The likely causes are wrong paging, such as {page} instead of {page-1}, a limit on the size of a page, a filter in --list, or a wrong --list-key or --id. Correct the options. If the record now exists twice, delete the new one. Then run again without --new.',
+    ...(otherKey === undefined ? [] : [rewriting]),
     'Only if the list lags or hides drafts, run again with --yes instead of --new.',
   ];
+}
+
+function describeMatch(match: Match | undefined, list: List): string {
+  switch (match?.is) {
+    case 'known':
+      return `shows it, but has ${counted(list.size, 'record')} as before`;
+    case 'new':
+      return `has its key with the id ${quoted(match.record.id ?? '')}`;
+    case 'twice':
+      return 'has its key for another record';
+    default:
+      return 'does not show that record';
+  }
 }

@@ -60,6 +60,19 @@ t.test('without a total, one record is doubled, and the advice ends with 0', asy
   t.equal(versionOf(state), 1);
 });
 
+t.test('the old twin of the first create ends the trial only after the new record is deleted', async (t) => {
+  const { night, synced, shop, list } = await setup(t, existing);
+  // The new record pushes its twin out of the page that the list lacks.
+  list.view = (records) => records.toReversed().slice(2);
+  const file = { p5: 1, p6: 1 };
+  t.match((await night(file, 5, ['POST p5'], { p5: 'differs' }, isNew)).stderr, /has its key with the id "6"/);
+  await night(file, 5, [], { p5: 'differs' });
+  shop.products.delete('8');
+  list.view = (records) => records;
+  await night(file, 0, []);
+  await synced(existing, []);
+});
+
 t.test('a list that is cut after its newest records fails the trial, and so does a wrong key', async (t) => {
   const cut = await setup(t, existing);
   cut.list.view = (records) => records.toReversed().slice(0, 4);
@@ -68,7 +81,8 @@ t.test('a list that is cut after its newest records fails the trial, and so does
   const wrong = await setup(t, existing, { flags: [...usualFlags, ...byLink, '--list-key', '/name'] });
   wrong.list.view = (records) => records.map((record) => ({ ...record, name: `Product ${record.id}` }));
   const { stderr } = await wrong.night(existing, 5, ['POST p0'], { p0: 'id_reused' }, isNew);
-  t.notMatch(stderr, /--unchecked/, 'with that option, each other record would be doubled');
+  t.notMatch(stderr, /add --unchecked \S+ instead/, 'with that option alone, each other record would be doubled');
+  t.match(stderr, /shows it with the key "Product 8".*wrong --list-key.*--adopt, and add --unchecked \/name/s);
 });
 
 t.test('a right list lets the updates and the other creates follow, also if it lags', async (t) => {

@@ -90,12 +90,20 @@ export class List {
     ]);
   }
 
-  /** Notes in the ledger what the first reading proves. `adopted`: the number of ids that it has given. */
-  async takeFacts(vouched: ReadonlySet<string>): Promise<Reading & { readonly adopted: number }> {
+  /**
+   * Notes in the ledger what the first reading proves. `adopted`: the number of ids that it has given.
+   * @param doubled keys that have a second record, which the list lacks
+   */
+  async takeFacts(
+    vouched: ReadonlySet<string>,
+    doubled: readonly string[],
+  ): Promise<Reading & { readonly adopted: number }> {
     this.#restoreDeleted();
     this.#match();
-    const marks = takeFirstFacts(this.#matches.byKey, vouched, this.#parts);
-    const adopted = await this.#adopt(findAdoptions(this.#matches.byKey, this.#parts));
+    const matches = new Map(this.#matches.byKey);
+    for (const key of doubled) matches.set(key, { is: 'twice' });
+    const marks = takeFirstFacts(matches, vouched, this.#parts);
+    const adopted = await this.#adopt(findAdoptions(matches, this.#parts));
     return { marks, records: this.#listing.records, adopted };
   }
 

@@ -26,8 +26,8 @@ export interface State {
   adopted?: string | undefined;
   /** Of the last file that has passed the guards. */
   filled?: MemberCounts | undefined;
-  /** An open trial (`trial.ts`): the keys that it has sent, and the number of records that the list had before. */
-  trial?: { readonly keys: readonly string[]; readonly records: number } | undefined;
+  /** An open trial (`trial.ts`): the keys that it has sent, and the number of records that the list had before, under this paging. */
+  trial?: { readonly keys: readonly string[]; readonly records: number; readonly paging: string } | undefined;
   readonly records: Map<string, SyncRecord>;
 }
 

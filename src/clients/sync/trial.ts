@@ -7,12 +7,14 @@
 import type { Clock } from '../../system/clock.ts';
 import { counted } from '../../system/counted.ts';
 import { quoted } from '../../system/errors.ts';
+import { digestOf } from '../spreadsheet/calls/digest.ts';
 import { LagPauses } from './lag-pauses.ts';
 import { uncheckedOption } from './list/differences.ts';
 import type { List } from './list/list.ts';
 import { keyPlaceOf } from './list/listed-record.ts';
 import { isAwaited, type Match } from './list/match-keys.ts';
 import { wasRefused } from './list/take-facts.ts';
+import type { SyncOptions } from './options.ts';
 import { idOf, isUnfinished, lastIdOf } from './record.ts';
 import type { Run } from './run.ts';
 import type { BatchWatch } from './watch-batches.ts';
@@ -36,9 +38,21 @@ export async function findDoubled({ state, parts: { ledger, requests, reads } }:
 /** Opens a new state's trial, or ends an earlier one. It comes after the first reading, and changes the state in memory. */
 export function reviewTrial(run: Run, list: List): void {
   const { state, storedTarget, options, rounds } = run;
-  if (storedTarget === undefined && rounds.keysToCreate().length > 1) state.trial = { keys: [], records: list.size };
+  const creates = rounds.keysToCreate().length;
+  const fresh = { keys: [], records: list.size, paging: pagingDigest(options) };
+  if (storedTarget === undefined) state.trial = creates > 1 ? fresh : undefined;
   else if (options.yes) state.trial = undefined;
-  else endIfProven(run, list);
+  else if (state.trial !== undefined) {
+    // With other paging, a list that is still cut has another number of records too.
+    const isComparable = state.trial.paging === fresh.paging;
+    endIfProven(run, list);
+    if (!isComparable && creates > 1) state.trial ??= fresh;
+  }
+}
+
+/** The query of `--list` may have a secret, so the state keeps only this. */
+function pagingDigest({ list, next }: SyncOptions): string {
+  return digestOf(JSON.stringify([list, next])).slice(0, 12);
 }
 
 /** Comes before these keys get their ids from `--adopt`. Unless its create has succeeded, such a record may be older than the trial. */
@@ -92,7 +106,8 @@ export async function playTrial(run: Run, list: List, watch: BatchWatch, clock: 
       .slice(0, tried.size + 1);
     if (keys.length === 0 || (tried.size > 0 && deadline.hasPassed())) return undefined;
     for (const key of keys) tried.add(key);
-    state.trial = { keys: [...new Set([...state.trial!.keys, ...keys])], records: list.size };
+    const allKeys = [...new Set([...state.trial!.keys, ...keys])];
+    state.trial = { keys: allKeys, records: list.size, paging: pagingDigest(run.options) };
     await rounds.create(keys);
   }
   const pauses = new LagPauses(run, clock);

@@ -85,6 +85,15 @@ t.test('a list that is cut after its newest records fails the trial, and so does
   t.match(stderr, /shows it with the key "Product 8".*wrong --list-key.*--adopt, and add --unchecked \/name/s);
 });
 
+t.test('a longer list that is still cut must pass a new trial', async (t) => {
+  const { run, shop, list } = await setup(t, existing);
+  list.view = (records) => records.toReversed().slice(0, 2);
+  await run(existing, isNew);
+  list.view = (records) => records.toReversed().slice(0, 4);
+  const { code } = await run(existing, { flags: ['--list', '/list?limit=4'] });
+  t.strictSame([code, shop.calls], [5, ['POST p0', 'POST p1']]);
+});
+
 t.test('a right list lets the updates and the other creates follow, also if it lags', async (t) => {
   const { synced, list, shop, state } = await setup(t, { old: 1 });
   const thaw = list.freeze();

@@ -1,6 +1,6 @@
 /**
  * A process that sends requests to a service and answers its calls, all made from rules to be expensive to read. It is a process
- * of its own, so that its work does not count as the service's (test/e2e/service/pauses.test.ts).
+ * of its own, so that its work does not count as the service's (test/e2e/http/pauses.test.ts).
  * Arguments: URL of the service, seed, number of requests, largest body in bytes, and an API key if the service needs one.
  */
 import { createServer, type IncomingMessage, request } from 'node:http';

@@ -421,7 +421,7 @@ t.test('no test is switched off', async (t) => {
     .map(({ path }) => path);
   t.same(
     switchedOff.filter((path) => path !== 'test/unit/architecture.test.ts').sort(),
-    ['test/unit/docs/compose.test.ts', 'test/unit/engine/outbound/http2.test.ts'],
+    ['test/unit/docs/compose.test.ts', 'test/unit/engine/io/outbound/http2.test.ts'],
     'except for one case on Windows, and one on Node 24.16',
   );
 });

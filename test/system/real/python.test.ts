@@ -16,7 +16,7 @@ t.test('the guide with Python', async (t) => {
   const reader = await WalkThrough.start(t, await startService(t, { databaseUrl: connectionString, env }));
 
   const page = readDocument('docs/guides/other-languages.md');
-  // test/e2e/service/examples.test.ts runs the last section.
+  // test/e2e/docs/examples.test.ts runs the last section.
   const [start, ...programs] = fences(page.slice(0, page.indexOf('## Use plain HTTP')));
   // The other lines of the first block create the secret and start the service.
   const startPracticeApi = { language: 'sh', text: `${start!.text.split('\n')[0]}\n` };

@@ -1,7 +1,7 @@
 /** After a return, the `sync` of 1.10.0 goes on with a state that this version has written, or says in one line that it cannot. */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
-import { listOf, type Prices, useShops } from '../../e2e/sync/shop-nights.ts';
+import { listOf, type Prices, useShops } from '../../e2e/clients/sync/shop-nights.ts';
 import { startNode } from '../../support/program.ts';
 import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
 

@@ -7,7 +7,7 @@ import { eventually } from '../../../support/eventually.ts';
 import { listen } from '../../../support/listen.ts';
 import { expectError } from '../../../support/log.ts';
 import { containing } from '../../../support/patterns.ts';
-import { useStage } from '../../engine/targets/cases-stage.ts';
+import { useStage } from '../../engine/decisions/targets/cases-stage.ts';
 
 for (const [name, status, header] of [
   ['Cloudflare', 403, { 'cf-mitigated': 'challenge' }],

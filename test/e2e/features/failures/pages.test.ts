@@ -2,7 +2,7 @@
 import { createServer } from 'node:http';
 import t, { type Test } from 'tap';
 import { listen } from '../../../support/listen.ts';
-import { useStage } from '../../engine/targets/cases-stage.ts';
+import { useStage } from '../../engine/decisions/targets/cases-stage.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import t from 'tap';
 import { listen } from '../../../support/listen.ts';
 import { recordingServer, type SeenCall } from '../../../support/vault-api.ts';
-import { useStage } from '../../engine/targets/cases-stage.ts';
+import { useStage } from '../../engine/decisions/targets/cases-stage.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;

@@ -1,0 +1,40 @@
+/** A proxy in front of a service without an API key. */
+import t from 'tap';
+import { createTestApp } from '../../support/app.ts';
+import { createTestDatabase } from '../../support/database.ts';
+import { thisFile } from '../../support/this-file.ts';
+
+const { database } = await createTestDatabase(thisFile);
+const visitor = { 'x-forwarded-for': '203.0.113.9' };
+
+t.test('strict mode refuses a request for which a proxy names another machine', async (t) => {
+  const { app } = await createTestApp(t, database, { strict: true });
+  for (const [headers, status] of [
+    [{}, 200],
+    [visitor, 403],
+    [{ 'x-forwarded-for': '127.0.0.1, 203.0.113.9' }, 403],
+    [{ 'x-forwarded-for': '127.0.0.1:80, ::1, ::ffff:127.0.0.2' }, 200],
+    [{ 'x-forwarded-for': '127.0.0.1.example.com' }, 403],
+    [{ 'x-forwarded-for': '' }, 200],
+    [{ 'x-real-ip': '2001:db8::1' }, 403],
+    [{ forwarded: 'proto=https;For="[2001:db8::1]:4711"' }, 403],
+    [{ forwarded: 'for=127.0.0.1, for=unknown' }, 403],
+    [{ forwarded: 'for="[::1]:4711";by=203.0.113.9' }, 200],
+  ] as const) {
+    t.equal((await app.inject({ url: '/v1/me', headers })).statusCode, status, JSON.stringify(headers));
+  }
+  t.match((await app.inject({ url: '/gateway/api/x', headers: visitor })).json().detail, /SLUICE_ADMIN_KEY/);
+  t.equal((await app.inject({ url: '/livez', headers: visitor })).statusCode, 200);
+});
+
+t.test('without strict mode, the log warns once, and without the address', async (t) => {
+  const { app, logText } = await createTestApp(t, database);
+  for (const url of ['/v1/me', '/v1/jobs']) t.equal((await app.inject({ url, headers: visitor })).statusCode, 200);
+  t.equal(logText().match(/set SLUICE_ADMIN_KEY/g)?.length, 1);
+  t.notMatch(logText(), /203\.0/);
+});
+
+t.test('a service with a key takes forwarded requests', async (t) => {
+  const { app } = await createTestApp(t, database, { strict: true, adminKey: 'key' });
+  t.equal((await app.inject({ url: '/v1/me', headers: { ...visitor, authorization: 'Bearer key' } })).statusCode, 200);
+});

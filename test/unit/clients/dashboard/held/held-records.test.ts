@@ -1,0 +1,225 @@
+import t from 'tap';
+import { readAnswer } from '../../../../../src/clients/dashboard/held/answer.ts';
+import { addFile, answerFor, choose, noEvidence } from '../../../../../src/clients/dashboard/held/evidence.ts';
+import { listAsCsv } from '../../../../../src/clients/dashboard/held/own-list.ts';
+import { readExport } from '../../../../../src/clients/dashboard/held/read-export.ts';
+
+// cspell:ignore müller mueller ller
+const job = (job_id, ref, more = {}) => ({
+  job_id,
+  idempotency_key: `key-${job_id}`,
+  upstream: 'shop',
+  method: 'POST',
+  path: '/orders',
+  metadata: ref ? { ref } : null,
+  first_sent_at: '2026-05-04T12:00:00.000Z',
+  ...more,
+});
+const of = (partition_key) => ({ partition_key });
+const read = (file, options?) => readExport(new Blob([file]), options);
+
+/** The answers, after a person has given the files, chosen the matching `by`, and called the files complete. */
+async function decide(jobs, files, { by, isComplete = true } = {}) {
+  let evidence = noEvidence;
+  for (const file of [files].flat()) evidence = addFile(evidence, jobs, await read(file));
+  if (by)
+    evidence = choose(
+      evidence,
+      evidence.matchings.find(({ name }) => name.startsWith(by)),
+    );
+  return jobs.map((each) => answerFor({ ...evidence, isComplete }, each));
+}
+const byRef = { by: 'ref = metadata.ref' };
+const two = [job('a', 'R7'), job('b', 'R8')];
+const record = '{"id":"x","ref":"R7"}';
+
+t.test('an answer is an id or JSON, and nothing that only looks like one', async (t) => {
+  t.strictSame(readAnswer(' ord_1 '), { is: 'given', body: '{"id":"ord_1"}' });
+  t.strictSame(readAnswer('{"id":9007199254740993}'), { is: 'given', body: '{"id":9007199254740993}' });
+  for (const text of ['no', 'not found', '#REF!', '0', '1.23457E+15', '{"id":', `["${'é'.repeat(40_000)}"]`]) {
+    t.equal(readAnswer(text).is, 'wrong', text.slice(0, 20));
+  }
+  for (const text of ['"ord_1"', "'0012", 'ord_1,', '70,001', '70001.0', 'NA', 'NaN', '—', '\\N']) {
+    t.equal(readAnswer(text).is, 'wrong', text);
+  }
+});
+
+t.test('a call that a file lacks is undecided until the file is called complete', async (t) => {
+  t.strictSame(await decide(two, 'id,ref\nx,R7', { isComplete: false }), [record, '?']);
+  t.strictSame(await decide(two, 'id,ref\nx,R7'), [record, '']);
+  t.strictSame(await decide(two, 'job_id,answer\na,x\nb,#N/A', { isComplete: false }), ['x', '?']);
+  t.strictSame(await decide(two, 'id,ref\nx,R1'), ['?', '?']);
+  t.strictSame(await decide(two, 'id,ref\nx,R1', byRef), ['', '']);
+});
+
+t.test('a record says nothing about an update', async (t) => {
+  for (const more of [
+    ...['PATCH', 'PUT', 'DELETE'].map((method) => ({ method })),
+    ...['/orders/R7', '/orders/17.json', '/orders/R7/cancel', '/orders/x/cancel'].map((path) => ({ path })),
+    { supersede: true },
+  ]) {
+    t.strictSame(await decide([job('a', 'R7', more)], 'id,ref\nx,R7', byRef), ['?'], JSON.stringify(more));
+  }
+  t.strictSame(await decide([two[0], job('b', 'R8', { method: 'PATCH' })], 'id,ref\nx,R7'), [record, '?']);
+});
+
+t.test('a POST whose path names a change gets no record unasked', async (t) => {
+  for (const path of ['/orders/batch/upsert', '/orders?operation=update', '/orders.cancel', '/updateOrder']) {
+    t.strictSame(await decide([job('a', 'R7', { path })], 'id,ref\nx,R7'), ['?'], path);
+  }
+  t.strictSame(await decide([job('a', 'R7', { path: '/credit_notes' })], 'id,ref\nx,R7'), [record]);
+});
+
+t.test('an export decides only the kind of call that the person chooses', async (t) => {
+  for (const more of [{ path: '/refunds' }, { path: '/orders?operation=update' }, { upstream: 'other' }]) {
+    const jobs = [...two, job('c', 'R1', more), job('d', 'R2', more)];
+    const file = 'id,ref\nx,R7\ny,R1';
+    t.strictSame(await decide(jobs, file), ['?', '?', '?', '?']);
+    t.strictSame(await decide(jobs, file, { by: `${byRef.by}, for POST /orders at shop` }), [record, '', '?', '?']);
+  }
+});
+
+t.test('an earlier record of the same customer is no answer', async (t) => {
+  const [ordering_key, metadata] = ['cus_1', { customer: 'cus_1' }];
+  for (const [more, file, by] of [
+    [{ ordering_key }, 'id,customer\nx,cus_1', 'customer'],
+    [{ ordering_key, metadata }, 'id,customer\nx,cus_1'],
+    [{ metadata }, 'id,customer,Created at\nx,cus_1,2026-04-04'],
+    [{ metadata }, 'id,customer\nx,cus_1\ny,cus_2\nz,cus_2'],
+  ]) {
+    t.strictSame(await decide([job('a', '', more)], file, { by }), ['?'], file);
+  }
+});
+
+t.test('a column that can fit by chance is not used unasked', async (t) => {
+  for (const toFields of [
+    (row) => ({ metadata: { row } }),
+    (id) => ({ metadata: { id } }),
+    (n) => ({ idempotency_key: `${n}` }),
+  ]) {
+    const jobs = [17, 18, 19].map((n) => job(`j${n}`, '', toFields(n)));
+    t.strictSame(await decide(jobs, 'id,name\n17,x\n18,y\n20,z'), ['?', '?', '?']);
+  }
+  t.strictSame(await decide(two, 'id,no\nx,R7'), ['?', '?']);
+  t.strictSame(await decide(two, 'id,no\nx,R7', { by: 'no' }), ['{"id":"x","no":"R7"}', '']);
+  t.strictSame(await decide(two, 'id,note\nx,key-a'), ['{"id":"x","note":"key-a"}', '']);
+  t.strictSame(await decide(two, 'id,ref,note\nx,R7,key-b'), ['?', '?'], 'two columns disagree');
+  t.strictSame(await decide([job('a', 'R7', of('s1'))], 'id,ref,shop\nx,R7,s2'), ['?'], 'another account');
+});
+
+t.test('a missing request id proves nothing, because a job can have several', async (t) => {
+  const jobs = ['a', 'b'].map((id) => job(id, '', { last_call: { request_id: `req_${id}` } }));
+  t.strictSame(await decide(jobs, '[{"by":"req_a"}]'), ['{"by":"req_a"}', '?']);
+});
+
+t.test('a record answers a call only if nothing else fits', async (t) => {
+  const jobs = [job('a', '7', of('s1')), job('b', '7', of('s2')), job('c', '8', of('s1')), job('d', '', of('s1'))];
+  const own = '{"id":"x","shop":"s1","ref":"7"}';
+  t.strictSame(await decide(jobs, 'id;shop;ref\nx;s1;7\ny;s1;8\nz;s1;8', byRef), [own, '', '?', '?']);
+  t.strictSame(await decide(jobs, 'id;shop;ref\nx;s1;7\ny;;8', byRef), [own, '', '?', '?']);
+  t.strictSame(await decide(jobs, '{"data":[{"ref":7},{"ref":8}]}', byRef), ['?', '?', '{"ref":8}', '?']);
+  t.strictSame(await decide([job('a', '7'), job('b', '007')], 'id,ref\nx,7', byRef), ['?', '?']);
+  const numbered = [job('a', 'R7', of('1')), job('b', 'R8', of('2')), job('c', 'R9', of('2'))];
+  t.strictSame(
+    await decide(numbered, 'id,ref,quantity\nx,R7,1\ny,R8,1'),
+    ['{"id":"x","ref":"R7","quantity":"1"}', '?', ''],
+    'a column only looks like accounts',
+  );
+});
+
+t.test('a near match stays undecided in a complete export', async (t) => {
+  for (const [ref, ...cells] of [
+    ['1000', '1,000', '1.000,00', "1'000", '1 000', '1000.0', '1.00E+03', '#1000', '="1000"', 'SO-1000', '1000-2'],
+    ['008', '8'],
+    ['A & B', '<b>A & B</b>&nbsp;', 'A &amp; B', '\x1b[32mA & B\x1b[0m'],
+    ['r-9', 'R-9', 'r–9', '9', 'Order r-9 of 2026'],
+    ['Müller GmbH', 'MÃ¼ller GmbH', 'M?ller GmbH', 'Muller  GmbH', 'MUELLER GMBH', 'Müller Gm'],
+    ['3-12', '12-Mar', '03/12/2026'],
+    [JSON.parse('9007199254740993'), '9007199254740993'],
+  ]) {
+    for (const cell of cells) {
+      const file = `id,ref\nx,R7\ny,"${cell.replaceAll('"', '""')}"`;
+      t.strictSame(await decide([...two.slice(0, 1), job('b', ref), job('c', 'R5')], file), [record, '?', ''], cell);
+    }
+  }
+  t.strictSame(await decide(two, 'id,ref\nx,R7\nR8'), [record, '?'], 'a row has slipped');
+});
+
+t.test('a record without a value may belong to any call of its account', async (t) => {
+  const jobs = [job('a', 'R7', of('s1')), job('b', 'R8', of('s2'))];
+  t.strictSame(await decide(jobs, 'id,shop,ref\nx,s1,R1\ny,s1,', byRef), ['?', '']);
+  t.strictSame(await decide(two, `[${record},{"id":"y"}]`), [record, '?']);
+});
+
+t.test('an export is read as people save it', async (t) => {
+  const jobs = [...two, job('c', 'Müller GmbH')];
+  const clean = 'id,ref\nx,R7\ny,Müller GmbH\n';
+  const other = '{"id":"y","ref":"Müller GmbH"}';
+  for (const [name, file] of Object.entries({
+    'Windows-1252': Buffer.from(clean, 'latin1'),
+    title: `Orders\n\n${clean}`,
+    'sep=': `sep=;\n${clean.replaceAll(',', ';')}`,
+    'mixed line ends': clean.replace('\n', '\r\n'),
+    'UTF-16': Buffer.from(`\ufeff${clean}`, 'utf16le'),
+    'JSON lines': `${record}\n${other}`,
+    response: `{\n"items": [${record},\n${other}],\n"errors": []\n}`,
+  })) {
+    await t.test(name, async (t) => t.strictSame(await decide(jobs, file), [record, '', other]));
+  }
+  const nested = '{"id":9007199254740993,"metadata":{"ref":"R7"},"lines":[{"n":1}]}';
+  t.strictSame(await decide(two, `[${nested}]`), [nested, '']);
+});
+
+t.test('a file that cannot be used says why', async (t) => {
+  for (const [file, why] of [
+    ['ord_1,R7\nord_2,R8', /row 1 looks like data/],
+    ['', /empty/],
+    ['id,ref', /no records/],
+    ['PK\x03\x04\0', /damaged|zip/],
+    ['id,ref\n"x,7', /row 2.*quote/],
+    ['id;ref\n1,23457E+15;7', /row 2.*rounded/],
+    ['id,ref\nx,#REF!', /row 2.*error value/],
+    [`[${record},1]`, /object/],
+    [`${record}\n{"id":"y","ref`, /line 2/],
+    ['{"x":[{}],"y":[{}]}', /several lists/],
+    ['job_id,id\na,1', /“job_id” and “answer”/],
+    ['metadata.ref,answer\n7,', /“job_id” and “answer”/],
+    ['call,idempotency_key\nPOST /orders,key-a', /“job_id” and “answer”/],
+    [['id,ref\nx,R7', 'id,ref,refunded\ny,R8,5'], /other columns/],
+  ]) {
+    await t.rejects(decide(two, file), why, String(why));
+  }
+  t.equal((await read('ref,2026\nR7,5', { headerRow: 1 })).length, 1);
+});
+
+t.test('the list has no formula, and its answers come back', async (t) => {
+  const jobs = [job('a', '=1+1', { label: '@x, "y"' }), job('b'), job('c')];
+  const list = listAsCsv(jobs.slice(0, 2), { a: '{"id":1,"n":2}', b: '#N/A' });
+  const [{ cells }] = await read(list);
+  t.strictSame([cells.get('label'), cells.get('metadata.ref')], [`'@x, "y"`, "'=1+1"]);
+  t.strictSame(await decide(jobs, list), ['{"id":1,"n":2}', '', '?']);
+  t.strictSame(await decide(jobs, 'job_id\tanswer\na\t1\na\t2\nb\t3'), ['?', '3', '?']);
+  const answers = { a: '-Nx7', b: '{"note":"a;-b"}' };
+  t.strictSame(await decide(two, listAsCsv(two, answers)), Object.values(answers));
+});
+
+t.test('the list has the time at which the first call began', async (t) => {
+  t.match(listAsCsv([job('a', 'R7', { last_call: { ended_at: '2026-05-04T12:00:39.000Z' } })], {}), /T12:00:00/);
+});
+
+t.test('a second export keeps the answers and the doubts of the first, and the list replaces them', async (t) => {
+  const jobs = [...two, job('c', 'R9'), job('d', 'R5')];
+  const pages = ['id,ref\nx,R7\nz,r9', 'id,ref\ny,R8'];
+  t.strictSame(await decide(jobs, pages), [record, '{"id":"y","ref":"R8"}', '?', '']);
+  t.strictSame(await decide(two, [pages[0], pages[0]]), [record, '']);
+  t.strictSame(await decide(two, [pages[0], 'job_id,answer\na,']), ['', '?']);
+});
+
+t.test('an export says nothing about a later call', async (t) => {
+  const evidence = { ...addFile(noEvidence, two, await read('id,ref\nx,R7')), isComplete: true };
+  const heldAgain = { ...two[1], last_call: { ended_at: '2026-05-04T13:00:00.000Z' } };
+  t.strictSame(
+    [two[1], heldAgain, job('c', 'R9')].map((each) => answerFor(evidence, each)),
+    ['', '?', '?'],
+  );
+});

@@ -1,0 +1,137 @@
+/** Doubts about the rows of a table, and what the command line does with them. */
+import { Readable } from 'node:stream';
+import t from 'tap';
+import { confirmDoubts, type DoubtOptions } from '../../../../../src/clients/spreadsheet/commands/run/doubts.ts';
+import { doubtLine } from '../../../../../src/clients/spreadsheet/doubts/doubt.ts';
+import { writeTable } from '../../../../../src/clients/spreadsheet/table/write-table.ts';
+import { plan, refusal } from '../../../../support/table-plan.ts';
+import { all, read, textRow, workbook } from '../../../../support/table-samples.ts';
+
+// cspell:ignore wert valeur nombre
+const patch = { method: 'PATCH', path: '/c/{id}' };
+const doubtsOf = async (...args: Parameters<typeof plan>) => (await plan(...args)).calls.doubts;
+
+t.test('hidden rows are a doubt, and with visible rows they make no call and stay as they are', async (t) => {
+  const hidden = (id: string) => textRow(id, '#N/A').replace('<row', '<row hidden="1"');
+  const file = await workbook({ Data: textRow('id', 'x') + hidden('a') + textRow('b', 'y') + hidden('c') });
+  const [doubt] = await doubtsOf(file, patch);
+  t.same([doubt?.rows, doubt?.option], [[2, 4], { name: 'rows', values: ['visible', 'all'] }]);
+  t.equal((await doubtsOf(file, { ...patch, rows: 'all' })).length, 1, 'only the error value');
+  const { calls, numbers } = await plan(file, { ...patch, rows: 'visible' });
+  t.same([numbers, calls.doubts], [[3], []]);
+  async function* cells() {
+    yield ['done'];
+  }
+  const copy = await read(Buffer.concat(await all(writeTable(calls.table!, ['answer'], cells()))));
+  t.same(
+    copy.map((row) => row[2]),
+    ['answer', '', 'done', ''],
+  );
+});
+
+t.test('error values and rounded ids are doubts in the cells that a call uses', async (t) => {
+  const errors = ['#N/A', '#DIV/0!', '#NV', '#WERT!', '#VALEUR!', '#¿NOMBRE?', 'Err:502'];
+  const rounded = ['7.12346E+12', '7,12346E+12', '1E+15'];
+  const harmless = ['#1', '#name', 'N/A', '1.5E+3', '6.02E-23', '7123456789012', '7.123456789012E+12'];
+  const table = ['id;x', ...[...errors, ...rounded, ...harmless].map((cell, at) => `${at};${cell}`)].join('\n');
+  const doubts = await doubtsOf(table, patch);
+  t.same(
+    doubts.map(({ rows, count }) => [rows, count]),
+    [
+      [[2, 3, 4, 5, 6], 7],
+      [[9, 10, 11], 3],
+    ],
+  );
+  t.match(doubtLine(doubts[0]!), /^rows 2, 3, 4, 5, 6 and 2 more: .*"#N\/A" in column "x"\. Correct/);
+  for (const unused of [{ body: '{}' }, { method: 'DELETE' }])
+    t.same(await doubtsOf(table, { ...patch, ...unused }), []);
+  t.equal((await doubtsOf(table, { method: 'GET', path: '/c?x={x}' })).length, 2);
+});
+
+/** The table with the columns of a run, whose `--add new_id=…` has found these values. */
+async function resultOf(table: string, values: readonly string[], options: Parameters<typeof plan>[1] = {}) {
+  const { calls } = await plan(table, { ...patch, ...options });
+  const cells = Readable.from(values.map((value) => ['succeeded', '200', '', value]));
+  return Buffer.concat(await all(writeTable(calls.table!, ['state', 'status', 'message', 'new_id'], cells)));
+}
+
+t.test('an apostrophe that guards a cell of a result is a doubt, and is removed only on request', async (t) => {
+  const values = ['-Nx7dash', '+49 30', 'a;=b', '\t@c', '-5', "'tis", "it's -1"];
+  const next = { method: 'PUT', path: '/p/{id}', body: '{"v":"{new_id}","own":"{own}"}' };
+  for (const delimiter of [',', ';', '\t']) {
+    const table = ['id,own', ...values.map((_, at) => `${at},'=mine`)].join('\n').replaceAll(',', delimiter);
+    const result = await resultOf(table, values);
+    const asked = await plan(result, next);
+    t.match(
+      asked.calls.doubts.map(doubtLine).join('\n'),
+      /^rows 2, 3, 4, 5: [^\n]*apostrophe.*"'-Nx7dash" in column "new_id".*--apostrophes remove[^\n]*$/,
+    );
+    const kept = await plan(result, { ...next, apostrophes: 'keep' });
+    t.same([kept.calls.doubts, kept.keys, kept.items[0]!.body], [[], asked.keys, { v: "'-Nx7dash", own: "'=mine" }]);
+    const plain = await plan(result, { ...next, apostrophes: 'remove' });
+    t.same([plain.calls.doubts, plain.items.map(({ body }) => body)], [[], values.map((v) => ({ v, own: "'=mine" }))]);
+    t.same(await doubtsOf(result, { ...next, body: '{"own":"{own}"}' }), [], 'no call uses the cell');
+    t.same(await doubtsOf(table, patch), [], 'the table is no result');
+  }
+});
+
+const parts = 'id\tname\tprice\n1\tBolt\t2\n2\t"Easy clamp\t3\n3\tNut\t4\n4\tPin\t5\n5\tRod 12"\t6\n6\tCap\t7\n';
+
+t.test('a quote that joins whole rows into one is a doubt', async (t) => {
+  for (const separator of ['\t', ',', ';']) {
+    for (const lineEnd of ['\n', '\r\n', '\r', '\n\n']) {
+      const table = parts.replaceAll('\t', separator).replaceAll('\n', lineEnd);
+      const row = lineEnd === '\n\n' ? 5 : 3;
+      const asked = await plan(table, patch);
+      t.match(asked.calls.doubts.map(doubtLine).join(), new RegExp(`^row ${row}: .*--quotes text`));
+      const kept = await plan(table, { ...patch, quotes: 'csv' });
+      t.same([kept.calls.doubts, kept.keys], [[], asked.keys]);
+      const { calls, items } = await plan(table, { ...patch, body: '"{name}"', quotes: 'text' });
+      t.same(
+        [calls.doubts, items.map(({ body }) => body)],
+        [[], ['Bolt', '"Easy clamp', 'Nut', 'Pin', 'Rod 12"', 'Cap']],
+      );
+    }
+  }
+  const spaced = await plan(parts.replaceAll('\t', ', '), { ...patch, quotes: 'text' });
+  t.same(spaced.items[1]!.body, { name: '"Easy clamp', price: '3' });
+  t.match(await refusal(parts.replace('12"', '12'), patch), /row 3 opens a quote.*--quotes text/);
+});
+
+t.test('notes and addresses of several lines are no doubt', async (t) => {
+  for (const table of [
+    'id,note\n1,"first\nsecond,third"\n',
+    'id,address,country\n1,"12 Main St, Apt 4\nSpringfield, IL",US\n',
+    'id\tnote\tprice\n1\t"first\nsecond"\t2\n',
+  ])
+    t.same(await doubtsOf(table, patch), []);
+});
+
+t.test('the result of a file whose quotes are text can be read and updated in the same way', async (t) => {
+  const options = { ...patch, quotes: 'text', add: [{ name: 'new_id' }] } as const;
+  const result = await resultOf(parts, ['{"a":1}', 'a\tb', 'a\r\nb', '"=1', '"', ''], options);
+  const { calls, keys } = await plan(result, options);
+  t.same(keys, (await plan(parts, options)).keys);
+  t.same(
+    (await all(calls.table!.rows())).map(({ cells }) => cells.at(-1)),
+    ['{"a":1}', 'a\\u0009b', 'a\\u000d\\u000ab', '\'"=1', '"', ''],
+  );
+  const states = Readable.from(keys.map(() => ['failed']));
+  const updated = Buffer.concat(await all(writeTable(calls.table!, ['state'], states, { at: [3] })));
+  t.equal(updated.toString(), result.toString().replaceAll('succeeded', 'failed'));
+});
+
+t.test('only a terminal waits, and only --strict or Ctrl-C stops the run', async (t) => {
+  const doubts = await doubtsOf('id,x\n1,#N/A\n', patch);
+  async function confirm(options: DoubtOptions, isWatched: boolean, signal = new AbortController().signal) {
+    const seen: unknown[] = [];
+    const clock = { sleep: async (ms: number) => void seen.push(ms) };
+    await confirmDoubts(doubts, options, (line) => seen.push(line.split(' ')[0]), signal, { isWatched, clock });
+    return seen;
+  }
+  t.same(await confirm({}, true), ['Warning:', 'Sending', 10_000]);
+  t.same(await confirm({}, false), ['Warning:']);
+  t.same(await confirm({ yes: true }, true), ['Warning:']);
+  await t.rejects(confirm({ strict: true }, false), /row 2: .*Nothing was sent/s);
+  await t.rejects(confirm({}, true, AbortSignal.abort()), { name: 'AbortError' });
+});

@@ -1,0 +1,115 @@
+/** What happens to a row, for each kind of earlier call and each option. */
+import t from 'tap';
+import { membersByPath, overlap } from '../../../../../src/clients/spreadsheet/submission/body-members.ts';
+import {
+  decideRow,
+  type KnownCall,
+  type RowFacts,
+  type Wishes,
+} from '../../../../../src/clients/spreadsheet/submission/decide-row.ts';
+
+function said(row: RowFacts, wishes: Wishes): string {
+  const decision = decideRow(row, wishes);
+  const words = [decision.kind, decision.action, 'why' in decision && decision.why, decision.recordsDone && '+done'];
+  return words.filter(Boolean).join(' ');
+}
+
+const same = (state: KnownCall['state'], more = {}): KnownCall => ({ state, match: 'same', ...more });
+const edited = (state: KnownCall['state'], more = {}): KnownCall => ({ state, match: 'edited', ...more });
+const reshaped = (state: KnownCall['state'], more = {}): KnownCall => ({ state, match: 'reshaped', ...more });
+const unknown = { isOutcomeUnknown: true };
+
+/** The call, the options, the decision for a PUT, and that for a POST if it differs. */
+const cases: Array<[KnownCall | undefined, Wishes, string, string?]> = [
+  [undefined, {}, 'new send'],
+  [same('succeeded'), {}, 'unchanged answer'],
+  [same('succeeded'), { retry: true, held: 'retry' }, 'unchanged answer'],
+  [same('running'), {}, 'unchanged answer'],
+  [same('waiting'), {}, 'unchanged continue'],
+  [same('failed'), { held: 'retry' }, 'unchanged answer'],
+  [same('failed'), { retry: true }, 'unchanged retry'],
+  [same('failed', { isDismissed: true }), { retry: true }, 'unchanged answer'],
+  [same('held'), { retry: true }, 'unchanged answer'],
+  [same('held'), { held: 'retry' }, 'unchanged retry'],
+  [same('held'), { held: 'done' }, 'unchanged answer +done'],
+  [same('held', { isHeldForEarlier: true }), { held: 'done' }, 'unchanged retry', 'unchanged answer +done'],
+  [same('succeeded', { isOutdated: true }), {}, 'unchanged answer'],
+  [same('waiting', { isOutdated: true }), {}, 'unchanged replace'],
+  [same('failed', { isOutdated: true }), { retry: true }, 'unchanged replace'],
+  [same('succeeded', { isOutOfReach: true }), {}, 'unchanged send', 'unchanged report forgotten'],
+  [edited('failed'), {}, 'changed replace'],
+  [edited('waiting'), {}, 'changed replace'],
+  [edited('waiting', unknown), {}, 'changed replace', 'changed report held'],
+  [edited('waiting', { ...unknown, waitsAtConflict: true }), {}, 'changed report held'],
+  [edited('waiting', { ...unknown, waitsAtConflict: true }), { held: 'retry' }, 'changed replace'],
+  [edited('succeeded'), {}, 'changed send', 'changed report edited'],
+  [edited('succeeded'), { retry: true, held: 'retry', columns: 'new' }, 'changed send', 'changed report edited'],
+  [edited('running'), { held: 'retry' }, 'changed report running'],
+  [edited('held'), { retry: true }, 'changed report held'],
+  [edited('held'), { held: 'retry' }, 'changed replace'],
+  [edited('held'), { held: 'done' }, 'changed send +done', 'changed report edited +done'],
+  [edited('failed', unknown), { retry: true }, 'changed report held'],
+  [edited('failed', unknown), { held: 'retry' }, 'changed replace'],
+  [same('succeeded'), { again: true }, 'unchanged send'],
+  [same('held'), { again: true }, 'unchanged send'],
+  [same('waiting'), { again: true }, 'unchanged continue'],
+  [same('running'), { again: true }, 'unchanged answer'],
+  [edited('succeeded'), { again: true }, 'changed send'],
+  [edited('waiting'), { again: true }, 'changed replace'],
+];
+
+t.test('the newest call of a row decides', async (t) => {
+  for (const [call, wishes, put, post = put] of cases) {
+    const decisions = ['PUT', 'POST'].map((method) => said({ method, call }, wishes));
+    t.same(decisions, [put, post], JSON.stringify([call, wishes]));
+  }
+});
+
+t.test('an overwritten call counts as another request', async (t) => {
+  const states = ['succeeded', 'failed', 'waiting', 'held', 'running'] as const;
+  t.same(
+    states.map((state) => said({ method: 'PATCH', call: same(state, { isOverwritten: true }) }, {})),
+    ['changed send', 'changed replace', 'changed replace', 'changed report held', 'unchanged answer'],
+  );
+});
+
+t.test('a POST that may have taken effect in another form is sent only on request', async (t) => {
+  const posts: Array<[Omit<RowFacts, 'method'>, Wishes, string]> = [
+    [{ call: reshaped('succeeded') }, {}, 'changed report reshaped'],
+    [{ call: reshaped('succeeded') }, { columns: 'same' }, 'unchanged answer'],
+    [{ call: reshaped('succeeded') }, { columns: 'new' }, 'new send'],
+    [{ call: reshaped('succeeded', { hasKeyCell: true }) }, { columns: 'new' }, 'changed report reshaped'],
+    [{ call: reshaped('held') }, { columns: 'same', held: 'retry' }, 'unchanged replace'],
+    [{ call: reshaped('failed') }, {}, 'changed replace'],
+    [{ call: { state: 'succeeded', match: 'rekeyed' } }, {}, 'changed report rekeyed'],
+    [{ call: { state: 'waiting', match: 'rekeyed' } }, {}, 'changed replace'],
+    [{ shown: 'succeeded' }, { retry: true, held: 'retry' }, 'unchanged keep kept'],
+    [{ shown: 'succeeded', mayBeEdited: true }, {}, 'changed report shown'],
+    [{ shown: 'succeeded', call: reshaped('succeeded') }, { columns: 'new' }, 'unchanged keep kept'],
+    [{ shown: 'succeeded' }, { again: true }, 'new send'],
+    [{ shown: 'held' }, {}, 'unchanged report shown-held'],
+    [{ shown: 'held' }, { held: 'retry' }, 'unchanged send'],
+    [{ shown: 'held' }, { held: 'done' }, 'unchanged keep done'],
+  ];
+  for (const [row, wishes, decision] of posts) {
+    t.equal(said({ method: 'POST', ...row }, wishes), decision, JSON.stringify([row, wishes]));
+  }
+  t.equal(said({ method: 'PATCH', shown: 'succeeded' }, {}), 'new send');
+});
+
+t.test('bodies overlap if they write the same member', async (t) => {
+  const pairs: Array<[unknown, unknown, boolean]> = [
+    [{ a: 1, b: 1 }, { b: 2 }, true],
+    [{ a: 1 }, { ab: 1 }, false],
+    [{ in: { a: 1 } }, { in: { b: 1 } }, false],
+    [{ in: { a: 1 } }, { in: null }, true],
+    [{ in: { a: 1 } }, { 'in/a': 1 }, false],
+    [[{ op: 'remove', path: '/a' }], [{ op: 'remove', path: '/b' }], false],
+    [[{ op: 'remove', path: '/a' }], { a: 1 }, true],
+    [undefined, { a: 1 }, true],
+  ];
+  const pathsOf = (body: unknown) => [...membersByPath(body).keys()];
+  for (const [one, other, overlaps] of pairs) {
+    t.equal(overlap(pathsOf(one), pathsOf(other)), overlaps, JSON.stringify([one, other]));
+  }
+});

@@ -1,0 +1,25 @@
+import t from 'tap';
+import type { Call, Stop } from '../../../../../src/engine/decisions/targets/state.ts';
+import { accept } from '../../../../../src/engine/decisions/targets/stop.ts';
+
+function afterUnclear(state: Stop['state'], status: number) {
+  const stop = { state, at: 0, probe_at: 60_000, probe_s: 60, refused: ['other'], suspects: [] };
+  const row = {
+    step: 'lookup',
+    verdict: 'unclear',
+    status,
+    outcome: null,
+    outage: null,
+    answeredWithoutThrottle: true,
+    next: { kind: 'ready' },
+  };
+  const call = { jobId: 'own', row, lane: {}, admittedMs: 60_000, nowMs: 60_100, passesStop: false };
+  const failed: string[] = [];
+  return { isOpen: accept(stop as Stop, null, call as Call, failed) === null, failed };
+}
+
+t.test('an unclear response to a reconcile call opens the lane and fails no job, unless it is a 5xx', async (t) => {
+  t.strictSame(afterUnclear('stopped', 200), { isOpen: true, failed: [] });
+  t.strictSame(afterUnclear('asking', 200), { isOpen: true, failed: [] });
+  t.equal(afterUnclear('asking', 500).isOpen, false);
+});

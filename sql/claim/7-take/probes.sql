@@ -1,7 +1,8 @@
 -- Chooses the job for a probe. A job that always fails would make a healthy API look down, so fn.search_jobs tries
 -- another job after a failed probe, and in the ramp after an outage. The gate (sql/targets/target-gate.sql) says which
 -- jobs to avoid. For a lane whose credentials were refused (a *stop*), sql/targets/stop.sql chooses the job.
--- Both prefer that of sql/targets/testing-job.sql. The tests are in test/integration/engine/decisions/targets/outages/outage.test.ts.
+-- Both prefer that of sql/targets/testing-job.sql.
+-- The tests are in test/integration/engine/decisions/targets/outages/outage.test.ts.
 
 -- The position before all jobs.
 create function fn.lane_front() returns fn.position language sql immutable as $$

@@ -255,7 +255,7 @@ async function startWork(t: Test, stage: Stage) {
       await limit('hourly', 1_000, 3_600);
       for await (const { batch_id, condition } of client().listBatches()) {
         // The load has made hundreds of batches, and most need no poll.
-        if (condition === 'completed') continue;
+        if (condition.state === 'completed') continue;
         await client().waitForBatch(
           batch_id,
           hangMs,

@@ -13,6 +13,7 @@ import {
   slowCases,
   suddenCases,
   suddenlySlow,
+  withStatedLimit,
 } from './cases.ts';
 import { judgeHealthy, judgeRecovery, judgeReturn, judgeSearch, judgeSecondBatch, judgeSlow } from './judge.ts';
 import { modelScheduler } from './model-scheduler.ts';
@@ -33,7 +34,7 @@ t.test('without the rule, a third of the calls to one worker time out', async (t
 
 for (const [name, slow] of Object.entries({ ...slowCases, ...gatewayCases })) {
   t.test(`a slow API gets what it can finish: ${name}`, async (t) => {
-    for (const fleet of fleets) judgeSlow(t, slow, await run({ ...slow, ...fleet }));
+    for (const fleet of fleets) judgeSlow(t, withStatedLimit(slow, fleet.replicas), await run({ ...slow, ...fleet }));
   });
 }
 

@@ -1,7 +1,7 @@
 /** The rule for slow APIs through the real claims and settles, for ten simulated minutes. */
 import t, { type Test } from 'tap';
 import { bySize, sample } from '../../../support/size.ts';
-import { gatewayCases, hangingCases, longByNature, passingCases, slowCases } from './cases.ts';
+import { gatewayCases, hangingCases, longByNature, passingCases, slowCases, withStatedLimit } from './cases.ts';
 import { judgeHealthy, judgeRecovery, judgeSecondBatch, judgeSlow } from './judge.ts';
 import { realScheduler } from './real-scheduler.ts';
 import { type Run, runCalls } from './run.ts';
@@ -26,7 +26,8 @@ for (const replicas of bySize({ small: [1], full: [1, 3] })) {
   }
   for (const name of sample(0, ['524 after 10 s of 15', '503 after 10 s of 15'])) {
     t.test(`${name}, replicas: ${replicas}`, async (t) => {
-      judgeSlow(t, gatewayCases[name]!, await run(t, { ...gatewayCases[name]!, ...fleet }));
+      const slow = withStatedLimit(gatewayCases[name]!, replicas);
+      judgeSlow(t, slow, await run(t, { ...slow, ...fleet }));
     });
   }
   for (const [name, scenario] of sample(1, Object.entries(hangingCases(3)))) {

@@ -178,7 +178,7 @@ t.test('old problems do not hide an outage, and all problems can be reached', as
   for (let n = 0; n < 5; n += 1) {
     await s.putUpstream(`old${n}`);
     await s.addJobs({ count: 4, upstream: `old${n}` });
-    for (let i = 0; i < 2; i += 1) await s.settle((await s.claim(1)).jobs, stoppedLane);
+    for (let i = 0; i < 3; i += 1) await s.settle((await s.claim(1)).jobs, stoppedLane);
   }
   await s.putUpstream('down');
   await s.addJobs({ count: 1, upstream: 'down' });

@@ -124,7 +124,7 @@ t.test('four records that were refused together do not stop a lane whose token i
 });
 
 t.test(
-  'a bad token stops its lane after three calls, and after two more on a resume, also if each job was refused',
+  'a bad token stops its lane after four calls, and after three more on a resume, also if each job was refused',
   async (t) => {
     let calls = 0;
     const { stage } = await setup(t, {
@@ -136,12 +136,12 @@ t.test(
     const id = await stage.addJobs('job', 5);
     await stage.work({ concurrency: 1 });
     t.has(await stage.atRest(id), { held_by: { reason: 'stopped' } });
-    t.equal(calls, 3);
+    t.equal(calls, 4);
     for (let resumes = 0; resumes < 4; resumes++) {
       calls = 0;
       await stage.resume(id);
       t.has(await stage.atRest(id), { jobs: { failed: 0 }, held_by: { reason: 'stopped' } });
-      t.equal(calls, 2);
+      t.equal(calls, 3);
     }
   },
 );

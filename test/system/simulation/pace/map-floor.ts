@@ -21,7 +21,6 @@ export const knownUnderFloor: readonly { readonly reason: string; readonly situa
       'blocking, per 1 s, stated x1.25, 503, auto, takes 2 s, jitter 10 ms, trouble: random refusals',
       'blocking, per 1 s, stated x2, 503, auto, takes 2 s, jitter 1 ms, trouble: none',
       'blocking, per 1 s, stated x3, 429, even, takes 0.15 s, jitter 1 ms, trouble: random refusals',
-      'blocking, per 1 s, stated x3, 503, auto, takes 0.15 s, jitter 1 ms, trouble: bad job',
       'blocking, per 1 s, stated x5, 429, even, takes 0.15 s, jitter 10 ms, trouble: bad job',
       'blocking, per 1 s, stated x5, 503, even, takes 0.15 s, jitter 1 ms, trouble: bad job',
     ],

@@ -178,6 +178,8 @@ t.test('a batch reports a lane that was stopped before, and held jobs of its dup
   const first = await submit(['a-0', 'b-0'], ['ended']);
   t.equal(await count('action_callbacks'), 0, 'it has not asked');
   await stopLaneOf(database, { jobId: first.jobIds[0]! });
+  // The newest cause comes first. The stop and the hold could otherwise share a millisecond.
+  await database.query(`update sluice.stops set at = at - interval '1 second'`);
   await hold(first.jobIds[1]!);
   await submit(['a-1', 'b-0'], ['needs_action']);
   t.strictSame(await check(), [

@@ -3,11 +3,13 @@
 import { Command } from 'commander';
 import { loadConfig } from '../config.ts';
 import { openDatabase } from '../db/database.ts';
+import { needsMigration } from '../db/migrate.ts';
 import { copyAccounts } from '../features/cells/copy-accounts.ts';
 import { copyKeys } from '../features/cells/copy-keys.ts';
 import { createLogger } from '../system/logger.ts';
 import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';
+import { version } from '../system/version.ts';
 
 export function copyKeysCommand(): Command {
   return new Command('copy-keys')
@@ -21,6 +23,9 @@ export function copyKeysCommand(): Command {
     .action(async (upstreams: string[], { to }: { to: string }) => {
       const { databaseUrl, logLevel } = loadConfig();
       if (databaseUrl === undefined) throw new StartError(['DATABASE_URL: must be set']);
+      if ((await needsMigration(databaseUrl)) || (await needsMigration(to))) {
+        throw new StartError([`both cells must run version ${version}; upgrade the older one first`]);
+      }
       const logger = createLogger(logLevel);
       const [source, target] = [databaseUrl, to].map((connectionString) =>
         openDatabase({ connectionString, max: 1, logger }),

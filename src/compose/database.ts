@@ -17,10 +17,8 @@ import { initialQueue } from '../engine/io/definitions/initial-queue.ts';
 import { noticeRestore } from '../engine/io/definitions/restored.ts';
 import { DutyLoop } from '../engine/io/duties/duty-loop.ts';
 import { WorkJournal } from '../engine/io/journal/work-journal.ts';
-import { allowErasure } from '../features/erasure/erase-action.ts';
 import type { Clock } from '../system/clock.ts';
 import { deadlines } from '../system/deadlines.ts';
-import { ProblemError } from '../system/errors.ts';
 import { armFaultPoints, type FaultPoints, noFaultPoints } from '../system/fault-points.ts';
 import type { Logger } from '../system/logger.ts';
 import { Metrics } from '../system/metrics.ts';
@@ -122,13 +120,6 @@ export async function checkDatabase(
     throw new StartError([
       'DATABASE_URL: `sluice run --database` keeps its calls there; give the service another database',
     ]);
-  }
-  if (config.eraseAfterDays !== undefined) {
-    await waitUntilReachable(reachable, () => allowErasure(database, 'SLUICE_ERASE_AFTER_DAYS')).catch(
-      (cause: unknown) => {
-        throw cause instanceof ProblemError ? new StartError([cause.message], { cause }) : cause;
-      },
-    );
   }
   if (await waitUntilReachable(reachable, () => noticeRestore(database, config.restored))) {
     logger.warn('the database was restored from a backup: no calls are made until you send POST /admin/resume');

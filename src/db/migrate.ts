@@ -26,7 +26,6 @@ import { withOwnClient } from './own-client.ts';
 import { type OldestVersion, OutdatedError, programVersion, selectOldestVersion } from './program-version.ts';
 import { allowLongStatements } from './settings.ts';
 import { begin, queryRows } from './statements.ts';
-import { oldestAdmittedRelease } from './take-over.ts';
 
 /** The relative path is the same in `src` and in `dist`. */
 const migrationsFolder = fileURLToPath(new URL('../../drizzle', import.meta.url));
@@ -188,16 +187,10 @@ const lockFailures = new Set(['55P03', '40P01']);
 
 /** Another process may have made some or all of the changes while this one waited. */
 async function bringUpToDate(client: pg.Client, queue: Queue, tries: number): Promise<void> {
-  const isNew = !(await hasTables(client));
   // Functions that were left when the tables were dropped have lost the parts that use the tables.
-  if (isNew) await client.query(`DROP SCHEMA IF EXISTS ${fn} CASCADE`);
+  if (!(await hasTables(client))) await client.query(`DROP SCHEMA IF EXISTS ${fn} CASCADE`);
   await runMigrations(client, tries);
   if (!(await hasFunctions(client))) await installFunctions(client);
-  if (isNew)
-    await client.query(`SELECT ${fn}.take_over($1, $2)`, [
-      oldestAdmittedRelease.programVersion,
-      oldestAdmittedRelease.name,
-    ]);
   if (!(await hasDefaultQueue(client, queue))) await createDefaultQueue(client, queue);
   for (const { role } of await queryRows<{ role: string }>(client, selectServiceRoles)) {
     for (const grant of grantsFor(role)) await client.query(grant);

@@ -32,7 +32,7 @@ export async function copyMigratedFolder(target: string): Promise<void> {
 function readInputs(): (string | Buffer)[] {
   const root = new URL('../../', import.meta.url);
   const migrations = readdirSync(new URL('drizzle', root)).filter((name) => name.endsWith('.sql'));
-  const makers = ['migrate', 'take-over', 'embedded/embedded-folder'].map((name) => `src/db/${name}.ts`);
+  const makers = ['migrate', 'embedded/embedded-folder'].map((name) => `src/db/${name}.ts`);
   const files = ['package-lock.json', ...makers, ...migrations.map((name) => `drizzle/${name}`)];
   const contents = files.map((path) => readFileSync(new URL(path, root)));
   return [archive, fn, JSON.stringify(initialQueue), String(process.getuid?.()), ...contents];

@@ -44,6 +44,6 @@ declare
   callers text;
 begin
   get diagnostics callers = pg_context;
-  if callers !~ '(take_over|restore_rows)\(' then insert into reuse.schema_changes default values; end if;
+  if callers !~ 'restore_rows\(' then insert into reuse.schema_changes default values; end if;
 end $$;
 create event trigger schema_changes on ddl_command_end execute function reuse.note_schema_change();

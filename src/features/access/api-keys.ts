@@ -6,8 +6,6 @@
 import { randomBytes } from 'node:crypto';
 import { validate as isUuid, v7 as newId } from 'uuid';
 import { type Database, halfOf } from '../../db/database.ts';
-import { inTransaction } from '../../db/transaction.ts';
-import { allowNewFeatures } from '../../engine/io/definitions/new-features.ts';
 import { type Principal, type Scope, scopes } from '../../system/access.ts';
 import { apiKeyText, hashOfKey, idOfApiKey, isSameHash, secretBytes } from '../../system/api-key.ts';
 import { ProblemError } from '../../system/errors.ts';
@@ -19,7 +17,7 @@ export interface ApiKeyDependencies {
   readonly database: Database;
 }
 
-/** Creates a key. `key` is the text that the client sends; it is not stored. Throws as `takeOverFor` does. */
+/** Creates a key. `key` is the text that the client sends; it is not stored. */
 export async function createApiKey(
   { database }: ApiKeyDependencies,
   wish: { readonly name: string; readonly tenant: string; readonly scopes: readonly Scope[] },
@@ -27,10 +25,7 @@ export async function createApiKey(
   const id = newId();
   const key = apiKeyText(id, randomBytes(secretBytes));
   const unique = scopes.filter((scope) => wish.scopes.includes(scope));
-  return inTransaction(database, async (client) => {
-    await allowNewFeatures(client, 'api_keys', wish);
-    return { ...(await insertApiKey(client, { ...wish, id, scopes: unique, hash: hashOfKey(key) })), key };
-  });
+  return { ...(await insertApiKey(database, { ...wish, id, scopes: unique, hash: hashOfKey(key) })), key };
 }
 
 /** Throws ProblemError `not_found`. */

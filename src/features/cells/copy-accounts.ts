@@ -6,10 +6,7 @@
  */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { type OldestVersion, selectOldestVersion } from '../../db/program-version.ts';
-import { release1_1, release1_2, takeOverFor } from '../../db/take-over.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
-import { allowNewFeatures } from '../../engine/io/definitions/new-features.ts';
 
 const pageRows = 500;
 
@@ -22,15 +19,9 @@ export interface CopiedAccounts {
   kept: number;
 }
 
-/** The columns that an earlier release could not read. The row of such a release has no `written_by`. */
-interface Copy {
-  readonly credentials_type: string | null;
-  readonly written_by?: string | null;
-}
-
 interface Row {
   readonly key: string;
-  readonly account: Copy;
+  readonly account: object;
   readonly hasGrant: boolean;
   readonly isElsewhere: boolean;
 }
@@ -42,8 +33,6 @@ export async function copyAccounts(
   upstreams: readonly string[],
 ): Promise<CopiedAccounts | string> {
   const counts: CopiedAccounts = { copied: 0, moved: 0, kept: 0 };
-  // The cell may run an earlier release.
-  if ((await from.query(`select where to_regclass('sluice.accounts') is not null`)).length === 0) return counts;
   const withAccounts = await from.query<{ name: string }>(
     'select name from unnest($1::text[]) name where exists (select from sluice.accounts a where a.upstream = name)',
     [[...new Set(upstreams)]],
@@ -95,7 +84,6 @@ async function copyPage(from: Database, to: Database, upstream: string, after: s
     const copies = rows
       .filter(({ isElsewhere }) => !isElsewhere)
       .map(({ key, account, hasGrant }) => (hasGrant && !keys.has(key) ? { ...account, credentials: '' } : account));
-    await allowPreviousSecrets(client, to, copies);
     await writeCopies(to, upstream, copies, moved);
     await client.query(
       `update sluice.accounts set credentials = '', credentials_version = credentials_version + 1
@@ -110,20 +98,8 @@ async function copyPage(from: Database, to: Database, upstream: string, after: s
   return rows.at(-1)?.key ?? null;
 }
 
-/** Sealed credentials do not show a `previous_secret`. They can have one only if 1.2.0 has taken over their cell. */
-async function allowPreviousSecrets(from: TransactionClient, to: Database, copies: readonly Copy[]): Promise<void> {
-  if (!copies.some(({ credentials_type }) => credentials_type === 'standard_webhooks')) return;
-  const [allowed] = await from.query<OldestVersion>(selectOldestVersion);
-  if (allowed === undefined || allowed.oldest < release1_2.programVersion) return;
-  await inTransaction(to, (client) => takeOverFor(client, 'a copy that may have a previous_secret', release1_2));
-}
-
-function writeCopies(to: Database, upstream: string, copies: readonly Copy[], tokens: readonly object[]) {
+function writeCopies(to: Database, upstream: string, copies: readonly object[], tokens: readonly object[]) {
   return inTransaction(to, async (client) => {
-    for (const type of new Set(copies.map(({ credentials_type }) => credentials_type)))
-      await allowNewFeatures(client, 'accounts', { credentials: { type } });
-    if (copies.some(({ written_by }) => written_by))
-      await takeOverFor(client, 'the account of an application', release1_1);
     const copied = 'jsonb_populate_recordset(null::sluice.accounts, $1)';
     const json = JSON.stringify(copies);
     await client.query(

@@ -38,14 +38,13 @@ export async function copyKeys(from: Database, to: Database, upstreams: readonly
   }
 }
 
-/** The cell may run an earlier release, whose keys have no `exact_numbers`. */
 async function readPage(
   from: Database,
   upstreams: readonly string[],
   last: { tenant: string; key: string },
 ): Promise<Page> {
   const [page] = await from.query<Page>(
-    `select jsonb_agg('{"exact_numbers":false}' || to_jsonb(k) order by k.tenant, k.key) as keys,
+    `select jsonb_agg(to_jsonb(k) order by k.tenant, k.key) as keys,
             jsonb_agg(coalesce(to_jsonb(receipt), jsonb_build_object(
               'job_id', k.job_id, 'tenant', k.tenant, 'idempotency_key', k.key, 'state', ${stateOfRows},
               'reason', coalesce(done.reason, parked.reason), 'evidence', done.evidence, 'status', done.status, 'truncated', false,

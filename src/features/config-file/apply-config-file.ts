@@ -20,7 +20,6 @@ import {
   releaseOthers,
   withoutPause,
 } from '../../engine/io/definitions/filed-definitions.ts';
-import { allowPathSecrets } from '../../engine/io/definitions/new-features.ts';
 import type { Actor } from '../../engine/io/definitions/pauses.ts';
 import { readUnspread } from '../../engine/io/definitions/read-unspread.ts';
 import { readAllStored, readDefinitions, readStored } from '../../engine/io/definitions/stored-definitions.ts';
@@ -177,7 +176,6 @@ async function applyKind(application: Application, reach: GrowingReach, kind: De
         application.refused.push(...below(place.path, newAddressIssues(definition, stored?.definition)));
         if (deps.strict)
           application.refused.push(...below(place.path, strictIssues(kind, definition, stored?.definition)));
-        await allowPathSecrets(client, parsed, deps.secrets);
         const next = keepsPause ? { ...parsed, paused: true } : parsed;
         const written = await write(client, reach, kind, name, next, stored, revision, actor);
         await writeCredentials(deps, client, accountRef, given);

@@ -7,7 +7,6 @@ import { defaultQueue } from '../../engine/decisions/items/submission.ts';
 import { noteDeletedAccounts } from '../../engine/io/accounts/deleted-accounts.ts';
 import { foreignSecretsOfUpstream } from '../../engine/io/accounts/foreign-secrets.ts';
 import { forgetAgreedCredentials, reviewDifferences } from '../../engine/io/definitions/filed-definitions.ts';
-import { allowPathSecrets } from '../../engine/io/definitions/new-features.ts';
 import { type Actor, type Pause, readPauses } from '../../engine/io/definitions/pauses.ts';
 import { readUnspread } from '../../engine/io/definitions/read-unspread.ts';
 import { listStored, readStored, type Stored } from '../../engine/io/definitions/stored-definitions.ts';
@@ -159,7 +158,6 @@ async function storeDefinition<K extends DefinitionKind>(
     if (deps.strict && isObject(definition)) issues.push(...strictIssues(kind, definition, before?.definition));
     refuseIssues(subject, explain?.(issues) ?? issues);
     const parsed = parse(kind, definition, before);
-    await allowPathSecrets(client, parsed, deps.secrets);
     const stored = await write(client, reach, kind, name, parsed, before, await highestRevision(client), actor);
     await writeCredentials(deps, client, accountRef, credentialsIn(definition));
     if (kind === 'upstreams' && before !== undefined) {

@@ -4,7 +4,6 @@
  */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { release1_2, takeOverFor } from '../../db/take-over.ts';
 import { inTransaction } from '../../db/transaction.ts';
 import { cancelUnfinished } from '../../engine/io/jobs/cancel-jobs.ts';
 import { idsOf, type JobAction } from '../actions/act-on-jobs.ts';
@@ -13,7 +12,6 @@ export const eraseAction: JobAction = {
   // The end of an older job would release the next job of its ordering key.
   order: 'desc',
   usualFilter: (beganUs) => ({ notErased: true, acceptedByUs: beganUs }),
-  beforeEachStep: ({ database }) => allowErasure(database, 'an erasure'),
   async step({ database, dryRun }, jobs) {
     if (dryRun) return { changed: jobs.filter(({ state }) => state !== 'running') };
     let left = await eraseJobs(database, idsOf(jobs));
@@ -24,11 +22,6 @@ export const eraseAction: JobAction = {
     return { changed: jobs.filter(({ id }) => !left.includes(id)) };
   },
 };
-
-/** Release 1.1.0 would retry an erased job as an empty call. Throws as `takeOverFor` does. */
-export function allowErasure(database: Database, feature: string): Promise<void> {
-  return inTransaction(database, (client) => takeOverFor(client, feature, release1_2));
-}
 
 /** Returns the jobs that it could not end. */
 async function eraseJobs(database: Database, jobIds: readonly string[]): Promise<string[]> {

@@ -1,5 +1,4 @@
 import t from 'tap';
-import { fn } from '../../../src/db/functions.ts';
 import { useClaims } from '../../support/claims.ts';
 
 /** Runs a test, and returns the address of its database. The spare that came back last goes out first. */
@@ -18,8 +17,6 @@ async function useOnce(statement: string): Promise<string> {
 }
 
 const first = await useOnce('set sluice.now_us = 1');
-// The next test could not register its worker.
-await useOnce(`delete from sluice.workers; select ${fn}.take_over(9999, '99.0.0')`);
 const second = await useOnce('create index on sluice.jobs (path)');
 const third = await useOnce('analyze sluice.jobs');
 const fourth = await useOnce('select');

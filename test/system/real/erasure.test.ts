@@ -153,21 +153,12 @@ t.test("an erasure leaves no trace of one customer, and all of the others' data"
   t.strictSame(keysOf(items.filter((item) => item.erased_at === null)), ['other', 'other-listed', 'other-refused']);
 });
 
-t.test('a start with SLUICE_ERASE_AFTER_DAYS is refused beside a worker of 1.1.0, and otherwise erases', async (t) => {
+t.test('a start with SLUICE_ERASE_AFTER_DAYS erases', async (t) => {
   const server = await useInstalledPostgres(t);
   const start = (env) => startService(t, { databaseUrl: server.connectionString, env });
   const { client } = await start({ SLUICE_ROLES: 'api' });
   await client.putUpstream('api', (await startEchoingApi(t)).url);
   await client.cancelBatch((await client.submit('api', [own('old', '200')])).batch_id);
-  await server.run(
-    'psql',
-    // As in a database that was upgraded from 1.1.0. A new one admits no such worker.
-    '--command=alter table sluice.workers drop constraint workers_version, add constraint workers_version check (version >= 62)',
-    `--command=insert into sluice.workers (id, host, pid, concurrency, lease_expires_at, version, release)
-               values (gen_random_uuid(), 'old-host', 1, 1, now() + interval '1 hour', 67, '1.1.0')`,
-  );
-  await t.rejects(start({ SLUICE_ERASE_AFTER_DAYS: '0' }), /SLUICE_ERASE_AFTER_DAYS needs version 1\.2\.0.*old-host/);
-  await server.run('psql', '--command=delete from sluice.workers');
   const service = await start({ SLUICE_ERASE_AFTER_DAYS: '0' });
   t.hasStrict(await service.waitForLine(({ msg }) => msg === 'past SLUICE_ERASE_AFTER_DAYS: erased'), { jobs: 1 });
   t.strictSame(await markedColumns(server), []);

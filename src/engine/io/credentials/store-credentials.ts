@@ -9,7 +9,6 @@ import type { TransactionClient } from '../../../db/transaction.ts';
 import { ProblemError } from '../../../system/errors.ts';
 import type { Credentials } from '../../decisions/credentials/schema.ts';
 import { type AccountRef, keysVariable, type Vault } from '../../decisions/credentials/vault.ts';
-import { allowNewFeatures } from '../definitions/new-features.ts';
 
 /**
  * Returns whether the credentials differ from the stored ones. Only then does their version grow. Throws ProblemError
@@ -25,7 +24,6 @@ export async function storeCredentials(
 ): Promise<boolean> {
   if (credentials !== null && !vault.hasKey) throw noKeyProblem();
   const { upstream, partitionKey } = accountRef;
-  await allowNewFeatures(client, partitionKey === '' ? 'upstreams' : 'accounts', { credentials });
   if (credentials !== null && partitionKey === '') {
     await orm(client).insert(accounts).values({ upstream, partitionKey }).onConflictDoNothing();
   }

@@ -19,7 +19,6 @@ import {
 import { accountSchema } from '../../model/definitions/account.ts';
 import { fromStoredForm, toStoredForm } from '../../model/definitions/stored-form.ts';
 import { readCredentialStates } from './credential-states.ts';
-import { allowNewFeatures } from './new-features.ts';
 import { asRead } from './write-definitions.ts';
 
 export type Filed = typeof filed.$inferSelect;
@@ -54,7 +53,6 @@ export async function readFiled(
 }
 
 export async function writeFiled(client: TransactionClient, given: Filed): Promise<void> {
-  await allowNewFeatures(client, given.kind as FiledKind, given.wanted);
   const row = { ...given, wanted: toStoredForm(given.wanted), agreed: toStoredForm(given.agreed) };
   await orm(client)
     .insert(filed)

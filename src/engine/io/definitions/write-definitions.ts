@@ -17,7 +17,6 @@ import {
 } from '../../model/definitions/definitions.ts';
 import { toStoredForm } from '../../model/definitions/stored-form.ts';
 import { completeRule } from '../../model/windows/rate-window.ts';
-import { allowNewFeatures } from './new-features.ts';
 import { type DefinitionOf, parseStored, type Stored } from './stored-definitions.ts';
 
 const tables = { upstreams, queues, rate_limits: rateLimits };
@@ -48,7 +47,6 @@ export async function writeStored<K extends DefinitionKind>(
   revision: number,
 ): Promise<Stored<K>> {
   const definition = kind === 'rate_limits' ? (asStored(parsed as RateLimit) as DefinitionOf[K]) : parsed;
-  await allowNewFeatures(client, kind, definition);
   const set = { definition: toStoredForm(definition), revision, updatedAt: clockTime };
   const table = kind === 'queues' ? queues : upstreams;
   const update = kind === 'upstreams' ? { ...set, lookupsChangedAt } : set;

@@ -7,7 +7,6 @@ import { createHash } from 'node:crypto';
 import { column } from '../../../db/column.ts';
 import type { Queryable } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
-import { release1_1, takeOverFor, whyNotYet } from '../../../db/take-over.ts';
 import type { PipelinedClient, TransactionClient } from '../../../db/transaction.ts';
 import type { RequestedJob, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import type { BatchRow } from './batch-rows.ts';
@@ -38,9 +37,6 @@ export async function withInheritedOrder(
   });
 }
 
-/** Release 1.0.0 would ignore the time. */
-const scheduledOrder = 'a run_at in the future with an ordering_key';
-
 /**
  * Adds an error to each item whose `run_at` would block its key, unless a later item can move it.
  * @param indexes of the items in their batches, for pointers
@@ -52,20 +48,16 @@ export async function refuseLateStarts(
 ): Promise<readonly SubmittedItem[]> {
   const late = await findLateStarts(client, items);
   if (late.size === 0) return items;
-  const tooEarly = await whyNotYet(client, scheduledOrder, release1_1);
   return items.map((item, at) => {
     if (!late.has(item)) return item;
-    const message = item.job!.supersede
-      ? tooEarly
-      : 'must not be in the future, because the item has an ordering_key. With supersede, it may be';
-    if (message === null) return item;
+    const message = 'must not be in the future, because the item has an ordering_key. With supersede, it may be';
     return { ...item, issues: [...item.issues, { pointer: `/items/${indexes[at]}/run_at`, code: 'invalid', message }] };
   });
 }
 
-/** The items with an ordering key and a `run_at` in the future. */
+/** The items with an ordering key and a `run_at` in the future, which no later item can move. */
 async function findLateStarts(client: Queryable, items: readonly SubmittedItem[]): Promise<Set<SubmittedItem>> {
-  const timed = items.filter(({ job }) => job?.orderingKey && job.runAt);
+  const timed = items.filter(({ job }) => job?.orderingKey && job.runAt && !job.supersede);
   if (timed.length === 0) return new Set();
   const [clock] = await client.query<{ now: Date }>('select clock_timestamp() as now');
   return new Set(timed.filter(({ job }) => Date.parse(job!.runAt!) > clock!.now.getTime()));
@@ -81,8 +73,6 @@ export async function lockOrders(
   items: readonly SubmittedItem[],
 ): Promise<OrderIds | null> {
   if (!items.some(({ job }) => job?.orderingKey)) return null;
-  const valid = items.filter(({ issues }) => issues.length === 0);
-  if ((await findLateStarts(client, valid)).size > 0) await takeOverFor(client, scheduledOrder, release1_1);
   const ids = items.map(({ job, issues }) => (job?.orderingKey && issues.length === 0 ? orderId(tenant, job) : null));
   client.assume(
     client.query(

@@ -1,10 +1,7 @@
 /** A cell that takes over an upstream gets its accounts, and a refresh token is never usable in two cells. */
 import t from 'tap';
-import { type OldestVersion, selectOldestVersion } from '../../../../src/db/program-version.ts';
-import { release1_1, release1_2 } from '../../../../src/db/take-over.ts';
 import { copyAccounts } from '../../../../src/features/cells/copy-accounts.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { admitOldReleases } from '../../../support/old-releases.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 import { recordingServer, useVault } from '../../../support/vault-api.ts';
 
@@ -67,15 +64,12 @@ t.test('nothing is copied to a cell in which the plain text of an account would 
   t.match(await copy(), strictly({ copied: 1 }));
 });
 
-t.test('nothing is copied to a cell without the upstream, or from a release without accounts', async (t) => {
+t.test('nothing is copied to a cell without the upstream', async (t) => {
   const { url } = await recordingServer(t);
   const [old, young] = [await useVault(t, url), await useVault(t, url)];
   await old.putAccount('a', {});
   await young.send('DELETE', '/admin/upstreams/api');
   t.match(await copyAccounts(old.database, young.database, ['api']), containing('the other cell has no upstream api'));
-  await old.database.query('alter table sluice.accounts rename to hidden');
-  t.same(await copyAccounts(old.database, young.database, ['api']), { copied: 0, moved: 0, kept: 0 });
-  await old.database.query('alter table sluice.hidden rename to accounts');
 });
 
 t.test('an application can neither read nor move what an operator has written in the other cell', async (t) => {
@@ -108,23 +102,4 @@ t.test('an account that an application has changed in the other cell gets no cre
   await young.send('PUT', own, { headers: { 'x-own': 'later' } });
   await copyAccounts(old.database, young.database, ['api']);
   t.has((await young.get(own)).body, { credentials: { type: grant.type } });
-});
-
-t.test('credentials of a new type or with a new field take the other cell over', async (t) => {
-  const { url } = await recordingServer(t);
-  const old = await useVault(t, url, undefined, true);
-  const young = await useVault(t, url, old.vault, true);
-  for (const cell of [old, young]) await admitOldReleases(cell.database);
-  const oldest = async () => (await young.database.query<OldestVersion>(selectOldestVersion))[0]!.oldest;
-  await young.putApi();
-  await old.putAccount('a', bearer('plain'));
-  await copyAccounts(old.database, young.database, ['api']);
-  t.ok((await oldest()) < release1_1.programVersion);
-  await old.putAccount('a', { credentials: { type: 'standard_webhooks', secret: `whsec_${'A'.repeat(32)}` } });
-  await copyAccounts(old.database, young.database, ['api']);
-  t.equal(await oldest(), release1_1.programVersion);
-  const secret = `whsec_${'B'.repeat(32)}`;
-  await old.putAccount('a', { credentials: { type: 'standard_webhooks', secret, previous_secret: secret } });
-  await copyAccounts(old.database, young.database, ['api']);
-  t.equal(await oldest(), release1_2.programVersion);
 });

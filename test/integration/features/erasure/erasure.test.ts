@@ -8,14 +8,13 @@ import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { eraseByAge } from '../../../../src/features/retention/erase-by-age.ts';
 import { storeCallbacks } from '../../../../src/features/submit/callbacks.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { newWorker, waitsForALock } from '../../../support/claims.ts';
+import { waitsForALock } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { erasedColumns } from '../../../support/erased-columns.ts';
 import { defaults } from '../../../support/intake.ts';
 import { testLogger } from '../../../support/log.ts';
 import { hasMarker, marker } from '../../../support/marker.ts';
-import { admitOldReleases } from '../../../support/old-releases.ts';
 import { element, lost, response, usePackedJobs } from '../../../support/packed-jobs.ts';
 import { SteppedClock } from '../../../support/stepped-clock.ts';
 
@@ -127,21 +126,6 @@ t.test(
     }
   },
 );
-
-t.test('beside a worker of 1.1.0, an erasure and its scope are refused before anything changes', async (t) => {
-  const store = await setup(t);
-  const old = await newWorker(store.database);
-  await admitOldReleases(store.database);
-  await store.database.query(`update sluice.workers set version = 67, release = '1.1.0' where id = $1`, [old]);
-  await store.add(item('a'));
-  const refusal = `needs version 1.2.0.*${old}`;
-  t.match((await store.erase()).detail, new RegExp(refusal));
-  t.match((await store.send('/admin/api-keys', { name: 'privacy', scopes: ['erase'] })).detail, new RegExp(refusal));
-  t.hasStrict(await store.erase(undefined, { dry_run: true }), { by_state: { ready: 1 } });
-  await store.database.query('delete from sluice.workers where id = $1', [old]);
-  t.hasStrict(await store.erase(), { changed: 1 });
-  await t.rejects(store.database.query('update sluice.workers set version = 67'), /workers_version/);
-});
 
 t.test('what arrives during or after an erasure is not stored', async (t) => {
   const store = await setup(t);

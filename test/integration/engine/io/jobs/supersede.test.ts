@@ -2,7 +2,6 @@
 import t, { type Test } from 'tap';
 import { heldUnknown } from '../../../../support/claims.ts';
 import type { Item } from '../../../../support/intake.ts';
-import { admitOldReleases } from '../../../../support/old-releases.ts';
 import { backsOff, exhausted, refused, update, useOrderedJobs } from '../../../../support/ordered-jobs.ts';
 import { strictly } from '../../../../support/patterns.ts';
 import { stopClock } from '../../../../support/stopped-clock.ts';
@@ -124,21 +123,4 @@ t.test('a scheduled value inherits a backoff, but no run_at', async (t) => {
   t.match((await job('a4', '/explain')).waiting_on[0].detail, /inherited the backoff/);
   const refusal = await app.app.inject({ method: 'POST', url: `/v1/jobs/${ids.get('a3')}/cancel` });
   t.match(refusal.json().detail, new RegExp(`${ids.get('a4')} has taken its place`));
-});
-
-t.test('while an older worker is alive, only the scheduled item is rejected; its first use takes over', async (t) => {
-  const { add, inMs, database, app } = await setup(t);
-  await admitOldReleases(database);
-  const addOlder = () =>
-    database.query(`insert into sluice.workers (id, host, pid, concurrency, lease_expires_at, version, release)
-                    values (gen_random_uuid(), 'old-host', 1, 1, 'infinity', 59, '1.0.0')`);
-  const items = [value('a1', { run_at: inMs(1_000), upstream: 'api', path: '/a' })];
-  await app.app.inject({ method: 'POST', url: '/v1/batches?dry_run=true', payload: { items } });
-  await addOlder();
-  const [late, plain] = await add(...items, value('b1'));
-  t.match(late!.errors![0]!.message, /older workers are alive: .* on old-host/);
-  t.equal(plain!.verdict, 'accepted');
-  await database.query(`delete from sluice.workers where host = 'old-host'`);
-  t.equal((await add(...items))[0]!.verdict, 'accepted');
-  await t.rejects(addOlder(), /workers_version/);
 });

@@ -4,8 +4,6 @@ import { randomBytes } from 'node:crypto';
 import { createServer, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
-import { type OldestVersion, selectOldestVersion } from '../../../../../../src/db/program-version.ts';
-import { release1_1, release1_2, release1_3, release1_4 } from '../../../../../../src/db/take-over.ts';
 import { Vault } from '../../../../../../src/engine/decisions/credentials/vault.ts';
 import { buildLiveRequest } from '../../../../../../src/engine/decisions/requests/build-request.ts';
 import type { OutboundRequest } from '../../../../../../src/engine/decisions/requests/outbound-request.ts';
@@ -15,7 +13,6 @@ import { Sha256, SignatureV4 } from '../../../../../../tools/exports/aws-signatu
 import { Webhook } from '../../../../../../tools/exports/standard-webhooks.ts';
 import { claimedJob, upstream } from '../../../../../support/claimed-job.ts';
 import { listen } from '../../../../../support/listen.ts';
-import { admitOldReleases } from '../../../../../support/old-releases.ts';
 import { buildSearch } from '../../../../../support/questions.ts';
 import { newKey, recordingServer, useVault } from '../../../../../support/vault-api.ts';
 
@@ -230,29 +227,3 @@ t.test('a malformed secret, region or token is refused', async (t) => {
   await t.rejects(api.putApi({ credentials: { ...aws, session_token: 'a\nb' } }), /\/credentials\/session_token/);
   await t.resolves(api.putApi({ credentials: { ...webhooks, secret: `\${API_KEY}` } }));
 });
-
-const lookup = { method: 'POST', path: '/orders', key: '/ref', get: '/orders/{key}' };
-const uses = {
-  'a lookup': [{ lookups: [lookup] }, undefined, release1_2],
-  'rules in a lookup': [{ lookups: [{ ...lookup, rules: [{ then: 'success' }] }] }, undefined, release1_3],
-  '{query:name} in a lookup': [{ lookups: [{ ...lookup, get: '/{query:a}/{key}' }] }, undefined, release1_3],
-  key_format: [{ key_format: 'uuid' }, undefined, release1_4],
-  'method in a rule': [{ rules: [{ method: 'GET', then: 'fail' }] }, undefined, release1_4],
-  'aws_sigv4 on an upstream': [{ credentials: aws }],
-  'standard_webhooks on an account': [{}, { credentials: webhooks }],
-  'previous_secret on an upstream': [{ credentials: rotating }, undefined, release1_2],
-  'previous_secret on an account': [{}, { credentials: rotating }, release1_2],
-  'a secret in base_url': [{ base_url: `http://127.0.0.1:9/\${API_KEY}` }],
-};
-for (const [name, [definition, account, release = release1_1]] of Object.entries(uses)) {
-  t.test(`the first use of ${name} takes the database over`, async (t) => {
-    const api = await useVault(t, 'http://127.0.0.1:9', undefined, true);
-    await admitOldReleases(api.database);
-    const oldest = async () => (await api.database.query<OldestVersion>(selectOldestVersion))[0]!.oldest;
-    await api.putApi({ base_url: `http://127.0.0.1:9/\${UNLISTED}`, credentials: { type: 'bearer', token: 'a' } });
-    t.ok((await oldest()) < release1_1.programVersion, 'what 1.0.0 can use does not');
-    await api.putApi(definition);
-    if (account !== undefined) await api.putAccount('a', account);
-    t.equal(await oldest(), release.programVersion);
-  });
-}

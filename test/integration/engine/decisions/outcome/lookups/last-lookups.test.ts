@@ -4,7 +4,6 @@ import { reap } from '../../../../../../src/engine/worker/maintenance.ts';
 import { systemClock } from '../../../../../../src/system/clock.ts';
 import { databaseNowMs } from '../../../../../support/counted-clock.ts';
 import { created, findsAll, listing, lookup, order, useLookedUpJobs } from '../../../../../support/looked-up-jobs.ts';
-import { admitOldReleases } from '../../../../../support/old-releases.ts';
 import { elements, lost, response } from '../../../../../support/packed-jobs.ts';
 
 async function setup(t, cause, upstream = {}) {
@@ -136,13 +135,4 @@ t.test('a job that already waits for its lookup is cancelled with its batch', as
   await work(lost);
   await cancelBatch();
   t.has(await job('a'), { state: 'cancelled', in_doubt: true });
-});
-
-t.test('beside a worker of 1.2.0, which would send it after an absence, an expired job is held', async (t) => {
-  const { interrupt, database, repeat, job } = await setup(t, 'expired');
-  await interrupt(order('a'));
-  await admitOldReleases(database);
-  await database.query('update sluice.workers set version = 72');
-  t.same(await repeat(1, findsAll), []);
-  t.has(await job('a'), { state: 'held', in_doubt: true });
 });

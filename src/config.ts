@@ -1,7 +1,7 @@
 /**
  * Turns the environment into a `Config`, and is the only file that reads it. Reports all errors at once, each with the
  * variable's name and the allowed values. A variable that is set but empty is an error, because its meaning would be unclear.
- * Variables that other programs read too, and that an earlier release ignored, cause a warning where Sluice can do without them.
+ * Variables that other programs read too cause a warning where Sluice can do without them.
  * Messages never repeat values that may be secret.
  */
 

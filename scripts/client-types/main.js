@@ -27,10 +27,6 @@ function withKnownValues(schema) {
 const spec = JSON.parse(readFileSync(new URL('../../openapi/openapi.json', import.meta.url), 'utf8'), (_name, value) =>
   withKnownValues(withoutAbsentNull(value)),
 );
-// The client exports `SubmitBatchData`, which was released as the type of a dry run.
-spec.paths['/v1/batches'].post.responses[200].content['application/json'].schema = {
-  $ref: '#/components/schemas/DryRunAnswer',
-};
 // The document allows a string too, for the sake of other generators.
 spec.components.schemas.DryRunAnswer.properties.batch_id.const = null;
 

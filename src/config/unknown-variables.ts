@@ -7,9 +7,6 @@ const prefix = 'SLUICE_';
 /** Kubernetes sets these variables in every container if a Service is named `sluice`. */
 const ofKubernetes = /^SLUICE_(SERVICE|PORT)(_|$)/;
 
-/** The first release started with names that resemble these, such as SLUICE_SHELL. */
-const addedLater = /^(CALLBACK_SECRET|CELL|DIRECT_URL|ENCRYPTION_KEYS|LIVE_\w+|RESTORED|STRICT|\w+_FILE)$/;
-
 /** Finds unknown `SLUICE_` variables. Misspelt names are errors; other names cause a warning. */
 export function strangers(env: Environment): { misspelt: string[]; unknown: string[] } {
   const known = [
@@ -26,10 +23,7 @@ export function strangers(env: Environment): { misspelt: string[]; unknown: stri
     // Compared without the prefix, which would make everything alike.
     const near = nearName(name.slice(prefix.length), ends);
     if (near === undefined) unknown.push(`${name}: there is no such variable, so it does nothing`);
-    else {
-      const lines = addedLater.test(near) ? unknown : misspelt;
-      lines.push(`${name}: there is no such variable (did you mean ${prefix}${near}?)`);
-    }
+    else misspelt.push(`${name}: there is no such variable (did you mean ${prefix}${near}?)`);
   }
   return { misspelt, unknown };
 }

@@ -227,9 +227,10 @@ t.test('a key that can be guessed is taken, with a warning that does not repeat 
 });
 
 t.test('names that nearly are ours', async (t) => {
-  t.same(issuesOf({ SLUICE_CONCURENCY: '8', SLUICE_LEASE: '5' }), [
+  t.same(issuesOf({ SLUICE_CONCURENCY: '8', SLUICE_LEASE: '5', SLUICE_CELLS: '1' }), [
     'SLUICE_CONCURENCY: there is no such variable (did you mean SLUICE_CONCURRENCY?)',
     'SLUICE_LEASE: there is no such variable (did you mean SLUICE_LEASE_SECONDS?)',
+    'SLUICE_CELLS: there is no such variable (did you mean SLUICE_CELL?)',
   ]);
 
   t.test('others are only worth a warning', async (t) => {
@@ -310,13 +311,12 @@ t.test('values in files', async (t) => {
   });
 });
 
-t.test('what the first release ignored does not prevent the start', async (t) => {
+t.test('settings that other programs read too do not prevent the start', async (t) => {
   t.match(loadConfig({ OTEL_EXPORTER_OTLP_ENDPOINT: '' }), strictly({ tracing: false, warnings: { length: 0 } }));
   t.match(
     loadConfig({ OTEL_EXPORTER_OTLP_ENDPOINT: 'collector:4317' }),
     strictly({ tracing: false, warnings: [/no traces/] }),
   );
-  t.match(loadConfig({ SLUICE_CELLS: '1' }).warnings, strictly([/did you mean SLUICE_CELL\?/]));
   t.same(issuesOf({ DATABASE_URL: 'postgresql://db/jobs?schema=public&sslmode=no-verify&statement_timeout=9' }), []);
 });
 

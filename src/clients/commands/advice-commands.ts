@@ -22,7 +22,7 @@ const conditions: Readonly<Record<NonNullable<AdvisedRequest['when']>, string>> 
 const receiptPath = '/v1/receipts?';
 const receiptBody = `    If a program needs the record's id, add --answer '{"id":7}' to the receipt. You cannot add it later.`;
 
-/** Indented. A service of an earlier release gives no requests, or no advice at all. */
+/** Indented. Empty: there is no advice. */
 export function adviceLines({ advice, advised_requests = [] }: Advised, caller: Caller): string[] {
   if (!advice) return [];
   const conditionOf = ({ when }: AdvisedRequest) => (when === null ? 'Now' : conditions[when]);

@@ -30,7 +30,6 @@ export interface NoteOptions {
 /** The number of groups of suspects to print. Further ones are counted. */
 const maxGroups = 10;
 
-/** A service of an earlier release has neither `suspects` nor `repeated`, and gets no notes about them. */
 export async function notesOf(client: SluiceClient, batch: BatchProgress, options: NoteOptions): Promise<string[]> {
   const { batch_id: batchId, jobs, suspects, repeated } = batch;
   const { signal, localApi } = options;

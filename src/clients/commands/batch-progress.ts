@@ -68,11 +68,11 @@ export function progressIn(view: ProgressView, clock: Clock = systemClock): Show
 }
 
 /**
- * An earlier release has no condition, and a later one may have more states.
+ * A later release may have more states.
  * @param isIdle no job has ended lately. Short cooldowns may then follow each other for hours
  */
 function flowOf({ condition }: BatchProgress, nowMs: number, isIdle: boolean): Flow {
-  if (condition?.cause == null) return 'usual';
+  if (condition.cause === null) return 'usual';
   const isShort = condition.until !== null && Date.parse(condition.until) - nowMs < shortWaitMs;
   const isRepeated = condition.state === 'cooling' && isIdle;
   return isShort && !isRepeated ? 'usual' : (flows[condition.state] ?? 'none');

@@ -66,7 +66,6 @@ export function explanationLines(job: Job, explanation: Explanation, caller: Cal
     lines.push(`call ${last.number} at ${last.started_at}: ${outcome}${said === '' ? '' : `, ${shortMessage(said)}`}`);
     if (last.pack_id) lines.push(`pack ${last.pack_id}, size ${last.pack_size}`);
   }
-  // An earlier release has no such fields.
   if (job.erased_at) lines.push(`erased at ${job.erased_at}`);
   if (pack) lines.push(pack);
   if (cancelled_in_doubt)

@@ -92,8 +92,8 @@ export function failureActionCommand(action: Action): Command {
   });
 }
 
-/** The warning for a retry without `--state`. A service of an earlier release gives no `by_state`. */
-function unnamedStates({ by_state = {} }: BatchRetried): string[] {
+/** The warning for a retry without `--state`. */
+function unnamedStates({ by_state }: BatchRetried): string[] {
   const others = Object.entries(by_state)
     .filter(([state]) => state !== 'failed')
     .map(([state, jobs]) => `${jobs} ${state}`);

@@ -56,7 +56,7 @@ const afterACall = ['outcome_unknown', 'operation_unknown', 'replaced_outcome_un
 /** Whether the call of a held job may have taken effect. @param groups the failures of the batch */
 export function heldInDoubt(groups: readonly FailureGroup[], { jobs }: BatchProgress): 'none' | 'some' | 'all' {
   const beforeCall = groups.filter(({ reason }) => !mayHaveTakenEffect({ reason }));
-  const unsent = beforeCall.reduce((sum, { jobs, in_doubt = 0 }) => sum + jobs - in_doubt, 0);
+  const unsent = beforeCall.reduce((sum, { jobs, in_doubt }) => sum + jobs - in_doubt, 0);
   if (unsent === 0) return 'all';
   // The groups also count jobs that have ended, so the numbers alone prove nothing.
   return unsent >= jobs.held && !groups.some(({ reason }) => afterACall.includes(reason ?? '')) ? 'none' : 'some';
@@ -120,8 +120,8 @@ function whatHappened({ upstream, state, status, operation_ended }: FailureGroup
   return `${upstream} accepted the call, ${end}${status > 299 ? ` with ${status}` : ''}`;
 }
 
-/** What follows the id of a job. A service of an earlier release gives no label. */
-export function labelNote(label: string | null | undefined): string {
+/** What follows the id of a job. */
+export function labelNote(label: string | null): string {
   return label ? ` [${label}]` : '';
 }
 

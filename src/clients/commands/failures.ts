@@ -27,12 +27,11 @@ export function failuresCommand(): Command {
   return batchCommand(command, help, async ({ client, batchId, signal }, { json }: { readonly json?: true }) => {
     const path = `/v1/batches/${encodeURIComponent(batchId)}/failures`;
     const report = await client.call<FailureGroups>('GET', path, { signal });
-    // A service of an earlier release may have only `items`.
-    const { items: groups, suspects = [], refused = [] } = report;
+    const { items: groups, refused = [] } = report;
     const causes = [...failureLines(groups, groups.length, client), ...failingLines(report, client)];
     const lines = causes.length === 0 ? ['no failures (dismissed jobs are not shown)'] : causes;
     if (json) {
-      printData(JSON.stringify({ ...report, suspects, refused }));
+      printData(JSON.stringify({ ...report, refused }));
     } else {
       const batch = await client.getBatch(batchId, { signal });
       print([...lines, ...refusedNote(batch), ...(await notesOf(client, batch, { signal })), ...refusedLines(refused)]);

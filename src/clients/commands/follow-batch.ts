@@ -81,7 +81,7 @@ async function byEvents(following: Following, show: ShowBatch, onOutage: OnOutag
     }
   } catch (error) {
     signal.throwIfAborted();
-    // A proxy may block this request, and an earlier release refuses `jobs`. The next read shows whether the service is there.
+    // A proxy may block this request. The next read shows whether the service is there.
     if (!(heldBack.signal.aborted || error instanceof SluiceError || error instanceof SluiceConnectionError))
       throw error;
   } finally {

@@ -23,8 +23,7 @@ export function suspectAdvice(
   method: Job['method'] | undefined,
   { batchId, tenant, isLocal }: AdviceContext,
 ): string[] {
-  // An earlier release has neither `rules_at` nor requests.
-  const { rule, upstream, rules_at: rulesAt = '/rules', advised_requests = [] } = group;
+  const { rule, upstream, rules_at: rulesAt, advised_requests } = group;
   if (!isLocal && advised_requests.length > 0) return adviceLines(group, { tenant });
   if (rulesAt === null) {
     return [
@@ -61,8 +60,7 @@ export function failureRuleAdvice(
   { rule, jobs, status, state, upstream }: FailureGroup,
   { isLocal }: AdviceContext,
 ): string[] {
-  // A service of release 1.0.0 also proposes rules for calls that may have taken effect.
-  if (rule == null || state === 'held' || (status ?? 0) >= 500) return [];
+  if (rule === null || state === 'held') return [];
   const [lead, aim] = rule.then === 'stop' ? ['Until then', 'to stop at its first refusal'] : ['If so', 'to slow down'];
   return [
     `${counted(jobs, 'call')} got the status ${status} ${proposalReason(rule)}`,
@@ -74,7 +72,7 @@ export function failureRuleAdvice(
 
 /** For failures of an outage. Empty: the group proposes no longer time, or the run has no definition to put it in. */
 export function longerRetryAdvice({ retry, upstream }: FailureGroup, { isLocal }: AdviceContext): string[] {
-  if (retry == null || isLocal) return [];
+  if (retry === null || isLocal) return [];
   return [
     `Jobs failed because ${upstream} was unavailable. So that later jobs outlast an outage, add to its definition: "retry": ${JSON.stringify(retry)}`,
   ];

@@ -35,8 +35,7 @@ const columns: Column<Result>[] = [
 ];
 
 export function LiveCalls({ history: { live_calls: results } }: { readonly history: History }) {
-  // A replica of 0.1.0 sends no list.
-  if (!results?.length) return null;
+  if (results.length === 0) return null;
   const errors = results.filter((each) => !isFine(each));
   return (
     <div class="live-calls">

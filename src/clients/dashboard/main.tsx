@@ -90,7 +90,7 @@ function App() {
 }
 
 function Page({ page, id, query }: Route) {
-  // For example where a replica of another version answers without a field.
+  // For example, if the page has stayed open during an upgrade, and cannot read a response of the new version.
   const [failure] = useErrorBoundary();
   if (failure !== undefined) return <Failure>This page cannot show the answer of Sluice. Reload the page.</Failure>;
   if (!may(...scopesOf(page))) return <NoAccess missing={scopesOf(page).filter((scope) => !may(scope))} />;

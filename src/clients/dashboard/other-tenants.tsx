@@ -39,8 +39,7 @@ export async function findInOtherTenants(path: string, query: Query, isCounted =
 
 async function likelyFirst({ state }: Query): Promise<string[]> {
   if (otherTenants.value.length === 0) return [];
-  // A replica of an older version names no tenants.
-  const { tenants = [], problems } = await call<Overview>('GET', '/admin/overview', { query: { problems: 1_000 } });
+  const { tenants, problems } = await call<Overview>('GET', '/admin/overview', { query: { problems: 1_000 } });
   const waiting = tenants.map(({ name }) => name);
   const troubled = problems.flatMap(({ tenant }) => tenant ?? []);
   const named = state === 'ready' || state === 'scheduled' ? [waiting, troubled] : [troubled, waiting];

@@ -83,15 +83,15 @@ export type Detail = 'brief' | 'full';
 
 interface StateOfProps {
   readonly detail?: Detail;
-  readonly state: Condition | null | undefined;
+  readonly state: Condition | null;
   /** A batch has suspect successes or unsent items, so its end gets no tick. */
   readonly isFlawed?: boolean;
 }
 
 /** The condition of an upstream, a limit or a batch, as the API has computed it. No page derives a state by itself. */
 export function StateOf({ state: condition, detail = 'full', isFlawed = false }: StateOfProps) {
-  // A replica of another version may give no condition, or a new state.
-  if (condition == null) return <span class="soft">not available</span>;
+  if (condition === null) return <span class="soft">not available</span>;
+  // A replica of a later version may give a new state.
   const { state, cause, until } = condition;
   return (
     <span class="condition">

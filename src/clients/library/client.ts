@@ -48,7 +48,6 @@ import {
   type JobActionOptions,
   type JobsFilter,
   type JobsTotal,
-  lookOnlyMember,
   type RetryOptions,
 } from './job-actions.ts';
 import { jsonText } from './json-text.ts';
@@ -306,9 +305,9 @@ export class SluiceClient {
     return (await this.call<FailureGroups>('GET', `${batchPath(batchId)}/failures`, options)).items;
   }
 
-  /** Succeeded jobs of the batch whose responses look like errors, in groups. Empty if the service reports none. */
+  /** Succeeded jobs of the batch whose responses look like errors, in groups. */
   async batchSuspects(batchId: string, options: CallOptions = {}): Promise<SuspectGroup[]> {
-    return (await this.call<FailureGroups>('GET', `${batchPath(batchId)}/failures`, options)).suspects ?? [];
+    return (await this.call<FailureGroups>('GET', `${batchPath(batchId)}/failures`, options)).suspects;
   }
 
   /** Retries failed, held, expired and cancelled jobs of the batch, unless `filter.state` names one state. */
@@ -344,7 +343,7 @@ export class SluiceClient {
       ...(action === 'retry' && { lookOnly: true }),
     });
     const { filter, dryRun, signal } = options;
-    const body = { filter, dry_run: dryRun, ...lookOnlyMember(options.lookOnly) };
+    const body = { filter, dry_run: dryRun, look_only: options.lookOnly };
     return this.call('POST', `${batchPath(batchId)}/${action}`, { body, signal });
   }
 
@@ -427,27 +426,13 @@ export class SluiceClient {
   ): Promise<Job> {
     return this.call('POST', `${jobPath(jobId)}/retry`, {
       ...options,
-      body: { fresh_key: freshKey, ...lookOnlyMember(lookOnly) },
+      body: { fresh_key: freshKey, look_only: lookOnly },
     });
   }
 
   /** The tenant and scopes of your API key. */
   me(options: CallOptions = {}): Promise<Me> {
     return this.call('GET', '/v1/me', options);
-  }
-
-  /**
-   * Whether items may have a `label`. A service of an earlier release rejects such items. It asks once, and returns false after any
-   * failure, because the same submission works without labels.
-   */
-  async knowsLabels({ signal }: CallOptions = {}): Promise<boolean> {
-    try {
-      const me = await this.call<Partial<Me> | undefined>('GET', '/v1/me', { signal, repeatable: false });
-      return me?.features?.includes('labels') ?? false;
-    } catch {
-      signal?.throwIfAborted();
-      return false;
-    }
   }
 
   /** Dismisses a job that you no longer need. */

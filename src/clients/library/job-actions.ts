@@ -21,11 +21,6 @@ export interface RetryOptions {
   readonly lookOnly?: boolean | undefined;
 }
 
-/** A service of an earlier release refuses the member, even if it is false. */
-export function lookOnlyMember(lookOnly: boolean | undefined): { look_only?: true } {
-  return lookOnly ? { look_only: true } : {};
-}
-
 const nothing = (): JobsTotal => ({
   changed: 0,
   skipped: 0,
@@ -74,7 +69,7 @@ export async function actOnJobs(
     // Without a cursor, the repeat of a retry would also take the jobs that have failed again.
     const repeatable = action !== 'retry' || dryRun || cursor !== null;
     const request = {
-      body: { filter, dry_run: dryRun, cursor, ...lookOnlyMember(options.lookOnly) },
+      body: { filter, dry_run: dryRun, cursor, look_only: options.lookOnly },
       repeatable,
       signal,
     };

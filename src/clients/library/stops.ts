@@ -15,12 +15,12 @@ export interface StopOptions {
   readonly endOnStop?: boolean | undefined;
 }
 
-/** The service says that no job goes on without a person, also because of a pause. An earlier release may not say so. */
+/** The service says that no job goes on without a person, also because of a pause. */
 export function needsPerson({ status, waits_for_person, conclusion }: BatchProgress): boolean {
   return waits_for_person || (status === 'processing' && conclusion !== null);
 }
 
-/** By the counts, which every release gives. A paused or stopped job counts as ready, so it is not held. */
+/** A paused or stopped job counts as ready, so it is not held. */
 export function hasOnlyHeldJobs(batch: BatchProgress): boolean {
   return isAtRest(batch) && batch.jobs.ready === 0 && batch.jobs.held > 0;
 }
@@ -50,9 +50,7 @@ export async function followStops(
   let last: BatchProgress | undefined;
   for await (const { type, data } of events) {
     const batch = data as BatchProgress;
-    if (type === 'done') return batch;
-    // This event counts stopped jobs as held. The `progress` before it has the true counts.
-    if (type === 'stopped' && endOnStop && last !== undefined) return last;
+    if (type === 'done' || (type === 'stopped' && endOnStop)) return batch;
     if (type !== 'progress') continue;
     const { held_by: stop, jobs } = batch;
     const knownStops = seenStops.size;

@@ -46,7 +46,6 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
   readonly #transport: Transport;
   readonly #lines: Lines;
   readonly #options: SubmitLinesOptions;
-  #name: string | undefined;
   #batchId: string | undefined;
   #summary: BatchProgress | undefined;
   #warnings: readonly string[] = [];
@@ -65,7 +64,6 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     this.#transport = transport;
     this.#lines = lines;
     this.#options = options;
-    this.#name = options.name;
   }
 
   /** undefined until the service responds, or `findBatch` has found the batch. */
@@ -113,10 +111,6 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
       try {
         yield* this.#once(attempt);
       } catch (error) {
-        if (this.#name !== undefined && this.#isRepeatable && knowsNoNames(error)) {
-          this.#name = undefined;
-          continue;
-        }
         if (!this.#goesOnAfter(error)) throw error;
         failures = (await this.#wasWorking(attempt, error, this.#next > before)) ? 1 : failures + 1;
         if (failures === 1) {
@@ -196,7 +190,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     try {
       signal?.throwIfAborted();
       const response = await transport.once('POST', path, {
-        query: { ...this.#options.defaults, name: this.#name, ...callbackParameters(this.#options) },
+        query: { ...this.#options.defaults, name: this.#options.name, ...callbackParameters(this.#options) },
         headers: {
           accept: 'application/x-ndjson',
           'content-type': 'application/x-ndjson',
@@ -288,10 +282,4 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
 
 function waitOf({ code, retryAfterMs }: SluiceError): number | undefined {
   return code === 'stream_in_progress' ? Math.max(retryAfterMs ?? 0, inProgressWaitMs) : retryAfterMs;
-}
-
-/** Whether the service is of a release that refuses the parameter `name`. */
-function knowsNoNames(error: unknown): boolean {
-  if (!(error instanceof SluiceError)) return false;
-  return error.problem.errors.some(({ pointer, code }) => pointer === '/query/name' && code === 'unknown_field');
 }

@@ -3,8 +3,6 @@ import { SluiceConnectionError, SluiceError } from '../library/index.ts';
 
 /** A key that may only submit shows nothing. */
 export const unlessForbidden = unlessStatus(403);
-/** A service of an earlier release lacks the route. */
-export const unlessEarlierRelease = unlessStatus(404);
 /** Retention can delete a job or a batch after it was listed. */
 export const unlessGone = unlessStatus(404, 410);
 

@@ -68,7 +68,7 @@ export class Members {
     return this.pointers().filter((pointer) => !parents.has(pointer));
   }
 
-  /** @param origin of the counts. Without a list, a sparse column raises no doubt, because released commands must keep working */
+  /** @param origin of the counts. Without a list, a column that was filled in under 90% of the rows raises no doubt */
   doubtsSince({ rows: allRows, members }: MemberCounts, origin: 'run' | 'run_with_list' | 'list'): string[] {
     return Object.entries(members).flatMap(([pointer, { rows, hasDates }]) => {
       const { filled = 0, dated = 0 } = this.#counts.get(pointer) ?? {};

@@ -2,7 +2,7 @@
 
 import { quoted } from '../../system/errors.ts';
 import { UsageError } from '../commands/run-client-command.ts';
-import { type SluiceClient, SluiceError } from '../library/index.ts';
+import { type GetUpstreamAliasesData, type SluiceClient, SluiceError } from '../library/index.ts';
 import { digestOf } from '../spreadsheet/calls/digest.ts';
 import { columnKey } from '../spreadsheet/table/table.ts';
 import type { SyncOptions } from './options.ts';
@@ -28,17 +28,11 @@ const names = {
 export async function readTarget(client: SluiceClient, options: SyncOptions, signal: AbortSignal): Promise<Target> {
   const { upstream, partitionKey, path = options.recordPath!, keyColumn } = options;
   const route = `/v1/upstreams/${encodeURIComponent(upstream)}/aliases`;
-  const found = await client
-    .call<{ address_digest?: string }>('GET', route, { query: { partition_key: partitionKey }, signal })
+  const { address_digest: address } = await client
+    .call<GetUpstreamAliasesData>('GET', route, { query: { partition_key: partitionKey }, signal })
     .catch((error: unknown) => {
-      if (!(error instanceof SluiceError)) throw error;
-      if (error.code === 'not_found') throw new UsageError(error.problem.detail);
-      // An earlier release refuses the parameter.
-      if (error.code !== 'invalid_request' || partitionKey === undefined) throw error;
-      return undefined;
+      throw error instanceof SluiceError && error.code === 'not_found' ? new UsageError(error.problem.detail) : error;
     });
-  const address = found?.address_digest;
-  if (address === undefined) throw new UsageError('sluice sync needs a service of version 1.10.0 or later.');
   const { tenant } = await client.me({ signal });
   return { tenant, upstream, account: partitionKey ?? '', address, path, keyColumn: columnKey(keyColumn) };
 }

@@ -25,21 +25,17 @@ const tenantSchema = z.object({ name: z.string().describe('Send it as `Sluice-Te
   examples: [{ name: 'acme' }],
 });
 
-/** What a client cannot try without harm: a release without labels rejects each item that has one. */
-const features = ['labels'];
-
 const meSchema = z
   .object({
     keys_enabled: z.boolean().describe('Requests need an API key'),
     name: z.string().nullable().describe('Name of the key that was sent; null: none was'),
     tenant: z.string().describe('The tenant whose data it sees'),
     scopes: z.array(z.enum(scopes)).describe('What it allows'),
-    features: z.array(z.string()).describe('`labels`: an item can have a `label`. Earlier releases have no such list'),
   })
   .meta({
     id: 'Me',
     description: 'What the sender of a request may do',
-    examples: [{ keys_enabled: true, name: 'importer', tenant: 'acme', scopes: ['submit', 'read'], features }],
+    examples: [{ keys_enabled: true, name: 'importer', tenant: 'acme', scopes: ['submit', 'read'] }],
   });
 
 export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): Promise<void> {
@@ -161,7 +157,6 @@ export async function accessPlugin(app: FastifyInstance, deps: AccessOptions): P
       name: principal.name,
       tenant: principal.tenant,
       scopes: scopes.filter((scope) => principal.scopes.has(scope)),
-      features,
     }),
   );
 }

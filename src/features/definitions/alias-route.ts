@@ -12,7 +12,7 @@ import { type DefinitionDependencies, getDefinition } from './manage-definitions
 const aliasesSchema = z
   .object({
     aliases: z.array(z.string()).describe('Their names'),
-    address_digest: z.string().optional().describe('Changes when the `base_url` changes. Absent before version 1.10.0'),
+    address_digest: z.string().describe('Changes when the `base_url` changes'),
   })
   .describe('The aliases');
 

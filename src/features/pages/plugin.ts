@@ -18,9 +18,7 @@ type PageOptions = { readonly adminKey: string | undefined; readonly readOpenApi
 
 export async function pagesPlugin(app: FastifyInstance, { adminKey, readOpenApi }: PageOptions): Promise<void> {
   dashboardRoutes(app, adminKey !== undefined);
-  for (const url of ['/openapi.json', '/docs/json']) {
-    sendPageFile(app, url, { source: readOpenApi, type: 'application/json', contentSecurityPolicy });
-  }
+  sendPageFile(app, '/openapi.json', { source: readOpenApi, type: 'application/json', contentSecurityPolicy });
   for (const [url, [source, type]] of Object.entries(files)) {
     sendPageFile(app, url, { source, type, contentSecurityPolicy });
   }

@@ -117,7 +117,7 @@ t.test('a limit without `per` keeps the stored period or gets one second, with a
   t.match(checked, strictly({ code: 0, stderr: /\/rate_limits\/filed\/per warning/ }));
 });
 
-t.test('an event counts the jobs as held once all that remain wait in stopped lanes', async (t) => {
+t.test('the event `stopped` follows the progress once all remaining jobs wait in stopped lanes', async (t) => {
   const { client, url } = await setup(t);
   await client.putUpstream('api', url);
   await client.putUpstream('later', url, { paused: true });
@@ -134,18 +134,14 @@ t.test('an event counts the jobs as held once all that remain wait in stopped la
   for await (const event of client.events(batch_id, { signal: AbortSignal.timeout(hangMs) })) {
     if (event.type === 'job') continue;
     if (last === undefined) await client.call('POST', '/admin/upstreams/later/resume');
-    // The condition on which the first `sluice submit --wait` ends.
-    const { held, scheduled, ready, running } = event.data.jobs;
-    if (held > 0 && scheduled + ready + running === 0) {
-      t.match(
-        event,
-        strictly({ type: 'stopped', data: { jobs: { held: 5, succeeded: 1 }, held_by: { status: 401 } } }),
-      );
+    if (event.type === 'stopped') {
+      t.strictSame(event.data, last);
       break;
     }
     last = event.data;
   }
-  t.match(last, strictly({ jobs: { ready: 5, held: 0, succeeded: 1 } }), '`progress` has the states of the jobs');
+  t.match(last, strictly({ jobs: { ready: 5, held: 0, succeeded: 1 }, held_by: { status: 401 } }));
+  t.hasStrict(await client.waitForEnd(batch_id, { endOnStop: true }), { jobs: { ready: 5, held: 0 } });
 });
 
 t.test('a later batch with another token does not show the stop that it passes', async (t) => {
@@ -161,7 +157,7 @@ t.test('a later batch with another token does not show the stop that it passes',
   t.match(await client.batch(refused.batch_id), strictly({ held_by: { status: 401 } }));
 });
 
-t.test('the reference is also at /docs/ and /docs/json, without a key', async (t) => {
+t.test('the reference is also at /docs/, without a key', async (t) => {
   const { connectionString } = await createTestDatabase(t);
   const env = { SLUICE_ADMIN_KEY: 'admin-key-of-this-test' };
   const { url } = await startService(t, { databaseUrl: connectionString, env });
@@ -170,7 +166,6 @@ t.test('the reference is also at /docs/ and /docs/json, without a key', async (t
     t.equal(response.status, 200, String(path));
     return response.text();
   };
-  t.equal(await text('/docs/json'), await text('/openapi.json'));
   const page = await text('/docs/');
   const base = new URL(/<base href="(.*?)">/.exec(page)?.[1] ?? '', `${url}/docs/`);
   for (const [, file] of page.matchAll(/src="(.*?)"/g)) await text(new URL(file!, base));

@@ -436,18 +436,6 @@ t.test(
     await field(label).fill('a day');
     await field(label).press('Enter');
     t.match(await errorAt(label), /number/);
-    const detail = '/retry/for_s needs version 1.1.0 in every replica, but older workers are alive: w1 on host-a';
-    const json = { type: 'about:blank', title: 'Conflict', status: 409, code: 'conflict', detail, errors: [] };
-    await page.route(`**${path}`, (route) =>
-      route.request().method() === 'PATCH'
-        ? route.fulfill({ status: 409, contentType: 'application/problem+json', body: JSON.stringify(json) })
-        : route.fallback(),
-    );
-    await field(label).fill('3600');
-    await field(label).press('Enter');
-    await page.locator('.error').getByText('w1 on host-a').waitFor();
-    t.match(await errorAt(label), containing('leave this field empty'));
-    await page.unroute(`**${path}`);
 
     await field(label).fill('');
     await save();

@@ -56,7 +56,7 @@ t.test('one thread makes the document for all requests, so the event loop of the
 
   const responses = await Promise.all([app.inject('/openapi.json'), app.inject('/openapi.json')]);
   const [[posted], [exitCode]] = await threads[0];
-  responses.push(await app.inject('/docs/json'));
+  responses.push(await app.inject('/openapi.json'));
   t.equal(threads.length, 1);
   t.equal(exitCode, 0, 'the thread ends by itself');
   t.ok(posted === text && responses.every(({ body }) => body === text), 'each response has the bytes of the snapshot');

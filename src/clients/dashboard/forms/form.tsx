@@ -98,12 +98,6 @@ export function Form({ form: { issues, busy }, submit, run, otherButtons, childr
 
 export function issuesOf(error: Error): readonly Issue[] {
   if (error instanceof InvalidInput) return error.issues;
-  // A worker of an older release is alive, and the user may not be the one who can upgrade it.
-  // This problem has no `errors`, so only its detail has the pointer.
-  if (error instanceof SluiceError && error.code === 'conflict' && error.problem.detail.includes('/retry/for_s')) {
-    const refusal = problemText(error).replace(/\.$/, '');
-    return [{ pointer: '/retry/for_s', message: `${refusal}. Or leave this field empty for now.` }];
-  }
   if (!(error instanceof SluiceError) || error.problem.errors.length === 0) {
     return [{ pointer: '', message: problemText(error) }];
   }

@@ -171,7 +171,7 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
               </dd>
             </div>
           ))}
-        {upstreams != null && upstreams.length > 0 && (
+        {upstreams.length > 0 && (
           <div>
             <dt>sent to</dt>
             <dd>

@@ -122,7 +122,7 @@ function Done(batch: BatchSummary) {
         <span class="note failures">
           {count(failed)}
           {failed === maxFailed && exact === undefined && '+'} failed
-          {batch.condition?.state === 'completed' && ', and replaced'}
+          {batch.condition.state === 'completed' && ', and replaced'}
         </span>
       )}
       {progress !== null && (

@@ -44,7 +44,7 @@ export function FailureGroups({ batchId, from, empty, only = () => true }: Group
   const own = usePolled<Groups>(from ? undefined : pathsOf(batchId).groups);
   return (
     <Loaded from={from ?? own}>
-      {({ items, suspects = [], refused = [], failing = [], failing_sampled = false }) => (
+      {({ items, suspects, refused = [], failing = [], failing_sampled = false }) => (
         <>
           {items.filter(only).map((group) => (
             <Group key={group.job_id} group={group} batchId={batchId} />

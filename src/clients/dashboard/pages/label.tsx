@@ -2,9 +2,8 @@
 import type { JobSummary } from '../../library/generated/api-types.ts';
 import { link } from '../route.ts';
 
-/** A replica of another version may give no label. */
 interface Labelled {
-  readonly label?: string | null;
+  readonly label: string | null;
 }
 
 export function nameOf<Key>({ label, idempotency_key }: Labelled & { readonly idempotency_key: Key }): string | Key {

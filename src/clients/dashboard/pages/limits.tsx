@@ -119,9 +119,9 @@ const queueColumns: Column<Queue>[] = [
   ['Control', ({ name, paused }) => <PauseButton kind="queues" name={name} closed={paused} />, 'control'],
 ];
 
-/** Who has closed it, so that others know whom to ask. (A replica of an older version does not say.) */
-export function PausedBy({ pause }: { readonly pause: Queue['pause'] | undefined }) {
-  if (pause == null) return null;
+/** Who has closed it, so that others know whom to ask. */
+export function PausedBy({ pause }: { readonly pause: Queue['pause'] }) {
+  if (pause === null) return null;
   return (
     <span class="under">
       <Ago time={pause.at} />

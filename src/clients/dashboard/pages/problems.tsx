@@ -133,8 +133,7 @@ export function Cure({ problem, condition }: FoundProps) {
 
 /** undefined: the problem has no cure, or a request cures it. */
 function curePage({ cure, upstream, partition_key, limit }: OverviewProblem): string | undefined {
-  // A replica of an older version names no cure.
-  if (cure == null) return undefined;
+  if (cure === null) return undefined;
   switch (cure.action) {
     case 'request':
       return undefined;

@@ -19,8 +19,7 @@ const columns: Column<Tenant>[] = [
   ['Scheduled', countOf('scheduled'), 'number'],
 ];
 
-/** A replica of an older version names no tenants. */
-export function WaitingTenants({ tenants = [] }: Overview) {
+export function WaitingTenants({ tenants }: Overview) {
   if (tenants.every(({ name }) => name === defaultTenant)) return null;
   const title = 'Tenants with the most waiting jobs';
   return (

@@ -1,7 +1,6 @@
 /** Reads the step that the service has chosen. A step or a condition that this release does not know gives no retry. Pure. */
 import type { AdvisedRequest, Explanation } from '../generated/api-types.ts';
 
-/** A service of an earlier release may have none of these. */
 export type Advised = Pick<Explanation, 'step' | 'step_job_id' | 'advice' | 'advised_requests'>;
 
 /** Whether a person needs to know nothing about the API's records to send the request. */

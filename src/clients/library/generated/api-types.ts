@@ -3719,8 +3719,6 @@ export interface Me {
   tenant: string;
   /** What it allows */
   scopes: ("submit" | "read" | "receipts" | "admin" | "accounts" | "erase")[];
-  /** `labels`: an item can have a `label`. Earlier releases have no such list */
-  features: string[];
 }
 
 /** The body of the callback for a batch whose jobs have begun to wait for a person */
@@ -8351,8 +8349,8 @@ export interface GetUpstreamAliasesParams {
 export interface GetUpstreamAliasesData {
   /** Their names */
   aliases: string[];
-  /** Changes when the `base_url` changes. Absent before version 1.10.0 */
-  address_digest?: string;
+  /** Changes when the `base_url` changes */
+  address_digest: string;
 }
 
 export interface ListAccountsParams {
@@ -8930,7 +8928,8 @@ export interface SubmitBatchParams {
   dry_run?: "true" | "false";
 }
 
-export type SubmitBatchData = DryRunAnswer;
+/** For a dry run: the expected result, always a `DryRunAnswer`. Nothing is stored */
+export type SubmitBatchData = DryRunAnswer | BatchAnswer;
 
 export interface CancelBatchParams {
   /** Id of the batch, from the response to its submission */

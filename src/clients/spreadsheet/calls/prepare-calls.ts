@@ -21,7 +21,7 @@ export async function prepareCalls(
   const read = await settleResult(calls, { client, upstream: defaults.upstream, name, again, updates, signal });
   const settled = await withoutOrderedConflicts({ client, calls: read, defaults, signal });
   const { labelledItems } = settled;
-  if (labelledItems === undefined || !(await client?.knowsLabels({ signal }))) return settled;
+  if (labelledItems === undefined || client === undefined) return settled;
   return { ...settled, lines: labelledItems, items: labelledItems };
 }
 

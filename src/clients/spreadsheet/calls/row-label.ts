@@ -1,7 +1,7 @@
 /**
  * The label of a row, such as "row 17: ada@example.com": its number and one telling cell. That is the key column, else a cell in
  * the URL, else the most telling cell of the body. `RowItems.labelOf` makes it, and `prepareCalls` chooses the items with labels
- * if the service knows them. No key or hash depends on a label.
+ * for a submission. No key or hash depends on a label.
  *
  * Invariant: the cell is one that the call sends. It is never a cell of a header, and never looks like a secret.
  */

@@ -46,8 +46,7 @@ export async function* entriesOf(
     next += 1;
     const { state, reason, message } = line.answer;
     const waits = message === null && reason !== 'following' && (state === 'ready' || state === 'scheduled');
-    // An earlier release has no condition.
-    if (waits && cause === undefined) cause = (await client.getBatch(batchId, options)).condition?.cause ?? null;
+    if (waits && cause === undefined) cause = (await client.getBatch(batchId, options)).condition.cause;
     yield waits && cause ? withMessage(line, `${waitsToBeSent}. ${cause}`) : line;
   }
   for (; next < total; next += 1) yield next < matched ? await refusalAt(next) : notSubmittedEntry(next);

@@ -10,7 +10,7 @@ import { RowProblem } from '../calls/problems.ts';
 import { RowItems } from '../calls/row-items.ts';
 import { tableRows } from '../calls/row-sources.ts';
 import { type Doubt, doubtSentence } from '../doubts/doubt.ts';
-import { unlessEarlierRelease, unlessForbidden } from '../expected-errors.ts';
+import { unlessForbidden } from '../expected-errors.ts';
 import { comparedMethod } from '../submission/decide-row.ts';
 import { inLookups } from '../submission/receipts.ts';
 import { columnKey, type Table } from '../table/table.ts';
@@ -39,7 +39,6 @@ interface FoundOrigin extends Pick<ResultInput, 'origin' | 'dispute'> {
 
 const otherName =
   'Warning: that run wrote this header under another file name. If this file is from elsewhere, its POSTs can be repeated.';
-const noRecords = 'The service is of an earlier release, and does not record which run wrote a result.';
 const [lookedUpRows, jobsOfKeys] = [500, 5];
 
 export async function settleResult(calls: Calls, search: ResultSearch): Promise<Calls> {
@@ -128,8 +127,8 @@ async function findOrigin(
 ): Promise<FoundOrigin> {
   if (!own.hasStates) return { origin: 'same' };
   const { columns } = table;
-  const records = await client.listRuns({ signal }).catch(unlessEarlierRelease);
-  const recorded = recordedOrigin(records ?? [], { columns, own, name }, options);
+  const records = await client.listRuns({ signal });
+  const recorded = recordedOrigin(records, { columns, own, name }, options);
   const fits = recorded.fillerOf !== undefined;
   if (recorded.isNamed || recorded.origin === 'same') return recorded;
 
@@ -152,7 +151,7 @@ async function findOrigin(
   const { origin, jobs } = await originOf(matched, own, operation, async ({ job }) => {
     return (await client.getBatch(job.batch_id, { signal })).name === (name ?? null);
   });
-  if (origin === 'unknown' || (fits && origin === 'other')) return records ? byHeader : { origin, notes: [noRecords] };
+  if (origin === 'unknown' || (fits && origin === 'other')) return byHeader;
   return { origin, fillerOf: (column) => fillerOf(columns.indexOf(column), column, jobs) };
 }
 

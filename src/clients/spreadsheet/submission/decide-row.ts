@@ -23,8 +23,6 @@ export interface KnownCall {
   readonly isOverwritten?: boolean;
   /** Its answer counts, but it cannot be sent for the row: its headers or its key differ, or its job is deleted. */
   readonly isOutdated?: boolean;
-  /** The service is of an earlier release, and cannot give the answer of this call to the row. */
-  readonly isOutOfReach?: boolean;
   /** It was never sent. It is held because the call that it replaced may have taken effect. */
   readonly isHeldForEarlier?: boolean;
   readonly isDismissed?: boolean;
@@ -68,7 +66,6 @@ export type NotSent =
   | 'held'
   | 'shown'
   | 'shown-held'
-  | 'forgotten'
   | 'later';
 
 /** What a row reports. The plan and the exit code count these (`countRow`), and the output reads them from the items (`lineOf`). */
@@ -112,7 +109,7 @@ function compareRow(row: RowFacts, wishes: Wishes): Decision {
   const isReusable = kind === 'unchanged' && !isDeclaredSame && !call.isOutdated;
 
   if (wishes.again) {
-    if (call.state === 'running' && kind === 'unchanged' && !call.isOutOfReach) return { kind, action: 'answer', call };
+    if (call.state === 'running' && kind === 'unchanged') return { kind, action: 'answer', call };
     if (call.state === 'waiting') return isReusable ? { kind, action: 'continue', call } : { kind, action: 'replace' };
     return { kind, action: kind === 'changed' && !mayHaveActed(call) ? 'replace' : 'send' };
   }
@@ -121,9 +118,6 @@ function compareRow(row: RowFacts, wishes: Wishes): Decision {
   if (isDue(row, call, wishes)) {
     if (!isReusable) return withNewCall(row, call, wishes, kind);
     return { kind, action: call.state === 'waiting' ? 'continue' : 'retry', call };
-  }
-  if (call.isOutOfReach) {
-    return row.method === 'POST' ? { kind, action: 'report', why: 'forgotten' } : { kind, action: 'send' };
   }
   return { kind, action: 'answer', call, recordsDone: call.state === 'held' && wishes.held === 'done' };
 }

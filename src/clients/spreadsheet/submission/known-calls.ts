@@ -40,7 +40,6 @@ export class KnownCalls {
   hasCalls = false;
   /** Whether a POST that may have taken effect belongs to no row. */
   hasStrayPosts = false;
-  isEarlierRelease = false;
   readonly strays: StrayPosts;
   readonly respelled = new RespelledKeys();
   /** undefined: the URL has no placeholder, so it names no record. */
@@ -89,8 +88,7 @@ export class KnownCalls {
       if (options.historyOf.has(calls.numberOf(index))) known.history.set(rows.first[index]!, []);
     }
     if (hasRows(calls)) await known.#read({ ...submission, client });
-    const looksUp = !hasRows(calls) || known.isEarlierRelease;
-    if (looksUp || known.#hasHeaders) await known.#askByKey({ ...submission, client }, own, looksUp);
+    if (!hasRows(calls) || known.#hasHeaders) await known.#askByKey({ ...submission, client }, own);
     await known.respelled.findRows(calls, (index) => {
       const call = known.callOf(rows.first[index]!);
       return call === undefined || hadNoEffect(call);
@@ -126,7 +124,6 @@ export class KnownCalls {
     return Object.assign(call, {
       isOverwritten: (this.#writtenMs[group] ?? 0) > call.startedMs && !isSibling,
       isOutdated: !isNamedByKey || call.hasOtherHeaders === true || call.isDeleted === true,
-      isOutOfReach: !isNamedByKey && this.isEarlierRelease,
     });
   }
 
@@ -148,22 +145,20 @@ export class KnownCalls {
     const seeksStrays = calls.kind === 'table' && (method === 'POST' || ignoresColumns);
     // A result has the rows of a file with another name.
     const name = method === 'POST' && calls.shownState === undefined ? this.#options.name : undefined;
-    const isCurrent = await readCalls(submission, {
+    await readCalls(submission, {
       filter: {
         path_prefix: this.#pattern.literals[0]!,
         ...(!readsAll && { method }),
         ...(name && { batch_name: name }),
       },
-      needsBody: (call) =>
-        (call.method === 'POST' || call.method === 'PATCH' || (seeksStrays && call.method === 'PUT')) &&
-        this.#rowOfKey(rowKeyOf(call.idempotency_key)) === undefined &&
-        (writes
-          ? this.rows.byUrl.get(hashOf(call.path!)) !== undefined
-          : method === call.method && fitsPattern(call.path!, this.#pattern)),
+      needsBody: (put) =>
+        seeksStrays &&
+        writes &&
+        this.#rowOfKey(rowKeyOf(put.idempotency_key)) === undefined &&
+        this.rows.byUrl.get(hashOf(put.path!)) !== undefined,
       take: (call) => this.#take(call, seeksStrays),
       othersSinceMs: () => (writes && this.#oldestMs < Infinity ? this.#oldestMs : undefined),
     });
-    this.isEarlierRelease = !isCurrent;
   }
 
   #rowOfKey(key: RowKey | undefined): number | undefined {
@@ -254,19 +249,19 @@ export class KnownCalls {
     }
   }
 
-  /** Finds the calls of keys that no list has shown, and the calls that were made with other headers. */
-  async #askByKey(submission: Submission, own: OwnKeys, looksUp: boolean): Promise<void> {
+  /** Finds the calls of items and batch lines, which no list shows, and the calls that were made with other headers. */
+  async #askByKey(submission: Submission, own: OwnKeys): Promise<void> {
     const { client, calls, signal } = submission;
     for await (const all of inLookups(own.items())) {
       const items = all.filter(({ index, key }) => key !== null && this.rows.first[index] === index);
-      const unseen = items.filter(({ index }) => looksUp && this.lastRepeat[index] === -1);
+      const unseen = hasRows(calls) ? [] : items;
       const keys = unseen.map(({ key }) => key!);
       for (const [at, { repeat, receipt }] of (await findNewest(client, keys, signal)).entries()) {
         if (receipt === undefined) continue;
         const { index } = unseen[at]!;
         this.lastRepeat[index] = repeat;
         this.hasCalls = true;
-        const call = { ...callOfReceipt(receipt, repeat), isDeleted: hasRows(calls) && receipt.ended_at !== null };
+        const call = callOfReceipt(receipt, repeat);
         this.history.get(index)?.push(call);
         this.#offer(index, call);
       }

@@ -1,6 +1,6 @@
 /**
- * Rows for which a plan makes no call and has no answer. A batch needs one item for each row, so such a row becomes an item that every
- * release rejects. The cause is in its key, so that anyone who reads the batch later can write the entry of the row.
+ * Rows for which a plan makes no call and has no answer. A batch needs one item for each row, so such a row becomes an item that the
+ * service rejects. The cause is in its key, so that anyone who reads the batch later can write the entry of the row.
  */
 import {
   addOption,
@@ -64,11 +64,12 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
     cause: sentence`${option('--first')} limits this run`,
     remedy: 'Run the file again to continue',
   },
-  forgotten: {
-    state: 'rejected',
-    cause: 'the service has made this POST under another or a forgotten key',
-    remedy: 'To get its answer, upgrade the service',
-  },
+};
+
+/** No plan gives `forgotten`, but stored batches can have such items. */
+const storedWords: Readonly<Record<string, Pick<Words, 'state' | 'cause'>>> = {
+  ...notSentWords,
+  forgotten: { state: 'rejected', cause: 'the service has made this POST under another or a forgotten key' },
 };
 
 export interface PlannedEntry {
@@ -81,8 +82,8 @@ export interface PlannedEntry {
 export function plannedEntry(key: string | null): PlannedEntry | undefined {
   const why = /~not-sent-([a-z-]+)$/.exec(key ?? '')?.[1] ?? '';
   if (why === 'kept' || why === 'done') return { state: 'succeeded', reason: why, message: '' };
-  if (!Object.hasOwn(notSentWords, why)) return undefined;
-  const { state, cause } = notSentWords[why as NotSent];
+  if (!Object.hasOwn(storedWords, why)) return undefined;
+  const { state, cause } = storedWords[why]!;
   const reason = state === 'held' ? 'replaced_outcome_unknown' : 'cannot_replace';
   return { state, reason, message: `not sent, because ${textOf(cause)}` };
 }

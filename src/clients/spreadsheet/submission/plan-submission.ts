@@ -135,7 +135,7 @@ export async function planSubmission(
     idempotencyKey: isPlain ? (options.key ?? submissionKey({ sha256 }, defaults)) : undefined,
     summary,
     notes: [
-      ...otherNotes(known, options, conflicts),
+      ...otherNotes(options, conflicts),
       ...(await oldAnswers.notes(options.name)),
       ...earlierValues(calls, known, rowAt),
       ...planNotes(summary),
@@ -270,12 +270,10 @@ function otherKeyColumn(calls: Calls, { strays }: KnownCalls): FileError {
   ]);
 }
 
-function otherNotes(known: KnownCalls, { unfinishedAgain }: PlanOptions, conflicts: number): Sentence[] {
+function otherNotes({ unfinishedAgain }: PlanOptions, conflicts: number): Sentence[] {
   const notes = [
     unfinishedAgain !== undefined &&
       sentence`An earlier run with ${terminalOption('--again')} did not finish. This run continues it.`,
-    known.isEarlierRelease &&
-      'The service is of an earlier release. The comparison reads all jobs of the upstream, and cannot see an edit of a row whose job is deleted.',
     conflicts > 0 &&
       sentence`Calls that were made with another ${option('--header')} count as conflicts: ${conflicts}.`,
     conflicts > 0 &&

@@ -44,7 +44,7 @@ interface Deletion {
 /** Returns the first row with each such key. */
 export async function findUndoneRows(submission: Submission, own: OwnKeys, known: KnownCalls, template: string) {
   const { method } = known.rows;
-  if ((method !== 'POST' && method !== 'DELETE') || !known.hasCalls || known.isEarlierRelease) return new Set<number>();
+  if ((method !== 'POST' && method !== 'DELETE') || !known.hasCalls) return new Set<number>();
   const search = new Search(submission, known, template);
   await (method === 'POST' ? search.readDeletes() : search.readRows(own));
   await search.readPosts();

@@ -36,7 +36,7 @@ export function eventsRoute(
         description:
           'Server-Sent Events. `progress` comes at the start and when counts change, at most twice a second. `job` ' +
           'comes for each job that ends or is held; for a retried job, it comes again. `stopped` follows a ' +
-          '`progress` when all remaining jobs wait in stopped lanes, and counts these jobs as `held`. `done` comes ' +
+          '`progress` when all remaining jobs wait in stopped lanes, and has the same data. `done` comes ' +
           'when the batch is completed or cancelled, and ends the stream. Every event has an `id`. Send it as ' +
           '`Last-Event-ID` to any replica to continue after that event, without gaps or repetitions. After a ' +
           'failover of the database, all events come again. A client that reconnects after `done` gets a 204, ' +
@@ -114,10 +114,7 @@ function showEvent(event: BatchEvent): string {
   if (event.kind === 'job') return text('job', showJob(event.job));
   const batch = showProgress(event.batch);
   if (event.kind === 'done' || !event.isStopped) return text(event.kind, batch);
-  // The first release held these jobs, and its command line waits until an event has only held jobs left.
-  const { scheduled, ready, held } = batch.jobs;
-  const jobs = { ...batch.jobs, scheduled: 0, ready: 0, held: held + scheduled + ready };
-  return text('progress', batch) + text('stopped', { ...batch, jobs });
+  return text('progress', batch) + text('stopped', batch);
 }
 
 function showJob({ jobId, index, key, state, reason, status, message }: JobEvent): JobEventData {

@@ -7,7 +7,7 @@ import { containing } from '../../../support/patterns.ts';
 
 const local = { batchId: 'B', isLocal: true };
 const rule = { body: { '/error': `it's "$HOME" \\ \`x\`!` }, then: 'throttle', retry_after: 5 } as const;
-const group = { upstream: 'api', rule } as unknown as SuspectGroup;
+const group = { upstream: 'api', rule, rules_at: '/rules', advised_requests: [] } as unknown as SuspectGroup;
 
 function argumentsIn(line: string): string[] {
   const script = `printf '%s\\n' ${line.slice(line.indexOf('--rule'))}`;

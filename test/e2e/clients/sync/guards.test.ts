@@ -186,10 +186,3 @@ t.test('wrong arguments are refused', async (t) => {
   await wrong('no upstream', ...usualFlags, '--upstream', 'unknown');
   t.notOk(existsSync(state));
 });
-
-t.test('a service that shows no digest of the address is too old', async (t) => {
-  const { refused } = await setup(t);
-  const earlier: typeof fetch = async (input, init) =>
-    String(input).includes('/aliases') ? Response.json({ aliases: [] }) : fetch(input, init);
-  await refused({ mug: 8 }, '1.10.0', { flags: ['--new'], fetch: earlier });
-});

@@ -1,6 +1,5 @@
 /** A label is shown with its item and its job, and does not decide whether two requests are the same. */
 import t from 'tap';
-import { SluiceClient } from '../../../../src/clients/library/index.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { readLine } from '../../../../src/features/submit/ndjson/read-line.ts';
@@ -177,14 +176,5 @@ t.test('labels in the service', async (t) => {
     t.equal((await post(batch, { 'idempotency-key': 'earlier' })).body.replayed, true);
     t.equal((await stream(intake, [item], 'earlier-stream')).lines[0].replayed, true);
     t.equal((await stream(intake, [{ ...item, body: 1 }], 'earlier-stream')).lines[0].error.code, 'resume_mismatch');
-  });
-
-  await t.test('the client learns whether a service knows labels', async (t) => {
-    const knows = (body: object, status = 200) =>
-      new SluiceClient({ fetch: async () => Response.json(body, { status }) }).knowsLabels();
-    const me = await get('/v1/me');
-    t.equal(await knows(me), true);
-    t.equal(await knows({ ...me, features: undefined }), false);
-    t.equal(await knows({}, 404), false);
   });
 });

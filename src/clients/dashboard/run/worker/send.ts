@@ -5,7 +5,6 @@ import { FileError } from '../../../../system/text-file/file-error.ts';
 import { type LineSubmission, SluiceError, SluiceLostLinesError } from '../../../library/index.ts';
 import type { Calls } from '../../../spreadsheet/calls/calls.ts';
 import { digestOf, digestOfAll } from '../../../spreadsheet/calls/digest.ts';
-import { unlessEarlierRelease } from '../../../spreadsheet/expected-errors.ts';
 import { refusedEntry } from '../../../spreadsheet/result/entries.ts';
 import { recordOf } from '../../../spreadsheet/result/run-record.ts';
 import { carryOut } from '../../../spreadsheet/submission/carry-out.ts';
@@ -42,7 +41,7 @@ export async function send(upload: Order<'send'>['input'], context: Context): Pr
   const defaults = lineDefaults(upload.settings);
   // Anyone who may read the batch can download its result, at any time.
   const record = recordOf(calls, answersName(upload.file.name, table));
-  if (record) await client.recordRun(record, { signal }).catch(unlessEarlierRelease);
+  if (record) await client.recordRun(record, { signal });
 
   const submit = async (idempotencyKey: string): Promise<Sent & { readonly hasOldRefusals: boolean }> => {
     // The file goes as soon as the batch has an id, because the page may be closed before the last row is stored.

@@ -2,14 +2,9 @@
 
 import { systemClock } from '../../../../system/clock.ts';
 import { FileError } from '../../../../system/text-file/file-error.ts';
-import {
-  type BatchSummary,
-  type LineSubmission,
-  type SluiceClient,
-  SluiceError,
-  type SluiceLostLinesError,
-} from '../../../library/index.ts';
+import type { BatchSummary, LineSubmission, SluiceClient, SluiceLostLinesError } from '../../../library/index.ts';
 import type { Calls } from '../../../spreadsheet/calls/calls.ts';
+import { unlessForbidden } from '../../../spreadsheet/expected-errors.ts';
 
 const [firstWaitMs, longestWaitMs] = [250, 2_000];
 
@@ -23,16 +18,10 @@ export async function lookForBatch(submission: LineSubmission, signal: AbortSign
 
 /** Whether the batch of this key has ended without all rows. It cannot get the others. */
 export async function hasEndedShort(client: SluiceClient, key: string, rows: number): Promise<boolean> {
-  try {
-    const { items } = await client.call<{ items: BatchSummary[] }>('GET', '/v1/batches', {
-      query: { idempotency_key: key },
-    });
-    return items.some(({ status, counts }) => status !== 'incomplete' && counts.total < rows);
-  } catch (error) {
-    // An earlier release lacks the filter. It refuses the rows of such a batch when they arrive.
-    if (error instanceof SluiceError && error.status < 500) return false;
-    throw error;
-  }
+  const page = await client
+    .call<{ items: BatchSummary[] }>('GET', '/v1/batches', { query: { idempotency_key: key } })
+    .catch(unlessForbidden);
+  return page?.items.some(({ status, counts }) => status !== 'incomplete' && counts.total < rows) ?? false;
 }
 
 export function lostRowsError(lost: SluiceLostLinesError, { numberOf }: Calls): FileError {

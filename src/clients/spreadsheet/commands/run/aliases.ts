@@ -1,7 +1,7 @@
 /** Asks the service which upstreams lead to the same account of the same API. */
 import { type SluiceClient, SluiceError } from '../../../library/index.ts';
 
-/** The other names of an upstream. undefined: the upstream is deleted, or the service is of an earlier release. */
+/** The other names of an upstream. undefined: the upstream is deleted, or the API key may not read or use it. */
 export async function aliasesOf(
   client: SluiceClient,
   name: string,

@@ -10,7 +10,6 @@ import { beforeRetry } from '../../../commands/held-notes.ts';
 import type { ProgressView } from '../../../commands/progress-view.ts';
 import type { BatchProgress } from '../../../library/index.ts';
 import { patiently } from '../../../library/patience.ts';
-import { unlessEarlierRelease } from '../../expected-errors.ts';
 import { entriesOf } from '../../result/entries.ts';
 import { carryOut } from '../../submission/carry-out.ts';
 import type { Submission } from '../../submission/submission.ts';
@@ -57,7 +56,7 @@ export async function sendCalls(run: Run): Promise<Outcome> {
   /** Why the jobs waited while the run went on. After a halt, the cause would be the halt. */
   let cause: string | null = null;
   const onProgress = ({ condition }: BatchProgress) => {
-    cause = condition?.cause == null ? null : run.named(condition.cause);
+    cause = condition.cause === null ? null : run.named(condition.cause);
   };
   const checked = new CheckedLines();
   const upload = new RunUpload(together, checked, (id) => {
@@ -86,7 +85,7 @@ export async function sendCalls(run: Run): Promise<Outcome> {
   const patience = { onOutage: sayOnce(view), ...(signal.aborted ? { patienceMs: 0 } : { signal }) };
   const batch = await patiently(() => client.getBatch(id), patience);
   const record = output.record();
-  if (record) await patiently(() => client.recordRun(record), patience).catch(unlessEarlierRelease);
+  if (record) await patiently(() => client.recordRun(record), patience);
   const { good, incomplete, unanswered } = rows.counts;
   if (good + incomplete + unanswered < calls.total) {
     const entries = entriesOf(client, id, calls.total, { ...patience, cause, rows: () => upload.rows() });

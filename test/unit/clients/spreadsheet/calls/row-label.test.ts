@@ -71,19 +71,15 @@ t.test('any cell makes a legal label of one line', async (t) => {
   t.strictSame(JSON.parse(withLabel('{"body":{}}', 'a "b"')), { body: {}, label: 'a "b"' });
 });
 
-t.test('rows get labels only if the service knows them, and equal rows stay one call', async (t) => {
+t.test('rows get labels, and equal rows stay one call', async (t) => {
   const { calls, items } = await plan('name,city\nAda,London\nAda,London\nGrace,Paris\n', {
     path: '/x',
     mergeEqual: true,
   });
-  const prepared = async (me: object) => {
-    const client = new SluiceClient({ fetch: async () => Response.json(me) });
-    const own = await prepareCalls({ client, calls, defaults: {}, signal: new AbortController().signal });
-    const sent: unknown[] = [];
-    for await (const line of own.lines()) sent.push(JSON.parse(String(line)));
-    return { own, sent };
-  };
-  const { own, sent } = await prepared({ features: ['labels'] });
+  const client = new SluiceClient({ fetch: () => Promise.reject(new Error('labels need no request')) });
+  const own = await prepareCalls({ client, calls, defaults: {}, signal: new AbortController().signal });
+  const sent: unknown[] = [];
+  for await (const line of own.lines()) sent.push(JSON.parse(String(line)));
   const labels = ['row 2: Ada', 'row 3: Ada', 'row 4: Grace'];
   t.strictSame(
     sent,
@@ -91,7 +87,6 @@ t.test('rows get labels only if the service knows them, and equal rows stay one 
   );
   t.equal(own.sha256, calls.sha256);
   t.equal(await callsWithout(own, Uint8Array.of(0, 0, 1)), 1);
-  t.strictSame((await prepared({})).sent, items);
 });
 
 t.test('a file of items has the same hash with other labels, and without them', async (t) => {

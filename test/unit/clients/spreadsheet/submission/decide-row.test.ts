@@ -36,7 +36,6 @@ const cases: Array<[KnownCall | undefined, Wishes, string, string?]> = [
   [same('succeeded', { isOutdated: true }), {}, 'unchanged answer'],
   [same('waiting', { isOutdated: true }), {}, 'unchanged replace'],
   [same('failed', { isOutdated: true }), { retry: true }, 'unchanged replace'],
-  [same('succeeded', { isOutOfReach: true }), {}, 'unchanged send', 'unchanged report forgotten'],
   [edited('failed'), {}, 'changed replace'],
   [edited('waiting'), {}, 'changed replace'],
   [edited('waiting', unknown), {}, 'changed replace', 'changed report held'],

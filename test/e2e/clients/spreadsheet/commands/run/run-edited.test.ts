@@ -593,18 +593,3 @@ t.test('a row whose cell an earlier release read as another text keeps its call'
   const { counts, jobs } = await client.submitLines(lines, { defaults }).end();
   t.same([summary.calls, counts.duplicate, jobs.succeeded], [0, 1, 1]);
 });
-
-t.test('a service without the list of calls gives the same plan, and the run says that it is slower', async (t) => {
-  const realFetch = globalThis.fetch;
-  globalThis.fetch = (address, init) => realFetch(String(address).replace('/v1/calls', '/v1/missing'), init);
-  t.teardown(() => {
-    globalThis.fetch = realFetch;
-  });
-  const { run } = await setup(t);
-  await run('name\nAda\n');
-  const { said, sent } = await run('name,Note\nAda,x\n');
-  t.same([said[0], sent], ['1 row: 0 unchanged, 1 changed, 0 new; 0 calls', []]);
-  t.match(said[1], /earlier release/);
-  for (const tier of ['gold', 'silver', 'gold']) t.equal((await run(`id,tier\n1,${tier}\n`, patch)).sent.length, 1);
-  t.same((await run('id,tier\n1,gold\n', patch)).sent, []);
-});

@@ -315,16 +315,3 @@ t.test('a result without a record repeats no POST after another run has recorded
   await save('a', output.replace('Lima', 'Paris'));
   t.same((await run('a', 'a')).sent, []);
 });
-
-t.test('a service without records sends the next step after a prompt, and only once', async (t) => {
-  const realFetch = globalThis.fetch;
-  globalThis.fetch = (address, init) => realFetch(String(address).replace('/v1/runs', '/v1/missing'), init);
-  t.teardown(() => {
-    globalThis.fetch = realFetch;
-  });
-  const { run, save } = await setup(t);
-  await save('in', 'text\nno sound\nno picture\n');
-  await run('in', 'a', classify);
-  t.equal((await run('a', 'b')).sent.length, 2);
-  t.same((await run('a', 'b')).sent, []);
-});

@@ -32,20 +32,18 @@ export interface State {
 }
 
 const format = 'sluice-sync';
-/** A file has the lowest version that its records allow, so that an earlier release opens it if it can. */
-const firstVersions: Readonly<Record<SyncRecord['is'], number>> = {
-  confirmed: 1,
-  stale: 1,
-  creating: 1,
-  changing: 1,
-  forgotten: 1,
-  displaced: 1,
-  kept: 2,
-  crossed: 2,
+/** Versions 1 and 2 have the same form, with fewer kinds of records and no trial. */
+const version = 3;
+const recordKinds: Readonly<Record<SyncRecord['is'], true>> = {
+  confirmed: true,
+  stale: true,
+  creating: true,
+  changing: true,
+  forgotten: true,
+  displaced: true,
+  kept: true,
+  crossed: true,
 };
-/** An earlier release would ignore an open trial, and send all creates. */
-const trialVersion = 3;
-const latestVersion = Math.max(trialVersion, ...Object.values(firstVersions));
 const charactersPerWrite = 262_144;
 
 export function newState(target: Target): State {
@@ -60,18 +58,18 @@ export async function readState(path: string): Promise<State | undefined> {
     for await (const line of textLines(createReadStream(path))) {
       if (header === undefined) {
         header = JSON.parse(line);
-        if (header?.format !== format || !(header.version <= latestVersion)) break;
+        if (header?.format !== format || !(header.version <= version)) break;
         continue;
       }
       const [key, record] = JSON.parse(line) as [string, SyncRecord];
-      if (Object.hasOwn(firstVersions, record.is)) records.set(key, record);
+      if (Object.hasOwn(recordKinds, record.is)) records.set(key, record);
     }
   } catch (cause) {
     if (codeOf(cause) === 'ENOENT') return undefined;
     if (cause instanceof Error && 'syscall' in cause) throw new UsageError(`cannot read ${path}: ${cause.message}`);
     header = undefined;
   }
-  if (header?.format === format && header.version > latestVersion) {
+  if (header?.format === format && header.version > version) {
     throw new UsageError(`${path} was written by a later version of Sluice. Use that version.`);
   }
   if (header?.format !== format || header.records !== records.size) {
@@ -104,8 +102,6 @@ export function anotherRunError(): CommandError {
 }
 
 function* linesOf({ records, ...header }: State): Generator<string> {
-  let version = header.trial === undefined ? 1 : trialVersion;
-  for (const { is } of records.values()) version = Math.max(version, firstVersions[is]);
   let text = `${JSON.stringify({ format, version, ...header, records: records.size })}\n`;
   for (const entry of records) {
     text += `${JSON.stringify(entry)}\n`;

@@ -9,7 +9,7 @@ import { callsFor, isSubmission, killed, numbered, usualFlags } from './shop-nig
 
 const { setup, client } = await useListedShops();
 const yes = { flags: ['--yes'] };
-const versionOf = (state) => JSON.parse(readFileSync(state, 'utf8').split('\n')[0]!).version;
+const hasTrial = (state) => 'trial' in JSON.parse(readFileSync(state, 'utf8').split('\n')[0]!);
 const existing = numbered(7);
 
 /** Its pages count from 0, so `{page}` misses the first two products. */
@@ -52,12 +52,12 @@ t.test('without a total, one record is doubled, and the advice ends with 0', asy
   const ended = await night({ ...existing, p6: 2 }, 5, ['POST p0'], { p0: 'unlisted' }, isNew);
   t.match(ended.stderr, /created "p0" with the id "8".*delete the new one. Then run again without --new.*--yes/s);
   t.match(ended.report, strictly({ counts: { created: 1, unconfirmed: 2 }, list_error: containing('created "p0"') }));
-  t.equal(versionOf(state), 3);
+  t.ok(hasTrial(state));
   await night({ ...existing, p6: 2 }, 5, [], { p0: 'unlisted' });
   await night(existing, 5, [], { p0: 'listed_twice' }, corrected);
   shop.products.delete('8');
   await synced(existing, ['PUT p6'], corrected);
-  t.equal(versionOf(state), 1);
+  t.notOk(hasTrial(state));
 });
 
 t.test('the old twin of the first create ends the trial only after the new record is deleted', async (t) => {
@@ -104,7 +104,7 @@ t.test('a right list lets the updates and the other creates follow, also if it l
   };
   await synced({ old: 2, ...numbered(3) }, ['PUT old', ...callsFor('POST', numbered(3))], { ...isNew, sleep });
   t.strictSame(seen, [['POST p0']]);
-  t.equal(versionOf(state), 1);
+  t.notOk(hasTrial(state));
 });
 
 t.test('--yes ends the trial only in a later run, and a run without --list is refused', async (t) => {

@@ -92,7 +92,7 @@ t.test('a state that is damaged, foreign or of a later release is refused and ke
     writeFileSync(state, text);
     await refused({ mug: 8, pot: 30 }, /damaged.*--adopt/);
   }
-  writeFileSync(state, whole.replace('"version":1', '"version":99'));
+  writeFileSync(state, whole.replace('"version":3', '"version":99'));
   await refused({ mug: 8, pot: 30 }, 'later version');
   writeFileSync(state, whole);
   await synced({ mug: 8, pot: 30 }, []);

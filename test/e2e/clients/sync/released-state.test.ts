@@ -3,10 +3,12 @@
  * Only one test can run with each file, because a second one would find the batches of the first.
  */
 import { copyFileSync, readFileSync } from 'node:fs';
-import t from 'tap';
-import { useShops, usualFlags } from './shop-nights.ts';
+import t, { type Test } from 'tap';
+import { byLink, useListedShops } from './listed-shop.ts';
+import { numbered, usualFlags } from './shop-nights.ts';
 
-const { client, setup } = await useShops();
+const { client, setup: setupListed } = await useListedShops();
+const setup = (t: Test, flags = usualFlags) => setupListed(t, {}, { flags });
 /** Its last night had these prices, and the API refused the update of the pan and the create of the jug. */
 const recorded = { tässe: 4, mug: 8, pot: 30, pan: -1, jug: -1 };
 const recording = (name: string) => new URL(`../../../support/releases/recorded/${name}.sync`, import.meta.url);
@@ -31,7 +33,7 @@ t.test('with a state of 1.10.0, only the changes are sent, each to its recorded 
 
 t.test('a state of 1.10.0 with templates keeps its stale, forgotten and displaced records', async (t) => {
   const templates = ['--body', '{"sku":"{sku}","price":"{price:number}"}', '--header', 'X-Product: {sku}'];
-  const { shop, state, night, synced, adopting } = await setup(t, undefined, { flags: [...usualFlags, ...templates] });
+  const { shop, state, night, synced, adopting } = await setup(t, [...usualFlags, ...templates]);
   copyFileSync(recording('1.10.0-troubles'), state);
   // The pot is stale, and the create of the jug is forgotten. The pan has got the id of the cup.
   for (const [sku, price] of Object.entries({ mug: 8, pot: 1, pan: 20, jug: 12 })) shop.add({ sku, price });
@@ -39,13 +41,13 @@ t.test('a state of 1.10.0 with templates keeps its stale, forgotten and displace
   const prices = { mug: 8, pot: 8, cup: 8, jug: 12, pan: 20 };
   await night(prices, 5, ['PUT pot'], { jug: 'forgotten', cup: 'id_reused' }, { flags: ['--moved'] });
   await synced(prices, ['PUT jug', 'POST cup'], { flags: adopting({ jug: '4', cup: '' }) });
-  t.equal(versionOf(state), 1);
+  t.equal(versionOf(state), 3, 'it is written in the newest version');
 });
 
 t.test('a state of 1.11.0 keeps each kind of record, and the counts of its members', async (t) => {
   const updateBody = (since: string) => ['--update-body', `{"price":"{price:number}","since":"${since}"}`];
   const flags = [...usualFlags, ...updateBody('2026-03-04'), '--moved'];
-  const { shop, state, run, night, refused, synced, adopting } = await setup(t, undefined, { flags });
+  const { shop, state, run, night, refused, synced, adopting } = await setup(t, flags);
   copyFileSync(recording('1.11.0'), state);
   // In the order of their ids. The pot is stale, the tray archived, and the spoon adopted without a row.
   const known = ['mug', 'pot', 'pan', 'bowl', 'fork', 'lid', 'tray', 'vase', 'jug', 'a', 'b', 'c', 'spoon'];
@@ -67,13 +69,17 @@ t.test('a state of 1.11.0 keeps each kind of record, and the counts of its membe
   await synced(prices, calls, { flags: adopting(ids) });
 });
 
-t.test('a state has version 2 only while it has a record that 1.10.0 does not know', async (t) => {
-  const { shop, state, night, synced, adopting } = await setup(t, { mug: 8 });
-  t.equal(versionOf(state), 1);
-  await night({ mug: 8 }, 0, [], {}, { flags: adopting({ pot: shop.add({ sku: 'pot', price: 1 }) }) });
-  t.equal(versionOf(state), 2);
-  await synced({ mug: 8, pot: 30 }, ['PUT pot']);
-  t.equal(versionOf(state), 1);
+t.test('a state of 1.12.0 with an open trial sends no create until the list shows its record', async (t) => {
+  const { shop, state, list, night, refused, synced } = await setup(t, [...usualFlags, '--moved']);
+  copyFileSync(recording('1.12.0'), state);
+  shop.add({ sku: 'p0', price: 1 });
+  await refused(numbered(3), 'Run again with --list.');
+
+  list.view = () => [];
+  const { report } = await night(numbered(3), 5, [], {}, { flags: byLink });
+  t.match(report.list_error, /created "p0" with the id "1" to test the list/);
+  list.view = (records) => records;
+  await synced(numbered(3), ['POST p1', 'POST p2'], { flags: byLink });
 });
 
 t.test('an address has the digest that 1.10.0 has stored in states', async (t) => {

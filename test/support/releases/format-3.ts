@@ -40,8 +40,10 @@ export const format3Rules: readonly Rule[] = [
 /** Also writes the config file into `folder`. @param filedLimit the size of its two rate limits */
 export function format3Env(folder: string, url: string, filedLimit = 5): Record<string, string> {
   const limit = { limit: filedLimit, per: 60, upstreams: ['filed'] };
+  // The files of the recordings before 1.12.0 lacked this header, so their entry gains it in the upgrade.
+  const filed = { base_url: url, allow_private_addresses: true, idempotency_header: 'Idempotency-Key' };
   const file = {
-    upstreams: { filed: { base_url: url, allow_private_addresses: true } },
+    upstreams: { filed },
     rate_limits: { 'as-filed': limit, changed: limit },
     accounts: { filed: { shop: { credentials: header(secret('SHOP_TOKEN')) } } },
   };

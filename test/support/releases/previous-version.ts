@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { version } from '../../../src/system/version.ts';
 
-/** The version that replicas may still run while this one is rolled out. */
-export const previousVersion = '29939b20';
+/** The latest release. */
+export const previousVersion = 'd862c587';
 /** The first releases import these packages, but their command lines do not use them. */
 const absentPackages = ['@fastify/under-pressure', '@fastify/swagger-ui'];
 const root = fileURLToPath(new URL('../../..', import.meta.url));

@@ -21,6 +21,7 @@ import {
   hasFormat3,
   hasFormat5,
   hasQuestions,
+  hasTenants,
   type Recording,
   recordedUpstream,
   type Submission,
@@ -106,6 +107,7 @@ async function declare(admin: TestClient, url: string): Promise<void> {
     await admin.putUpstream('records', url, { rules: [{ status: 403, then: 'stop', probe_s: 60 }] });
     await admin.putRateLimit('reserve', { limit: 100, per: 60, live_reserve: 0.2, upstreams: ['records'] });
   }
+  if (hasTenants(release)) await admin.putUpstream('payroll', url, { tenants: ['default'] });
   await admin.putRateLimit('hourly', { limit: 2, per: 3600, upstreams: ['limited'] });
   await admin.putRateLimit('bucket', {
     limit: 50,
@@ -179,6 +181,8 @@ async function fill(admin: TestClient, tenantKey: string): Promise<Submission[]>
     await admin.waitForBatch(open.batch_id, 20_000, has('ready', openItems.length));
   }
   await submit(api, [{ idempotency_key: 'plain' }], has('succeeded', 1), tenantKey);
+  if (hasTenants(release))
+    await submit({ upstream: 'payroll', queue: 'later' }, numberedItems('admitted', 1), has('ready', 1));
   await submit({ upstream: 'keyless' }, [{ idempotency_key: 'unknown', path: '/cut' }], has('held', 1));
   await submit({ upstream: 'limited' }, numberedItems('limited', 3), has('succeeded', 2));
   const isStopped: Until = ({ held_by, jobs }) => held_by !== null && [jobs.held, jobs.ready].includes(2);

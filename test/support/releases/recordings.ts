@@ -19,6 +19,7 @@ export const releases = [
   'f31a1f56',
   '1395e1a5',
   '29939b20',
+  'd862c587',
 ] as const;
 
 /** Whether the release has accounts, paces, and names and files of batches. */
@@ -29,6 +30,10 @@ export const hasFormat5 = (release: string) => hasFormat3(release) && !['b83cc72
 
 /** Whether the release has lookups, and follows operations. */
 export const hasQuestions = (release: string) => hasFormat5(release) && !['eb8b65f', 'b7740265'].includes(release);
+
+/** Whether an upstream of the release can have `tenants`. A commit that is not listed yet is the newest release. */
+export const hasTenants = (release: string) =>
+  !releases.slice(0, releases.indexOf('d862c587')).some((earlier) => earlier === release);
 
 /** Stands for the address of the upstream. */
 export const recordedUpstream = 'http://upstream.invalid';

@@ -18,7 +18,7 @@ import { accountKeys, fileBytes, format3Env, tokenRule } from '../../support/rel
 import { installFunctions } from '../../support/releases/functions.ts';
 import { openQueue, rulesThatFinish } from '../../support/releases/open-work.ts';
 import { needsCommit } from '../../support/releases/previous-version.ts';
-import { adminKey, hasFormat3, hasQuestions, releases } from '../../support/releases/recordings.ts';
+import { adminKey, hasFormat3, hasQuestions, hasTenants, releases } from '../../support/releases/recordings.ts';
 import { restore } from '../../support/releases/restore.ts';
 import { bySize } from '../../support/size.ts';
 import { thisFile } from '../../support/this-file.ts';
@@ -186,6 +186,15 @@ async function checkUpgrade(t: Test, release: string, databaseUrl: string) {
     await t.test('an edit of the config file applies, unless the API has changed the definition', async (t) => {
       t.match(await client.call('GET', '/admin/rate-limits/as-filed'), strictly({ limit: 7 }));
       t.match(await client.call('GET', '/admin/rate-limits/changed'), strictly({ limit: 99 }));
+    });
+  }
+
+  if (hasTenants(release)) {
+    await t.test('an upstream with `tenants` still excludes the others', async (t) => {
+      const items = [{ upstream: 'payroll', path: '/charges', idempotency_key: 'excluded' }];
+      const { apiKey } = submissions.find((each) => each.apiKey !== adminKey)!;
+      const { body } = await new TestClient(url, apiKey).send('POST', '/v1/batches', { body: { items } });
+      t.match(JSON.stringify(body), /the tenant acme may not call the upstream payroll/);
     });
   }
 

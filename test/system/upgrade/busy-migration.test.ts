@@ -1,5 +1,5 @@
 /**
- * Migrations run beside two busy replicas of the previous release, whose transactions lock the tables in different orders.
+ * Migrations run beside two busy replicas of the older build, whose transactions lock the tables in different orders.
  * `MIGRATIONS=20` runs more of them. The output has their times.
  */
 
@@ -15,42 +15,38 @@ import type { BatchAnswer } from '../../support/client.ts';
 import { eventually, hangMs } from '../../support/eventually.ts';
 import { useInstalledPostgres } from '../../support/installed-postgres.ts';
 import { testLogger } from '../../support/log.ts';
-import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
+import { needsOlderBuild, useOlderBuild } from '../../support/releases/older-build.ts';
 import { bySize } from '../../support/size.ts';
 import { Stage } from '../../support/stage.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
 const migrations = Number(process.env.MIGRATIONS ?? bySize({ small: 2, full: 4 }));
 
-t.test(
-  'migrations beside busy replicas cause no deadlock, and no request fails',
-  needsCommit(previousVersion),
-  async (t) => {
-    // Twice the default, because a stall of the machine can delay the end of a try.
-    const postgres = await useInstalledPostgres(t, { settings: { deadlock_timeout: '2s' } });
-    // On a busy machine, a poll can miss its deadline even without a migration.
-    const stage = new Stage(t, postgres, { TEST_LONG_DEADLINES: '1' });
-    const dist = releaseFile(previousVersion, 'dist');
-    await Promise.all([stage.add({ dist }), stage.add({ dist })]);
-    await stage.client.putUpstream('api', (await useUpstream(t)).url);
-    const { migrate, addMigration } = await copyMigrator(t);
-    const callers = await startCallers(t, stage);
+t.test('migrations beside busy replicas cause no deadlock, and no request fails', needsOlderBuild, async (t) => {
+  // Twice the default, because a stall of the machine can delay the end of a try.
+  const postgres = await useInstalledPostgres(t, { settings: { deadlock_timeout: '2s' } });
+  // On a busy machine, a poll can miss its deadline even without a migration.
+  const stage = new Stage(t, postgres, { TEST_LONG_DEADLINES: '1' });
+  const { dist } = useOlderBuild(t);
+  await Promise.all([stage.add({ dist }), stage.add({ dist })]);
+  await stage.client.putUpstream('api', (await useUpstream(t)).url);
+  const { migrate, addMigration } = await copyMigrator(t);
+  const callers = await startCallers(t, stage);
 
-    const times: number[] = [];
-    for (let n = 0; n < migrations; n += 1) {
-      await callers.areServed();
-      addMigration(`LOCK TABLE sluice.jobs, sluice.targets, sluice.rate_limits; CREATE TABLE public.migrated_${n} ()`);
-      const sinceMs = systemClock.monotonicMs();
-      await migrate(postgres.connectionString, initialQueue, testLogger(), AbortSignal.timeout(hangMs));
-      times.push(Math.round(systemClock.monotonicMs() - sinceMs));
-      await stage.query(`select from public.migrated_${n}`);
-    }
+  const times: number[] = [];
+  for (let n = 0; n < migrations; n += 1) {
     await callers.areServed();
-    t.comment(`milliseconds per migration: ${times.join(' ')}`);
-    t.strictSame(await callers.stop(), [], 'no request failed');
-    t.notMatch(readFileSync(join(postgres.data, '../log'), 'utf8'), /deadlock detected/);
-  },
-);
+    addMigration(`LOCK TABLE sluice.jobs, sluice.targets, sluice.rate_limits; CREATE TABLE public.migrated_${n} ()`);
+    const sinceMs = systemClock.monotonicMs();
+    await migrate(postgres.connectionString, initialQueue, testLogger(), AbortSignal.timeout(hangMs));
+    times.push(Math.round(systemClock.monotonicMs() - sinceMs));
+    await stage.query(`select from public.migrated_${n}`);
+  }
+  await callers.areServed();
+  t.comment(`milliseconds per migration: ${times.join(' ')}`);
+  t.strictSame(await callers.stop(), [], 'no request failed');
+  t.notMatch(readFileSync(join(postgres.data, '../log'), 'utf8'), /deadlock detected/);
+});
 
 /** This version's `migrate`, with its own folder of migrations. */
 async function copyMigrator(t: Test) {

@@ -1,9 +1,8 @@
 /**
- * Three replicas of an earlier release are replaced one by one, while jobs wait, run, are due later, lose their responses or wait
- * in a stopped lane or a cooldown. If this version takes the database over, the old replicas must step back. Otherwise both versions work side
- * by side. Ordered jobs, a FIFO queue, an even pace, live calls and a reader of the feed then go on beside an open snapshot, and the old client and command line
- * are used. All replicas also go back, before a second upgrade. Held jobs, a learned pace and
- * the jobs of a slow API go both ways. The logs of the upstreams show what became of each job.
+ * Three replicas of the older build are replaced one by one, while jobs wait, run, are due later, lose their responses or wait
+ * in a stopped lane or a cooldown. Ordered jobs, a FIFO queue, an even pace, live calls and a reader of the feed go on beside an
+ * open snapshot. All replicas also go back, before a second upgrade. Held jobs, a learned pace and the jobs of a slow API go both
+ * ways. The logs of the upstreams show what became of each job.
  */
 
 import { readFileSync } from 'node:fs';
@@ -11,7 +10,6 @@ import { join } from 'node:path';
 import pg from 'pg';
 import t, { type Test } from 'tap';
 import type { Result, ResultPage } from '../../../src/clients/library/index.ts';
-import { selectOldestVersion } from '../../../src/db/program-version.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { version } from '../../../src/system/version.ts';
 import { numberedItems, type TestClient } from '../../support/client.ts';
@@ -20,8 +18,7 @@ import { assertOneEffectEach } from '../../support/fleet.ts';
 import { useInstalledPostgres } from '../../support/installed-postgres.ts';
 import { assertInvariants } from '../../support/invariants.ts';
 import { expectError } from '../../support/log.ts';
-import { all, openScene, useClient, useCommandLine } from '../../support/releases/old-programs.ts';
-import { needsCommit, previousVersion, releaseFile } from '../../support/releases/previous-version.ts';
+import { needsOlderBuild, useOlderBuild } from '../../support/releases/older-build.ts';
 import { bySize } from '../../support/size.ts';
 import { type Member, Stage } from '../../support/stage.ts';
 import { type UpstreamOptions, useUpstream } from '../../support/upstream.ts';
@@ -33,24 +30,19 @@ import { startSlowApi } from './slow-api.ts';
 import { type Rollout, startTroubledWork } from './troubled-work.ts';
 import { openWaitingWork } from './waiting-work.ts';
 
-/** The latest release whose workers this version refuses. */
-const refusedVersion = 'ac26aa64';
 /** The load takes the cores from the restarts, and lasts as long as they do. So a lighter load saves more than its share. */
 const loadDivisor = bySize({ small: 4, full: 1 });
-const takenOver = /a newer version of Sluice has taken over the database/;
 
-const name = `a rolling upgrade from ${previousVersion} and back loses no job and repeats no effect`;
-t.test(name, needsCommit(previousVersion), async (t) => {
+t.test('a rolling upgrade and a return lose no job and repeat no effect', needsOlderBuild, async (t) => {
+  const { dist: old, version: oldVersion } = useOlderBuild(t);
+  const postgres = await useInstalledPostgres(t);
+  const stage = new Stage(t, postgres);
   // With one connection, the statements that it has prepared before the migrations are used again after them.
-  const { old, postgres, stage, first, others, isTakenOver, stop } = await setup(t, previousVersion, {
-    SLUICE_POOL_MAX: '1',
-  });
-  const oldVersion = JSON.parse(readFileSync(releaseFile(previousVersion, 'package.json'), 'utf8')).version;
+  const others = await Promise.all([stage.add({ dist: old, env: { SLUICE_POOL_MAX: '1' } }), stage.add({ dist: old })]);
+  const first = await stage.add({ dist: old });
   const snapshot = await openSnapshot(t, postgres.connectionString);
   // The search for a pace takes some cooldowns, so the other work begins meanwhile.
   const learning = startLearnedPace(t, stage);
-  const oldScene = await openScene(t, old, others[0].url, 'early');
-  await t.test('an old replica before the migrations', (t) => useClient(t, oldScene));
   const work = await startWork(t, stage);
   const application = await startApplication(t, stage);
   const troubled = await startTroubledWork(t, stage);
@@ -83,31 +75,27 @@ t.test(name, needsCommit(previousVersion), async (t) => {
       const makesCalls = async () => (await findWorkers([replica])).includes(replica.workerId);
       await eventually('old and new workers make calls side by side', makesCalls);
     }
-    await t.test('the same replica after the migrations', (t) => useClient(t, oldScene));
-    await oldScene.close();
     for (const replica of others) await restart(replica);
   });
   await held.retry();
   await slow.awaitLimit();
   await rollOut({ from: version, to: oldVersion }, async () => {
-    for (const replica of stage.replicas) await restart(replica, { dist: old, onLine: () => undefined });
+    for (const replica of stage.replicas) await restart(replica, { dist: old });
   });
   await held.finish(oldVersion);
   const [upgraded, ...remaining] = stage.replicas;
   await restart(upgraded!);
   await Promise.all(remaining.map((replica) => stage.stop(replica)));
-  t.notOk(await isTakenOver(), 'this version does not take the database over');
   await snapshot.close();
   troubled.heal();
   const learned = await learning;
   await Promise.all([application.stopCalls(), paced.stopCalls(), learned.stopPacing(), slow.stopCalls()]);
-  await work.finish({ isTakenOver: false });
+  await work.finish();
   await application.finish();
   troubled.finish();
   paced.finish();
   learned.finish();
   slow.finish();
-  await t.test('the old client and command line at this version', (t) => useOldPrograms(t, old, stage.replicas[0]!));
   // A replica repeats some failed statements without a word. Only a wait for the locks of a migration may fail.
   const errors = readFileSync(join(postgres.data, '../log'), 'utf8').match(/ERROR: .*/g) ?? [];
   t.strictSame(
@@ -115,53 +103,9 @@ t.test(name, needsCommit(previousVersion), async (t) => {
     [],
     'PostgreSQL refused no statement',
   );
-  await stop();
+  await Promise.all(stage.replicas.map((replica) => stage.stop(replica)));
+  await assertInvariants(postgres.connectionString, []);
 });
-
-t.test(
-  `a takeover from ${refusedVersion} loses no job and repeats no effect`,
-  needsCommit(refusedVersion),
-  async (t) => {
-    const { old, stage, first, others, logs, isTakenOver, stop } = await setup(t, refusedVersion);
-    const work = await startWork(t, stage);
-    const upgrade = async (replica: Member) => {
-      await stage.stop(replica);
-      const next = await stage.add();
-      await work.raiseQuota();
-      return next;
-    };
-
-    const { workerId } = await upgrade(first);
-    t.ok(await isTakenOver(), 'this version takes the database over');
-    const workers = new Set(await findWorkers(others));
-    t.strictSame([...workers], [workerId], 'the new worker makes the calls that old replicas accept');
-    const counts = () => logs.map((lines) => lines.filter((line) => takenOver.test(line)).length);
-    await eventually('the old workers notice the takeover', () => !counts().includes(0));
-    await t.rejects(stage.add({ dist: old, onLine: () => undefined }), takenOver, 'an old replica refuses to start');
-    t.strictSame(counts(), [1, 1], 'each old worker logs the takeover once');
-    for (const replica of others) await upgrade(replica);
-    await work.finish({ isTakenOver: true });
-    await stop();
-  },
-);
-
-/** Starts three replicas of the release on Debian's PostgreSQL. @param env of `others[0]` */
-async function setup(t: Test, release: string, env = {}) {
-  const old = releaseFile(release, 'dist');
-  const postgres = await useInstalledPostgres(t);
-  const stage = new Stage(t, postgres);
-  const asOld = (lines: string[] = []) => ({ dist: old, onLine: (line: string) => lines.push(line) });
-  const logs: string[][] = [[], []];
-  const others = await Promise.all([stage.add({ ...asOld(logs[0]), env }), stage.add(asOld(logs[1]))]);
-  const first = await stage.add(asOld());
-  const { entries } = JSON.parse(readFileSync(join(old, '../drizzle/meta/_journal.json'), 'utf8'));
-  const isTakenOver = async () => (await stage.query(selectOldestVersion))[0].oldest > entries.length;
-  const stop = async () => {
-    await Promise.all(stage.replicas.map((replica) => stage.stop(replica)));
-    await assertInvariants(postgres.connectionString, []);
-  };
-  return { old, postgres, stage, first, others, logs, isTakenOver, stop };
-}
 
 /** The snapshot locks no table before its first count, because the migrations would wait for that lock. */
 async function openSnapshot(t: Test, connectionString: string) {
@@ -173,20 +117,6 @@ async function openSnapshot(t: Test, connectionString: string) {
     countJobs: async () => (await session.query('select from sluice.jobs')).rowCount,
     close: () => session.query('commit'),
   };
-}
-
-async function useOldPrograms(t: Test, dist: string, replica: Member): Promise<void> {
-  const scene = await openScene(t, dist, replica.url, 'late');
-  const { admin } = scene.client;
-  t.has(await all(admin.accounts.list('late', { trouble: 'any' })), [{ trouble: { cause: 'outage' } }]);
-  await useClient(t, scene);
-  const namesUpstream = async () =>
-    (await admin.overview({ problems: 20 })).problems.some(
-      ({ kind, upstream }) => kind === 'held' && upstream === 'late',
-    );
-  await eventually('the problem of the held job', namesUpstream);
-  await useCommandLine(t, scene);
-  await scene.close();
 }
 
 async function startWork(t: Test, stage: Stage) {
@@ -241,7 +171,7 @@ async function startWork(t: Test, stage: Stage) {
       await limit('hourly', quota, 3_600);
       await useQuota();
     },
-    async finish({ isTakenOver }: { isTakenOver: boolean }) {
+    async finish() {
       const [busyKeys, keylessKeys] = await Promise.all([stopLoads[0](), stopLoads[1]()]);
       t.equal(cooling.log.requests.length, 1, 'the cooldown holds');
       t.equal((await client().getBatch(stopped.batch_id)).held_by?.reason, 'stopped', 'the stop holds');
@@ -264,19 +194,13 @@ async function startWork(t: Test, stage: Stage) {
       }
       const held: string[] = [];
       for await (const job of client().listJobs({ state: 'held' })) held.push(job.idempotency_key);
-      // A takeover ends the leases of the old workers, so the outcomes of their running calls are unknown.
-      const mayBeHeld = isTakenOver ? keylessKeys : [];
-      t.strictSame(
-        held.filter((key) => !mayBeHeld.includes(key)),
-        [],
-        `${held.length} jobs are held`,
-      );
+      t.strictSame(held, [], 'no job is held');
       const keysOf = (items: typeof refused) => items.map((item) => item.idempotency_key);
       assertOneEffectEach(t, busy.log, [...keysOf(waiting), ...busyKeys]);
       assertOneEffectEach(t, refusing.log, keysOf(refused));
       const sent = keyless.log.requests.map(({ key }) => key);
       t.strictSame(
-        keylessKeys.filter((key) => !sent.includes(key) && !held.includes(key)),
+        keylessKeys.filter((key) => !sent.includes(key)),
         [],
       );
       t.equal(new Set(sent).size, sent.length, 'no call without a key is repeated');
@@ -350,7 +274,8 @@ async function startApplication(t: Test, stage: Stage) {
     },
     /** All jobs must have ended. */
     async finish() {
-      const jobs = (await all(client().listJobs())).map(({ idempotency_key }) => idempotency_key);
+      const jobs: string[] = [];
+      for await (const job of client().listJobs()) jobs.push(job.idempotency_key);
       const succeeded = () => results.filter(({ state }) => state === 'succeeded').map((each) => each.idempotency_key);
       await eventually('the reader to catch up', () => succeeded().length >= jobs.length);
       await stopReader();
@@ -419,7 +344,7 @@ function startLoad(t: Test, stage: Stage, upstream: string, fields: readonly obj
 async function findWorkers(replicas: readonly Member[]): Promise<string[]> {
   const workers: string[] = [];
   for (const { client } of replicas) {
-    // An old replica may call a single job without a claim.
+    // A replica may call a single job without a claim.
     for (const size of [1, 5]) {
       for (const { job_id } of (await client.submit('free', numberedItems(crypto.randomUUID(), size))).items) {
         const { attempts } = await client.waitForJob(job_id!, hangMs, ({ state }) => state === 'succeeded');

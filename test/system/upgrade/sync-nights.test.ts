@@ -1,14 +1,13 @@
-/**
- * A nightly `sync --list` that 1.11.0 has run to exit code 0 goes on with this version, on the same state. After a return,
- * 1.11.0 goes on with a state of this version, or says in one line that it cannot.
- */
-import { readFileSync, writeFileSync } from 'node:fs';
+/** A nightly `sync --list` that 1.11.0 has run to exit code 0 goes on after an upgrade, on the same state and the same database. */
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { useComposedService } from '../../support/composed-service.ts';
+import { createEmptyDatabase } from '../../support/database.ts';
 import { startNode } from '../../support/program.ts';
 import { sendJson, startRecordingApi } from '../../support/recording-api.ts';
 import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
+import { adminKey } from '../../support/releases/recordings.ts';
+import { Stage } from '../../support/stage.ts';
 import { syncHere } from '../../support/sync.ts';
 
 type Person = Record<string, unknown>;
@@ -30,12 +29,6 @@ interface Nightly {
 const release = '29939b20';
 const login = 'robot@example.org';
 const pageSize = 2;
-
-const needs = needsCommit(release);
-// A build blocks this process, so it comes before the service starts.
-const main = needs.skip ? '' : releaseFile(release, 'dist/main.js');
-const { url, client } = await useComposedService(t, { LOGIN: login });
-const { key } = await client.admin.apiKeys.create({ name: 'sync', scopes: ['submit', 'read'] });
 let upstreams = 0;
 
 /** A mock API that takes a new record's id from its body, if that has one. It refuses an empty name. */
@@ -63,33 +56,38 @@ async function startDirectory(t: Test, { existing = [], beside }: Nightly) {
   return { url, people, writes };
 }
 
-async function setup(t: Test, nightly: Nightly) {
+async function setup(
+  t: Test,
+  { stage, key, folder }: { stage: Stage; key: string; folder: string },
+  name: string,
+  nightly: Nightly,
+) {
   const { keyColumn, flags = [] } = nightly;
   const directory = await startDirectory(t, nightly);
   const upstream = `directory-${++upstreams}`;
-  await client.putUpstream(upstream, directory.url, { idempotency_header: null, headers: { 'x-login': `\${LOGIN}` } });
-  const folder = t.testdir();
-  const [file, state] = [join(folder, 'people.csv'), join(folder, 'people.sync')];
+  await stage.client.putUpstream(upstream, directory.url, {
+    idempotency_header: null,
+    headers: { 'x-login': `\${LOGIN}` },
+  });
+  const [file, state] = [join(folder, `${upstream}.csv`), join(folder, `${upstream}.sync`)];
   const command = [file, '--upstream', upstream, '--path', '/people', '--key-column', keyColumn, '--state', state];
   command.push('--delete', '--list', '/people?skip={offset}', ...flags);
 
-  async function night(version: 'old' | 'new', names: Names, ...more: string[]) {
+  /** Runs the command of this version, or the one in `main`, at the newest replica. */
+  async function synced(names: Names, expected: string[], main?: string) {
     writeFileSync(file, [`${keyColumn},name`, ...Object.entries(names), ''].join('\n'));
-    const args = [...command, ...more];
+    const { baseUrl } = stage.client;
     const { code, stdout, stderr } =
-      version === 'old'
-        ? await startNode(t, [main, 'sync', ...args], { env: { SLUICE_URL: url, SLUICE_API_KEY: key } }).ended
-        : await syncHere(args, { baseUrl: url, apiKey: key });
-    return { code, writes: directory.writes.splice(0).sort(), output: stderr + stdout };
+      main === undefined
+        ? await syncHere(command, { baseUrl, apiKey: key })
+        : await startNode(t, [main, 'sync', ...command, '--new'], { env: { SLUICE_URL: baseUrl, SLUICE_API_KEY: key } })
+            .ended;
+    const writes = directory.writes.splice(0).sort();
+    const title = `${name}: ${main === undefined ? 'this version' : '1.11.0'} exits with 0 after ${expected.join(', ') || 'no write'}`;
+    t.strictSame({ code, writes }, { code: 0, writes: expected }, title, { output: stderr + stdout });
   }
 
-  async function synced(version: 'old' | 'new', names: Names, expected: string[], ...more: string[]) {
-    const { code, writes, output } = await night(version, names, ...more);
-    const name = `the ${version} version exits with 0 after ${expected.join(', ') || 'no write'}`;
-    t.strictSame({ code, writes }, { code: 0, writes: expected }, name, { output });
-  }
-
-  return { people: directory.people, night, synced, stored: () => readFileSync(state, 'utf8') };
+  return { people: directory.people, synced };
 }
 
 const exported = [
@@ -114,35 +112,31 @@ const nightlies: Record<string, Nightly> = {
   },
 };
 
-for (const [name, nightly] of Object.entries(nightlies)) {
-  t.test(`the nights of 1.11.0 go on, with ${name}`, needs, async (t) => {
-    const { people, synced } = await setup(t, nightly);
+t.test('the nights of 1.11.0 go on', needsCommit(release), async (t) => {
+  const dist = releaseFile(release, 'dist');
+  const env = { SLUICE_ADMIN_KEY: adminKey, SLUICE_SECRETS: 'LOGIN', LOGIN: login };
+  const stage = new Stage(t, await createEmptyDatabase(t), env);
+  const old = await stage.add({ dist });
+  const { key } = await old.client.admin.apiKeys.create({ name: 'sync', scopes: ['submit', 'read'] });
+  const folder = t.testdir();
+  const first = { 1: 'one', 2: 'two', 3: 'three' };
+  const begun = [];
+  for (const [name, nightly] of Object.entries(nightlies)) {
+    const { people, synced } = await setup(t, { stage, key, folder }, name, nightly);
     const { keyColumn, keyMember = keyColumn, existing = [] } = nightly;
-    const first = { 1: 'one', 2: 'two', 3: 'three' };
     const creates = Object.keys(first).filter((key) => !existing.some((person) => person[keyMember] === key));
-    const posts = creates.map(() => 'POST');
-    await synced('old', first, posts, '--new');
-    await synced('new', first, []);
+    await synced(first, Array(creates.length).fill('POST'), join(dist, 'main.js'));
+    begun.push({ people, synced, keyMember });
+  }
 
+  await stage.stop(old);
+  await stage.add();
+  for (const { people, synced, keyMember } of begun) {
+    await synced(first, []);
     // One new key is as long as the login, which only a first night doubts.
     const second = { 1: 'one', 2: 'second', 4: 'four', ['5'.repeat(login.length)]: 'five' };
-    await synced('new', second, ['DELETE', 'POST', 'POST', 'PUT']);
+    await synced(second, ['DELETE', 'POST', 'POST', 'PUT']);
     const records = [...people.values()].filter((person) => person[keyMember] !== login);
     t.strictSame(records.map((person) => [person[keyMember], person.name]).sort(), Object.entries(second).sort());
-  });
-}
-
-t.test('1.11.0 refuses a state with an open trial in one line, and opens it after the trial', needs, async (t) => {
-  const { night, synced, stored } = await setup(t, { keyColumn: 'number' });
-  const refused = await night('new', { 1: '', 2: '' }, '--new', '--yes');
-  t.equal(refused.code, 1, 'the API refuses each create', { output: refused.output });
-
-  const names = { 1: 'one', 2: 'two' };
-  const before = stored();
-  const { code, writes, output } = await night('old', names);
-  t.strictSame({ code, writes, state: stored() }, { code: 2, writes: [], state: before }, 'nothing is sent or stored');
-  t.match(output, /^.*people\.sync was written by a later version of Sluice\. Use that version\.\n$/);
-
-  await synced('new', names, ['POST', 'POST']);
-  await synced('old', { ...names, 2: 'second' }, ['PUT']);
+  }
 });

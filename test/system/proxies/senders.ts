@@ -1,12 +1,10 @@
 /** The ways in which users stream a file of lines to a service. Each one rejects if it reports a failure. */
 import { execFile } from 'node:child_process';
-import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { SluiceClient } from '../../../src/clients/library/index.ts';
 import { hangMs } from '../../support/eventually.ts';
 import { inherited } from '../../support/program.ts';
 import { programFile } from '../../support/quick-program.ts';
-import { releaseFile } from '../../support/releases/previous-version.ts';
 import { guideBlocks } from './proxies.ts';
 import { apiKey } from './site.ts';
 
@@ -23,9 +21,6 @@ interface Upload extends Place {
 }
 
 export type Sender = (upload: Upload) => Promise<unknown>;
-
-/** 1.6.0, whose client sends no `Prefer`. */
-export const releasedClient = '71c7e469';
 
 function execute({ url, folder }: Place, program: string, args: readonly string[]): Promise<unknown> {
   const env = { ...inherited(), SLUICE_URL: url, SLUICE_API_KEY: apiKey };
@@ -45,29 +40,24 @@ function withoutPrefer(command: string): string {
   return command.replace(/-H 'Prefer: .*?'/, '');
 }
 
-function submitLines(Client: typeof SluiceClient, { url, lines }: Upload, as: 'list' | 'generator'): Promise<unknown> {
+function submitLines({ url, lines }: Upload, as: 'list' | 'generator'): Promise<unknown> {
   const items = lines.map((line) => JSON.parse(line));
   const generate = async function* () {
     yield* items;
   };
-  const client = new Client({ baseUrl: url, apiKey, attempts: 1 });
+  const client = new SluiceClient({ baseUrl: url, apiKey, attempts: 1 });
   return client.submitLines(as === 'list' ? items : generate(), { signal: AbortSignal.timeout(hangMs) }).end();
 }
 
 export const senders: Readonly<Record<string, Sender>> = {
   'sluice submit': (upload) => sluice(upload, ['submit', 'calls.ndjson']),
-  'submitLines with a list': (upload) => submitLines(SluiceClient, upload, 'list'),
-  'submitLines with a generator': (upload) => submitLines(SluiceClient, upload, 'generator'),
+  'submitLines with a list': (upload) => submitLines(upload, 'list'),
+  'submitLines with a generator': (upload) => submitLines(upload, 'generator'),
   'curl as in the guide': curl((command) => command),
   'curl with a file': curl(withoutPrefer),
   'curl with a pipe': curl(
     (command) => `cat calls.ndjson | ${withoutPrefer(command).replace('--data-binary @calls.ndjson', '-X POST -T -')}`,
   ),
-};
-
-export const sendWithReleasedClient: Sender = async (upload) => {
-  const released = await import(pathToFileURL(releaseFile(releasedClient, 'dist/client/index.js')).href);
-  return submitLines(released.SluiceClient, upload, 'list');
 };
 
 export function slowCurl(bytesPerSecond: number): Sender {

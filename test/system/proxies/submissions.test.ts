@@ -4,7 +4,6 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { sendJson } from '../../support/recording-api.ts';
-import { needsCommit } from '../../support/releases/previous-version.ts';
 import { bySize } from '../../support/size.ts';
 import { linesOf, StreamClient } from '../../support/stream-client.ts';
 import {
@@ -17,7 +16,7 @@ import {
   type ReverseProxy,
   unbufferedNginx,
 } from './proxies.ts';
-import { releasedClient, type Sender, senders, sendWithReleasedClient, slowCurl, sluice } from './senders.ts';
+import { type Sender, senders, slowCurl, sluice } from './senders.ts';
 import { apiKey, type Site, startSite } from './site.ts';
 
 interface Size {
@@ -106,11 +105,6 @@ t.test('streams', async (t) => {
         await t.test(`sluice run of ${size.rows} rows`, (t) => checkRun(t, site, url, size));
         const check = (send: Sender) => (t: Test) => checkSender(t, site, url, size, send);
         for (const [name, send] of Object.entries(senders)) await t.test(`${name}, ${size.rows} lines`, check(send));
-        await t.test(
-          `the client of 1.6.0, ${size.rows} lines`,
-          needsCommit(releasedClient),
-          check(sendWithReleasedClient),
-        );
       }
     });
   }

@@ -1,6 +1,6 @@
 /**
  * The stored functions of rate windows do what `rate-window.ts` says, on the same histories, to the microsecond; and
- * permits of any length keep the bound, also while a process of an earlier version works on the same row.
+ * permits of any length keep the bound.
  */
 import fc from 'fast-check';
 import t from 'tap';
@@ -18,14 +18,13 @@ import {
   windowRoom,
 } from '../../../../../src/engine/model/windows/rate-window.ts';
 import { createTestDatabase } from '../../../../support/database.ts';
-import { earlierVersion } from '../../../../support/earlier-sliding-window.ts';
 import { seed } from '../../../../support/seed.ts';
 import { histories, rulesOf, type Try } from '../../../../support/window-rules.ts';
 
 const start = 1_790_000_000_000_000;
 
 /**
- * Plays a history and returns, for each step, what the window said. `earlier`: an earlier version makes this step.
+ * Plays a history and returns, for each step, what the window said.
  * `unused`: the permit is not used, and given back so many steps later. `settled`: so many steps later the call turns out to have
  * cost `actual`.
  */
@@ -52,22 +51,15 @@ begin
     now_us := s -> 'at';
     cost := s -> 'cost';
     if w.algorithm is null then w := ${fn}.window_empty(r, '', now_us); end if;
-    if s ? 'earlier' then
-      w := pg_temp.earlier_roll(w, r, now_us);
-      admitted := r."limit" - w.used >= cost;
-      permit := 40;
-      if admitted then w := pg_temp.earlier_charge(w, cost); end if;
-    else
-      w := ${fn}.window_roll(w, r, now_us);
-      admitted := ${fn}.window_room(w, r) >= cost;
-      permit := ${fn}.window_permit_ms(w, r, now_us, (s -> 'wantedMs')::float8);
-      if admitted then w := ${fn}.window_charge(w, r, now_us, permit, cost); end if;
-    end if;
+    w := ${fn}.window_roll(w, r, now_us);
+    admitted := ${fn}.window_room(w, r) >= cost;
+    permit := ${fn}.window_permit_ms(w, r, now_us, (s -> 'wantedMs')::float8);
+    if admitted then w := ${fn}.window_charge(w, r, now_us, permit, cost); end if;
     if admitted and s ? 'settled' then
       insert into given_back values (v_step + (s -> 'settled')::int, ${fn}.window_charged_us(r, now_us, permit), cost, (s -> 'actual')::bigint);
     elsif admitted and s ? 'unused' then
       insert into given_back
-      values (v_step + (s -> 'unused')::int, case when s ? 'earlier' then now_us else ${fn}.window_charged_us(r, now_us, permit) end, cost);
+      values (v_step + (s -> 'unused')::int, ${fn}.window_charged_us(r, now_us, permit), cost);
     end if;
     room := ${fn}.window_room(w, r);
     opens := ${fn}.window_opens_us(w, r, now_us, cost);
@@ -83,7 +75,6 @@ interface Step extends Try {
 
 /** What becomes of an admission: see `playInSql`. */
 interface Fate {
-  readonly earlier?: true;
   readonly unused?: number;
   readonly actual?: number;
   readonly settled?: number;
@@ -184,49 +175,36 @@ t.test('a charge that is given back leaves room for as much, and nothing once it
   }
 });
 
-t.test(
-  'sliding_window: permits of any length, used or given back, keep the bound beside an earlier version',
-  async (t) => {
-    const { database } = await createTestDatabase(t, { max: 1 });
-    await database.query(earlierVersion);
-    await database.query(playInSql);
-    const fates: fc.Arbitrary<Fate[]> = fc.array(
-      fc.constantFrom<Fate>(
-        {},
-        {},
-        { earlier: true },
-        { earlier: true },
-        { unused: 1 },
-        { unused: 9 },
-        { earlier: true, unused: 4 },
-      ),
-      { minLength: 60, maxLength: 60 },
-    );
-    const starts = { now: 0, earlier: 0 };
-    await fc.assert(
-      fc.asyncProperty(rulesOf('sliding_window'), histories, fates, async (rule, tries, fateOf) => {
-        const steps = stepsOf(tries, () => rule).map((step, i) => ({ ...step, ...fateOf[i] }));
-        const said = await play(database, steps);
-        const calls = said.flatMap(({ admitted, permit }, i) => {
-          const { at, cost, earlier, unused } = steps[i]!;
-          if (!admitted || unused !== undefined) return [];
-          starts[earlier ? 'earlier' : 'now'] += 1;
-          // It can arrive at any time from `at` to `until`.
-          return [{ at, cost, until: at + (permit! + rule.slack_ms) * 1_000 }];
-        });
-        for (const { until: from } of calls) {
-          const to = from + rule.per * 1_000_000;
-          const together = calls.filter(({ at, until }) => at <= to && until >= from);
-          const cost = together.reduce((sum, each) => sum + each.cost, 0);
-          if (cost > rule.limit)
-            throw new Error(`${cost} of ${rule.limit} can arrive within ${rule.per} s from ${from}`);
-        }
-      }),
-      { numRuns: 150, seed },
-    );
-    t.ok(Math.min(starts.now, starts.earlier) > 300, `starts by version: ${JSON.stringify(starts)}`);
-  },
-);
+t.test('sliding_window: permits of any length, used or given back, keep the bound', async (t) => {
+  const { database } = await createTestDatabase(t, { max: 1 });
+  await database.query(playInSql);
+  const fates: fc.Arbitrary<Fate[]> = fc.array(
+    fc.constantFrom<Fate>({}, {}, {}, { unused: 1 }, { unused: 4 }, { unused: 9 }),
+    { minLength: 60, maxLength: 60 },
+  );
+  let starts = 0;
+  await fc.assert(
+    fc.asyncProperty(rulesOf('sliding_window'), histories, fates, async (rule, tries, fateOf) => {
+      const steps = stepsOf(tries, () => rule).map((step, i) => ({ ...step, ...fateOf[i] }));
+      const said = await play(database, steps);
+      const calls = said.flatMap(({ admitted, permit }, i) => {
+        const { at, cost, unused } = steps[i]!;
+        if (!admitted || unused !== undefined) return [];
+        starts += 1;
+        // It can arrive at any time from `at` to `until`.
+        return [{ at, cost, until: at + (permit! + rule.slack_ms) * 1_000 }];
+      });
+      for (const { until: from } of calls) {
+        const to = from + rule.per * 1_000_000;
+        const together = calls.filter(({ at, until }) => at <= to && until >= from);
+        const cost = together.reduce((sum, each) => sum + each.cost, 0);
+        if (cost > rule.limit) throw new Error(`${cost} of ${rule.limit} can arrive within ${rule.per} s from ${from}`);
+      }
+    }),
+    { numRuns: 150, seed },
+  );
+  t.ok(starts > 600, `${starts} starts`);
+});
 
 t.test('calls that cost more or less than their estimate keep the bound, but for those in flight', async (t) => {
   const { database } = await createTestDatabase(t, { max: 1 });

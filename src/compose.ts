@@ -1,10 +1,11 @@
 /**
  * Puts the service together. Only this file and the folder `compose` construct its parts.
- * Start: database, migrations, config file, listener, HTTP, worker; so nothing is claimed by a process that cannot run.
+ * Start: check of the config file, database, migrations, config file, listener, HTTP, worker; so nothing is claimed by a process that cannot run.
  * `compose/open-parts.ts` has the order of closing.
  */
 
 import { applyDefinitions, checkDatabase, openStore, openVault, prepareDatabase } from './compose/database.ts';
+import { checkDefinitionsFile } from './compose/definitions-file.ts';
 import { startHttp } from './compose/http.ts';
 import { OpenParts } from './compose/open-parts.ts';
 import type { Embedding, StartContext } from './compose/start-context.ts';
@@ -51,6 +52,7 @@ export async function startService(
 
 /** Applies the migrations to the configured or embedded database, and disconnects. */
 export async function migrateDatabase(config: Config, logger: Logger): Promise<void> {
+  await checkDefinitionsFile(config, logger, { isApplied: false });
   const parts = new OpenParts();
   try {
     await prepareDatabase({ config, logger, clock: systemClock, signal: new AbortController().signal, parts });
@@ -61,6 +63,7 @@ export async function migrateDatabase(config: Config, logger: Logger): Promise<v
 
 /** Seals the stored credentials again under the first key, and disconnects. */
 export async function reencryptDatabase(config: Config, logger: Logger): Promise<Reencrypted> {
+  await checkDefinitionsFile(config, logger, { isApplied: false });
   const parts = new OpenParts();
   try {
     const context = { config, logger, clock: systemClock, signal: new AbortController().signal, parts };
@@ -79,13 +82,14 @@ async function start(context: StartContext): Promise<ComposedService | undefined
   parts.add('background loops', async () => running.abort());
   drawIdsOfCell(config.cell);
 
+  const file = context.embedding ? undefined : await checkDefinitionsFile(config, logger, { isApplied: true });
   const prepared = await prepareDatabase(context);
   if (signal.aborted) return undefined;
   const store = await openStore(context, prepared);
   const { database, notices, journal, duties } = store;
   void keepFunctions({ database, clock, logger }, running.signal);
   await checkDatabase(context, store, prepared.reachable);
-  await applyDefinitions(context, store, prepared.reachable);
+  await applyDefinitions(context, store, prepared.reachable, file);
 
   const workerSide = await createWorker(context, store);
   const { worker, secretWatch } = workerSide;

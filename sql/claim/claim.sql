@@ -80,12 +80,12 @@ create function fn.about_claim(c fn.claim_state, p_began_ms float8, p_next_us bi
     'nextIsBeat', coalesce(p_next_us % (c.beat).length_us = 0, false),
     'tookMs', date_part('epoch', clock_timestamp() - statement_timestamp()) * 1000, 'beganAtMs', p_began_ms,
     'wantsToken', current_setting('sluice.wants_token', true) = 'on', 'partitioned', c.partitioned,
-    'memory', c.memory, 'upstreams', fn.upstreams_of(c.upstreams, c.leases),
+    'memory', c.memory, 'upstreams', fn.upstreams_of(c.upstreams, c.leases), 'queues', fn.queues_of(c.leases),
     'endedAtMs', fn.clock_us() / 1000::float8)
 $$;
 
 -- The state of a claim that has taken nothing. Its size is null if the worker has lost its lease.
--- It is volatile, so that it reads the lease anew if it has waited for the lock of a takeover.
+-- It is volatile, so that it reads the lease anew if it has waited for the lock of a migration.
 create function fn.new_claim(p_request jsonb, p_now timestamptz) returns fn.claim_state language plpgsql as $$
 declare
   -- For one claim. The gateway bounds the calls that are open, so every ticket may start.

@@ -3,7 +3,12 @@
 import { Command } from 'commander';
 import { openDefinitionsFile } from '../config/definitions-file.ts';
 import { loadSecrets } from '../config.ts';
-import { below, checkConfigFile, definitionKinds } from '../engine/decisions/definitions/check-definitions.ts';
+import {
+  below,
+  checkConfigFile,
+  definitionKinds,
+  unstatedHeaderIssues,
+} from '../engine/decisions/definitions/check-definitions.ts';
 import type { CheckOptions } from '../engine/decisions/definitions/check-upstream.ts';
 import { expandVariables, type Variables } from '../engine/decisions/definitions/expand-variables.ts';
 import { findUnspread } from '../engine/decisions/definitions/unspread.ts';
@@ -40,7 +45,7 @@ export function checkCommand(): Command {
     .action(async (file: string, { skipSecrets = false, strict }: { skipSecrets?: boolean; strict?: boolean }) => {
       const { definitions, warnings, issueLines, lineAbout } = await openDefinitionsFile(file);
       const environment = loadSecrets();
-      const issues = findIssues(definitions, environment, { skipSecrets });
+      const issues = [...findIssues(definitions, environment, { skipSecrets }), ...unstatedHeaderIssues(definitions)];
       if (strict) issues.push(...strictIssuesOfFile(definitions));
       if (issues.length > 0) throw new StartError(issueLines(issues));
       print(warnings, 'stderr');

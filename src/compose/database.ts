@@ -23,7 +23,7 @@ import { armFaultPoints, type FaultPoints, noFaultPoints } from '../system/fault
 import type { Logger } from '../system/logger.ts';
 import { Metrics } from '../system/metrics.ts';
 import { StartError } from '../system/start-error.ts';
-import { applyDefinitionsFile } from './apply-definitions-file.ts';
+import { applyDefinitionsFile, type CheckedFile } from './definitions-file.ts';
 import type { StartContext } from './start-context.ts';
 
 /** The duration of a failover with the default settings of Patroni. */
@@ -133,13 +133,14 @@ export async function applyDefinitions(
   context: StartContext,
   { database, vault, notices }: Store,
   reachable: WaitOptions,
+  file: CheckedFile | undefined,
 ): Promise<void> {
   const { config, logger, clock, embedding } = context;
   const { secrets, strict } = config;
   const [readSecret, notifyWorkers] = [secretsOfWorker(config), notices.notifyWorkers];
   const deps = { database, clock, secrets, readSecret, strict, vault, notifyWorkers, logger };
   if (embedding !== undefined) await embedding.prepare(deps);
-  else await waitUntilReachable(reachable, () => applyDefinitionsFile(config, deps));
+  else await waitUntilReachable(reachable, () => applyDefinitionsFile(file, deps));
 }
 
 /** The data directory of the embedded database must exist. */

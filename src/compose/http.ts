@@ -23,7 +23,7 @@ export async function startHttp(
   { memory, worker, live }: WorkerSide,
 ): Promise<{ address: string; snapshots: Snapshots }> {
   const forRequests = shareOf(forPurpose(database, 'requests'), maxOfRequests(config.poolMax));
-  const snapshots = new Snapshots({ database: forRequests, clock });
+  const snapshots = new Snapshots({ database: forRequests, clock, logger });
   const app = buildApp({
     logger,
     clock,

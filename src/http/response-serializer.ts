@@ -1,7 +1,8 @@
-/** Writes answers as JSON by the zod schemas of their routes. An answer that does not fit its schema is a fault of the service. */
+/** Writes answers as JSON by the zod schemas of their routes. An answer with a wrong member or type is a fault of the service. */
 import { randomUUID } from 'node:crypto';
 import type { FastifySerializerCompiler } from 'fastify';
 import { z } from 'zod';
+import { withoutChecks } from '../system/json/without-checks.ts';
 
 /** `JSON.stringify` cannot write raw text before Node 21, so this text holds the place of each value. No client ever sees it. */
 const placeholder = randomUUID();
@@ -24,7 +25,7 @@ export class WrittenValue {
 
 export const answerSerializer: FastifySerializerCompiler<unknown> = ({ schema, method, url }) => {
   return (answer) => {
-    const { success, data, error } = z.safeEncode(schema as z.ZodType, answer);
+    const { success, data, error } = z.safeEncode(withoutChecks(schema as z.ZodType), answer);
     if (!success) throw new Error(`the answer of ${method} ${url} does not fit its schema`, { cause: error });
     written.length = 0;
     const text = JSON.stringify(data);

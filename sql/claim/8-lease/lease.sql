@@ -149,6 +149,16 @@ begin
      where u.name = any (p_names));
 end $$;
 
+-- The definitions of the jobs' queues.
+create function fn.queues_of(p_leases fn.leased[]) returns json language plpgsql as $$
+begin
+  if coalesce(cardinality(p_leases), 0) = 0 then return '[]'; end if;
+  return to_json(array(
+    select json_build_object('name', q.name, 'definition', q.definition) from sluice.queues q
+     where q.name = any (array(select g.queue from sluice.lane_groups g
+                                where g.id = any (array(select distinct x.group_id from unnest(p_leases) x))))));
+end $$;
+
 -- ClaimedPack (src/engine/model/jobs/job.ts), for the first job of a bulk call. null: an ordinary call.
 create function fn.claimed_pack(p fn.pack) returns jsonb language sql stable as $$
   select case when p.id is not null

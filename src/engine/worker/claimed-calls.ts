@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../../system/clock.ts';
 import type { MemoryBudget } from '../../system/memory-budget.ts';
-import type { Upstream } from '../model/definitions/definitions.ts';
+import type { KnownUpstream } from '../decisions/definitions/read-stored.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
 import type { Permit } from './permit.ts';
 import { maxPrefetched } from './prefetch-meter.ts';
@@ -32,7 +32,7 @@ export interface ClaimedCall {
   readonly lease: string;
   readonly target: string;
   /** undefined: its upstream is no longer defined, so the job goes back. */
-  readonly upstream: Upstream | undefined;
+  readonly upstream: KnownUpstream | undefined;
   readonly permit: Permit;
   /** Until when the job may wait for its slot. */
   readonly goodUntilMs: number;

@@ -145,6 +145,7 @@ export class ConnectAhead {
     else this.#dueSinceMs.delete(name);
     if (next.calls === null) return next.askInMs ?? Infinity;
     const upstream = upstreams.read([next.stored]).get(name)!;
+    if (upstream.unreadable !== undefined) return Infinity;
     for (const call of next.calls) {
       const spares = this.#sparesOf(upstream, call);
       if (spares === undefined) continue;

@@ -216,9 +216,9 @@ export class Dispatcher {
     const arrivedAtMs = clock.monotonicMs();
     const shared = { clock, heartbeat, databaseTime: this.#databaseTime, lastWrites: this.#lastWrites };
     const admission = { ...shared, startedAtMs, startedWallMs, arrivedAtMs };
-    const upstreams = this.#parts.upstreams.read(claim.upstreams);
+    const upstreamOf = this.#parts.upstreams.ofClaim(claim);
     return claim.jobs.map((job) => {
-      const upstream = upstreams.get(job.routedFrom ?? job.upstream);
+      const upstream = upstreamOf(job);
       const target = targetOf(job, claim.partitioned);
       // The delay of a prefetched job is its wait for a slot.
       const permit = new Permit(job, admission, target, job.prefetched ? undefined : this.#noteCheck.bind(this, job));

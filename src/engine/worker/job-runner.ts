@@ -14,6 +14,9 @@ import type { Outcomes } from './outcomes.ts';
 import type { PrefetchCost, PrefetchMeter } from './prefetch-meter.ts';
 import type { SlotShares } from './slot-shares.ts';
 
+/** A replica of a later version can claim the job then. Without the wait, this worker would claim it again and again. */
+const forOtherReplicas = { kind: 'scheduled', delayMs: 10_000, reason: 'unreadable_definition' } as const;
+
 export interface JobRunnerParts {
   readonly database: Database;
   readonly logger: Logger;
@@ -82,6 +85,7 @@ export class JobRunner {
     const { answers, connectAhead, runAttempt } = this.#parts;
     const { job, upstream, permit } = call;
     if (upstream === undefined || permit.isWithdrawn) return Promise.resolve(returnUnstarted(job));
+    if (upstream.unreadable !== undefined) return Promise.resolve(returnUnstarted(job, forOtherReplicas));
     const terms = {
       startedAtMs: permit.claimedAtMs,
       mayStillSend: () => permit.maySend(),

@@ -1,39 +1,66 @@
-/** Parses the definitions of upstreams that come with a claim. Each version of a definition is parsed once. */
+/** Parses the definitions that come with a claim. Each version of an upstream is parsed once. */
 
-import { schemas } from '../decisions/definitions/check-definitions.ts';
-import { withFuseRules } from '../decisions/definitions/fuse.ts';
-import type { StoredUpstream } from '../io/claim/claim-jobs.ts';
+import type { Logger } from '../../system/logger.ts';
+import { type KnownUpstream, readDefinition, unreadableRemedy } from '../decisions/definitions/read-stored.ts';
+import type { Claim, StoredUpstream } from '../io/claim/claim-jobs.ts';
 import type { Upstream } from '../model/definitions/definitions.ts';
 import type { TermsByUpstream } from '../model/definitions/run-terms.ts';
-import { fromStoredForm } from '../model/definitions/stored-form.ts';
+import type { ClaimedJob } from '../model/jobs/job.ts';
 
 /** If there are more, all are parsed again. */
 const maxKept = 1_000;
 
-export class KnownUpstreams {
-  readonly #kept = new Map<string, { readonly updatedAt: number; readonly upstream: Upstream }>();
-  readonly #mayIgnoreKeys: boolean;
-  readonly #runTerms: TermsByUpstream | undefined;
+interface Options {
+  readonly logger?: Logger | undefined;
+  /** The APIs get idempotency keys, but may not honour them. */
+  readonly mayIgnoreKeys?: boolean | undefined;
+  readonly runTerms?: TermsByUpstream | undefined;
+}
 
-  /** @param mayIgnoreKeys the APIs get idempotency keys, but may not honour them */
-  constructor(mayIgnoreKeys = false, runTerms?: TermsByUpstream) {
-    this.#runTerms = runTerms;
-    this.#mayIgnoreKeys = mayIgnoreKeys;
+export class KnownUpstreams {
+  readonly #kept = new Map<string, { readonly updatedAt: number; readonly upstream: KnownUpstream }>();
+  readonly #logged = new Set<string>();
+  readonly #options: Options;
+
+  constructor(options: Options = {}) {
+    this.#options = options;
   }
 
   /** By name. */
-  read(stored: readonly StoredUpstream[]): ReadonlyMap<string, Upstream> {
+  read(stored: readonly StoredUpstream[]): ReadonlyMap<string, KnownUpstream> {
     return new Map(stored.map((each) => [each.name, this.#parse(each)]));
   }
 
-  #parse({ name, updatedAt, definition }: StoredUpstream): Upstream {
+  /** Finds the upstream of each job of a claim. It also counts as unreadable if the job's queue is. undefined: it was deleted. */
+  ofClaim(claim: Claim): (job: ClaimedJob) => KnownUpstream | undefined {
+    const upstreams = this.read(claim.upstreams);
+    const queues = new Map(
+      claim.queues.map(({ name, definition }) => [name, readDefinition('queues', name, definition)]),
+    );
+    return (job) => {
+      const upstream = upstreams.get(job.routedFrom ?? job.upstream);
+      const unreadable = queues.get(job.queue)?.unreadable;
+      return upstream && unreadable ? this.#refuse(upstream, unreadable) : upstream;
+    };
+  }
+
+  #parse({ name, updatedAt, definition: stored }: StoredUpstream): KnownUpstream {
     const kept = this.#kept.get(name);
     if (kept?.updatedAt === updatedAt) return kept.upstream;
-    // Fields of another version of the service are left out, and those that are missing get their defaults.
-    const parsed = withFuseRules(schemas.upstreams.strip().parse(fromStoredForm(definition)) as Upstream);
-    const upstream = this.#mayIgnoreKeys ? { ...parsed, mayIgnoreKeys: true, ...this.#runTerms?.get(name) } : parsed;
+    const { definition, unreadable } = readDefinition('upstreams', name, stored);
+    if (unreadable !== null) return this.#refuse(definition, unreadable);
+    const { mayIgnoreKeys, runTerms } = this.#options;
+    const upstream = mayIgnoreKeys ? { ...definition, mayIgnoreKeys, ...runTerms?.get(name) } : definition;
     if (this.#kept.size >= maxKept) this.#kept.clear();
     this.#kept.set(name, { updatedAt, upstream });
     return upstream;
+  }
+
+  #refuse(upstream: Upstream, unreadable: string): KnownUpstream {
+    if (this.#logged.size >= maxKept) this.#logged.clear();
+    if (!this.#logged.has(unreadable)) this.#options.logger?.warn({ remedy: unreadableRemedy }, unreadable);
+    this.#logged.add(unreadable);
+    // This version cannot know whether the call of a dead worker is safe to repeat.
+    return { ...upstream, on_unknown: 'hold', unreadable };
   }
 }

@@ -88,7 +88,7 @@ export async function reap({
   mayIgnoreKeys,
 }: Omit<MaintenanceOptions, 'logger'>): Promise<number> {
   const orphans = await findOrphanedJobs(database, maxOrphans);
-  const upstreams = new KnownUpstreams(mayIgnoreKeys).read(orphans.map(({ stored }) => stored));
+  const upstreams = new KnownUpstreams({ mayIgnoreKeys }).read(orphans.map(({ stored }) => stored));
   const byWorker = new Map<string, SettleRow[]>();
   for (const jobs of groupBy(orphans, (job) => job.inPack?.id ?? job.jobId).values()) {
     const { workerId, upstream } = jobs[0]!;

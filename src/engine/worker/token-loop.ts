@@ -5,12 +5,12 @@
 import type { Database } from '../../db/database.ts';
 import type { Logger } from '../../system/logger.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
+import type { KnownUpstream } from '../decisions/definitions/read-stored.ts';
 import { delayed } from '../decisions/outcome/accounts/token-response.ts';
 import type { StoredUpstream } from '../io/claim/claim-jobs.ts';
 import type { WorkJournal } from '../io/journal/work-journal.ts';
 import { type FetchDependencies, failed, fetchToken } from '../io/tokens/fetch-token.ts';
 import { endFetch, type FetchEnd, leaseTokens, type TokenLease } from '../io/tokens/token-store.ts';
-import type { Upstream } from '../model/definitions/definitions.ts';
 
 /** The pause if another transaction has locked a wanted token. */
 const busyMs = 20;
@@ -24,7 +24,7 @@ export interface TokenLoopOptions extends FetchDependencies {
   readonly database: Database;
   readonly logger: Logger;
   readonly journal: WorkJournal;
-  readonly parse: (stored: StoredUpstream) => Upstream;
+  readonly parse: (stored: StoredUpstream) => KnownUpstream;
   /** The result of a fetch is committed, and its lanes are open. */
   readonly onWritten: () => void;
 }
@@ -95,7 +95,9 @@ export class TokenLoop {
     const { logger, journal, parse, onWritten } = this.#options;
     let end: FetchEnd;
     try {
-      end = await fetchToken(lease, parse(lease.upstream), elapsedMs, this.#options);
+      const upstream = parse(lease.upstream);
+      if (upstream.unreadable === undefined) end = await fetchToken(lease, upstream, elapsedMs, this.#options);
+      else end = failed(lease, delayed(upstream.unreadable));
     } catch (err) {
       logger.error({ err, upstream: lease.upstream.name }, 'the fetch of a token ended with an internal error');
       end = failed(lease, delayed('No token can be fetched: internal error; see the log of the service'));

@@ -87,7 +87,7 @@ export class WorkerPool {
     const { database, clock, logger, journal, leaseSeconds, concurrency, duties, valve, notifyWorkers } = options;
     const { workerId } = this;
     const identity = { workerId, host: hostname(), pid: process.pid, concurrency };
-    const upstreams = new KnownUpstreams(options.mayIgnoreKeys, options.runTerms);
+    const upstreams = new KnownUpstreams(options);
     const answers = new AnswerMemory(options.memory);
     const meter = new PrefetchMeter(clock);
     const shares = new SlotShares(clock, concurrency);

@@ -25,6 +25,7 @@ import { readCredentialStates } from '../../engine/io/definitions/credential-sta
 import { outlastSizes } from '../../engine/io/windows/account-sizes.ts';
 import { type Account, accountSchema } from '../../engine/model/definitions/account.ts';
 import { isIsolated, type WrittenBy } from '../../engine/model/definitions/written-by.ts';
+import { withoutChecks } from '../../system/json/without-checks.ts';
 import { type DefinitionDependencies, refuseIssues, writeCredentials } from '../definitions/change-definitions.ts';
 import { newAddressIssues } from '../definitions/warnings.ts';
 import { keepsCredentials } from './application-rules.ts';
@@ -52,7 +53,7 @@ export async function writeAccount(
   accountRef: AccountRef,
   { definition, revision, author, approve }: AccountWrite,
 ): Promise<AccountChange & { readonly after: StoredAccount }> {
-  const given = accountSchema.parse(withoutCredentials(definition));
+  const given = withoutChecks(accountSchema).parse(withoutCredentials(definition));
   const before = await lockOrCreateAccount(client, accountRef);
   const account = author === 'application' ? { ...given, limits: before?.definition.limits ?? {} } : given;
   const credentials = credentialsIn(definition);

@@ -8,6 +8,7 @@ import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
 import { upstreamOfAccount } from '../../engine/decisions/credentials/upstream-of-account.ts';
 import type { AccountRef } from '../../engine/decisions/credentials/vault.ts';
 import { checkAccount, limitsNamedBy } from '../../engine/decisions/definitions/check-account.ts';
+import { withoutStoredForms } from '../../engine/decisions/definitions/check-definitions.ts';
 import type { SecretHolder } from '../../engine/decisions/definitions/secret-uses.ts';
 import { hasUnfinishedJobs } from '../../engine/io/accounts/account-jobs.ts';
 import { foreignSecretsOfAccount } from '../../engine/io/accounts/foreign-secrets.ts';
@@ -125,7 +126,8 @@ export async function patchAccount(
     // The sizes of a deleted rate limit stay in the account, and must not block a new token.
     const sizes = Object.entries(before.definition.limits).filter(([name]) => limitsNamedBy(patch).includes(name));
     const checked = patched({ ...before.definition, limits: Object.fromEntries(sizes) });
-    const issues = await issuesOf(deps, client, accountRef, upstreamOfAccount(upstream, before), checked);
+    const all = await issuesOf(deps, client, accountRef, upstreamOfAccount(upstream, before), checked);
+    const issues = withoutStoredForms(accountSchema, all, checked, before.definition);
     if (kept !== credentials && issues.some(({ pointer }) => pointer?.startsWith('/credentials'))) {
       const message = 'a new address drops the stored credentials, so send them complete';
       issues.unshift({ pointer: '/credentials', code: 'invalid', message });

@@ -10,6 +10,7 @@ import {
 } from '../../engine/decisions/definitions/check-definitions.ts';
 import { describeDifference, remedyOf } from '../../engine/decisions/definitions/difference.ts';
 import { credentialsIn } from '../../engine/decisions/definitions/given-credentials.ts';
+import { unreadableRemedy } from '../../engine/decisions/definitions/read-stored.ts';
 import { foreignSecretsOfUpstream } from '../../engine/io/accounts/foreign-secrets.ts';
 import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
 import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
@@ -97,7 +98,7 @@ export async function applyConfigFile(deps: DefinitionDependencies, json: unknow
   await publishAccounts(deps, accounts);
   const report: FileReport = { created: [], overwritten: [], kept: [] };
   for (const { kind, path, given, names, fate, changed, difference } of applied) {
-    // Also for a definition that is unchanged, which an earlier release may have stored without these warnings.
+    // Also for a definition that is unchanged, because its risks remain.
     warnOfRisks({ ...deps, unspread: unspread.get(path.join('/')) }, kind, given, names);
     const definition = jsonPointer(path);
     report[fate].push(definition);
@@ -158,6 +159,10 @@ async function applyKind(application: Application, reach: GrowingReach, kind: De
   const states = kind === 'upstreams' ? await readCredentialStates(client, names.map(accountRefOfUpstream)) : [];
   for (const [at, name] of names.entries()) {
     const [definition, stored, accountRef] = [file[kind]![name], allStored.get(name), accountRefOfUpstream(name)];
+    if (stored?.unreadable) {
+      deps.logger?.warn({ remedy: unreadableRemedy }, stored.unreadable);
+      continue;
+    }
     const given = credentialsIn(definition);
     const parsed = parse(kind, definition, stored);
     const filed = allFiled.get(name);

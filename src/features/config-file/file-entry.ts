@@ -1,7 +1,6 @@
 /**
  * Decides what the config file does to one definition or account, and records it. The file never undoes a change by an operator
  * unless it has a higher revision. A definition counts as changed if it is not what it was when it last agreed with the file.
- * Comparing the values also finds changes by earlier releases.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { TransactionClient } from '../../db/transaction.ts';

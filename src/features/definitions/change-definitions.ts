@@ -3,6 +3,7 @@
  * and updates the lane groups. Once a change has returned, no call starts under the old definition.
  */
 
+import type { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
 import { inTransaction, type TransactionClient } from '../../db/transaction.ts';
@@ -13,13 +14,20 @@ import { type GivenCredentials, withoutCredentials } from '../../engine/decision
 import { storeCredentials } from '../../engine/io/credentials/store-credentials.ts';
 import { lockChanges, outlastClaims, publishChange, type Reach } from '../../engine/io/definitions/changes.ts';
 import { type Actor, recordPause } from '../../engine/io/definitions/pauses.ts';
-import { type DefinitionOf, readNamesNear, type Stored } from '../../engine/io/definitions/stored-definitions.ts';
+import { readNamesNear, type Stored } from '../../engine/io/definitions/stored-definitions.ts';
 import { writeStored } from '../../engine/io/definitions/write-definitions.ts';
-import type { DefinitionKind, Queue, RateLimit, Upstream } from '../../engine/model/definitions/definitions.ts';
+import type {
+  DefinitionKind,
+  DefinitionOf,
+  Queue,
+  RateLimit,
+  Upstream,
+} from '../../engine/model/definitions/definitions.ts';
 import type { Clock } from '../../system/clock.ts';
 import { type Issue, ProblemError } from '../../system/errors.ts';
 import { membersOf } from '../../system/json/members.ts';
 import { issuesInWords } from '../../system/json/schema-issues.ts';
+import { withoutChecks } from '../../system/json/without-checks.ts';
 import type { Logger } from '../../system/logger.ts';
 import { moveUpstream } from './unfinished-jobs.ts';
 import { findWarnings, type WarningOptions } from './warnings.ts';
@@ -78,9 +86,10 @@ export function parse<K extends DefinitionKind>(
   definition: unknown,
   before: Stored<K> | undefined,
 ): DefinitionOf[K] {
-  if (kind !== 'rate_limits') return schemas[kind].parse(withoutCredentials(definition)) as DefinitionOf[K];
+  const schema = withoutChecks<z.ZodObject>(schemas[kind]);
+  if (kind !== 'rate_limits') return schema.parse(withoutCredentials(definition)) as DefinitionOf[K];
   const { per } = (before?.definition ?? {}) as Partial<RateLimit>;
-  return schemas.rate_limits.parse({ per, ...(definition as object) }) as DefinitionOf[K];
+  return schema.parse({ per, ...(definition as object) }) as DefinitionOf[K];
 }
 
 /**

@@ -1,8 +1,9 @@
 /** Reads and changes definitions for operators. A change checks the new definition in the transaction that writes it. */
 
 import type { TransactionClient } from '../../db/transaction.ts';
-import { checkDefinition, schemas } from '../../engine/decisions/definitions/check-definitions.ts';
+import { checkDefinition, schemas, withoutStoredForms } from '../../engine/decisions/definitions/check-definitions.ts';
 import { credentialsIn } from '../../engine/decisions/definitions/given-credentials.ts';
+import { requireReadable } from '../../engine/decisions/definitions/read-stored.ts';
 import { defaultQueue } from '../../engine/decisions/items/submission.ts';
 import { noteDeletedAccounts } from '../../engine/io/accounts/deleted-accounts.ts';
 import { foreignSecretsOfUpstream } from '../../engine/io/accounts/foreign-secrets.ts';
@@ -150,10 +151,12 @@ async function storeDefinition<K extends DefinitionKind>(
     const accountRef = accountRefOfUpstream(name);
     const given = kind === 'upstreams' ? await withoutShownCredentials(client, accountRef, body) : body;
     const before = await readStored(client, kind, name);
+    requireReadable(before);
     const { definition, explain } = await define(client, given, before);
     const known = await readCoveredNames(client, [definition]);
     const subject = `the ${words[kind]} ${quoted(name)}`;
-    const issues = checkDefinition(kind, name, definition, known, { secrets: deps.secrets });
+    const all = checkDefinition(kind, name, definition, known, { secrets: deps.secrets });
+    const issues = withoutStoredForms(schemas[kind], all, definition, before?.definition);
     issues.push(...newAddressIssues(definition, before?.definition));
     if (deps.strict && isObject(definition)) issues.push(...strictIssues(kind, definition, before?.definition));
     refuseIssues(subject, explain?.(issues) ?? issues);
@@ -225,6 +228,7 @@ export async function setPaused<K extends 'upstreams' | 'queues'>(
   return change(deps, async (client, reach) => {
     const before = found(await readStored(client, kind, name), kind);
     if (before.definition.paused === paused) return before;
+    requireReadable(before);
     const definition = { ...before.definition, paused };
     const stored = await write(client, reach, kind, name, definition, before, await highestRevision(client), actor);
     await reviewDifferences(client, kind, name, stored);

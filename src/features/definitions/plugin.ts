@@ -9,7 +9,7 @@ import { z } from 'zod';
 import { upstreamCondition } from '../../engine/decisions/reports/condition.ts';
 import type { Stored } from '../../engine/io/definitions/stored-definitions.ts';
 import { readUpstreamObstacles } from '../../engine/io/reports/read-obstacles.ts';
-import { readUpstreamOverloads, type UpstreamOverload } from '../../engine/io/windows/read-paces.ts';
+import { readUpstreamOverloads } from '../../engine/io/windows/read-paces.ts';
 import { type DefinitionKind, definitionName, kindWords } from '../../engine/model/definitions/definitions.ts';
 import { addJsonParser } from '../../http/json-parser.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
@@ -342,11 +342,12 @@ async function show(
   tenant: string,
   items: readonly Stored[],
 ): Promise<object[]> {
-  const shown = items.map(({ name, definition, revision, updatedAt }) => ({
+  const shown = items.map(({ name, definition, unreadable, revision, updatedAt }) => ({
     name,
     ...definition,
     revision,
     updated_at: updatedAt.toISOString(),
+    ...(unreadable !== null && { warnings: [unreadable] }),
   }));
   if (kind === 'rate_limits') return shown;
   const pauses = await listPauses(deps, kind, items);
@@ -388,12 +389,6 @@ async function show(
         since: since.toISOString(),
         status,
       })),
-    ...showOverloads(overloads, upstream.name),
+    overloads: overloads.filter((each) => each.upstream === upstream.name).map(({ upstream: _, ...shown }) => shown),
   }));
-}
-
-/** Absent without any, because a replica of release 1.8.0 refuses a PUT that has the field. */
-function showOverloads(all: readonly UpstreamOverload[], name: string) {
-  const overloads = all.filter(({ upstream }) => upstream === name).map(({ upstream: _, ...shown }) => shown);
-  return overloads.length === 0 ? {} : { overloads };
 }

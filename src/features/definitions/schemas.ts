@@ -189,8 +189,7 @@ export const storedSchemas = {
       paces: z.array(paceSchema).describe('Current paces, for the whole upstream or for a partition, at most 1,000'),
       overloads: z
         .array(overloadSchema)
-        .optional()
-        .describe('Current limits because the API becomes slow with more calls at once, at most 1,000. Absent: none'),
+        .describe('Current limits because the API becomes slow with more calls at once, at most 1,000'),
       warnings: warningsSchema,
     })
     .meta({
@@ -225,7 +224,6 @@ export const storedSchemas = {
           routes: [],
           accounts: 'optional',
           account_secrets: null,
-          fuse: { statuses: [401] },
           paused: false,
           allow_private_addresses: false,
           credentials: null,
@@ -235,6 +233,7 @@ export const storedSchemas = {
           pause: null,
           cooldowns: [],
           paces: [],
+          overloads: [],
         },
       ],
     }),

@@ -52,7 +52,7 @@ export function findWarnings(kind: FiledKind, definition: unknown, options: Warn
     );
 }
 
-/** Errors in both modes. A stored address stays valid, because release 1.3.0 accepts any length. */
+/** Errors in both modes. A stored address stays valid, so that its definition can still be changed. */
 export function newAddressIssues(given: unknown, stored: object | undefined): Issue[] {
   return membersOf(given).base_url === membersOf(stored).base_url ? [] : lengthWarnings(given);
 }
@@ -71,7 +71,6 @@ const plainAddress: Issue = {
     'base_url has a ${ that is sent as plain text. A secret ${NAME} works only in the path of an upstream, and SLUICE_SECRETS must list NAME',
 };
 
-/** No errors, because release 1.0.0 accepts these addresses. */
 function addressWarnings(definition: unknown, options: WarningOptions): Issue[] {
   const { base_url = '' } = soundFields(upstreamSchema, definition);
   const names = pathSecretsIn(base_url, options.secrets);

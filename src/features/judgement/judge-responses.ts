@@ -1,6 +1,5 @@
 /** Says what the present definitions make of the stored responses of jobs. Only reads, so the advice can ask too. */
 import type { Database } from '../../db/database.ts';
-import { withFuseRules } from '../../engine/decisions/definitions/fuse.ts';
 import { forMethod } from '../../engine/decisions/outcome/rules.ts';
 import { readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
@@ -38,8 +37,7 @@ export async function judgeResponses(
   const rows = await readLastResponses(database, tenant, jobIds);
   const definitions = await readDefinitions(database, 'upstreams', [...new Set(rows.map((row) => row.upstream))]);
   const upstreams = new Map<string, Upstream>();
-  for (const [name, definition] of definitions)
-    upstreams.set(name, { ...withFuseRules(definition), ...termsOf?.(name) });
+  for (const [name, definition] of definitions) upstreams.set(name, { ...definition, ...termsOf?.(name) });
   return new LongWork().map(rows, async (row) => {
     const upstream = upstreams.get(row.upstream);
     // Rules do not apply to callbacks.

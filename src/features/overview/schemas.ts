@@ -14,6 +14,7 @@ export const problemKinds = {
   unwritten_outcomes: 'a worker cannot store the outcomes of its calls',
   stale: 'the figures are old, so the state is unknown',
   no_workers: 'no worker is running',
+  unreadable_definition: 'a stored definition has a field or a value that this version does not know',
   not_starting: 'jobs could start, but do not',
   stopped:
     'an upstream refuses all calls, or lookups or polls, for example with a 401, or its token endpoint refuses the credentials',

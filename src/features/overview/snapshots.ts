@@ -6,7 +6,9 @@
 import { commitsHangSince, type Database, DatabaseUnavailableError } from '../../db/database.ts';
 import type { Clock } from '../../system/clock.ts';
 import { deadlines } from '../../system/deadlines.ts';
+import type { Logger } from '../../system/logger.ts';
 import { readSnapshot, refreshSnapshot, type Snapshot, takeSnapshot } from './read-snapshot.ts';
+import { UnreadableDefinitions } from './unreadable-definitions.ts';
 
 /** As in `fn.is_snapshot_due`. */
 const refreshEveryMs = 10_000;
@@ -20,6 +22,7 @@ const quickAfterChangeMs = 500;
 export interface SnapshotDependencies {
   readonly database: Database;
   readonly clock: Clock;
+  readonly logger?: Logger;
 }
 
 /** Whether three refreshes in a row have not happened. */
@@ -29,6 +32,7 @@ export function isStale({ ageMs, tookMs }: Snapshot): boolean {
 
 export class Snapshots {
   readonly #deps: SnapshotDependencies;
+  readonly #unreadable = new UnreadableDefinitions();
   #refreshing: Promise<void> | undefined;
   #last: Snapshot | undefined;
   #changes = 0;
@@ -62,7 +66,7 @@ export class Snapshots {
 
   /** The latest snapshot. Throws DatabaseUnavailableError. */
   async read(): Promise<Snapshot> {
-    const { database } = this.#deps;
+    const { database, logger } = this.#deps;
     let stored = await readSnapshot(database);
     this.#last = stored ?? this.#last;
     const renewal = commitsHangSince(database) === undefined ? this.#renewal(stored) : undefined;
@@ -70,7 +74,8 @@ export class Snapshots {
       await this.within(deadlines.snapshotMs / 2, renewal);
       stored = await readSnapshot(database);
     }
-    this.#last = stored ?? (await takeSnapshot(database));
+    const snapshot = stored ?? (await takeSnapshot(database));
+    this.#last = { ...snapshot, unreadable: await this.#unreadable.at(snapshot.takenAt, database, logger) };
     return this.#last;
   }
 

@@ -48,6 +48,10 @@ const cures: Readonly<Record<keyof typeof kinds, ReadonlyArray<readonly [name: R
     [quota, limitCure],
     [/^((max_)?retries|attempts|retry_limit)$/, 'write "retry": {"max_attempts": 5}, which also counts the first call'],
     [/^(backoff|retry_delay)(_ms)?$/, 'write "retry": {"base_ms": 1000}'],
+    [
+      /^fuse$/,
+      'delete it; to stop a lane at a status other than 401, add a rule such as {"status": 403, "then": "stop"}',
+    ],
     [login, 'use "credentials", such as {"type": "bearer", "token": "…"}'],
     [
       /^(idempotent|idempotency(_keys?)?)$/,

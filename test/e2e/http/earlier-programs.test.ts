@@ -19,72 +19,9 @@ type Definition = Record<string, unknown>;
 async function setup(t: Test) {
   const { database, connectionString } = await createTestDatabase(t);
   const service = await startService(t, { databaseUrl: connectionString });
-  const rules = [200, 401, 403, 429].map((status) => ({ path: `/${status}`, answer: { status } }));
-  const upstream = await useUpstream(t, { rules });
-  const { client } = service;
-  let batches = 0;
-  const submit = (name: string, status: number) =>
-    client.submit(
-      name,
-      numberedItems(`b${++batches}`, 5).map((item) => ({ ...item, path: `/${status}` })),
-    );
-  /** The batch when it has ended or is stopped. */
-  const outcomeOf = async (name: string, status: number) =>
-    client.waitForBatch(
-      (await submit(name, status)).batch_id,
-      hangMs,
-      (batch) => batch.status === 'completed' || (batch.held_by !== null && batch.jobs.running === 0),
-    );
-  return { database, service, client, url: upstream.url, submit, outcomeOf };
+  const upstream = await useUpstream(t, { rules: [{ path: '/401', answer: { status: 401 } }] });
+  return { database, service, client: service.client, url: upstream.url };
 }
-
-const waiting = { jobs: { ready: 5, failed: 0 }, held_by: { status: 403 } };
-
-t.test('a fuse decides which statuses stop a lane', async (t) => {
-  const { database, client, url, outcomeOf } = await setup(t);
-  const fuse = { statuses: [401, 403] };
-
-  await t.test('in a PUT', async (t) => {
-    await client.putUpstream('put', url, { fuse });
-    t.match(await outcomeOf('put', 403), strictly(waiting));
-  });
-
-  await t.test('in the config file', async (t) => {
-    const upstreams = { file: { base_url: url, allow_private_addresses: true, fuse } };
-    await applyConfigFile(definitionDependencies(database), { upstreams });
-    t.match(await outcomeOf('file', 403), strictly(waiting));
-  });
-
-  await t.test('a 401 that it leaves out fails the job', async (t) => {
-    await client.putUpstream('none', url, { fuse: { statuses: [] } });
-    t.match(await outcomeOf('none', 401), strictly({ status: 'completed', jobs: { failed: 5 } }));
-  });
-
-  await t.test('successes and rules come first', async (t) => {
-    const rules = [{ status: 403, then: 'fail' }];
-    await client.putUpstream('first', url, { fuse: { statuses: [200, 403] }, rules, success_statuses: [200, 401] });
-    t.match(await outcomeOf('first', 200), strictly({ jobs: { succeeded: 5 } }));
-    t.match(await outcomeOf('first', 401), strictly({ jobs: { succeeded: 5 } }));
-    t.match(await outcomeOf('first', 403), strictly({ jobs: { failed: 5 } }));
-  });
-
-  await t.test('a 429 stays a throttle', async (t) => {
-    await client.putUpstream('slow', url, { fuse: { statuses: [429] }, retry: { max_throttles: 0 }, cooldown_s: 0.1 });
-    t.match(await outcomeOf('slow', 429), strictly({ jobs: { failed: 5 }, held_by: null }));
-  });
-
-  await t.test('GET returns it, and a PUT of the result changes only what the program changed', async (t) => {
-    const path = '/admin/upstreams/again';
-    const read = () => client.call<Definition>('GET', path);
-    await client.putUpstream('again', url, { fuse });
-    await client.call('PUT', path, { body: await read() });
-    const shown = await read();
-    t.strictSame([shown.fuse, shown.rules], [fuse, []]);
-    await client.call('PUT', path, { body: { ...shown, fuse: {} } });
-    t.strictSame((await read()).fuse, { statuses: [401] });
-    t.match(await outcomeOf('again', 403), strictly({ jobs: { failed: 5 } }));
-  });
-});
 
 t.test('a limit without `per` keeps the stored period or gets one second, with a warning', async (t) => {
   const { database, service, client } = await setup(t);

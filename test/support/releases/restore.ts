@@ -63,7 +63,7 @@ function moveTimes(text: string, atMs: number, byMs: number): string {
     .replace(/(?<![\w.])\d{16}\b/g, (us) => (isNear(Number(us) / 1000) ? String(Number(us) + byMs * 1000) : us));
 }
 
-async function migrateTo(client: pg.Client, hashes: readonly string[]): Promise<void> {
+export async function migrateTo(client: pg.Client, hashes: readonly string[]): Promise<void> {
   const table = 'sluice_migrations.__drizzle_migrations';
   await client.query('create schema sluice_migrations');
   await client.query(`create table ${table} (id serial primary key, hash text not null, created_at bigint)`);

@@ -4038,13 +4038,14 @@ export interface Overview {
 
 /** Something that is wrong, and what to do about it */
 export interface OverviewProblem {
-  /** `database`: PostgreSQL cannot be used. `commits_hang`: PostgreSQL does not confirm commits. `unwritten_outcomes`: a worker cannot store the outcomes of its calls. `stale`: the figures are old, so the state is unknown. `no_workers`: no worker is running. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, or lookups or polls, for example with a 401, or its token endpoint refuses the credentials. `cannot_connect`: connections fail for a reason that waiting cannot cure, such as an untrusted certificate, or the DNS resolver fails. `no_token`: requests for an OAuth token fail, and Sluice repeats them. `live_refused`: Sluice or the API has refused at least half of the recent live calls to an upstream. `order_blocked`: jobs wait behind a held job, because of their ordering key or their FIFO queue. `callback_failing`: the receiver of callbacks does not accept them. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `suspect_successes`: jobs have succeeded in the last day with a response that looks like an error. `cooling`: an upstream asked for a pause, or is down, or a failover has closed a limit. If jobs wait, an outage needs action after five minutes, and so does a limit that a failover keeps closed for over five more. `failing`: the calls of jobs have been failing for five minutes outside an outage, and Sluice still tries them. `failover`: a standby was promoted in the last day, and may lack the last commits. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them. `config_differs`: the config file differs from a stored definition that Sluice keeps */
+  /** `database`: PostgreSQL cannot be used. `commits_hang`: PostgreSQL does not confirm commits. `unwritten_outcomes`: a worker cannot store the outcomes of its calls. `stale`: the figures are old, so the state is unknown. `no_workers`: no worker is running. `unreadable_definition`: a stored definition has a field or a value that this version does not know. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, or lookups or polls, for example with a 401, or its token endpoint refuses the credentials. `cannot_connect`: connections fail for a reason that waiting cannot cure, such as an untrusted certificate, or the DNS resolver fails. `no_token`: requests for an OAuth token fail, and Sluice repeats them. `live_refused`: Sluice or the API has refused at least half of the recent live calls to an upstream. `order_blocked`: jobs wait behind a held job, because of their ordering key or their FIFO queue. `callback_failing`: the receiver of callbacks does not accept them. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `suspect_successes`: jobs have succeeded in the last day with a response that looks like an error. `cooling`: an upstream asked for a pause, or is down, or a failover has closed a limit. If jobs wait, an outage needs action after five minutes, and so does a limit that a failover keeps closed for over five more. `failing`: the calls of jobs have been failing for five minutes outside an outage, and Sluice still tries them. `failover`: a standby was promoted in the last day, and may lack the last commits. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them. `config_differs`: the config file differs from a stored definition that Sluice keeps */
   kind:
     | "database"
     | "commits_hang"
     | "unwritten_outcomes"
     | "stale"
     | "no_workers"
+    | "unreadable_definition"
     | "not_starting"
     | "stopped"
     | "cannot_connect"
@@ -6335,18 +6336,6 @@ export interface Upstream {
    */
   account_origins?: string[];
   /**
-   * Use `rules` instead. Each listed status is read as a `stop` rule after the other rules, and a 401 that is not listed as a `fail` rule
-   * @deprecated
-   * @default {"statuses":[401]}
-   */
-  fuse: {
-    /**
-     * Statuses that stop a lane
-     * @default [401]
-     */
-    statuses: number[];
-  };
-  /**
    * Its jobs wait
    * @default false
    */
@@ -6383,8 +6372,8 @@ export interface Upstream {
   cooldowns: Cooldown[];
   /** Current paces, for the whole upstream or for a partition, at most 1,000 */
   paces: Pace[];
-  /** Current limits because the API becomes slow with more calls at once, at most 1,000. Absent: none */
-  overloads?: {
+  /** Current limits because the API becomes slow with more calls at once, at most 1,000 */
+  overloads: {
     /** null: of the whole upstream, or of the jobs without a key */
     partition_key: string | null;
     /** Calls that may be in flight in all replicas together, without live calls */
@@ -7060,18 +7049,6 @@ export interface UpstreamDefinitionInput {
    */
   account_origins?: string[];
   /**
-   * Use `rules` instead. Each listed status is read as a `stop` rule after the other rules, and a 401 that is not listed as a `fail` rule
-   * @deprecated
-   * @default {"statuses":[401]}
-   */
-  fuse?: {
-    /**
-     * Statuses that stop a lane
-     * @default [401]
-     */
-    statuses?: number[];
-  };
-  /**
    * Its jobs wait
    * @default false
    */
@@ -7699,11 +7676,6 @@ export interface UpstreamPatchInput {
    * @maxItems 100
    */
   account_origins?: string[] | null;
-  /** Use `rules` instead. Each listed status is read as a `stop` rule after the other rules, and a 401 that is not listed as a `fail` rule */
-  fuse?: {
-    /** Statuses that stop a lane */
-    statuses?: number[] | null;
-  } | null;
   /** Its jobs wait */
   paused?: boolean | null;
   /** Calls may go to loopback, private, link-local and metadata addresses */

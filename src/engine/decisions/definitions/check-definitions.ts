@@ -5,7 +5,10 @@
  * `missing_environment_variable`, `base_url_private`, and the general `invalid`, `required`, `unknown_field`.
  */
 
+import { isDeepStrictEqual } from 'node:util';
+import type { z } from 'zod';
 import { type Issue, quoted } from '../../../system/errors.ts';
+import { namesOf } from '../../../system/json/json-pointer.ts';
 import { isObject, membersOf } from '../../../system/json/members.ts';
 import { checkShape, jsonPointer } from '../../../system/json/schema-issues.ts';
 import { didYouMean } from '../../../system/near-name.ts';
@@ -90,12 +93,40 @@ export function checkDefinition(
   return [...(definitionNamePattern.test(name) ? [] : [issue]), ...definitionIssues(kind, definition, names, options)];
 }
 
+/** A stored value stays valid while a change keeps it, also if its form would be refused today. */
+export function withoutStoredForms(schema: z.ZodType, issues: Issue[], given: unknown, stored?: object): Issue[] {
+  if (stored === undefined) return issues;
+  const outdated = new Set(checkShape(schema, stored).issues?.map(({ pointer }) => pointer));
+  return issues.filter(({ pointer = '' }) => {
+    const [field = ''] = namesOf(pointer);
+    return !outdated.has(pointer) || !isDeepStrictEqual(membersOf(given)[field], membersOf(stored)[field]);
+  });
+}
+
 /**
  * Checks a config file on its own: it must define every name that it uses, except the queue `default`, which always
  * exists.
  */
 export function checkConfigFile(json: unknown, options: CheckOptions): Issue[] {
   return checkDefinitions(json, { upstreams: new Set(), queues: new Set(['default']) }, options);
+}
+
+/** The issues of a config file that no stored definition can cure. The file may use names that only the database has. */
+export function checkWithoutDatabase(json: unknown, options: CheckOptions): Issue[] {
+  const isAboutName = ({ code, pointer = '' }: Issue) =>
+    code === 'unknown_upstream' ||
+    code === 'unknown_queue' ||
+    /^\/accounts\/[^/]+\/[^/]+\/limits\/[^/]+$/.test(pointer);
+  return [...checkConfigFile(json, options).filter((issue) => !isAboutName(issue)), ...unstatedHeaderIssues(json)];
+}
+
+/** No value is safe for every API. */
+export function unstatedHeaderIssues(file: unknown): Issue[] {
+  const message =
+    'is required. If the API has no idempotency keys, write "idempotency_header": null. If its documentation names such a header, write that name, as in "idempotency_header": "Idempotency-Key"';
+  return Object.entries(membersOf(membersOf(file).upstreams))
+    .filter(([, given]) => isObject(given) && given.idempotency_header === undefined)
+    .map(([name]) => ({ pointer: jsonPointer(['upstreams', name, 'idempotency_header']), code: 'required', message }));
 }
 
 /** A definition in the input takes the place of the stored one. */

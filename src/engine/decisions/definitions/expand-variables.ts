@@ -65,7 +65,7 @@ function variableIssues(name: string | undefined, { secrets, readVariable }: Var
   return value.includes('${') ? [{ code: 'invalid', message: `the value of ${name} must not contain \${` }] : [];
 }
 
-/** Only for an address that is invalid anyway: a file that an earlier release accepted must still start. */
+/** Only for an address that is invalid anyway, because a valid one can have a secret in its path. */
 function missingPrefixIssues(baseUrl: string): Issue[] {
   const [match] = baseUrl.matchAll(secretPattern);
   if (match === undefined || baseUrlSchema.safeParse(baseUrl).success) return [];

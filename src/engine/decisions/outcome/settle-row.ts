@@ -115,11 +115,13 @@ export const noResponse = {
 /** Returns a job to its position as if it had not been claimed. */
 export function returnUnstarted(
   job: Pick<ClaimedJob, 'step' | 'jobId' | 'epoch' | 'upstream' | 'outcomeUnknown' | 'pack'>,
+  next: SettleRow['next'] = { kind: 'ready' },
 ): SettleRow {
   const { step, jobId, epoch, upstream } = job;
   return forAllJobs(job, {
     ...noResponse,
     ...spendNothing(job, null),
+    next,
     step,
     jobId,
     epoch,

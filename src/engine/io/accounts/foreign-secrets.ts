@@ -3,10 +3,12 @@
  * it. A change must not take a foreign secret to an origin that those upstreams do not use. Only what a change adds is judged, so
  * a stored account keeps working. A message names the secret, and repeats nothing else of the account's values.
  */
+
 import type { Queryable } from '../../../db/database.ts';
 import { type Issue, quoted } from '../../../system/errors.ts';
 import { isSecret } from '../../decisions/credentials/fill-secrets.ts';
 import type { Vault } from '../../decisions/credentials/vault.ts';
+import { readDefinition } from '../../decisions/definitions/read-stored.ts';
 import {
   originOf,
   type SecretHolder,
@@ -15,7 +17,7 @@ import {
   usesOfAccount,
   usesOfUpstream,
 } from '../../decisions/definitions/secret-uses.ts';
-import { type Upstream, upstreamSchema } from '../../model/definitions/definitions.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
 import { openCredentials } from '../credentials/store-credentials.ts';
 
 const pageRows = 1_000;
@@ -118,10 +120,12 @@ async function readUsers(scope: SecretScope): Promise<Users> {
        left join lateral (select x.credentials from sluice.accounts x where x.upstream = u.name and x.partition_key = '' offset 0) a on true
       where a.credentials is not null or strpos(u.definition::text, '\${') > 0 or u.definition -> 'account_secrets' -> 0 is not null`,
   );
-  const schema = upstreamSchema.strip();
   const users = new Map<string, Array<UpstreamUses & { name: string }>>();
   for (const { name, definition, sealed } of rows) {
-    const user = { name, ...usesOfUpstream(schema.parse(definition), open(scope, sealed, name, '')) };
+    const user = {
+      name,
+      ...usesOfUpstream(readDefinition('upstreams', name, definition).definition, open(scope, sealed, name, '')),
+    };
     for (const secret of user.secrets) {
       const all = users.get(secret) ?? [];
       all.push(user);

@@ -13,7 +13,7 @@ const lost = { kind: 'lease_expired' } as const;
 /** @param jobs all that shared the request */
 export function lostLeaseRow(jobs: readonly OrphanedJob[], upstream: Upstream, context: SettleContext): SettleRow {
   const job = jobs[0]!;
-  const unstarted = { ...returnUnstarted(job), jobRows: jobs.map(returnUnstarted) };
+  const unstarted = { ...returnUnstarted(job), jobRows: jobs.map((each) => returnUnstarted(each)) };
   // Of a pack, only the leader has the mark.
   if (jobs.some(({ neverCalled }) => neverCalled)) return unstarted;
   switch (job.step) {

@@ -8,8 +8,8 @@ import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import { queryAlone } from '../../../db/statements.ts';
 import { assignAccounts } from '../../decisions/credentials/claimed-account.ts';
+import { readDefinition } from '../../decisions/definitions/read-stored.ts';
 import type { ClaimedAccount, ClaimedJob } from '../../model/jobs/job.ts';
-import { parseStored } from '../definitions/stored-definitions.ts';
 import { renewAddress } from '../jobs/operation-addresses.ts';
 
 export interface ClaimRequest {
@@ -93,6 +93,8 @@ export interface Claim {
   readonly memory: ClaimMemory;
   /** The definitions of the jobs' upstreams, as they are stored. */
   readonly upstreams: readonly StoredUpstream[];
+  /** Likewise. The claim has applied them, so the worker only checks that it can read them. */
+  readonly queues: ReadonlyArray<Pick<StoredUpstream, 'name' | 'definition'>>;
   /** The time until another claim can return jobs, in milliseconds; null: nothing is known to wait for a time. */
   readonly nextInMs: number | null;
   /** That time is a beat, so the claim may come later by a part of the lead. */
@@ -151,6 +153,7 @@ const emptyClaim: Claim = {
   prefetchId: null,
   memory: {},
   upstreams: [],
+  queues: [],
   nextInMs: null,
   nextIsBeat: false,
   tookMs: 0,
@@ -190,8 +193,9 @@ async function renewAddresses(
 ): Promise<void> {
   for (const job of jobs) {
     if (job.step !== 'poll' || !job.operation.isOutdated) continue;
-    const { definition } = stored.find(({ name }) => name === job.upstream)!;
-    await renewAddress(database, job, parseStored('upstreams', definition));
+    const upstream = stored.find(({ name }) => name === job.upstream)!;
+    const { definition, unreadable } = readDefinition('upstreams', job.upstream, upstream.definition);
+    if (unreadable === null) await renewAddress(database, job, definition);
   }
 }
 

@@ -9,6 +9,7 @@ import { anyOf, orm } from '../../../db/orm.ts';
 import { filedDefinitions as filed } from '../../../db/schema.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
 import { membersOf } from '../../../system/json/members.ts';
+import { withoutChecks } from '../../../system/json/without-checks.ts';
 import type { AccountRef } from '../../decisions/credentials/vault.ts';
 import {
   accountRefOfFiled,
@@ -16,8 +17,8 @@ import {
   type Difference,
   type FiledKind,
 } from '../../decisions/definitions/difference.ts';
+import { withoutCredentials } from '../../decisions/definitions/given-credentials.ts';
 import { accountSchema } from '../../model/definitions/account.ts';
-import { fromStoredForm, toStoredForm } from '../../model/definitions/stored-form.ts';
 import { readCredentialStates } from './credential-states.ts';
 import { asRead } from './write-definitions.ts';
 
@@ -47,13 +48,10 @@ export async function readFiled(
     .select()
     .from(filed)
     .where(and(eq(filed.kind, kind), anyOf(filed.name, names)));
-  return new Map(
-    rows.map((row) => [row.name, { ...row, wanted: fromStoredForm(row.wanted), agreed: fromStoredForm(row.agreed) }]),
-  );
+  return new Map(rows.map((row) => [row.name, row]));
 }
 
-export async function writeFiled(client: TransactionClient, given: Filed): Promise<void> {
-  const row = { ...given, wanted: toStoredForm(given.wanted), agreed: toStoredForm(given.agreed) };
+export async function writeFiled(client: TransactionClient, row: Filed): Promise<void> {
   await orm(client)
     .insert(filed)
     .values(row)
@@ -93,7 +91,8 @@ export function filedNameOf({ upstream, partitionKey }: AccountRef): string {
 
 /** The fields of a definition as a read would return them, without `credentials`. */
 export function fieldsOf(kind: FiledKind, definition: unknown): object {
-  return kind === 'accounts' ? accountSchema.strip().parse(definition) : asRead(kind, definition);
+  const fields = withoutCredentials(definition);
+  return kind === 'accounts' ? withoutChecks(accountSchema).parse(fields) : asRead(kind, fields);
 }
 
 export function withMark(fields: object, credentials: CredentialsMark): object {

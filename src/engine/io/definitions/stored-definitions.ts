@@ -7,36 +7,35 @@ import { fn } from '../../../db/functions.ts';
 import { anyOf, orm } from '../../../db/orm.ts';
 import { queues, rateLimits, upstreams } from '../../../db/schema.ts';
 import { parentLimit } from '../../../system/job-limit.ts';
-import { schemas } from '../../decisions/definitions/check-definitions.ts';
+import { type Reading, readDefinition } from '../../decisions/definitions/read-stored.ts';
 import {
   type DefinitionKind,
+  type DefinitionOf,
   definitionNamePattern,
   type Queue,
   type RateLimit,
+  rateLimitSchema,
   type Upstream,
 } from '../../model/definitions/definitions.ts';
-import { fromStoredForm } from '../../model/definitions/stored-form.ts';
 
-export interface DefinitionOf {
-  upstreams: Upstream;
-  rate_limits: RateLimit;
-  queues: Queue;
-}
-
-export interface Stored<K extends DefinitionKind = DefinitionKind> {
+export interface Stored<K extends DefinitionKind = DefinitionKind> extends Reading<K> {
   readonly name: string;
-  readonly definition: DefinitionOf[K];
   /** A config file with a revision overwrites the definition only if that revision is higher. */
   readonly revision: number;
   readonly updatedAt: Date;
 }
 
-/**
- * The definition of the rate limit `r`. Its columns have the names of the fields; a field that is not set is left out.
- */
-export const rateLimitJson = `jsonb_strip_nulls(to_jsonb(r)) ||
-  jsonb_build_object('limit', r."limit", 'per', r.per_seconds, 'max_in_flight', r.max_in_flight, 'cost_from', r.cost_from,
-                     'settle_from', r.settle_from)`;
+const limitFields = Object.keys(rateLimitSchema.shape) as Array<keyof RateLimit>;
+
+/** The column of `rate_limits` for each field. */
+export const limitColumns = new Map(
+  limitFields.map((field) => [field, field === 'per' ? 'per_seconds' : `"${field}"`]),
+);
+
+/** The definition of the rate limit `r`. A field that is not set is left out, unless null is one of its values. */
+export const rateLimitJson = `jsonb_strip_nulls(jsonb_build_object(
+  ${[...limitColumns].map(([field, column]) => `'${field}', r.${column}`).join(', ')})) ||
+  jsonb_build_object('limit', r."limit", 'max_in_flight', r.max_in_flight, 'cost_from', r.cost_from, 'settle_from', r.settle_from)`;
 
 /** The definitions that matter to a job. */
 export interface JobDefinitions {
@@ -85,13 +84,14 @@ export async function readAllStored<K extends DefinitionKind>(
   return legal.length === 0 ? [] : selectStored(database, kind, (name) => anyOf(name, legal), legal.length);
 }
 
-/** As `readAllStored`, by name. */
+/** As `readAllStored`, by name, for decisions. So it leaves out those that are unreadable. */
 export async function readDefinitions<K extends DefinitionKind>(
   database: Queryable,
   kind: K,
   names: readonly string[],
 ): Promise<Map<string, DefinitionOf[K]>> {
-  return new Map((await readAllStored(database, kind, names)).map(({ name, definition }) => [name, definition]));
+  const readable = (await readAllStored(database, kind, names)).filter(({ unreadable }) => unreadable === null);
+  return new Map(readable.map(({ name, definition }) => [name, definition]));
 }
 
 /** How many names before and after each name are read for suggestions. */
@@ -149,10 +149,5 @@ async function selectStored<K extends DefinitionKind>(
     .where(and(named(name), 'deletedAt' in table ? isNull(table.deletedAt) : undefined))
     .orderBy(name)
     .limit(limit);
-  return rows.map((row) => ({ ...row, definition: parseStored(kind, row.definition) }));
-}
-
-/** Adds fields that are newer than the stored row, and removes fields of a newer version of the service. */
-export function parseStored<K extends DefinitionKind>(kind: K, stored: unknown): DefinitionOf[K] {
-  return schemas[kind].strip().parse(fromStoredForm(stored)) as DefinitionOf[K];
+  return rows.map((row) => ({ ...row, ...readDefinition(kind, row.name, row.definition) }));
 }

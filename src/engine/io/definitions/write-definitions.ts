@@ -9,15 +9,15 @@ import type { TransactionClient } from '../../../db/transaction.ts';
 import { codeOf } from '../../../system/error-code.ts';
 import { ProblemError } from '../../../system/errors.ts';
 import { jobLimitName } from '../../../system/job-limit.ts';
+import { readDefinition } from '../../decisions/definitions/read-stored.ts';
 import {
   algorithmOfLimit,
   type DefinitionKind,
+  type DefinitionOf,
   type RateLimit,
-  rateLimitSchema,
 } from '../../model/definitions/definitions.ts';
-import { toStoredForm } from '../../model/definitions/stored-form.ts';
 import { completeRule } from '../../model/windows/rate-window.ts';
-import { type DefinitionOf, parseStored, type Stored } from './stored-definitions.ts';
+import { limitColumns, type Stored } from './stored-definitions.ts';
 
 const tables = { upstreams, queues, rate_limits: rateLimits };
 
@@ -47,7 +47,7 @@ export async function writeStored<K extends DefinitionKind>(
   revision: number,
 ): Promise<Stored<K>> {
   const definition = kind === 'rate_limits' ? (asStored(parsed as RateLimit) as DefinitionOf[K]) : parsed;
-  const set = { definition: toStoredForm(definition), revision, updatedAt: clockTime };
+  const set = { definition, revision, updatedAt: clockTime };
   const table = kind === 'queues' ? queues : upstreams;
   const update = kind === 'upstreams' ? { ...set, lookupsChangedAt } : set;
   const [row] =
@@ -59,12 +59,12 @@ export async function writeStored<K extends DefinitionKind>(
           .onConflictDoUpdate({ target: table.name, set: update })
           .returning({ updated_at: table.updatedAt });
   if (kind === 'rate_limits') await writeJobLimit(client, name, definition as RateLimit);
-  return { name, definition, revision, updatedAt: row!.updated_at };
+  return { name, definition, unreadable: null, revision, updatedAt: row!.updated_at };
 }
 
 /** A definition as a read would return it after it was stored, so that the two can be compared. */
 export function asRead<K extends DefinitionKind>(kind: K, definition: unknown): DefinitionOf[K] {
-  const parsed = parseStored(kind, definition);
+  const parsed = readDefinition(kind, '', definition).definition;
   return kind === 'rate_limits' ? (asStored(parsed as RateLimit) as DefinitionOf[K]) : parsed;
 }
 
@@ -78,8 +78,8 @@ async function writeRateLimit(
   limit: RateLimit,
   revision: number,
 ): Promise<{ updated_at: Date }[]> {
-  const fields = Object.keys(rateLimitSchema.shape) as Array<keyof RateLimit>;
-  const columns = [...fields.map((field) => (field === 'per' ? 'per_seconds' : `"${field}"`)), 'revision'];
+  const fields = [...limitColumns.keys()];
+  const columns = [...limitColumns.values(), 'revision'];
   try {
     // The empty window is a test: if the database cannot count under this rule, this change must fail, and not every claim.
     return await client.query(

@@ -12,8 +12,8 @@ import type { Clock } from '../../../system/clock.ts';
 import { deadlines } from '../../../system/deadlines.ts';
 import type { Logger } from '../../../system/logger.ts';
 import { WakeSignal } from '../../../system/wake-signal.ts';
+import type { KnownUpstream } from '../../decisions/definitions/read-stored.ts';
 import { returnUnstarted, type SettleRow } from '../../decisions/outcome/settle-row.ts';
-import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { AttemptTerms } from '../attempt/run-attempt.ts';
 import { ThrottleMessages } from './throttle-messages.ts';
@@ -144,7 +144,7 @@ export class Tickets implements LiveCalls {
   }
 
   /** Never rejects. */
-  async attempt(job: ClaimedJob, upstream: Upstream | undefined, terms: AttemptTerms): Promise<SettleRow> {
+  async attempt(job: ClaimedJob, upstream: KnownUpstream | undefined, terms: AttemptTerms): Promise<SettleRow> {
     const ticket = this.#tickets.get(job.jobId);
     if (ticket === undefined || terms.signal.aborted) return returnUnstarted(job);
     const { call } = ticket;
@@ -153,8 +153,8 @@ export class Tickets implements LiveCalls {
       return returnUnstarted(job);
     }
     // The claim of a routed call has judged only the upstream that counts it.
-    if (upstream.paused) {
-      const cause = `The upstream ${call.upstream} is paused.`;
+    if (upstream.paused || upstream.unreadable !== undefined) {
+      const cause = upstream.unreadable ?? `The upstream ${call.upstream} is paused.`;
       this.#end(ticket, { kind: 'unavailable', reason: 'paused', retryAfterMs: null, cause });
       return returnUnstarted(job);
     }

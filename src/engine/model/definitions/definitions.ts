@@ -36,7 +36,7 @@ export const int32Max = 2_147_483_647;
 const status = z.number().int().min(100).max(599);
 const headerName = z.string().regex(/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/, 'must be a header name (RFC 9110 token)');
 
-/** A field that release 1.0.0 does not know is left out while it is null, false or empty (new-features.ts). */
+/** Such a field is neither stored nor shown while it is null, false or empty. */
 function unlessUnused<T>(value: T): T {
   return (value === null || value === false || (Array.isArray(value) && value.length === 0) ? undefined : value) as T;
 }
@@ -339,13 +339,6 @@ export const upstreamSchema = z.strictObject({
       'The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin',
     ),
   account_origins: accountOriginsSchema,
-  fuse: z
-    .strictObject({ statuses: z.array(status).default([401]).describe('Statuses that stop a lane') })
-    .default({ statuses: [401] })
-    .meta({ deprecated: true })
-    .describe(
-      'Use `rules` instead. Each listed status is read as a `stop` rule after the other rules, and a 401 that is not listed as a `fail` rule',
-    ),
   paused: z.boolean().default(false).describe('Its jobs wait'),
   allow_private_addresses: z
     .boolean()
@@ -459,6 +452,12 @@ export type Queue = z.output<typeof queueSchema>;
 
 /** The three kinds, as paths of the admin API and members of the config file name them. */
 export type DefinitionKind = 'upstreams' | 'rate_limits' | 'queues';
+
+export interface DefinitionOf {
+  upstreams: Upstream;
+  rate_limits: RateLimit;
+  queues: Queue;
+}
 
 /** The names of the kinds in messages. */
 export const kindWords: Readonly<Record<DefinitionKind, string>> = {

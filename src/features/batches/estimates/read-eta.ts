@@ -219,7 +219,8 @@ function readLanes(
             coalesce(${fn}.cost_factors(l.id, case when o.id is null then cap.sampled end), '{}') as "costFactors",
             case when a.n is not null then json_build_object('count', a.n, 'cost', a.cost) end as ahead,
             case when s.jobs is not null then json_build_object('jobs', s.jobs, 'limits', array(
-              select ${rateLimitJson} from sluice.rate_limits x cross join ${fn}.sized(x, l.partition_key) r
+              select jsonb_build_object('name', r.name) || ${rateLimitJson}
+                from sluice.rate_limits x cross join ${fn}.sized(x, l.partition_key) r
                where x.name = any (g.shared_limits || g.partition_limits || g.process_limits))) end as sample
        from lane x
        cross join lateral (select * from sluice.lanes y where y.id = x.id offset 0) l

@@ -47,13 +47,3 @@ t.test('a repeated submission is a duplicate in the new cell, whether its job ha
     }),
   );
 });
-
-t.test('keys are copied from a cell of a release without exact numbers', async (t) => {
-  const old = await useIntake(t);
-  const young = await useIntake(t);
-  await old.submit([{ idempotency_key: 'one', body: 0.1 }]);
-  await old.database.query('alter table sluice.idempotency_keys drop column exact_numbers');
-  t.equal(await copyKeys(old.database, young.database, ['api']), 1);
-  const item = '{"idempotency_key":"one","upstream":"api","path":"/charges","body":0.10000000000000000001}';
-  t.equal((await young.post(`{"items":[${item}]}`)).body.items[0]!.verdict, 'duplicate');
-});

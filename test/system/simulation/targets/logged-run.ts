@@ -1,6 +1,5 @@
 /** One worker sends jobs to a model of an API, through the real SQL and with a stepped clock. Tests judge the API's log. */
 import type { Test } from 'tap';
-import { withFuseRules } from '../../../../src/engine/decisions/definitions/fuse.ts';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { SeenResponses } from '../../../../src/engine/worker/seen-responses.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
@@ -40,7 +39,7 @@ export async function runLogged(
   await store.addJobs({ count: jobs });
   const beginUs = await store.clockUs();
   let nowUs = beginUs;
-  const [worker, dice, parsed] = [new Worker(store.workerId, slots), new Dice(1), withFuseRules(upstream(definition))];
+  const [worker, dice, parsed] = [new Worker(store.workerId, slots), new Dice(1), upstream(definition)];
   const responses = new SeenResponses({ ...systemClock, monotonicMs: () => nowUs / 1000 });
   const log: LoggedCall[] = [];
   const running = new Map<ClaimedJob, { call: LoggedCall; sentAfterMs: number; endsUs: number }>();

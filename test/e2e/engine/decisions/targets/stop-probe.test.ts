@@ -2,9 +2,7 @@
 import t, { type Test } from 'tap';
 import { fn } from '../../../../../src/db/functions.ts';
 import { exhausted } from '../../../../../src/engine/decisions/outcome/settlement.ts';
-import { readStored } from '../../../../../src/engine/io/definitions/stored-definitions.ts';
 import { resumeLanesOfUpstream } from '../../../../../src/engine/io/jobs/stopped-lanes.ts';
-import { KnownUpstreams } from '../../../../../src/engine/worker/known-upstreams.ts';
 import { jobIds, neverLeft, stoppedLane, throttledFor, unavailable, useClaims } from '../../../../support/claims.ts';
 
 const plain401 = { ...stoppedLane, next: { kind: 'stopped', probeSeconds: 60 } } as const;
@@ -172,18 +170,4 @@ t.test('a refused try is known by its code, or by the sentence of 1.0.0', async 
   t.notOk(await countsAgainstJob('stop_probe', 'other words'));
   t.notOk(await countsAgainstJob(null, sentence));
   t.ok(await countsAgainstJob(null, 'other words'), 'the control');
-});
-
-t.test('stored rules have no probe_s, which earlier releases refuse, but reads and workers get it', async (t) => {
-  const store = await useClaims(t);
-  const rules = [
-    { status: 403, then: 'stop' },
-    { status: 402, then: 'stop', probe_s: 300 },
-  ];
-  await store.putUpstream('api', { rules });
-  await store.addJobs({ count: 1 });
-  const { upstreams } = await store.claim(1);
-  t.notMatch(JSON.stringify(upstreams), /probe_s/);
-  t.strictSame(new KnownUpstreams().read(upstreams).get('api')!.rules, rules);
-  t.strictSame((await readStored(store.database, 'upstreams', 'api'))!.definition.rules, rules);
 });

@@ -173,7 +173,7 @@ t.test('jobs that go back unstarted with a refusal can try the same token', asyn
   await store.addJobs({ count: 3 });
   await store.database.query(`update sluice.tokens set quiet_until = now() + interval '1 hour'`);
   const [refused, ...others] = (await store.claim(3)).jobs;
-  const rows = [settleRow(refused!, { ...stoppedLane, tokenVersion: 1 }), ...others.map(returnUnstarted)];
+  const rows = [settleRow(refused!, { ...stoppedLane, tokenVersion: 1 }), ...others.map((job) => returnUnstarted(job))];
   await settleJobs(store.database, store.workerId, rows);
   t.equal((await store.database.query('select from sluice.tokens where access_token is not null')).length, 1);
 });

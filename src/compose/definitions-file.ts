@@ -1,0 +1,56 @@
+/**
+ * The config file at the start of the service. It is checked before the migration, because an older version may not be able to run
+ * after that. It is applied afterwards, when the stored definitions can be read.
+ */
+
+import { openDefinitionsFile } from '../config/definitions-file.ts';
+import type { Config } from '../config.ts';
+import { checkWithoutDatabase } from '../engine/decisions/definitions/check-definitions.ts';
+import { expandVariables } from '../engine/decisions/definitions/expand-variables.ts';
+import { forgetDifferences } from '../engine/io/definitions/filed-definitions.ts';
+import { applyConfigFile } from '../features/config-file/apply-config-file.ts';
+import type { DefinitionDependencies } from '../features/definitions/change-definitions.ts';
+import { type Issue, ProblemError } from '../system/errors.ts';
+import type { Logger } from '../system/logger.ts';
+import { StartError } from '../system/start-error.ts';
+
+export interface CheckedFile {
+  readonly path: string;
+  readonly definitions: unknown;
+  issueLines(issues: readonly Issue[]): string[];
+}
+
+/**
+ * undefined: there is no config file. Throws a StartError with a line per issue.
+ * @param isApplied false: the command only migrates, so it may lack the variables and secrets that the file names
+ */
+export async function checkDefinitionsFile(
+  config: Config,
+  logger: Logger,
+  { isApplied }: { readonly isApplied: boolean },
+): Promise<CheckedFile | undefined> {
+  const path = config.configFile;
+  if (path === undefined) return undefined;
+  const { definitions: written, warnings, issueLines } = await openDefinitionsFile(path);
+  for (const warning of warnings) logger.warn(warning);
+  const { definitions, issues: ofVariables } = expandVariables(written, config);
+  const issues = [...ofVariables, ...checkWithoutDatabase(definitions, { secrets: config.secrets })].filter(
+    ({ code }) => isApplied || !['missing_environment_variable', 'secret_not_allowed'].includes(code),
+  );
+  if (issues.length > 0) throw new StartError(issueLines(issues));
+  return { path, definitions, issueLines };
+}
+
+/** Throws a StartError with a line per issue. */
+export async function applyDefinitionsFile(file: CheckedFile | undefined, deps: DefinitionDependencies): Promise<void> {
+  if (file === undefined) return forgetDifferences(deps.database);
+  const { path, definitions, issueLines } = file;
+  try {
+    const report = await applyConfigFile(deps, definitions);
+    deps.logger?.info({ file: path, ...report }, 'the config file is applied');
+  } catch (error) {
+    if (!(error instanceof ProblemError)) throw error;
+    const lines = error.errors.length > 0 ? issueLines(error.errors) : [`${path}: ${error.message}`];
+    throw new StartError(lines, { cause: error });
+  }
+}

@@ -31,6 +31,8 @@ const changing =
 /** The places at which `now` lacks a value of `then`. New members do not count. */
 function differences(then: unknown, now: unknown, at = ''): string[] {
   if (changing.test(at)) return [];
+  // An upstream's `fuse` has become rules. The test of the stop at a 403 checks them.
+  if (/^\.items\.\d+\.fuse$/.test(at) && now === undefined) return [];
   // The words of advice are for people, but it must not vanish.
   if (at.endsWith('.advice') && typeof now === 'string') return [];
   // A result that had no message may have gained its cause.

@@ -45,7 +45,7 @@ const variables = {
   target_session_attrs: 'PGTARGETSESSIONATTRS',
   load_balance_hosts: 'PGLOADBALANCEHOSTS',
 } as const;
-export type Parameter = keyof typeof variables;
+type Parameter = keyof typeof variables;
 
 /** Accepted but ignored. Sluice sets its own time limits and keepalives. */
 const ignored = new Set(

@@ -59,7 +59,7 @@ export function createErrorHandler({ logger, clock }: { logger: Logger; clock: C
   };
 }
 
-export function sendProblem(problem: ProblemError, request: FastifyRequest, reply: FastifyReply): void {
+function sendProblem(problem: ProblemError, request: FastifyRequest, reply: FastifyReply): void {
   request.problemCode = problem.code;
   reply.header(errorHeader, problem.code);
   if (problems[problem.code].forbidsRetry) reply.header('x-should-retry', 'false');

@@ -6,7 +6,7 @@ import { jobStates } from '../system/job-values.ts';
  * Converts an id to lower case, the stored form of UUIDs (RFC 9562, section 4). The use case reports an invalid id as
  * not found.
  */
-export const idInPath = z.string().toLowerCase();
+const idInPath = z.string().toLowerCase();
 export const batchParameter = z.object({
   batch_id: idInPath.describe('Id of the batch, from the response to its submission'),
 });

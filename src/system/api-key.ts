@@ -8,7 +8,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 
-export const idBytes = 16;
+const idBytes = 16;
 export const secretBytes = 32;
 
 const prefix = 'sluice_';

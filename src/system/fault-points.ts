@@ -10,7 +10,7 @@ import type { Logger } from './logger.ts';
  * What an armed point can do. `kill`: SIGKILL to this process; `stop`: SIGSTOP, until somebody sends SIGCONT; `pause`: only
  * what passes here waits; `fail`: an error with this SQLSTATE, as if PostgreSQL had said so; `pass`: nothing.
  */
-export type FaultAction =
+type FaultAction =
   | { readonly kind: 'kill' | 'stop' | 'pass' }
   | { readonly kind: 'pause'; readonly ms: number }
   | { readonly kind: 'fail'; readonly sqlState: string };

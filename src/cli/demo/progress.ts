@@ -14,7 +14,7 @@ export interface BatchStatus {
 }
 
 /** State of the rate limit, as in `GET /admin/rate-windows/{limit}`. */
-export interface WindowState {
+interface WindowState {
   readonly state: string;
 }
 

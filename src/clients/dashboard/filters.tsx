@@ -5,7 +5,7 @@ import { type DefinitionKind, definitionNames } from './definition-names.ts';
 import { words } from './format.ts';
 import { link, route } from './route.ts';
 
-export interface Filter {
+interface Filter {
   /** The parameter, in the address and in the API. */
   readonly name: string;
   readonly label: string;

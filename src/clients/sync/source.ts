@@ -14,7 +14,7 @@ import type { SyncOptions } from './options.ts';
 import { maxNameLength, type Requests, type RowRequest } from './requests.ts';
 import { idColumn, type Templates } from './templates.ts';
 
-export interface Row {
+interface Row {
   readonly number: number;
   /** Of its update's body and headers. The order of the columns does not count. */
   readonly hash: string;

@@ -17,7 +17,7 @@ import { Slots } from './slots.ts';
 const memoryOwner = '/worker';
 
 /** A job has a slot in every phase but the first. A live call needs none. */
-export type Phase =
+type Phase =
   | 'waiting'
   /** An unsafe job that was prefetched waits for `releaseJob`. */
   | 'releasing'

@@ -21,7 +21,7 @@ export interface ActionRequest {
 }
 
 /** Where an action goes on. */
-export interface Position {
+interface Position {
   readonly id: string;
   readonly beganUs: number;
   readonly isPreparing: boolean;
@@ -47,7 +47,7 @@ export interface JobAction {
 /** Texts by their kind. A response has the first text of each kind. */
 export type Warnings = Record<string, string>;
 
-export interface StepResult {
+interface StepResult {
   /** All other jobs of the step count as skipped. */
   readonly changed: readonly SelectedJob[];
   readonly overtaken?: number;

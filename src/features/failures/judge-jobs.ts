@@ -21,7 +21,7 @@ import { lanesToReturnTo, type ReturningJob } from './retry-jobs.ts';
 /** How many jobs have changed to each state. `unclear`: how many responses are not stored well enough to be judged. */
 export type Judged = Record<JudgedState | 'unclear', number>;
 
-export const nothingJudged: Readonly<Judged> = { succeeded: 0, failed: 0, held: 0, unclear: 0 };
+const nothingJudged: Readonly<Judged> = { succeeded: 0, failed: 0, held: 0, unclear: 0 };
 
 export interface JudgeRequest {
   readonly tenant: string;

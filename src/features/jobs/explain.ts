@@ -53,7 +53,7 @@ export const waitKinds = [
 ] as const;
 export type WaitKind = (typeof waitKinds)[number];
 
-export interface Wait {
+interface Wait {
   readonly kind: WaitKind;
   /** The name of the limit, upstream, queue or worker that the job waits for, or a reason. */
   readonly name: string | null;

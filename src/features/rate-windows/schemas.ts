@@ -7,7 +7,7 @@ import { pauseReason, pauseSchema, warningsSchema } from '../definitions/schemas
 
 const partitionKey = z.string().min(1).max(255);
 
-export const windowCooldownSchema = z.object({
+const windowCooldownSchema = z.object({
   until: z.iso.datetime().describe('Until when'),
   reason: z.string().describe('Why the cooldown began'),
   status: z.number().int().nullable().describe('The answer that closed it; null: an operator did'),

@@ -180,7 +180,7 @@ export const itemSchema = z.strictObject({
 
 export type SentItem = z.output<typeof itemSchema>;
 
-export const defaultsSchema = itemSchema.omit({
+const defaultsSchema = itemSchema.omit({
   idempotency_key: true,
   label: true,
   metadata: true,

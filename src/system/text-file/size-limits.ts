@@ -8,7 +8,7 @@ export const maxRowCharacters = 8 * mebi;
 export const maxColumns = 16_384;
 /** One after the other. A sheet of Excel has so many rows. */
 export const maxEmptyLines = 1_048_576;
-export const maxUnpackedBytes = 1024 * mebi;
+const maxUnpackedBytes = 1024 * mebi;
 /** The parts of a workbook that stay in memory, and input that can be read only once. */
 export const maxHeldBytes = 256 * mebi;
 /** Deflate reaches about 1,000 on one repeated byte. */

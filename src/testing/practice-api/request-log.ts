@@ -9,15 +9,7 @@ import { type FullestInterval, fullestInterval } from './fullest-interval.ts';
  * `throttled`: a 429 or 503 by script or chance. `over_quota`: refused by the upstream's own quota. `refused`: another response
  * without an effect. `reset`: the connection ended before an effect. `lookup`: a question whether a key had taken effect.
  */
-export type RequestOutcome =
-  | 'pending'
-  | 'effect'
-  | 'replayed'
-  | 'throttled'
-  | 'over_quota'
-  | 'refused'
-  | 'reset'
-  | 'lookup';
+type RequestOutcome = 'pending' | 'effect' | 'replayed' | 'throttled' | 'over_quota' | 'refused' | 'reset' | 'lookup';
 
 export interface BulkRecord {
   readonly id: string;

@@ -72,7 +72,7 @@ export function resultInput(
 }
 
 /** The indexes of the columns that the calls use. */
-export function usedColumns({ columns, unsent }: CallTable, maker: RowItems): number[] {
+function usedColumns({ columns, unsent }: CallTable, maker: RowItems): number[] {
   const named = new Set(maker.placeholders.map(({ column }) => columnKey(column)));
   const isUsed = (name: string) => named.has(columnKey(name)) || (maker.sendsWholeRow && !unsent?.has(name));
   return [...columns.keys()].filter((at) => isUsed(columns[at]!));

@@ -4,7 +4,7 @@ import { quoted } from '../../../system/errors.ts';
 import { FileError } from '../../../system/text-file/file-error.ts';
 import { type Sentence, sentence } from '../../../system/text-file/sentence.ts';
 
-export type CellType = 'text' | 'number' | 'boolean' | 'json';
+type CellType = 'text' | 'number' | 'boolean' | 'json';
 
 export interface Placeholder {
   /** As the user wrote it, without surrounding spaces. */

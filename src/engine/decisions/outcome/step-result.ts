@@ -12,7 +12,7 @@ export interface ResultOf extends Record<'call' | 'pack' | 'live', unknown> {
 }
 
 /** How the API took a question. `refused`: with a throttle or a stop. */
-export type Reception = 'answered' | 'refused' | 'failed';
+type Reception = 'answered' | 'refused' | 'failed';
 
 export interface LookupResult {
   /** `applied`: the earlier call had its effect. `absent`: it had none. `failed`, `held` and `unfinished` describe its record. */

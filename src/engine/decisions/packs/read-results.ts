@@ -18,7 +18,7 @@ export interface Element {
 }
 
 /** `unlisted`: no list names the job, and the entry says that it has then succeeded. */
-export type JobResult = Element | { readonly kind: 'unlisted' } | Doubt;
+type JobResult = Element | { readonly kind: 'unlisted' } | Doubt;
 
 interface Doubt {
   readonly kind: 'doubt';

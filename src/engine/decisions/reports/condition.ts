@@ -45,7 +45,7 @@ const flowingMs = 2_000;
 const shortGapMs = 100;
 
 /** null: calls flow as usual. `open`: they flow, and the cause says what limits them. */
-export function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
+function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
   const is = (state: Condition['state'], until: string | null = null) =>
     condition(state, causeOf(obstacle, now), until);
   switch (obstacle.is) {

@@ -145,7 +145,7 @@ export type StoredPace = Readonly<Record<string, number | null>>;
  * Counts the responses to the calls that were in flight when a throttle closed the target. If few of these calls were
  * throttled, the ramp after the cooldown grows faster (cooldown.ts).
  */
-export interface Wave {
+interface Wave {
   readonly throttled: number;
   /** The responses that were not throttles. */
   readonly answered: number;
@@ -159,7 +159,7 @@ export interface Wave {
 }
 
 /** sql/targets/overload.sql reads `callMs`, and sql/reports/overloads.sql `state.is`. */
-export interface OverloadMemory {
+interface OverloadMemory {
   readonly state: Overload;
   /** A moving average of the calls' lengths. */
   readonly callMs: number;
@@ -376,7 +376,7 @@ export interface Lease {
  * Repeats of failed calls may use only a part of a rate limit (sql/windows/repeats.sql). In an outage, this budget also
  * spaces the probes.
  */
-export interface ProbeBudget {
+interface ProbeBudget {
   /** How long the budget needs to earn one call. */
   readonly costMs: number;
   /** How much unused time the budget can save up. */

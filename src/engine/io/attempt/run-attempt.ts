@@ -150,7 +150,7 @@ export interface CallTracer {
   start(job: ClaimedJob, upstream: Upstream, booking?: Booking): Promise<CallTrace>;
 }
 
-export interface CallTrace {
+interface CallTrace {
   /** Sent as a header of the call. */
   readonly traceparent: string;
   end(row: SettleRow): void;

@@ -127,7 +127,7 @@ export interface ClaimMemory {
   readonly buckets?: Readonly<Record<string, Bucket>>;
 }
 
-export interface Bucket {
+interface Bucket {
   /** null: no limit. */
   readonly limit: number | null;
   /** Seconds. */
@@ -259,6 +259,6 @@ function nestRiders(jobs: (ClaimedJob & { readonly rides?: boolean | null })[]):
 }
 
 /** The text to send. @param body JSON text, as it is stored */
-export function bodyToSend(body: string | null, bodyIsText: boolean): string | null {
+function bodyToSend(body: string | null, bodyIsText: boolean): string | null {
   return body !== null && bodyIsText ? (JSON.parse(body) as string) : body;
 }

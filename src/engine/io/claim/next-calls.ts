@@ -4,7 +4,7 @@ import { fn } from '../../../db/functions.ts';
 import type { Written } from '../../model/definitions/written-by.ts';
 import type { ClaimMemory, StoredUpstream } from './claim-jobs.ts';
 
-export interface NextCall extends Written {
+interface NextCall extends Written {
   /** It starts after this time at the earliest. */
   readonly inMs: number;
   /** Of its account. null: it goes to the upstream's own address. */

@@ -27,7 +27,7 @@ const commitEveryMs = 3_500;
  * - `snapshot`: the snapshot of the overview is old.
  * - `clock`: the database's clock was set back.
  */
-export type Occasion = 'claim' | 'leases' | 'tokens' | 'ends' | 'watched' | 'snapshot' | 'clock';
+type Occasion = 'claim' | 'leases' | 'tokens' | 'ends' | 'watched' | 'snapshot' | 'clock';
 
 /** The milliseconds until each occasion. 0: it has come. Absent: not in the next seconds. */
 export interface Agenda extends Readonly<Partial<Record<Occasion, number>>> {

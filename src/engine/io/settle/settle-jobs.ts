@@ -28,7 +28,7 @@ const maxConflicts = 4;
 const maxBytesOnChance = 262_144;
 
 /** A lane whose calls keep missing their permits. */
-export interface Standstill {
+interface Standstill {
   readonly upstream: string;
   readonly queue: string;
   readonly missed_permits: number;

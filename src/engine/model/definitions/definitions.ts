@@ -13,7 +13,7 @@ import { lookupsSchema } from './lookup.ts';
 import { packsSchema } from './pack-entry.ts';
 import { rulesSchema } from './rule.ts';
 
-export const rateHeaderForms = ['off', 'auto', 'ietf', 'delta', 'epoch', 'openai', 'anthropic'] as const;
+const rateHeaderForms = ['off', 'auto', 'ietf', 'delta', 'epoch', 'openai', 'anthropic'] as const;
 export type RateHeaderForm = (typeof rateHeaderForms)[number];
 
 export const definitionNamePattern = /^[a-z0-9][a-z0-9._-]{0,62}$/;
@@ -82,7 +82,7 @@ const reconcileEntry = z.union(
   'must be a status such as 404, or conditions such as { "status": 200, "body": { "": { "empty": true } } }',
 );
 
-export const reconcileSchema = z.strictObject({
+const reconcileSchema = z.strictObject({
   path: z
     .string()
     .regex(/^\//, 'must start with /')
@@ -105,7 +105,7 @@ export const reconcileSchema = z.strictObject({
     ),
 });
 
-export const answersSchema = z.strictObject({
+const answersSchema = z.strictObject({
   keep: z
     .enum(['full', 'excerpt', 'none'])
     .default('full')
@@ -128,7 +128,7 @@ export const answersSchema = z.strictObject({
 
 export const usualOutageFailures = 10;
 
-export const outageSchema = z
+const outageSchema = z
   .strictObject({
     failures: z
       .number()
@@ -158,7 +158,7 @@ export const outageSchema = z
 /** Longer than the bundle of all public certificate authorities. */
 const pem = z.string().min(1).max(524_288);
 
-export const tlsSchema = z.strictObject({
+const tlsSchema = z.strictObject({
   ca: pem.optional().describe('The certificate authorities to trust instead of the public ones: PEM text or `${NAME}`'),
   cert: pem.optional().describe('The client certificate: PEM text or `${NAME}`'),
   key: pem.optional().describe('The private key of the client certificate. It must be a secret: `${NAME}`'),

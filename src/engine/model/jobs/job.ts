@@ -59,7 +59,7 @@ export interface Ledger {
 }
 
 /** The latest 5xx under the job's key, after which the API may have gone on working. */
-export interface LastServerError {
+interface LastServerError {
   /** Since its end. */
   readonly ageMs: number;
   /** The 409s at which the job has waited since. */
@@ -93,7 +93,7 @@ export interface Operation extends NewOperation {
 }
 
 /** The last call of a job that the API may have handled. */
-export interface LastCall {
+interface LastCall {
   /** Since its end. */
   readonly ageMs: number;
   /** It has held the job, and a person has decided to send the job again. */
@@ -157,7 +157,7 @@ export type ClaimedJob = LeasedJob &
 
 export type JobAt<S extends Step> = ClaimedJob & { readonly step: S };
 
-export interface LeasedJob extends Ledger, BodyKind, CallOptions {
+interface LeasedJob extends Ledger, BodyKind, CallOptions {
   readonly jobId: string;
   readonly batchId: string;
   readonly correlationId: string | null;

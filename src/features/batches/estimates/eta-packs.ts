@@ -17,7 +17,7 @@ import { parentLimit } from '../../../system/job-limit.ts';
 import { withoutNoise } from './eta.ts';
 import type { Work } from './eta-turns.ts';
 
-export interface SampledJob {
+interface SampledJob {
   /** How many jobs it stands for, relative to the others. */
   readonly weight: number;
   readonly cost: number;

@@ -42,7 +42,7 @@ export interface BusyLane extends Rival {
 }
 
 /** Work for an upstream under some rate limits. */
-export type LimitedWork = Pick<BusyLane, 'count' | 'cost' | 'upstream' | 'limits' | 'costFactors'>;
+type LimitedWork = Pick<BusyLane, 'count' | 'cost' | 'upstream' | 'limits' | 'costFactors'>;
 
 /** A lane in which the batch has something to start. */
 export interface BatchLane extends Omit<BusyLane, 'count' | 'cost'> {
@@ -60,7 +60,7 @@ export interface BatchLane extends Omit<BusyLane, 'count' | 'cost'> {
 }
 
 /** What the API said about its quota at `atUs`: `left` calls may start before `untilUs`, and `size` after each reset. */
-export interface ReportedQuota extends Pick<PaceInForce, 'upstream' | 'partition_key'> {
+interface ReportedQuota extends Pick<PaceInForce, 'upstream' | 'partition_key'> {
   readonly left: number;
   readonly size: number;
   readonly atUs: number;
@@ -74,7 +74,7 @@ export interface EtaLimit {
 }
 
 /** The jobs of one ordering key, of any batch, that must end before the batch's last job of that key starts. */
-export interface OrderWait {
+interface OrderWait {
   readonly jobs: number;
   /** The end of their backoff; null: they have none. */
   readonly dueUs: number | null;

@@ -25,7 +25,7 @@ export interface ChunkToAppend {
 }
 
 /** Why nothing was stored. */
-export type NotAppended =
+type NotAppended =
   /** The batch was cancelled. */
   | 'cancelled'
   /** Another stream holds the batch, or it has ended. */

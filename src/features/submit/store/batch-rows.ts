@@ -8,7 +8,7 @@ import type { IgnoredField } from '../../../engine/model/jobs/placement.ts';
 import type { Issue } from '../../../system/errors.ts';
 
 /** The job of an item. */
-export type ItemJob =
+type ItemJob =
   /** The job was stored before this batch. `state` null: its rows are deleted. */
   | { readonly kind: 'stored'; readonly state: StoredState }
   /** This batch creates the job, for this item or for an earlier one with the same key. */

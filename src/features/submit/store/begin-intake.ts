@@ -25,7 +25,7 @@ export interface Intake {
   begin(first: FirstRead): Promise<readonly LaneGroup[]>;
 }
 
-export interface FirstRead {
+interface FirstRead {
   readonly tenant: string;
   readonly groups: readonly LaneGroupKey[];
   /** If one of them is stored, the intake ends with RequestKeysStored. */

@@ -85,12 +85,12 @@ export async function rulesOfItems(
 }
 
 /** A group with the result of `createItemCheck` for it. */
-export interface CheckingGroup extends LaneGroup {
+interface CheckingGroup extends LaneGroup {
   readonly check: ReturnType<typeof createItemCheck>;
 }
 
 /** The item with the errors and the estimated costs that follow from the definitions of its group. */
-export function checkItem(item: SubmittedItem, index: number, group: CheckingGroup | undefined): SubmittedItem {
+function checkItem(item: SubmittedItem, index: number, group: CheckingGroup | undefined): SubmittedItem {
   const terms = item.job ?? item.terms;
   if (terms === undefined || group === undefined) return item;
   const { costs, issue } =

@@ -22,7 +22,7 @@ export interface SheetRow extends Row {
 }
 
 /** A `c` element. */
-export interface CellElement {
+interface CellElement {
   readonly column: number;
   /** The offset of its end in the `xml` of the row. */
   readonly end: number;

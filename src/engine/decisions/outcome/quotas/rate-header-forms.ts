@@ -17,7 +17,7 @@ export interface Reset {
 }
 
 /** One quota in the words of the upstream. `unit` is what it counts. */
-export interface Reported {
+interface Reported {
   readonly unit: 'calls' | CostUnit;
   readonly remaining: number | null;
   readonly size: number | null;

@@ -36,7 +36,7 @@ interface NoOutage extends Evidence {
   readonly isSmall: boolean;
 }
 
-export interface Down extends Evidence {
+interface Down extends Evidence {
   readonly is: 'down';
   readonly sinceMs: number;
   readonly isSmall: boolean;

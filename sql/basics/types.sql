@@ -472,8 +472,12 @@ create type fn.finding as (
 
 -- For each of these types, a function makes a value from named fields, such as fn.new_gate(calls => 0). Other fields
 -- are null. PostgreSQL inlines these functions. cspell:ignore regtype typname attname atttypid attnum attrelid typrelid
+-- A field that holds the row of a table has no default, and must be given. With such a default, some servers, such as
+-- PostgreSQL 15.20, would refuse a migration that adds a column to that table.
 do $$
 declare
+  k_hold_rows constant regtype[] := array[
+    'sluice.rate_limits', 'sluice.rate_windows', 'fn.member', 'fn.member[]', 'fn.locked_window[]'];
   v_type regtype;
 begin
   foreach v_type in array array[
@@ -485,9 +489,12 @@ begin
     execute (
       select format(
                'create function fn.%I(%s) returns %s language sql immutable as %L', 'new_' || t.typname,
-               string_agg(format('%I %s default null', a.attname, a.atttypid::regtype), ', ' order by a.attnum), v_type,
-               format('select row(%s)::%s', string_agg('$' || a.attnum, ', ' order by a.attnum), v_type))
+               string_agg(format('%I %s %s', a.attname, a.atttypid::regtype, d.clause), ', '
+                          order by d.clause nulls first, a.attnum),
+               v_type,
+               format('select row(%s)::%s', string_agg(quote_ident(a.attname), ', ' order by a.attnum), v_type))
         from pg_type t join pg_attribute a on a.attrelid = t.typrelid
+       cross join lateral (select case when a.atttypid <> all (k_hold_rows) then 'default null' end) d (clause)
        where t.oid = v_type group by t.typname);
   end loop;
 end $$;

@@ -3,6 +3,7 @@
  * plpgsql_check reads every statement of the PL/pgSQL functions, and PostgreSQL's own validator reads the SQL functions.
  */
 // cspell:ignore fmgr lanname lineno prolang proname pronamespace regprocedure
+// cspell:ignore attrelid atttypid proargtypes pronargdefaults pronargs relnamespace reltype typelem typrelid
 import pg from 'pg';
 import t from 'tap';
 import { fn } from '../../src/db/functions.ts';
@@ -33,6 +34,24 @@ async function checkSchema(client: pg.Client, schema: string) {
   return { checked: functions.length, errors };
 }
 
+/**
+ * The functions of the schema $1 with a parameter whose default holds the row of a table. Some servers, such as PostgreSQL 15.20,
+ * then refuse to add a column to that table, so the next release could not migrate beside this one.
+ */
+const selectRowDefaults = `
+with recursive holders (type) as (
+  select c.reltype from pg_class c where c.relnamespace = 'sluice'::regnamespace
+  union
+  select x.outer_type
+    from holders h
+    join (select oid, typelem from pg_type where typelem <> 0
+          union all
+          select t.oid, a.atttypid from pg_type t join pg_attribute a on a.attrelid = t.typrelid where a.atttypid <> 0
+         ) x (outer_type, inner_type) on x.inner_type = h.type)
+select p.proname as name from pg_proc p
+ where p.pronamespace = $1::regnamespace
+   and (p.proargtypes::oid[])[p.pronargs - p.pronargdefaults:] && array(select type from holders)`;
+
 const mistakes = {
   column: ['(select j.missing from sluice.jobs j)', /column j.missing does not exist/],
   field: ['(g).missing', /column "missing" not found in data type/],
@@ -51,6 +70,17 @@ t.test('the stored functions', async (t) => {
     const { checked, errors } = await checkSchema(client, fn);
     t.ok(checked > 0, `${checked} functions were checked`);
     t.strictSame(errors, []);
+  });
+
+  await t.test('let a later migration add a column to each table', async (t) => {
+    t.strictSame((await client.query(selectRowDefaults, [fn])).rows, []);
+    const { rows: tables } = await client.query(`select tablename from pg_tables where schemaname = 'sluice'`);
+    const changes = tables.map(({ tablename }) => `alter table sluice.${tablename} add later int default 0`);
+    await t.resolves(client.query(['begin', ...changes, 'rollback'].join(';')));
+    await client.query(`
+      create schema control;
+      create function control.blocks(m ${fn}.member[] default null) returns int language sql as 'select 1'`);
+    t.strictSame((await client.query(selectRowDefaults, ['control'])).rows, [{ name: 'blocks' }], 'the control');
   });
 
   for (const [kind, [expression, error]] of Object.entries(mistakes)) {

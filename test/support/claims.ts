@@ -320,7 +320,7 @@ export function duringClaim({ database }: Claims, meanwhile: () => Promise<unkno
   return inTransaction(database, async (client) => {
     await client.query(
       `select ${fn}.serve_flow(m, ${fn}.flow_of(g.id, 'default', 1), '{}', 4, 4, c, ${fn}.clock_us())
-         from sluice.lane_groups g, ${fn}.try_lock_member(g.id) m, ${fn}.new_claim('{"bytes": 1000000, "permitMs": 40}', now()) c`,
+         from sluice.lane_groups g, ${fn}.try_lock_member(g.id, null) m, ${fn}.new_claim('{"bytes": 1000000, "permitMs": 40}', now()) c`,
     );
     await meanwhile();
   });

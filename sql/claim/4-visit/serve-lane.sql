@@ -91,7 +91,8 @@ declare
   v_now_us bigint := greatest(v.now_us, fn.clock_us());
   gate fn.gate;
 begin
-  if own is null then return fn.new_judged_lane(gate => fn.busy_gate()); end if;  -- a window is locked
+  -- A window is locked.
+  if own is null then return fn.new_judged_lane(gate => fn.busy_gate(), windows => null); end if;
   own := fn.count_in_flight(fn.roll_windows(own, v_now_us));
   gate := fn.both(v.gate, fn.judge_windows(own, v_now_us, v.wanted_permit_ms));
   gate := fn.both(gate, fn.judge_lane(v.member, l, (v.flow).is_live, fn.at_us(v_now_us), v.wanted_permit_ms));

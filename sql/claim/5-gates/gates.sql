@@ -4,8 +4,8 @@
 
 -- Reads a group's settings and the gate of all its lanes, under locks that keep its definitions and cooldowns unchanged
 -- until the commit. All fields are null if it cannot get a lock, or the group's limits have just changed.
--- p_known: a group that the caller has already read.
-create function fn.try_lock_member(p_group int, p_known sluice.lane_groups default null) returns fn.member
+-- p_known: a group that the caller has already read; null: none.
+create function fn.try_lock_member(p_group int, p_known sluice.lane_groups) returns fn.member
 language plpgsql as $$
 declare
   v_member fn.member;

@@ -96,7 +96,7 @@ t.test(`both estimate the same for every form of a body (seed ${seed})`, async (
   const jobs = await database.query(
     `select j.body, j.body_is_text as "bodyIsText", j.body_is_base64 as "bodyIsBase64", j.costs,
             ${fn}.costs_by_limit(${fn}.costs_of(${fn}.new_candidate(job_id => j.id), w.windows), w.windows) as claimed
-       from sluice.jobs j, (select array_agg(${fn}.new_locked_window(rule => r)) as windows from sluice.rate_limits r) w
+       from sluice.jobs j, (select array_agg(${fn}.new_locked_window(rule => r, state => null)) as windows from sluice.rate_limits r) w
       order by length(j.body), j.seq`,
   );
   t.ok(jobs.length > 250, 'the intake accepts most of these bodies');

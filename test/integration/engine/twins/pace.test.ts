@@ -34,7 +34,7 @@ for (const pace of ['auto', 'even']) {
         const [claim] = await database.query(
           `select to_json(t)::text as target, p.per_second, p.pace_status, ${fn}.paced_in_flight(t) as max_in_flight,
                   (${fn}.stated_pace(g, '')).fastest
-             from sluice.targets t, sluice.lane_groups g, ${fn}.pace_of(${fn}.try_lock_member(g.id), '', $1) p`,
+             from sluice.targets t, sluice.lane_groups g, ${fn}.pace_of(${fn}.try_lock_member(g.id, null), '', $1) p`,
           [new Date(nowMs)],
         );
         const rates = { statedRate: claim.fastest ?? Infinity, slowestStatedRate: claim.fastest ?? Infinity };

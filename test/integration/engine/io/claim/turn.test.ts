@@ -99,7 +99,7 @@ t.test('a claim in progress does not undo a pause when it closes the group', asy
   let pausing: Promise<void> | undefined;
   // The first and the last step of a claim that fills a window.
   await inTransaction(store.database, async (claim) => {
-    await claim.query(`select ${fn}.try_lock_member(id) from sluice.lane_groups`);
+    await claim.query(`select ${fn}.try_lock_member(id, null) from sluice.lane_groups`);
     pausing = store.putUpstream('api', { paused: true });
     await eventually('the pause to be committed', async () => (await reason()) === 'upstream_paused');
     await claim.query(

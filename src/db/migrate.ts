@@ -3,7 +3,8 @@
  * always exist. If everything exists, it changes nothing, so the role of the process needs no CREATE.
  *
  * All changes are made in one transaction, under an advisory lock that ends with it. So any number of processes can start at
- * once, a killed process leaves nothing behind, and it works through a connection pooler.
+ * once, a killed process leaves nothing behind, and it works through a connection pooler. Only the functions of long-replaced
+ * versions are dropped before that transaction (old-functions.ts).
  */
 
 import { fileURLToPath } from 'node:url';
@@ -13,7 +14,6 @@ import { systemClock } from '../system/clock.ts';
 import { codeOf } from '../system/error-code.ts';
 import type { Logger } from '../system/logger.ts';
 import { version } from '../system/version.ts';
-import { withoutBlockingFunctions } from './blocking-functions.ts';
 import { checkServer, UnfitDatabaseError } from './check-server.ts';
 import { asUnavailable } from './database.ts';
 import type { DatabaseUrl } from './database-url.ts';
@@ -22,6 +22,7 @@ import { createFunctions, fn, markFunctionsUsed } from './functions.ts';
 import { grantsFor, selectServiceRoles } from './grants.ts';
 import { type LockHolder, lockHolders } from './lock-holders.ts';
 import { definitionsLock, lockTables, shortTryMs } from './lock-tables.ts';
+import { dropOldFunctions, dropSpareFunctions } from './old-functions.ts';
 import { withOwnClient } from './own-client.ts';
 import { type OldestVersion, OutdatedError, programVersion, selectOldestVersion } from './program-version.ts';
 import { allowLongStatements } from './settings.ts';
@@ -116,9 +117,13 @@ async function inTransaction<T>(client: pg.Client, work: () => Promise<T>): Prom
   }
 }
 
-async function isUpToDate(client: pg.Client, queue: Queue): Promise<boolean> {
+async function refuseIfOutdated(client: pg.Client): Promise<void> {
   const [needed] = await queryRows<OldestVersion>(client, selectOldestVersion);
   if (needed !== undefined && needed.oldest > programVersion) throw new OutdatedError(needed);
+}
+
+async function isUpToDate(client: pg.Client, queue: Queue): Promise<boolean> {
+  await refuseIfOutdated(client);
   if ((await pendingMigrations(client)).length > 0) return false;
   // Mark the functions first, so that no other version drops them after the check.
   await client.query(markFunctionsUsed);
@@ -168,14 +173,15 @@ function holdersOfNeededTables(client: pg.Client): Promise<LockHolder[]> {
 async function tryToChange(client: pg.Client, queue: Queue, tries: number): Promise<number | undefined> {
   let sinceMs: number | undefined;
   try {
-    await inTransaction(client, async () => {
+    return await inTransaction(client, async () => {
       await client.query(`SET LOCAL lock_timeout = ${migrationLockTimeoutMs}`);
       await client.query('SELECT pg_advisory_xact_lock($1)', [migrationLock]);
       await client.query(`SET LOCAL lock_timeout = ${shortTryMs}`);
+      if (locksOut(await pendingMigrations(client)) && (await dropSpareFunctions(client))) return 0;
       sinceMs = systemClock.monotonicMs();
       await bringUpToDate(client, queue, tries);
+      return undefined;
     });
-    return undefined;
   } catch (error) {
     if (!lockFailures.has(codeOf(error))) throw error;
     return sinceMs === undefined ? 0 : systemClock.monotonicMs() - sinceMs;
@@ -187,8 +193,7 @@ const lockFailures = new Set(['55P03', '40P01']);
 
 /** Another process may have made some or all of the changes while this one waited. */
 async function bringUpToDate(client: pg.Client, queue: Queue, tries: number): Promise<void> {
-  // Functions that were left when the tables were dropped have lost the parts that use the tables.
-  if (!(await hasTables(client))) await client.query(`DROP SCHEMA IF EXISTS ${fn} CASCADE`);
+  await refuseIfOutdated(client);
   await runMigrations(client, tries);
   if (!(await hasFunctions(client))) await installFunctions(client);
   if (!(await hasDefaultQueue(client, queue))) await createDefaultQueue(client, queue);
@@ -226,13 +231,17 @@ async function runMigrations(client: pg.Client, tries: number): Promise<void> {
   await client.query(
     `CREATE TABLE IF NOT EXISTS ${migrationsTable} (id serial PRIMARY KEY, hash text NOT NULL, created_at bigint)`,
   );
-  await withoutBlockingFunctions(client, async () => {
-    for (const { sql, hash, folderMillis } of migrations) {
-      // An administrator may have created the schema. `checkServer` has seen that it is empty.
-      for (const statement of sql) await client.query(statement.replace(/^CREATE SCHEMA (?=")/, '$&IF NOT EXISTS '));
-      await client.query(`INSERT INTO ${migrationsTable} (hash, created_at) VALUES ($1, $2)`, [hash, folderMillis]);
-    }
-  });
+  if (locksOut(migrations)) await dropOldFunctions(client);
+  for (const { sql, hash, folderMillis } of migrations) {
+    // An administrator may have created the schema. `checkServer` has seen that it is empty.
+    for (const statement of sql) await client.query(statement.replace(/^CREATE SCHEMA (?=")/, '$&IF NOT EXISTS '));
+    await client.query(`INSERT INTO ${migrationsTable} (hash, created_at) VALUES ($1, $2)`, [hash, folderMillis]);
+  }
+}
+
+/** Whether earlier versions may no longer use the database after these migrations (program-version.ts). */
+function locksOut(migrations: readonly MigrationMeta[]): boolean {
+  return migrations.some(({ sql }) => sql.some((statement) => statement.includes('ADD CONSTRAINT "workers_version"')));
 }
 
 async function hasFunctions(client: pg.Client): Promise<boolean> {

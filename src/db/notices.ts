@@ -58,8 +58,8 @@ export interface NoticesOptions {
 
 export class Notices implements Recalls {
   readonly #options: NoticesOptions;
-  /** Names the sender. Without the first word, replicas of 1.0.0 and 0.1.0 would run a needless statement for each hint. */
-  readonly #payload = `by ${randomUUID()}`;
+  /** Names the sender. */
+  readonly #payload = randomUUID();
   readonly #onWork: Array<() => void> = [];
   readonly #onRecall: Array<(recall: Recall) => void> = [];
   /** This process has a worker. */

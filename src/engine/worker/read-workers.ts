@@ -14,8 +14,8 @@ export interface BucketLevel {
   /** The size of the bucket. */
   readonly burst: number;
   readonly tokens: number;
-  /** Without the newest tokens, which no claim could take yet. Earlier versions do not report it. */
-  readonly unused?: number;
+  /** Without the newest tokens, which no claim could take yet. */
+  readonly unused: number;
 }
 
 export type LiveWorker = Awaited<ReturnType<typeof readWorkers>>[number];

@@ -41,7 +41,7 @@ export function findProblems(snapshot: Snapshot, now: Date, error: unknown = nul
     ...(isStale(snapshot) ? [stale(takenAt, now)] : []),
     ...outages,
     ...others.flatMap((obstacle) => problemOf(obstacle, now) ?? []),
-    ...(snapshot.refused_questions ?? []).map((each) => refusedQuestions(each, now)),
+    ...snapshot.refused_questions.map((each) => refusedQuestions(each, now)),
     ...(snapshot.unreadable ?? []).map(unreadable),
     ...notStarting(snapshot),
     ...snapshot.live_refusals.map(liveRefused),

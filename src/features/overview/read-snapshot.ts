@@ -85,8 +85,7 @@ export interface Snapshot {
   readonly failing: ReadonlyArray<ObstacleOf<'failing'> & { readonly is_down: boolean }>;
   /** Counts the jobs of all upstreams from their first failure on, and has one of them as an example. */
   readonly all_failing: ObstacleOf<'failing'> | null;
-  /** A snapshot of an earlier release lacks them. */
-  readonly refused_questions?: readonly RefusedQuestions[];
+  readonly refused_questions: readonly RefusedQuestions[];
   readonly live_refusals: readonly LiveRefusals[];
   /** See `fn.partial_troubles`. */
   readonly partial_troubles: ReadonlyArray<{ readonly upstream: string; readonly shared: readonly string[] }>;

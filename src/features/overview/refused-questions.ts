@@ -14,6 +14,7 @@ export function refusedQuestions({ error, ...group }: RefusedQuestions, now: Dat
     refused: false,
     room: 0,
     has_untried: false,
+    response: null,
   } as const;
   const { words, only: partition_key } = accountsOf(stop);
   const title = `${upstream} refuses the lookups or polls of ${numberOfJobs(jobs)}${words}${because(error ?? status, null)}.`;

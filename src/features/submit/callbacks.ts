@@ -142,7 +142,7 @@ function checkStored(logger: Logger, batchId: string, verdict: BatchVerdict | nu
 }
 
 function batchOf({ tenant, correlationId, upstream, path }: PendingCallback, { key, body }: Report) {
-  // The fingerprint omits the tenant, so that it equals the one from a replica of 1.0.0.
+  // The fingerprint omits the tenant, as the stored fingerprints of all callbacks do.
   const print = fingerprint({ upstream, method: 'POST', path, headers: null, body: { json: body } });
   const job = {
     ...noCallOptions,

@@ -77,10 +77,7 @@ function holdsLargeNumber(value: unknown): boolean {
   return Object.keys(value).some((name) => holdsLargeNumber((value as Record<string, unknown>)[name]));
 }
 
-/**
- * Whether items without a key get one. `with_partition`: it also depends on their partition key. A replica of 1.0.0 refuses that
- * value with a 400, but can send the jobs that a newer replica has accepted.
- */
+/** Whether items without a key get one. `with_partition`: it also depends on their partition key. */
 export type DeriveKeys = boolean | 'with_partition';
 
 /**

@@ -60,8 +60,8 @@ interface Refusal {
 
 interface Paced extends PaceRate {
   readonly busy: boolean;
-  /** The API's own words in its last throttle. A snapshot of an earlier release lacks them. */
-  readonly message?: string | null;
+  /** The API's own words in its last throttle. */
+  readonly message: string | null;
   readonly throttled_in_row?: ThrottledInRow;
 }
 
@@ -104,8 +104,7 @@ interface Details {
     readonly jobs: number;
     /** The lane has a job that was not refused. */
     readonly has_untried: boolean;
-    /** A snapshot of an earlier release lacks it. */
-    readonly response?: PlainRefusal | null;
+    readonly response: PlainRefusal | null;
   };
   /** After a refusal or a resume, one call at a time checks whether all calls fail. */
   checking: Refusal & { readonly is_resumed: boolean };
@@ -136,8 +135,8 @@ interface Details {
     readonly max_in_flight: number;
     readonly call_ms: number;
     readonly room: number;
-    /** The limit is still a test of that. A snapshot of an earlier release lacks it. */
-    readonly is_searching?: boolean;
+    /** The limit is still a test of that. */
+    readonly is_searching: boolean;
   };
   /** A window has no room for the next job. `until`: when the first such window opens. */
   full: unknown;

@@ -100,7 +100,7 @@ export interface Target extends TargetKey {
     failures?: readonly Failure[] | undefined;
     /**
      * When a *suspected* outage began: only jobs that are probably bad suggest it. It ends after ten minutes, so
-     * that those jobs can use up their attempts and fail. Earlier releases read this name.
+     * that those jobs can use up their attempts and fail.
      */
     doubtSinceMs?: number | undefined;
     /**
@@ -182,7 +182,7 @@ export interface QuotaMemory {
   readonly size: number;
   /** How many calls the last reset of an empty quota gave back. A token bucket gives back only a few. */
   readonly refill: number | null;
-  /** Until this time, the quota is *unconfirmed*: a reset may restore only a part. Earlier releases read this name. */
+  /** Until this time, the quota is *unconfirmed*: a reset may restore only a part. */
   readonly doubtUntilMs: number;
   /** The header that reported the quota. `status` is the HTTP status of that response. */
   readonly header: string;

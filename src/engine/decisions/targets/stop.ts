@@ -44,7 +44,7 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   if (stop !== null && isProbe(stop, call)) {
     // The next probe gets a new token.
     dropToken(token, call, true);
-    // `fn.first_refusals` reads the code. Release 1.0.0 reads the end of the sentence, so that must stay as it is.
+    // `fn.first_refusals` reads the code.
     if (!stop.refused.includes(jobId))
       amend(call, (each) => ({ ...each, code: 'stop_probe', error: 'the lane is still stopped (stop_probe)' }));
     return firstProbe(call).probe_at === null ? { ...stop, probe_at: null } : postponeProbe(stop, call);

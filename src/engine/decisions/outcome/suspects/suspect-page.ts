@@ -18,7 +18,7 @@ export interface Page {
   readonly rule: Rule;
 }
 
-/** Holds the job of any page. Release 1.0.0 can read this rule. */
+/** Holds the job of any page. */
 export const anyPageRule = { status: '2xx', header: { 'content-type': 'text/html*' }, then: 'hold' } satisfies Rule;
 
 /** Enough for the comments before the document. */

@@ -26,7 +26,7 @@ export interface Suspect {
   readonly message: string;
   /** Would decide this response and others like it. Equal rules make one group. */
   readonly rule: Rule;
-  /** Takes the place of `rule`. Release 1.0.0 fails to list suspects whose `rule` has `contains` or `unavailable`. */
+  /** Only a page has it: the rule for this very page, which takes the place of `rule`. */
   readonly pageRule?: Rule;
 }
 

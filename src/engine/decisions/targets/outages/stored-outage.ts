@@ -1,4 +1,4 @@
-/** Applies the rule of `outage.ts` to the rows of targets, whose form earlier releases and sql/targets/memory.sql read too. */
+/** Applies the rule of `outage.ts` to the rows of targets, which outlast an upgrade. sql/targets/memory.sql reads them too. */
 import type { ProbeResult } from '../../outcome/step-result.ts';
 import { noteRefusal } from '../blame.ts';
 import { needsOutageProbe, needsProbe, wasClosedByOutage } from '../phase.ts';

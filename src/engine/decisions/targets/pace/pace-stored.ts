@@ -1,6 +1,6 @@
 /**
  * Converts a pace from and to its target's row: five columns, and JSON in `memory.pace`.
- * Release 1.5.0 reads and writes the same rows, and sql/targets/memory.sql reads the JSON. So each name keeps its meaning.
+ * Stored rows outlast an upgrade, and sql/targets/memory.sql reads the JSON. So each name keeps its meaning.
  */
 
 import type { StoredPace, Target } from '../state.ts';
@@ -92,7 +92,7 @@ export function writePace(target: PaceColumns, pace: Pace, nowMs: number): PaceC
 
 /**
  * Whether further successes only add to `accepted` and `in_row`, and set `accepted_s` and `took_s`. The settle then does that
- * by itself (sql/settle/steady-pace.sql). An earlier release drops the mark when it writes the pace.
+ * by itself (sql/settle/steady-pace.sql).
  */
 function isSteady(pace: Pace): boolean {
   const { state, closure, noise, prolongedS } = pace;

@@ -36,10 +36,8 @@ end $$;
 -- Picks the jobs that a lookup can still decide, and lets them wait until their next check.
 create function fn.wait_for_last_lookups(p_jobs uuid[], p_now timestamptz) returns uuid[] language plpgsql as $$
 declare
-  -- The settle of release 1.2.0 overlooks a cancel that is a day old.
+  -- A cancelled or expired job must end at last, also if no lookup ever decides.
   k_max_wait constant interval := '20 hours';
-  -- If a lookup finds no record, a worker of that release ends a cancelled job, but would send an expired one again.
-  k_after_1_2 constant int := 73;
   waiting uuid[];
 begin
   with job as materialized (
@@ -53,7 +51,6 @@ begin
         where r.lane_id = (y.j).lane_id and r.rank = (y.j).rank and r.seq = (y.j).seq offset 0) s
      where case
        when s.first_sent_at is null then false  -- no call can have taken effect
-       when exists (select from fn.older_workers(k_after_1_2)) and not fn.is_cancelled_with_batch(y.j) then false
        -- Its last lookup has begun, and goes on until it decides. Otherwise, one begins if the job is in doubt.
        when fn.has_last_lookup(y.j) then (y.j).asks_first and (y.j).last_lookup_since > p_now - k_max_wait
        else ((y.j).asks_first or fn.has_unknown_outcome(u.id, s.outcome_unknown))
@@ -116,7 +113,7 @@ begin
             from sluice.jobs j where j.id = p_job) is true;
 end $$;
 
--- For a job that waits or runs. It compares the times because a retry by release 1.2.0 does not clear the column.
+-- For a job that waits or runs. It compares the times because release 1.2.0 has left the column set after a retry.
 create function fn.has_last_lookup(j sluice.jobs) returns boolean language sql immutable as $$
   select j.last_lookup_since >= coalesce(j.retried_at, '-infinity') is true
 $$;

@@ -56,7 +56,7 @@ begin
   -- The call may still be in flight, so the next job of the same ordering key must wait for its end.
   if v_running.job_id is not null then perform fn.block_during_call(v_running); end if;
   -- Only the job's own call is an attempt. A lookup, a poll or a GET of `probe_path` is not.
-  if v_running.job_id is not null and fn.step_of_lease(v_running) in ('call', 'pack') then
+  if v_running.step in ('call', 'pack') then
     v_taken.calls := v_taken.calls + 1;
     perform fn.record_unanswered_call(v_running, v_now);
     -- Only the worker knows the time of the send, so use the time of the claim.

@@ -3,7 +3,7 @@
 --
 -- The only row of `sluice.origin` records which transaction wrote it, into which table. pg_dump copies the record, but the restore
 -- writes it in another transaction and into another table. Standbys, copies by CREATE DATABASE and pg_upgrade keep both.
--- pg_repack writes the row in another transaction too, so the next claim signs it again: version 1.0.0 would take it for a restore.
+-- pg_repack writes the row in another transaction too, so the next claim signs it again.
 -- The row also records the timeline, which rises when a standby is promoted. Without a row, the database was never used.
 
 -- Looks for a restore or a failover, and returns whether calls are paused. p_by_hand: an operator says that it is a restore.

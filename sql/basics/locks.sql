@@ -4,7 +4,7 @@
 -- A claim (which leases jobs to a worker) only tries these locks. A transaction that changes a rule for claims takes
 -- the same lock exclusively: it waits for the current claims, and later claims see the change.
 -- Functions that the claim calls are in PL/pgSQL if PostgreSQL cannot inline them, or each transaction would plan them
--- again. The numbers must stay, because replicas of earlier releases use them too.
+-- again. The numbers must stay, because two releases can run side by side.
 
 -- Changes of definitions take place one at a time. Only changes wait for this lock.
 create function fn.lock_changes() returns void language sql as $$

@@ -1,6 +1,6 @@
 -- Says in one statement when each background task of a process is next due (src/engine/io/duties/duty-loop.ts). An idle
 -- process sends little else, so the subqueries read only the first entry of an index, or a small table. They read the
--- tables and rely on no notification, so they also find the work of older versions.
+-- tables and rely on no notification, so they also find work whose notification was lost.
 
 -- Returns `Agenda` (src/engine/io/duties/duty-loop.ts). p_version: this version's row of the cache `snapshots`.
 -- p_commits: also writes to the WAL, as `commitNothing` does, so that an idle process notices commits that hang.
@@ -8,9 +8,7 @@ create function fn.check_duties(p_version text, p_commits boolean) returns json 
 set sluice.plan = 'lookups generic no_bitmaps' as $$
 declare
   v_now timestamptz := clock_timestamp();
-  -- When to check again whether a batch with a callback has ended, and (v_watch_at) whether one needs a person.
-  v_recheck_at timestamptz := interval '1 minute' + (
-    select e.checked_at from sluice.batch_ends e where e.state = 'waiting' order by e.checked_at limit 1);
+  -- When to check again whether a batch with a callback needs a person.
   v_watch_at timestamptz := (select c.check_at from sluice.action_callbacks c order by c.check_at limit 1);
 begin
   if p_commits then perform from sluice.definition_version for key share skip locked; end if;
@@ -19,8 +17,8 @@ begin
     'claim', fn.due_in_ms(fn.claim_due_at(), v_now),
     'leases', fn.due_in_ms((select min(w.lease_expires_at) from sluice.workers w), v_now),
     'tokens', fn.due_in_ms((select min(t.first_at) from fn.wanted_tokens() t), v_now),
-    'ends', fn.due_in_ms(fn.ends_due_at(v_recheck_at), v_now),
-    'watched', fn.due_in_ms(least(v_recheck_at, v_watch_at), v_now),
+    'ends', fn.due_in_ms(fn.ends_due_at(), v_now),
+    'watched', fn.due_in_ms(v_watch_at, v_now),
     'snapshot', case when fn.is_snapshot_due(p_version, v_now) then 0 end,
     'clock', case when fn.was_clock_set_back(p_commits) then 0 end,
     -- Not a time: this number changes when any process stores or ends a job.
@@ -46,18 +44,15 @@ begin
     (select g.opens_at from sluice.lane_groups g order by g.opens_at limit 1));
 end $$;
 
--- When the end of a batch is to be checked or reported (batch-ends.sql). p_recheck_at counts only during an upgrade.
-create function fn.ends_due_at(p_recheck_at timestamptz) returns timestamptz language plpgsql as $$
+-- When the end of a batch is to be checked or reported (batch-ends.sql).
+create function fn.ends_due_at() returns timestamptz language plpgsql as $$
 begin
   if (select c.id from sluice.batch_changes c order by c.id limit 1) is not null
-     or (select c.batch_id from sluice.batch_callbacks c order by c.batch_id limit 1) is not null
      or (select e.batch_id from sluice.batch_ends e where e.state = 'due' order by e.checked_at limit 1) is not null
   then
     return '-infinity';
   end if;
-  return least(
-    (select e.checked_at from sluice.batch_ends e where e.state = 'ended' order by e.checked_at limit 1),
-    case when p_recheck_at is not null and fn.is_upgrading() then p_recheck_at end);
+  return (select e.checked_at from sluice.batch_ends e where e.state = 'ended' order by e.checked_at limit 1);
 end $$;
 
 -- Whether the overview's cache, or the last backlog in the charts, is 10 seconds old. Readers renew only the cache.

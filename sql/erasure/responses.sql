@@ -92,5 +92,4 @@ begin
   update sluice.targets t
      set header = null, memory = fn.memory_without_quota_header(t), version = txid_current()
    where t.header is not null and t.job_id = any (p_jobs);
-  update sluice.cooldowns c set header = null where c.header is not null and c.job_id = any (p_jobs);
 end $$;

@@ -49,13 +49,11 @@ declare
 begin
   if not fn.try_lock_end_checks() then return false; end if;
   v_changes := fn.apply_batch_changes(p_max);
-  perform fn.cover_earlier_releases(p_max);
   for v_due in select * from sluice.batch_ends e where e.state = 'due' order by e.checked_at limit p_max loop
     v_items := v_items + fn.check_batch_end(v_due, p_max_items);
     exit when v_items >= p_max_items;
   end loop;
-  return v_changes = p_max or exists (select from sluice.batch_ends e where e.state = 'due')
-      or (select c.batch_id from sluice.batch_callbacks c order by c.batch_id limit 1) is not null;
+  return v_changes = p_max or exists (select from sluice.batch_ends e where e.state = 'due');
 end $$;
 
 -- Takes the oldest changes, and makes their batches due. Returns the number of changes.
@@ -92,24 +90,6 @@ create function fn.batches_of_jobs(p_jobs uuid[]) returns setof uuid language sq
    where i.job_id = any (p_jobs) and i.verdict = 'duplicate'
      and (select b.cancelled_at from sluice.batches b where b.id = i.batch_id) is null
 $$;
-
--- Version 0.1.0 stores callbacks in `batch_callbacks`. During an upgrade, it also ends jobs and batches without
--- noting it. So the few batches that have waited longest are checked again.
-create function fn.cover_earlier_releases(p_max int) returns void language plpgsql as $$
-declare
-  k_max_rechecked constant int := case when fn.is_upgrading() then 10 else 1 end;
-begin
-  with moved as (
-    delete from sluice.batch_callbacks c
-     where c.batch_id = any (array(select x.batch_id from sluice.batch_callbacks x order by x.batch_id limit p_max)) returning c.*)
-  insert into sluice.batch_ends (batch_id, upstream, path, events)
-  select m.batch_id, m.upstream, m.path, '{ended}' from moved m where (select true from sluice.batches b where b.id = m.batch_id)
-      on conflict (batch_id) do nothing;
-  update sluice.batch_ends e set state = 'due'
-   where e.batch_id = any (array(select x.batch_id from sluice.batch_ends x
-                                  where x.state = 'waiting' and x.checked_at < now() - interval '1 minute'
-                                  order by x.checked_at limit k_max_rechecked));
-end $$;
 
 -- Searches p_max_items items, downwards from the index `below`, for a job to wait for. Returns how many it has read.
 -- An open stream waits to be closed. A cancelled batch waits only for its own jobs, and not for held ones.

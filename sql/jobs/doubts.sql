@@ -119,7 +119,7 @@ begin
 end $$;
 
 -- When the last call in doubt ended among the jobs that this one replaces; null: none. Superseded jobs do not count.
--- Release 1.2.0 does not store the time, so this also reads the replaced jobs.
+-- Release 1.2.0 has not stored the time, so this also reads the replaced jobs.
 create function fn.inherited_doubt_at(p_job uuid) returns timestamptz language plpgsql stable
 set sluice.plan = 'lookups' as $$
 begin

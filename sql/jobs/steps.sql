@@ -30,15 +30,3 @@ begin
               from sluice.upstreams u where u.name = j.upstream collate "C") then 'lookup'
     end from sluice.jobs j where j.id = p_job);
 end $$;
-
--- Releases up to 1.2.0 store no step, so this derives it. A call mistaken for a lookup would leave no attempt.
-create function fn.step_of_lease(r sluice.running_jobs) returns text language plpgsql stable as $$
-declare
-  v_step text := coalesce(
-    r.step, fn.step_of(r.job_id, r.rank, r.probes_path, r.pack_id, r.calls, r.first_sent_at, r.outcome_unknown));
-begin
-  if r.step is not null or v_step <> 'lookup' or r.outcome_unknown then return v_step; end if;
-  -- Only `asks_first` suggests a lookup, and 1.1.0 leaves it set after one. So it counts only with `lookups`.
-  return (select case when u.definition ? 'lookups' then 'lookup' else 'call' end
-            from sluice.jobs j join sluice.upstreams u on u.name = j.upstream collate "C" where j.id = r.job_id);
-end $$;

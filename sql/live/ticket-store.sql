@@ -55,8 +55,6 @@ begin
     p_fields ->> 'queue', p_fields ->> 'upstream', v_partition, p_fields ->> 'id', 'given', 'GET', '',
     (p_fields ->> 'cost')::int, nullif(p_fields -> 'costs', 'null'))
       on conflict (id) do update set lane_id = excluded.lane_id returning * into job;
-  -- A refused live call must not stop its lane, but a release of data format 4 may have left such a row.
-  delete from sluice.stops s where s.lane_id = v_lane;
   -- The ticket may be ready already. The lock waits for a transaction that is taking the ticket out.
   perform from sluice.ready_jobs r where r.lane_id = v_lane and r.rank = job.rank and r.seq = job.seq for key share;
   if found then return v_lane; end if;

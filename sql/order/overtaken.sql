@@ -65,7 +65,7 @@ begin
   select greatest(k.effect_position, max(c.effect_position)), greatest(k.deleted_position, max(c.deleted_position))
     into v_bound, v_deleted
     from sluice.order_checks c where c.order_id = k.id;
-  -- Release 1.0.0 does not record what it deletes. So a missing job at the bound counts as a deleted effect.
+  -- Release 1.0.0 has not recorded what it deleted. So a missing job at the bound counts as a deleted effect.
   if not exists (select from sluice.ordered_jobs o where o.order_id = k.id and o.position = v_bound) then
     v_deleted := v_bound;
   end if;

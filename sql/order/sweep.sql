@@ -1,30 +1,20 @@
--- Deletes ordering keys ("orders") without jobs, for retention and src/engine/io/claim/sweep.ts. During an upgrade, it
--- also unblocks keys whose job was ended by a replica of 0.1.0, which has no ordering keys.
+-- Deletes ordering keys ("orders") without jobs, for retention and src/engine/io/claim/sweep.ts.
 
 -- Looks at the p_max keys after p_after. `last`: where to continue; null: at the start.
--- Only an upgrade needs a walk through all keys. Otherwise the walk begins with a random sample, and continues while it deletes keys.
+-- The walk begins with a random sample, and continues while it deletes keys.
 create function fn.sweep_orders(p_after uuid, p_max int, out last uuid, out deleted int) language plpgsql
 set sluice.plan = 'lookups no_bitmaps' as $$
 declare
   k_sample constant int := 100;
-  is_upgrade boolean := fn.is_upgrading();
   v_orders uuid[];
-  stuck uuid[];
 begin
-  if not is_upgrade and p_after = '00000000-0000-0000-0000-000000000000' then  -- a new walk
+  if p_after = '00000000-0000-0000-0000-000000000000' then  -- a new walk
     p_max := least(p_max, k_sample);
     if exists (select from sluice.ordering_keys offset p_max) then p_after := gen_random_uuid(); end if;
   end if;
   v_orders := array(select k.id from sluice.ordering_keys k where k.id > p_after order by k.id limit p_max);
-  -- The head has ended, but the old replica has left no check.
-  stuck := array(select k.id from sluice.ordering_keys k
-                  where is_upgrade and k.id = any (v_orders) and fn.blocks_nothing(fn.next_head(k))
-                    for update skip locked);
-  perform fn.leave_order(array(
-    select o.job_id from sluice.ordered_jobs o where o.order_id = any (stuck) and o.is_open and fn.blocks_nothing(o.job_id)
-       for update skip locked));
   deleted := fn.delete_unused_orders(v_orders);
-  if is_upgrade or deleted > 0 then last := v_orders[p_max]; end if;
+  if deleted > 0 then last := v_orders[p_max]; end if;
 end $$;
 
 -- Retention calls this before it deletes these jobs. If an earlier job stays, its key remembers the position of the

@@ -1,6 +1,6 @@
 -- A *stamp* changes whenever a definition, a pause, a stop, a cooldown or an outage of some lanes changes. It is much
 -- cheaper than their obstacles, so a poll compares it to decide what it may reuse (batches/poll-memory.ts).
--- It reads the rows themselves, because a replica of another release would keep no counter.
+-- It reads the rows themselves, so no writer has to keep a counter.
 
 -- p_lanes: `watched_lanes` of fn.batch_obstacles. For a large batch, that function reads all stops, so all count.
 create function fn.stamp(p_lanes bigint[], p_items int, p_now timestamptz) returns text language plpgsql stable

@@ -15,7 +15,7 @@ declare
 begin
   return query
     with grouped as (
-      -- An HTML page has its exact rule in `pageRule`, because release 1.0.0 cannot read it in `rule`.
+      -- An HTML page has its exact rule in `pageRule`.
       select j.upstream, coalesce(d.suspect -> 'pageRule', d.suspect -> 'rule') as rule, j.tenant, a.pack_list,
              d.evidence = 'reconciled' as is_record,
              (select p.entry_hash from sluice.packs p where p.id = a.pack_id),  -- one group for each entry of `packs`

@@ -102,13 +102,13 @@ begin
 end $$;
 
 -- The limits whose bucket in this worker had no room for the next job of the lane.
--- `unused`: its tokens without those that no claim could take yet. Earlier versions report only `tokens`.
+-- `unused`: its tokens without those that no claim could take yet.
 create function fn.drained_buckets(c fn.claim_state, g sluice.lane_groups, l sluice.lanes) returns text[] language plpgsql stable as $$
 begin
   return array(
-    select r.name::text from jsonb_to_recordset(c.memory) b (name text, "limit" bigint, per int, tokens float8, unused float8)
+    select r.name::text from jsonb_to_recordset(c.memory) b (name text, "limit" bigint, per int, unused float8)
       join sluice.rate_limits r on r.name = b.name collate "C" and r."limit" = b."limit" and r.per_seconds = b.per
-     where r.name = any (g.process_limits) and coalesce(b.unused, b.tokens) < coalesce(fn.next_cost(l.id, r, l.partition_key), 1));
+     where r.name = any (g.process_limits) and b.unused < coalesce(fn.next_cost(l.id, r, l.partition_key), 1));
 end $$;
 
 -- The slots that each worker needs so that the group can use its quota. null: unknown, or the workers have that many.

@@ -23,7 +23,7 @@ begin
     continue when v_state in ('succeeded', 'failed', 'expired') or fn.erased_among(array[o.job_id]) is not null;
     if v_state = 'running' then
       select r.is_cancelled into v_is_cancelled from sluice.running_jobs r
-       where r.job_id = o.job_id and fn.step_of_lease(r) in ('lookup', 'probe')
+       where r.job_id = o.job_id and r.step in ('lookup', 'probe')
          for update;
       continue when not found;  -- the new lease is for a call or a poll
     end if;

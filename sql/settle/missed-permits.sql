@@ -11,20 +11,18 @@ declare
 begin
   for lane in
     select e.lane_id, e.group_id, bool_or(e.unused is not true) as has_called,
-           count(*) filter (where e.missed and e.rides is null) as misses, (array_agg(e.job_id))[:10] as jobs,
-           min(e.admitted_at) as admitted_at
+           count(*) filter (where e.missed and e.rides is null) as misses, min(e.admitted_at) as admitted_at
       from unnest(p_ended) e where e.missed or e.unused is not true group by 1, 2 order by 1
   loop
     delete from sluice.missed_permits m where m.lane_id = lane.lane_id
        and (lane.has_called or not fn.series_goes_on(m, lane.admitted_at));
     continue when lane.has_called;
     was_lasting := (select fn.is_lasting(m) from sluice.missed_permits m where m.lane_id = lane.lane_id for update);
-    insert into sluice.missed_permits as m (lane_id, group_id, misses, first_at, last_at, try_s, next_jobs)
-    values (lane.lane_id, lane.group_id, lane.misses, p_now, p_now, date_part('epoch', p_now - lane.admitted_at),
-            lane.jobs || array(select r.job_id from fn.first_jobs(lane.lane_id, 10) r))
+    insert into sluice.missed_permits as m (lane_id, group_id, misses, first_at, last_at, try_s)
+    values (lane.lane_id, lane.group_id, lane.misses, p_now, p_now, date_part('epoch', p_now - lane.admitted_at))
         on conflict (lane_id) do update
        set misses = m.misses + excluded.misses, last_at = greatest(m.last_at, p_now),
-           try_s = greatest(m.try_s, excluded.try_s), next_jobs = excluded.next_jobs
+           try_s = greatest(m.try_s, excluded.try_s)
     returning * into series;
     if fn.is_lasting(series) and was_lasting is not true then
       select coalesce(begun, '[]')
@@ -51,9 +49,6 @@ begin
           or exists (select from sluice.lane_groups own join sluice.lane_groups g on g.upstream = own.upstream
                        join sluice.missed_permits x on x.group_id = g.id
                       where own.id = m.group_id and x.last_at > v_break_at))
-     -- Releases up to 1.5.0 end no series, so only the attempts show their calls.
-     and not exists (select from sluice.attempts a
-                      where a.job_id = any (m.next_jobs) and a.ended_at >= m.first_at and a.sent_at is not null)
      -- A long call has left, and is not settled yet.
      and not exists (select from sluice.running_jobs r
                       where r.lane_id = m.lane_id and coalesce(r.booked_for, r.admitted_at) < v_tried_at);

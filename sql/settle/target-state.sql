@@ -51,7 +51,7 @@ begin
                    select b.name is not null
                      from sluice.jobs j join sluice.batches b on b.id = any (array[j.batch_id])
                     where j.id = r.job_id) end,
-                 'probeBudgets', case when r.is_refused or r.probes_path
+                 'probeBudgets', case when r.is_refused or r.step = 'probe'
                                       then fn.probe_budgets(r.lane_id, r.charged) end,
                  'hasOpenOperations', case when r.is_refused and r.pack_id is not null and r.rides is null
                                            then fn.has_open_operations(r.lane_id) end,

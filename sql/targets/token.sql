@@ -185,9 +185,9 @@ begin
   return json_build_object('leases', leases, 'nextInMs', (fn.us_of(v_next) - fn.clock_us()) / 1000.0);
 end $$;
 
--- Whether the last fetch got a refusal that another one can confirm. Earlier releases have stored only a sentence.
+-- Whether the last fetch got a refusal that another one can confirm.
 create function fn.has_unconfirmed_refusal(t sluice.tokens) returns boolean language sql immutable as $$
-  select t.error is not null and coalesce(t.error_code = 'unconfirmed_refusal', t.error like 'Sluice will ask again, because %')
+  select t.error is not null and t.error_code = 'unconfirmed_refusal'
 $$;
 
 create function fn.count_at(p_counts jsonb, p_name text) returns int language sql immutable as $$

@@ -3,7 +3,7 @@
 -- For example, an empty bucket that gains a token every 50 ms can book starts in 50 and 100 ms.
 --
 -- The window is stored as of the claim, overdrawn by room that surely returns before the start: here, with -2 tokens.
--- So no later claim finds room before that start, even in a release without bookings (docs/internals/design.md).
+-- So no later claim finds room before that start (docs/internals/design.md).
 
 -- The earliest start, from p_from_us on, at which all windows have room for these costs. null: it cannot be booked.
 create function fn.next_start_us(p_windows fn.locked_window[], p_costs bigint[], p_from_us bigint) returns bigint

@@ -250,7 +250,7 @@ export const tokens = sluice.table(
     failures: integer('failures').notNull().default(0),
     /** Why the last fetch failed, without credentials. */
     error: text('error'),
-    /** The kind of `error`, while that is set. null: an earlier release has stored it. */
+    /** The kind of `error`, while that is set. */
     errorCode: text('error_code'),
     /** When the provider refused the credentials for good; null: it has not. */
     refusedAt: instant('refused_at'),
@@ -349,8 +349,6 @@ export const laneGroups = sluice.table(
     /** When it last was visited in a contest, and after which tenant the next contest begins (sql/claim/3-contest/contest.sql). */
     servedAt: instant('served_at').notNull().default(longAgo),
     lastTenant: exactText('last_tenant').notNull().default(''),
-    /** Never read. Replicas of data format 2 write it when they accept jobs during an upgrade. */
-    nextAt: instant('next_at').notNull().default(clock),
     /** Why it is closed, and the name of what closes it. */
     closedBy: text('closed_by'),
     closedName: text('closed_name'),
@@ -400,8 +398,6 @@ export const missedPermits = sluice.table(
     lastAt: instant('last_at').notNull(),
     /** The longest time from a claim to the settle of its miss. */
     trySeconds: doublePrecision('try_s').notNull(),
-    /** The jobs that were first in the lane at the last miss. */
-    nextJobs: uuid('next_jobs').array().notNull(),
   },
   (t) => [index('missed_permits_group').on(t.groupId, t.lastAt)],
 );
@@ -425,8 +421,6 @@ export const lanes = sluice.table(
     virtualTime: doublePrecision('virtual_time').notNull().default(0),
     /** When a closed lane opens. It is only a hint (sql/lanes/wake.sql). */
     opensAt: instant('opens_at').notNull().default(longAgo),
-    /** As in `lane_groups`. */
-    nextAt: instant('next_at').notNull().default(clock),
     /** null: open. */
     closedBy: text('closed_by'),
     closedName: text('closed_name'),
@@ -434,10 +428,6 @@ export const lanes = sluice.table(
     emptiedAt: instant('emptied_at'),
     /** Where its ready jobs are, while dead entries make searches long (sql/lanes/spans.sql). */
     mark: jsonb('mark'),
-    /** Only version 1.1.0 uses these three. */
-    fromRank: integer('from_rank'),
-    fromSeq: bigint('from_seq', { mode: 'number' }),
-    fromUntil: instant('from_until'),
     /** How long its calls take, in seconds (sql/claim/4-visit/slow-lanes.sql). null: none has ended. */
     callS: doublePrecision('call_s'),
   },
@@ -546,70 +536,13 @@ export const targets = sluice.table(
     overloadInFlight: integer('overload_in_flight'),
     /** When that limit and `overloadMemory` are forgotten, unless a call confirms them. */
     overloadUntil: instant('overload_until'),
-    /** The rule's state. It is not in `memory`, because release 1.8.0 would keep it there for ever. */
+    /** The state of the rule that sets that limit. */
     overloadMemory: jsonb('overload_memory'),
   },
   (t) => [
     primaryKey({ name: 'targets_pkey', columns: [t.name, t.partitionKey, t.kind] }),
     index('targets_paced').on(t.name).where(sql`${t.paceSince} is not null`),
   ],
-);
-
-// Never read. Replicas of data format 3 use these three tables when they accept jobs and end their calls during an upgrade.
-
-export const cooldowns = sluice.table(
-  'cooldowns',
-  {
-    kind: text('kind', { enum: ['upstream', 'limit'] }).notNull(),
-    name: exactText('name').notNull(),
-    partitionKey: exactText('partition_key').notNull().default(''),
-    until: instant('until').notNull(),
-    ramp: integer('ramp'),
-    inRow: integer('in_row').notNull().default(0),
-    reason: text('reason').notNull(),
-    status: integer('status'),
-    header: text('header'),
-    jobId: uuid('job_id'),
-    at: instant('at').notNull(),
-    outageSince: instant('outage_since'),
-    quotaLeft: integer('quota_left'),
-    quotaSize: integer('quota_size'),
-    quotaUntil: instant('quota_until'),
-    quotaAt: instant('quota_at'),
-    quotaFrom: instant('quota_from'),
-  },
-  (t) => [primaryKey({ name: 'cooldowns_pkey', columns: [t.kind, t.name, t.partitionKey] })],
-);
-
-export const paces = sluice.table(
-  'paces',
-  {
-    upstream: exactText('upstream').notNull(),
-    partitionKey: exactText('partition_key').notNull().default(''),
-    perSecond: doublePrecision('per_second'),
-    since: instant('since'),
-    status: integer('status'),
-    lastStartAt: instant('last_start_at'),
-    until: instant('until').notNull(),
-    control: jsonb('control').notNull(),
-  },
-  (t) => [
-    primaryKey({ name: 'paces_pkey', columns: [t.upstream, t.partitionKey] }),
-    index('paces_in_force').on(t.upstream).where(sql`${t.since} is not null`),
-  ],
-);
-
-export const recentFailures = sluice.table(
-  'recent_failures',
-  {
-    upstream: exactText('upstream').notNull(),
-    partitionKey: exactText('partition_key').notNull().default(''),
-    jobId: uuid('job_id').notNull(),
-    firstCall: integer('first_call').notNull(),
-    isFirst: boolean('is_first').notNull(),
-    at: instant('at').notNull(),
-  },
-  (t) => [primaryKey({ name: 'recent_failures_pkey', columns: [t.upstream, t.partitionKey, t.jobId] })],
 );
 
 // ---------------------------------------------------------------------------------------------- batches and jobs
@@ -735,14 +668,6 @@ export const batchChanges = sluice.table('batch_changes', {
   ids: uuid('ids').array().notNull(),
 });
 
-/** Written by versions before `batch_ends`. Workers move the rows there. */
-export const batchCallbacks = sluice.table('batch_callbacks', {
-  batchId: uuid('batch_id').primaryKey(),
-  upstream: exactText('upstream').notNull(),
-  path: text('path').notNull(),
-  waitsFor: uuid('waits_for'),
-});
-
 /** Batches that report when their jobs wait for a person (sql/duties/needed-actions.sql). */
 export const actionCallbacks = sluice.table(
   'action_callbacks',
@@ -752,8 +677,6 @@ export const actionCallbacks = sluice.table(
       .references(() => batches.id, { onDelete: 'cascade' }),
     upstream: exactText('upstream').notNull(),
     path: text('path').notNull(),
-    /** Used by versions before `batch_ends`. */
-    waitsFor: uuid('waits_for'),
     /** No worker checks the batch before this time. Infinity: it has ended. */
     checkAt: instant('check_at').notNull().default(longAgo),
     /** How many callbacks were stored. */
@@ -782,13 +705,9 @@ export const blownFuses = sluice.table(
 
 /**
  * Batches that retention has deleted, while their items and jobs are still being deleted piece by piece. After a crash the next
- * round finds them here. Only release 0b6f7a3 used `nextIndex` and `dueAt`.
+ * round finds them here.
  */
-export const retiredBatches = sluice.table('retired_batches', {
-  batchId: uuid('batch_id').primaryKey(),
-  nextIndex: integer('next_index').notNull().default(0),
-  dueAt: instant('due_at').notNull().default(clock),
-});
+export const retiredBatches = sluice.table('retired_batches', { batchId: uuid('batch_id').primaryKey() });
 
 const item = () => ({
   batchId: uuid('batch_id').notNull(),
@@ -1035,7 +954,7 @@ export const readyJobs = sluice.table(
     failingSince: failingSince(),
     /** Its rank, if its next step is a question, which goes before older calls (sql/claim/7-take/search.sql). */
     questionRank: integer('question_rank'),
-    /** The transaction that made it ready (sql/lanes/spans.sql). As a default, older versions fill it too. */
+    /** The transaction that made it ready (sql/lanes/spans.sql). */
     writtenBy: xid8('written_by').default(sql`pg_current_xact_id()`),
   },
   (t) => [
@@ -1075,10 +994,8 @@ export const runningJobs = sluice.table(
     counted: boolean('counted').notNull().default(false),
     /** The claim that prefetched the job; while that has a row in `claims_ahead`, its call has not been started. */
     claimAhead: uuid('claim_ahead'),
-    /** What the lease is for (sql/jobs/steps.sql). null: a release up to 1.2.0 has made it. */
-    step: text('step'),
-    /** true: the step is `probe`. Release 1.2.0 reads this column. */
-    probesPath: boolean('probes_path'),
+    /** What the lease is for (sql/jobs/steps.sql). */
+    step: text('step').notNull(),
     /** true: a person has cancelled the job during this call, so it is not repeated. */
     isCancelled: boolean('is_cancelled'),
     ...inPack(),
@@ -1126,8 +1043,6 @@ export const parkedJobs = sluice.table(
     reason: text('reason'),
     /** null: held or blocked. */
     dueAt: instant('due_at'),
-    /** Written by versions before `stops`. */
-    resumeAt: instant('resume_at'),
     cost: integer('cost').notNull(),
     expiresAt: instant('expires_at'),
     /** Since when it is scheduled or held; null: since before this column. */
@@ -1260,7 +1175,7 @@ export const attempts = sluice.table(
     contentType: text('content_type'),
     /** JSON text of the response's headers that an answer keeps; null: it has none of them. */
     headers: text('headers'),
-    /** An `AttemptCode`. Read it through `fn.attempt_code`, because release 1.0.0 leaves it null. */
+    /** An `AttemptCode`. Read it through `fn.attempt_code`, because release 1.0.0 has left it null. */
     code: text('code'),
     ...inPack(),
     /** The stored body is the job's element of this `list` of the response. null: it is the response itself. */
@@ -1458,9 +1373,9 @@ export const workers = sluice.table(
     unwritten: integer('unwritten').notNull().default(0),
     startedAt: instant('started_at').notNull().default(clock),
     /** The number of migrations that its program knows; see program-version.ts. */
-    version: integer('version').notNull().default(0),
-    /** The version that users see. Only builds of 0.1.0 do not write it. */
-    release: text('release').notNull().default('0.1.0'),
+    version: integer('version').notNull(),
+    /** The version that users see. */
+    release: text('release').notNull(),
   },
   // Says which versions may use the database: without a lease, a worker cannot claim jobs. A migration that older versions could
   // not survive raises the number (docs/internals/releases.md).
@@ -1528,10 +1443,4 @@ export const pauses = sluice.table(
 export const functionSchemas = sluice.table('function_schemas', {
   name: text('name').primaryKey(),
   usedAt: instant('used_at').notNull().default(clock),
-});
-
-/** Written by versions before `sql/`, which keep their functions in the schema `sluice`. */
-export const storedFunctions = sluice.table('stored_functions', {
-  name: text('name').primaryKey(),
-  sha256: text('sha256').notNull(),
 });

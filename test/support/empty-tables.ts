@@ -2,7 +2,7 @@
 import type { Database } from '../../src/db/database.ts';
 
 /** Tables that describe the database itself. */
-const kept = ['definition_version', 'cursor_keys', 'origin', 'function_schemas', 'stored_functions'];
+const kept = ['definition_version', 'cursor_keys', 'origin', 'function_schemas'];
 const tablesOf = new WeakMap<Database, readonly string[]>();
 
 /** Returns the names of the tables. */

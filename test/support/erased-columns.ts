@@ -3,7 +3,6 @@ export const erasedColumns = {
   answers: 'body',
   attempts: 'message excerpt sha256 error content_type headers',
   batch_files: 'bytes settings',
-  cooldowns: 'header',
   done_jobs: 'message suspect',
   jobs: 'path headers body metadata label operation',
   receipts: 'excerpt sha256 note',

@@ -54,8 +54,8 @@ export async function createJob(
     );
   } else if (state === 'running') {
     await database.query(
-      `insert into sluice.running_jobs (job_id, lane_id, rank, seq, first_sent_at, group_id, cost, eligible_at, worker_id, admitted_at)
-       values ($1, $2, 0, $3, $4, $5, 1, clock_timestamp(), $1, clock_timestamp())`,
+      `insert into sluice.running_jobs (job_id, lane_id, rank, seq, first_sent_at, group_id, cost, eligible_at, worker_id, admitted_at, step)
+       values ($1, $2, 0, $3, $4, $5, 1, clock_timestamp(), $1, clock_timestamp(), 'call')`,
       [...common, lane.groupId],
     );
   } else {

@@ -3,7 +3,7 @@ set search_path = public;
 create schema reuse;
 create table reuse.schema_changes ();
 
--- reuse.restore_rows() gives each table the rows that it has now, and undoes a takeover (sql/basics/upgrades.sql).
+-- reuse.restore_rows() gives each table the rows that it has now.
 do $$
 declare
   name regclass;
@@ -20,13 +20,6 @@ begin
   body := body || (select string_agg(format('perform setval(%L, %s, %L);', 'sluice.' || sequencename,
                                             coalesce(last_value, start_value), last_value is not null), '')
                      from pg_sequences where schemaname = 'sluice');
-  body := body || (
-    select format($restore$
-             if (select pg_get_constraintdef(oid) from pg_constraint where conname = 'workers_version') <> %1$L then
-               alter table sluice.workers drop constraint workers_version, add constraint workers_version %1$s;
-               comment on constraint workers_version on sluice.workers is %2$L;
-             end if;$restore$, pg_get_constraintdef(oid), obj_description(oid, 'pg_constraint'))
-      from pg_constraint where conname = 'workers_version');
   execute format('create function reuse.restore_rows() returns void language plpgsql as %L', 'begin ' || body || ' end');
 end $$;
 

@@ -14,7 +14,7 @@ begin
   with pick as materialized (select x.*, x.ordinality as nth from unnest(p_picks) with ordinality x),
   gone as (
     delete from sluice.ready_jobs x using pick where x.ctid = pick.at
-    returning x.*, pick.permit_ms, pick.charges, pick.settle_from, pick.starts_at, pick.probes_path, pick.nth,
+    returning x.*, pick.permit_ms, pick.charges, pick.settle_from, pick.starts_at, pick.nth,
               pick.write_gap_ms, pick.pack, pick.pack_id, pick.pack_size, pick.rides,
               p_tracks and pick.rides is null as counted,
               fn.step_of(x.job_id, x.rank, pick.probes_path, pick.pack_id, x.calls, x.first_sent_at,
@@ -23,11 +23,11 @@ begin
     insert into sluice.running_jobs (
       job_id, lane_id, group_id, rank, seq, cost, expires_at, eligible_at, worker_id, admitted_at, charged, counted,
       claim_ahead, epoch, calls, attempts_used, throttles, first_sent_at, outcome_unknown, reconcile_failures,
-      booked_for, failing_since, step, probes_path, pack_id, pack_size, rides)
+      booked_for, failing_since, step, pack_id, pack_size, rides)
     select x.job_id, x.lane_id, p_group, x.rank, x.seq, x.cost, x.expires_at, x.eligible_at, p_worker, p_now,
            x.charges, x.counted, case when x.nth > p_starts then p_claim end, x.epoch + 1, x.calls,
            x.attempts_used, x.throttles, x.first_sent_at, x.outcome_unknown, x.reconcile_failures, x.starts_at,
-           x.failing_since, x.step, x.probes_path, x.pack_id, x.pack_size, x.rides
+           x.failing_since, x.step, x.pack_id, x.pack_size, x.rides
       from gone x)
   select array_agg(fn.new_leased(
       job_id => x.job_id, group_id => p_group, epoch => x.epoch + 1, calls => x.calls,

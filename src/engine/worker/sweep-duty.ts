@@ -16,7 +16,6 @@ import {
   sweepTargets,
   sweepWindows,
 } from '../io/claim/sweep.ts';
-import { repairJobLimits } from '../io/definitions/repair-job-limits.ts';
 import type { Duty } from '../io/duties/duty-loop.ts';
 
 /** The rows of one step, which takes some tens of milliseconds. */
@@ -80,7 +79,6 @@ function tasksOf({ database }: SweepOptions): Record<string, Task> {
       hasMore: () => cursor.laneId !== 0,
     },
     stops: { step: () => sweepStops(database, max) },
-    job_limits: { step: () => repairJobLimits(database, max) },
     windows: {
       step: () => sweepWindows(database, cursor, { maxRows: max }),
       hasMore: () => cursor.window.limit !== '',

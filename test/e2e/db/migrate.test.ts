@@ -72,7 +72,6 @@ t.test('five that start at once on an empty database all end well, and each migr
         'batch_changes',
         'batch_ends',
         'claims_ahead',
-        'cooldowns',
         'lane_groups',
         'lanes',
         'new_results',

@@ -11,11 +11,9 @@ const times = new Set([
 
 /** @param text the result of `fn.read_state` */
 export function parseState(text: string): State {
-  return JSON.parse(text, (key, value: unknown) => {
-    // Release 0.1.0 has stored this member of `memory`, which would keep a healthy target's row for ever.
-    if (key === 'isolation') return undefined;
-    return times.has(key) && typeof value === 'string' ? toMs(value) : value;
-  }) as State;
+  return JSON.parse(text, (key, value: unknown) =>
+    times.has(key) && typeof value === 'string' ? toMs(value) : value,
+  ) as State;
 }
 
 /** The argument `p_changes` of `fn.settle`. @param overwrites it is stored even if the state has changed since it was read */

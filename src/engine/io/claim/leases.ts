@@ -90,7 +90,7 @@ export type OrphanedJob = SettledJob &
 export async function findOrphanedJobs(database: Database, limit: number): Promise<OrphanedJob[]> {
   return database.query<OrphanedJob>(
     `with orphan as materialized (
-       select r.*, ${fn}.step_of_lease(r) as its_step from sluice.running_jobs r left join sluice.workers w on w.id = r.worker_id
+       select r.* from sluice.running_jobs r left join sluice.workers w on w.id = r.worker_id
         where w.id is null or w.lease_expires_at < clock_timestamp()),
      first as materialized (select job_id, pack_id from orphan limit $1::int)
      select r.job_id as "jobId", r.epoch, r.worker_id as "workerId", j.upstream, j.method, r.calls,
@@ -99,7 +99,7 @@ export async function findOrphanedJobs(database: Database, limit: number): Promi
             ${fn}.age_ms(${fn}.key_age_start(r.job_id, r.first_sent_at, j.key_age_from), clock_timestamp()) as "firstSentAgeMs",
             ${fn}.age_ms(r.failing_since, clock_timestamp()) as "failingAgeMs",
             r.outcome_unknown as "outcomeUnknown", r.reconcile_failures as "reconcileFailures",
-            r.its_step as step, j.asks_first and r.its_step <> 'call' as "asksFirst",
+            r.step, j.asks_first and r.step <> 'call' as "asksFirst",
             ${fn}.claimed_operation(j, clock_timestamp()) as operation,
             j.path, j.body_is_text as "bodyIsText",
             case when u.definition ? 'lookups' then j.body end as body,

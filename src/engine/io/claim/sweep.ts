@@ -153,7 +153,7 @@ export async function sweepStops(database: Database, maxRows: number): Promise<n
   return (await db.delete(stops).where(inArray(laneId, left)).returning({ laneId })).length;
 }
 
-/** Deletes unused ordering keys and frees stuck ones, among the next `maxRows` (sql/order/sweep.sql). Returns how many were unused. */
+/** Deletes unused ordering keys, among the next `maxRows` (sql/order/sweep.sql). Returns how many. */
 export async function sweepOrders(database: Database, cursor: SweepCursor, maxRows: number): Promise<number> {
   const [row] = await database.query<{ last: string | null; deleted: number }>(
     `select * from ${fn}.sweep_orders($1, $2)`,

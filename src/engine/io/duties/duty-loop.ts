@@ -23,7 +23,7 @@ const commitEveryMs = 3_500;
  * - `leases`: the lease of a worker ends.
  * - `tokens`: a token is to be fetched.
  * - `ends`: a batch with a callback may have ended.
- * - `watched`: a batch with a callback has not been checked for a while.
+ * - `watched`: a batch with the callback `needs_action` is to be checked.
  * - `snapshot`: the snapshot of the overview is old.
  * - `clock`: the database's clock was set back.
  */

@@ -81,8 +81,8 @@ t.test('jobs of a claim whose answer was lost go back untouched and run', async 
   // Claimed in its name, and it never hears of it.
   await store.database.query(
     `with gone as (delete from sluice.parked_jobs returning *)
-     insert into sluice.running_jobs (job_id, lane_id, group_id, rank, seq, cost, eligible_at, worker_id, admitted_at, epoch)
-     select g.job_id, g.lane_id, l.group_id, g.rank, g.seq, g.cost, clock_timestamp(), $1, clock_timestamp(), 1
+     insert into sluice.running_jobs (job_id, lane_id, group_id, rank, seq, cost, eligible_at, worker_id, admitted_at, epoch, step)
+     select g.job_id, g.lane_id, l.group_id, g.rank, g.seq, g.cost, clock_timestamp(), $1, clock_timestamp(), 1, 'call'
        from gone g join sluice.lanes l on l.id = g.lane_id`,
     [worker.workerId],
   );

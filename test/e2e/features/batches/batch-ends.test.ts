@@ -144,18 +144,6 @@ t.test('a stream without unfinished jobs ends when it is closed, in whatever way
   }
 });
 
-t.test('a batch that an earlier release has stored and ended gets its callback', async (t) => {
-  const { database, submit, run, round } = await setup(t);
-  const { id, jobIds } = await submit(['a']);
-  await database.query(`insert into sluice.batch_callbacks values ($1, 'app', '/hook', $2)`, [id, jobIds[0]]);
-  t.strictSame(await round(), []);
-  await run();
-  // An earlier release notes no change.
-  await database.query('delete from sluice.batch_changes');
-  await database.query(`update sluice.batch_ends set checked_at = checked_at - interval '61 seconds'`);
-  t.strictSame(await round(), [['ended', id]]);
-});
-
 t.test('each end after a retry is reported to the batches that ask for it, with the suspects', async (t) => {
   const { database, submit, run, round, act, bodies } = await setup(t);
   const owner = await submit(['a', 'b', 'c'], ['ended', 'ended_again', 'needs_action']);

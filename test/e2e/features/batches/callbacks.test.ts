@@ -44,14 +44,15 @@ t.test('one signed call when the batch has ended, though several replicas notice
   await eventually('both jobs', async () => (await intake.count('done_jobs')) >= 2);
   await Promise.all(Array.from({ length: 5 }, () => storeCallbacks(database, logger)));
   await eventually('the callback', async () => (await intake.count('done_jobs')) === 3);
-  // As if a process of an earlier release had died after it had stored the job.
-  await database.query(`insert into sluice.batch_callbacks (batch_id, upstream, path) values ($1, 'api', '/hook')`, [
-    body.batch_id,
-  ]);
+  // The migration from 0.1.0 brings such a row if that release died after it had stored the job.
+  await database.query(
+    `insert into sluice.batch_ends (batch_id, upstream, path, events) values ($1, 'api', '/hook', '{ended}')`,
+    [body.batch_id],
+  );
   t.equal(await storeCallbacks(database, logger), 0, 'it is stored already');
   await eventually('its row to go', async () => {
     await storeCallbacks(database, logger);
-    return (await intake.count('batch_callbacks')) + (await intake.count('batch_ends')) === 0;
+    return (await intake.count('batch_ends')) === 0;
   });
   t.equal(await intake.count('batches'), 2, 'the callback has a batch of its own');
 

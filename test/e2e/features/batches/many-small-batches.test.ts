@@ -10,7 +10,7 @@ import { readsOver } from '../../../support/rows-read.ts';
 
 t.test('2,000 one-item batches wait, each with its own ordering key', async (t) => {
   t.setTimeout(120_000);
-  const { database, add, job, count } = await useOrderedJobs(t, { max: 1, fresh: true });
+  const { database, add, job } = await useOrderedJobs(t, { max: 1, fresh: true });
   // With few rows in a page, the table is as large as that of 40,000 jobs.
   await database.query(
     `alter table sluice.ready_jobs set (fillfactor = 10), add padding text default repeat('x', 200)`,
@@ -36,9 +36,4 @@ t.test('2,000 one-item batches wait, each with its own ordering key', async (t) 
     while (cursor.orderId !== null);
   };
   t.strictSame(await reads(sweep), {}, 'a sweep');
-  await database.query('insert into sluice.ordering_keys (id) select md5(n::text)::uuid from generate_series(1, 5) n');
-  await database.query(`insert into sluice.function_schemas (name) values ('earlier_release')`);
-  await database.query('update sluice.function_schemas set used_at = now()');
-  await sweep();
-  t.equal(await count('ordering_keys'), 2_001, 'during an upgrade, a sweep finds every unused key');
 });

@@ -20,8 +20,8 @@ interface Page {
 /** Moves the ready job of this key to another state. */
 async function move(intake: Intake, key: string, to: string): Promise<void> {
   const into: Record<string, string> = {
-    running: `insert into sluice.running_jobs (job_id, lane_id, group_id, rank, seq, cost, eligible_at, worker_id, admitted_at)
-              select job_id, lane_id, 1, rank, seq, cost, eligible_at, gen_random_uuid(), clock_timestamp() from gone`,
+    running: `insert into sluice.running_jobs (job_id, lane_id, group_id, rank, seq, cost, eligible_at, worker_id, admitted_at, step)
+              select job_id, lane_id, 1, rank, seq, cost, eligible_at, gen_random_uuid(), clock_timestamp(), 'call' from gone`,
     held: `insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, cost)
            select job_id, lane_id, rank, seq, 'held', 'outcome_unknown', cost from gone`,
   };

@@ -24,8 +24,8 @@ t.test('both ways of counting, by merges and by look-ups, agree with a look at e
      select x.id, x.state, '2026-01-01Z'::timestamptz + x.seq * interval '1 second', case when x.seq % 5 > 0 then 200 end,
             case x.seq % 5 when 1 then 'incomplete' when 2 then 'none' end
        from (${jobs}) x where x.state in ('succeeded', 'failed', 'cancelled', 'expired')`,
-    `insert into sluice.running_jobs (job_id, lane_id, group_id, rank, seq, cost, eligible_at, worker_id, admitted_at)
-     select x.id, x.lane_id, 1, x.rank, x.seq, 1, clock_timestamp(), gen_random_uuid(), clock_timestamp() from (${jobs}) x where x.state = 'running'`,
+    `insert into sluice.running_jobs (job_id, lane_id, group_id, rank, seq, cost, eligible_at, worker_id, admitted_at, step)
+     select x.id, x.lane_id, 1, x.rank, x.seq, 1, clock_timestamp(), gen_random_uuid(), clock_timestamp(), 'call' from (${jobs}) x where x.state = 'running'`,
     `insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, due_at, cost)
      select x.id, x.lane_id, x.rank, x.seq, x.state, case when x.state = 'held' then 'outcome_unknown' end,
             case when x.state = 'scheduled' then clock_timestamp() end, 1 from (${jobs}) x where x.state in ('held', 'scheduled')`,

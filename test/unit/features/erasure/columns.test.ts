@@ -11,7 +11,6 @@ import { erasedColumns } from '../../../support/erased-columns.ts';
 const kept = {
   'keys, ids, and what a caller says about a whole batch': {
     action_callbacks: 'path',
-    batch_callbacks: 'path',
     batch_ends: 'path',
     batches: 'correlation_id request_key traceparent name',
     former_keys: 'key',
@@ -49,7 +48,6 @@ const kept = {
     batch_ends: 'events state last_end',
     batches: 'upstreams',
     blown_fuses: 'state',
-    cooldowns: 'kind name reason',
     done_jobs: 'state reason evidence answer_missing',
     function_schemas: 'name',
     history: 'durations live',
@@ -58,7 +56,6 @@ const kept = {
     lane_groups: 'shared_limits partition_limits process_limits last_tenant closed_by closed_name',
     lanes: 'closed_by closed_name mark',
     ordered_jobs: 'refusals',
-    paces: 'control',
     packs: 'costs',
     parked_jobs: 'state reason',
     rate_windows: 'limit_name algorithm turns',
@@ -67,7 +64,6 @@ const kept = {
     running_jobs: 'charged step',
     snapshots: 'version',
     stops: 'state',
-    stored_functions: 'name sha256',
     stored_items: 'key_source verdict job_state ignored',
     targets: 'kind name reason quota_tokens overload_memory',
     workers: 'host buckets release',

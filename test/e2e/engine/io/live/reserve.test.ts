@@ -3,7 +3,7 @@ import t, { type Test } from 'tap';
 import { v7 as newId } from 'uuid';
 import { fn } from '../../../../../src/db/functions.ts';
 import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
-import { repairJobLimits } from '../../../../../src/engine/io/definitions/repair-job-limits.ts';
+
 import { postTickets } from '../../../../../src/engine/io/live/ticket-store.ts';
 import { createTestApp } from '../../../../support/app.ts';
 import { useClaims } from '../../../../support/claims.ts';
@@ -112,23 +112,6 @@ t.test('the size of an account is reduced too, but never below 1', async (t) => 
     t.equal((await claimAll(32)).length, expected);
   }
 });
-
-for (const [change, more] of [
-  ['deleted_at = clock_timestamp()', 22],
-  ['"limit" = 20', 8],
-  [`upstreams = '{}'`, 22],
-] as const) {
-  t.test(`the share of the jobs follows a release without live_reserve that sets ${change}`, async (t) => {
-    const { database, starts } = await setup(t, tenPerHour);
-    t.same(await starts(30, 0), [8, 0]);
-    t.equal(await repairJobLimits(database, 10), 0);
-    await database.query(`update sluice.rate_limits set ${change}, updated_at = clock_timestamp() where name = 'api'`);
-    await database.query(`select ${fn}.publish_change('{api}', '{}')`);
-    t.same(await starts(0, 0), [0, 0], 'the old share is still in force');
-    t.same([await repairJobLimits(database, 10), await repairJobLimits(database, 10)], [1, 0]);
-    t.same(await starts(0, 0), [more, 0]);
-  });
-}
 
 t.test('reports show the share of the jobs, which follows its limit and is no definition', async (t) => {
   const { database, starts, put, post } = await setup(t, { limit: 100, per: 3600 });

@@ -118,17 +118,6 @@ t.test('stopped jobs with the same credentials refuse no live call', async (t) =
   t.equal(kindOf(await run([], { partitionKey: 'a' })), 'ended');
 });
 
-t.test('a live call ends the stop that an earlier release has left on its lane', async (t) => {
-  const { store, run, settled, count } = await setup(t);
-  await run();
-  await settled();
-  await store.database.query(
-    `with stop as (insert into sluice.stops (lane_id, state, job_id, status, at) select lane_id, 'stopped', id, 401, now() from sluice.jobs)
-     update sluice.lanes set closed_by = 'stopped', opens_at = 'infinity'`,
-  );
-  t.same([kindOf(await run()), await count('stops')], ['ended', 0]);
-});
-
 t.test('a long stream that is the probe after a cooldown does not hold up other calls', async (t) => {
   const { run, settled } = await setup(t);
   await run([

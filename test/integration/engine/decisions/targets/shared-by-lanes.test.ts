@@ -276,14 +276,12 @@ t.test('a new token that has aged unused is replaced once more, and only once', 
   t.strictSame(await store.database.query('select state from sluice.stops'), [{ state: 'stopped' }]);
 });
 
-t.test('a refusal of the token endpoint is known by its code, or by the sentence of an earlier release', async (t) => {
+t.test('a refusal of the token endpoint is known by its code, and not by its words', async (t) => {
   const { database } = await withToken(t);
   const sentence = 'Sluice will ask again, because the token endpoint refused the request with 400';
   for (const [code, error, expected] of [
     ['unconfirmed_refusal', 'other words', true],
     ['delayed', sentence, false],
-    [null, sentence, true],
-    [null, 'other words', false],
   ]) {
     await database.query(
       'update sluice.tokens set error_code = $1, error = $2, fetch_at = fetched_at, lease_until = null',

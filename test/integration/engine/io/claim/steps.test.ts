@@ -6,7 +6,6 @@ import { passTime } from '../../../../support/counted-clock.ts';
 import { lost, usePackedJobs } from '../../../../support/packed-jobs.ts';
 
 const reconcile = { path: '/orders?key={key}' };
-const lookups = [{ method: 'POST', path: '/orders', key: '/ref', get: '/orders/{key}' }];
 
 /** A job whose first call was lost, and which is due again. */
 async function setup(t, upstream, fields = {}) {
@@ -45,23 +44,6 @@ for (const end of ['receipt', 'crash']) {
     await store[end]();
     t.same([step, await store.calls()], ['lookup', 1]);
   });
-
-  for (const [upstream, calls] of [
-    [{}, 2],
-    [{ reconcile }, 1],
-    [{ idempotency_header: null, lookups }, 1],
-  ]) {
-    t.test(
-      `a ${end} finds the step of a lease of 1.2.0, with ${Object.keys(upstream).at(-1) ?? 'no search'}`,
-      async (t) => {
-        const store = await setup(t, upstream);
-        await store.lease();
-        await store.database.query('update sluice.running_jobs set step = null');
-        await store[end]();
-        t.equal(await store.calls(), calls);
-      },
-    );
-  }
 }
 
 t.test('a receipt records the running call of a new value, whose old key needs no search', async (t) => {

@@ -4,7 +4,6 @@ import { exitCodeOf } from '../../../../../src/clients/commands/follow-batch.ts'
 import type { BatchProgress } from '../../../../../src/clients/library/index.ts';
 import { fn } from '../../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../../src/db/transaction.ts';
-import { newSweepCursor, sweepOrders } from '../../../../../src/engine/io/claim/sweep.ts';
 import { lockOrdersOf } from '../../../../../src/engine/io/jobs/ordering-keys.ts';
 import { readWaits } from '../../../../../src/features/submit/store/callback-rows.ts';
 import { heldUnknown } from '../../../../support/claims.ts';
@@ -87,24 +86,15 @@ t.test('a job that a new judgement holds blocks its key until it is dismissed', 
   t.strictSame(await work(), ['a2']);
 });
 
-t.test(
-  'no settle or claim waits for a locked key, and the sweep frees a key that an old replica has left',
-  async (t) => {
-    const { add, work, database, ids } = await useOrderedJobs(t);
-    await add(update('a1'), update('a2'), update('a3'), update('b1'), update('b2'));
-    await inTransaction(database, async (client) => {
-      await lockOrdersOf(client, [ids.get('a1')!]);
-      t.strictSame([await work(), await work()], [['a1', 'b1'], ['b2']]);
-    });
-    t.strictSame(await work(heldUnknown), ['a2']);
-    await database.query(`insert into sluice.function_schemas (name) values ('of_the_old_replica')`);
-    await sweepOrders(database, newSweepCursor(), 10);
-    t.strictSame(await work(), []);
-    await database.query(`update sluice.parked_jobs set dismissed_at = now() where state = 'held'`);
-    await sweepOrders(database, newSweepCursor(), 10);
-    t.strictSame(await work(), ['a3']);
-  },
-);
+t.test('no settle or claim waits for a locked key', async (t) => {
+  const { add, work, database, ids } = await useOrderedJobs(t);
+  await add(update('a1'), update('a2'), update('b1'), update('b2'));
+  await inTransaction(database, async (client) => {
+    await lockOrdersOf(client, [ids.get('a1')!]);
+    t.strictSame([await work(), await work()], [['a1', 'b1'], ['b2']]);
+  });
+  t.strictSame(await work(), ['a2']);
+});
 
 t.test('the newest value inherits position, backoff and attempts, and the older ones are no failures', async (t) => {
   const { add, work, claim, act, job, get, post, ids, endBackoffs } = await useOrderedJobs(t);

@@ -1,6 +1,5 @@
 /** When the reports say that a lane keeps missing its permits, and when they do not. */
 import t, { type Test } from 'tap';
-import { fn } from '../../../../../src/db/functions.ts';
 import { readUpstreamObstacles } from '../../../../../src/engine/io/reports/read-obstacles.ts';
 import { neverLeft } from '../../../../support/claims.ts';
 import { strictly } from '../../../../support/patterns.ts';
@@ -61,18 +60,6 @@ t.test('a lane with a long call in flight has none', async (t) => {
   await store.tryFor(20);
   await store.claimOne();
   await store.tryFor(20);
-  t.notOk(await store.report());
-});
-
-t.test('a call of a release that counts no misses ends it', async (t) => {
-  const store = await setup(t, { fresh: true });
-  await store.tryFor(36);
-  t.ok(await store.report());
-  await store.database.query(
-    `create or replace function ${fn}.count_missed_permits(p_ended ${fn}.ended[], p_now timestamptz)
-     returns jsonb language sql as 'select null::jsonb'`,
-  );
-  await store.settle(await store.claimOne());
   t.notOk(await store.report());
 });
 

@@ -140,21 +140,6 @@ t.test('the advice promises a lookup only while the address is that of the call'
   t.notMatch(await advice(), /lookup/);
 });
 
-t.test('a worker of 1.1.0 that dies in its call after "absent" leaves the job in doubt', async (t) => {
-  const { lose, after, claim, database } = await setup(t, { lookups: [], reconcile: { path: '/orders/{key}' } });
-  await lose(order('a'));
-  await after(1, response(404));
-  await claim();
-  // That release does not know the column, and so does not clear it.
-  await database.query('update sluice.jobs set asks_first = true');
-  await database.query(`update sluice.workers set lease_expires_at = 'epoch'`);
-  await reap({ database, clock: systemClock });
-  const waiting = await database.query(
-    'select calls, outcome_unknown from sluice.ready_jobs union all select calls, outcome_unknown from sluice.parked_jobs',
-  );
-  t.same(waiting, [{ calls: 2, outcome_unknown: true }]);
-});
-
 t.test('a lookup costs 1, in the window and in its audit', async (t) => {
   const { putLimit, lose, after, get } = await setup(t);
   await putLimit('daily', { limit: 8, per: 86_400, upstreams: ['api'] });

@@ -93,8 +93,18 @@ export async function migrate(
   } catch (error) {
     if (signal?.aborted) return;
     if (lacksPrivilege(error)) throw new MigrationRefusedError(error as Error, role);
-    throw asUnavailable(error) ?? error;
+    throw asDependentObjects(error) ?? asUnavailable(error) ?? error;
   }
+}
+
+/** SQLSTATE dependent_objects_still_exist: an administrator's own view, for example, uses a column that a migration drops. */
+function asDependentObjects(error: unknown): UnfitDatabaseError | undefined {
+  if (!(error instanceof pg.DatabaseError) || error.code !== '2BP01') return undefined;
+  const objects = (error.detail ?? error.message).replaceAll('\n', '; ');
+  return new UnfitDatabaseError(
+    `this upgrade drops something that objects of your own still use (${objects}). Drop these objects, and try again`,
+    { cause: error },
+  );
 }
 
 /** Whether `migrate` would change the tables, after which an earlier release may refuse the database. Changes nothing. */

@@ -248,3 +248,17 @@ t.test('functions that another role owns refuse the upgrade with a remedy, and n
   await upgrade();
   t.strictSame(await schemas(), [fn]);
 });
+
+t.test(
+  "an administrator's view of a dropped column refuses the upgrade by its name, and nothing changes",
+  async (t) => {
+    const { rows, upgrade, schemas } = await setup(t);
+    await rows('create schema sluice_fn_1; create view public.report as select * from sluice.parked_jobs');
+
+    await t.rejects(upgrade(), { name: 'UnfitDatabaseError', message: /view (public\.)?report depends on column/ });
+    t.strictSame(await schemas(), ['sluice_fn_1']);
+    await rows('drop view public.report');
+    await upgrade();
+    t.strictSame(await schemas(), [fn]);
+  },
+);

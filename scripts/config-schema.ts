@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { maxRevision, schemas } from '../src/engine/decisions/definitions/check-definitions.ts';
 import { withCredentialsSchema } from '../src/engine/decisions/definitions/given-credentials.ts';
 import { accountSchema } from '../src/engine/model/definitions/account.ts';
-import { definitionName } from '../src/engine/model/definitions/definitions.ts';
+import { definitionName } from '../src/engine/model/definitions/field-forms.ts';
 import { keepGenerated } from './generated-file.ts';
 
 function configSchemaText(): string {

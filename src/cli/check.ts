@@ -14,12 +14,8 @@ import { expandVariables, type Variables } from '../engine/decisions/definitions
 import { findUnspread } from '../engine/decisions/definitions/unspread.ts';
 import { repeatRisk } from '../engine/decisions/outcome/doubts/effect.ts';
 import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
-import {
-  rateLimitSchema,
-  retryPolicySchema,
-  type Upstream,
-  upstreamSchema,
-} from '../engine/model/definitions/definitions.ts';
+import { rateLimitSchema, type Upstream, upstreamSchema } from '../engine/model/definitions/definitions.ts';
+import { retryPolicySchema } from '../engine/model/definitions/retry-policy.ts';
 import { soundFields } from '../engine/model/definitions/sound-fields.ts';
 import { strictIssuesOfFile } from '../features/definitions/strict-mode.ts';
 import { findWarnings, type WarningOptions } from '../features/definitions/warnings.ts';

@@ -1,7 +1,7 @@
 /** `Sluice-Tenant`: an operator's key acts for another tenant. The key keeps its id and its scopes. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { z } from 'zod';
-import { definitionName } from '../engine/model/definitions/definitions.ts';
+import { definitionName } from '../engine/model/definitions/field-forms.ts';
 import type { Principal } from '../system/access.ts';
 import { ProblemError } from '../system/errors.ts';
 import { checkShape, issuesInWords } from '../system/json/schema-issues.ts';

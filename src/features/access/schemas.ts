@@ -1,7 +1,7 @@
 /** API keys as the admin API takes and shows them. */
 
 import { z } from 'zod';
-import { definitionName } from '../../engine/model/definitions/definitions.ts';
+import { definitionName } from '../../engine/model/definitions/field-forms.ts';
 import { instant } from '../../http/schemas.ts';
 import { defaultTenant, scopes } from '../../system/access.ts';
 

@@ -4,11 +4,11 @@ import { z } from 'zod';
 import type { Pause } from '../../engine/io/definitions/pauses.ts';
 import {
   type DefinitionKind,
-  definitionName,
   queueSchema,
   rateLimitSchema,
   upstreamSchema,
 } from '../../engine/model/definitions/definitions.ts';
+import { definitionName } from '../../engine/model/definitions/field-forms.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { sample } from '../../http/schemas.ts';
 import { membersOfPatch, patchCredentialsSchema } from './merge-patch.ts';

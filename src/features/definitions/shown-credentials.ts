@@ -6,7 +6,7 @@ import type { AccountRef } from '../../engine/decisions/credentials/vault.ts';
 import { aboutGivenCredentials, withoutCredentials } from '../../engine/decisions/definitions/given-credentials.ts';
 import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
 import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
-import { definitionNamePattern } from '../../engine/model/definitions/definitions.ts';
+import { definitionNamePattern } from '../../engine/model/definitions/field-forms.ts';
 import { membersOf } from '../../system/json/members.ts';
 
 const stateSchema = z

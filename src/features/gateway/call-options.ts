@@ -6,7 +6,7 @@ import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
 import { defaultQueue } from '../../engine/decisions/items/submission.ts';
 import type { LiveCall } from '../../engine/io/live/ticket.ts';
 import { largestCost } from '../../engine/model/definitions/costs.ts';
-import { definitionName } from '../../engine/model/definitions/definitions.ts';
+import { definitionName } from '../../engine/model/definitions/field-forms.ts';
 import { tenantHeaderSchema } from '../../http/tenant-header.ts';
 import { type Issue, ProblemError } from '../../system/errors.ts';
 import { checkShape, issuesInWords } from '../../system/json/schema-issues.ts';

@@ -1,6 +1,6 @@
 /** The feed of results: its parameters and its pages. */
 import { z } from 'zod';
-import { definitionName } from '../../engine/model/definitions/definitions.ts';
+import { definitionName } from '../../engine/model/definitions/field-forms.ts';
 import { integerParameter, listParameters } from '../../http/list-schemas.ts';
 import { instant, metadataSchema } from '../../http/schemas.ts';
 import { answerSchema } from '../answers/schemas.ts';

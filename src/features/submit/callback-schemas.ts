@@ -1,7 +1,7 @@
 /** The callback that a batch asks for, and the bodies that Sluice sends. */
 
 import { z } from 'zod';
-import { definitionName } from '../../engine/model/definitions/definitions.ts';
+import { definitionName } from '../../engine/model/definitions/field-forms.ts';
 import { callbackEvents } from '../../engine/model/jobs/callback.ts';
 import { count, sample } from '../../http/schemas.ts';
 import { rightForm } from '../../system/json/schema-issues.ts';

@@ -5,7 +5,8 @@
 import { z } from 'zod';
 import { keyIssue } from '../../engine/decisions/items/idempotency.ts';
 import { maxItems } from '../../engine/decisions/items/submission.ts';
-import { definitionName, maxTimeoutMs } from '../../engine/model/definitions/definitions.ts';
+import { maxTimeoutMs } from '../../engine/model/definitions/definitions.ts';
+import { definitionName } from '../../engine/model/definitions/field-forms.ts';
 import { sentTime } from '../../http/schemas.ts';
 import { labelIssue, maxLabelLength } from '../../system/request/item-label.ts';
 import { maxFieldLength, maxKeyLength } from '../../system/request/request-rules.ts';

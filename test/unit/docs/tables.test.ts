@@ -5,12 +5,8 @@ import t from 'tap';
 import type { z } from 'zod';
 import { type Config, loadConfig } from '../../../src/config.ts';
 import { checkConfigFile } from '../../../src/engine/decisions/definitions/check-definitions.ts';
-import {
-  queueSchema,
-  rateLimitSchema,
-  retryPolicySchema,
-  upstreamSchema,
-} from '../../../src/engine/model/definitions/definitions.ts';
+import { queueSchema, rateLimitSchema, upstreamSchema } from '../../../src/engine/model/definitions/definitions.ts';
+import { retryPolicySchema } from '../../../src/engine/model/definitions/retry-policy.ts';
 import { transitions } from '../../../src/engine/model/jobs/state-machine.ts';
 import { presetNames } from '../../../src/features/definitions/presets.ts';
 import { fences, readDocument, section, tableRows } from '../../support/documents.ts';

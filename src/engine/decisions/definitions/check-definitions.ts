@@ -15,13 +15,13 @@ import { didYouMean } from '../../../system/near-name.ts';
 import {
   algorithmOfLimit,
   type DefinitionKind,
-  definitionNamePattern,
   queueSchema,
   type RateLimit,
   rateLimitSchema,
   type Upstream,
   upstreamSchema,
 } from '../../model/definitions/definitions.ts';
+import { definitionNamePattern } from '../../model/definitions/field-forms.ts';
 import { soundFields } from '../../model/definitions/sound-fields.ts';
 import { foreignFieldsOf, periodFieldOf } from '../../model/windows/rate-window.ts';
 import { checkAccount } from './check-account.ts';

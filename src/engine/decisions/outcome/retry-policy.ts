@@ -3,7 +3,7 @@
  * (https://aws.amazon.com/blogs/architecture/exponential-backoff-and-jitter/). Pure; the caller brings the random number.
  * What counts as a failure is decided in `decide-answer.ts`; a time named by the upstream (`retry-after.ts`) replaces this one.
  */
-import type { RetryPolicy } from '../../model/definitions/definitions.ts';
+import type { RetryPolicy } from '../../model/definitions/retry-policy.ts';
 
 /**
  * Wait before the next attempt, in whole milliseconds from 0 to `min(cap_ms, base_ms * 2^(failures - 1))`.

@@ -13,7 +13,8 @@ import {
   type TransactionOptions,
 } from '../../../db/transaction.ts';
 import type { ItemRules } from '../../decisions/items/item-issues.ts';
-import { definitionNamePattern, type Upstream } from '../../model/definitions/definitions.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { definitionNamePattern } from '../../model/definitions/field-forms.ts';
 
 /** A queue at an upstream. */
 export interface LaneGroupKey {

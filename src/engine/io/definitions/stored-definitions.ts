@@ -11,12 +11,12 @@ import { type Reading, readDefinition } from '../../decisions/definitions/read-s
 import {
   type DefinitionKind,
   type DefinitionOf,
-  definitionNamePattern,
   type Queue,
   type RateLimit,
   rateLimitSchema,
   type Upstream,
 } from '../../model/definitions/definitions.ts';
+import { definitionNamePattern } from '../../model/definitions/field-forms.ts';
 
 export interface Stored<K extends DefinitionKind = DefinitionKind> extends Reading<K> {
   readonly name: string;

@@ -1,7 +1,8 @@
 /** An account: what differs for the jobs with one partition key at an upstream. Owns its fields, defaults and bounds. */
 import { z } from 'zod';
 import { defaultTenant } from '../../../system/access.ts';
-import { baseUrlSchema, definitionName, headersSchema, int32Max } from './definitions.ts';
+import { baseUrlSchema, headersSchema, int32Max } from './definitions.ts';
+import { definitionName } from './field-forms.ts';
 
 const size = z.number().int().min(0).max(int32Max).optional();
 

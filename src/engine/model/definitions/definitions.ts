@@ -6,104 +6,32 @@
 import { z } from 'zod';
 import { jsonPointerSchema } from '../../../system/json/pointer-schemas.ts';
 import { algorithmFields, algorithmNames } from '../windows/rate-window.ts';
+import { accessFields } from './access-fields.ts';
 import { accountOriginsSchema } from './account-origins.ts';
-import { conditionsSchema } from './conditions.ts';
 import { costFromSchema } from './costs.ts';
+import { definitionName, maxPeriodSeconds, status } from './field-forms.ts';
 import { lookupsSchema } from './lookup.ts';
 import { packsSchema } from './pack-entry.ts';
+import { reconcileSchema } from './reconcile.ts';
+import { retryPolicySchema } from './retry-policy.ts';
 import { rulesSchema } from './rule.ts';
 
 const rateHeaderForms = ['off', 'auto', 'ietf', 'delta', 'epoch', 'openai', 'anthropic'] as const;
 export type RateHeaderForm = (typeof rateHeaderForms)[number];
 
-export const definitionNamePattern = /^[a-z0-9][a-z0-9._-]{0,62}$/;
-export const definitionName = z
-  .string()
-  .regex(definitionNamePattern, 'must match [a-z0-9][a-z0-9._-]{0,62}')
-  .describe('1 to 63 characters: lower case letters, digits, dot, underscore, hyphen; starts with a letter or digit');
-
-/** 31 days in seconds: the longest period of a rate limit. */
-export const maxPeriodSeconds = 2_678_400;
 /** Two hours: the longest calls of known APIs take one. */
 export const maxTimeoutMs = 7_200_000;
-/** 30 days. */
-const maxTrySeconds = 2_592_000;
 const maxConnectTimeoutMs = 900_000;
 /** What one call may hold in memory. */
 const maxAnswerBytes = 16_777_216;
 export const int32Max = 2_147_483_647;
 
-const status = z.number().int().min(100).max(599);
 const headerName = z.string().regex(/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/, 'must be a header name (RFC 9110 token)');
 
 /** Such a field is neither stored nor shown while it is null, false or empty. */
 function unlessUnused<T>(value: T): T {
   return (value === null || value === false || (Array.isArray(value) && value.length === 0) ? undefined : value) as T;
 }
-
-export const retryPolicySchema = z
-  .strictObject({
-    max_attempts: z
-      .number()
-      .int()
-      .min(1)
-      .max(1000)
-      .default(5)
-      .describe('Attempts a job may spend; throttles are counted separately'),
-    base_ms: z
-      .number()
-      .int()
-      .min(1)
-      .max(86_400_000)
-      .default(500)
-      .describe('First backoff, in milliseconds, before jitter'),
-    cap_ms: z.number().int().min(1).max(86_400_000).default(30_000).describe('Longest backoff, in milliseconds'),
-    max_throttles: z.number().int().min(0).max(1_000_000).default(100).describe('Throttled answers a job may get'),
-    retry_after_cap_s: z
-      .number()
-      .int()
-      .min(1)
-      .max(maxPeriodSeconds)
-      .default(86_400)
-      .describe('Upper limit for Retry-After, in seconds; longer waits are shortened to it'),
-    for_s: z
-      .int()
-      .min(0)
-      .max(maxTrySeconds)
-      .optional()
-      .describe(
-        'A job whose attempts are spent keeps trying until this many seconds after its first failed call. Default: 0. It does not apply to an item with its own `max_attempts`',
-      ),
-  })
-  .overwrite(({ for_s, ...retry }) => (for_s ? { ...retry, for_s } : retry));
-
-const reconcileEntry = z.union(
-  [status, conditionsSchema],
-  'must be a status such as 404, or conditions such as { "status": 200, "body": { "": { "empty": true } } }',
-);
-
-const reconcileSchema = z.strictObject({
-  path: z
-    .string()
-    .regex(/^\//, 'must start with /')
-    .describe(
-      "Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that",
-    ),
-  applied_when: z
-    .array(reconcileEntry)
-    .min(1)
-    .default([200])
-    .describe(
-      'Statuses, or conditions as in a rule, that mean the call took effect, so the job succeeds. A bare status does not match an empty JSON list',
-    ),
-  absent_when: z
-    .array(reconcileEntry)
-    .min(1)
-    .default([404])
-    .describe(
-      'Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. The conditions of both lists are tried before their bare statuses',
-    ),
-});
 
 const answersSchema = z.strictObject({
   keep: z
@@ -318,26 +246,7 @@ export const upstreamSchema = z.strictObject({
     .describe(
       'Live calls with a matching path count under the limits and cooldowns of another upstream. They keep the address, headers and credentials of this one. The first match wins',
     ),
-  tenants: z
-    .array(definitionName)
-    .max(1000)
-    .nullable()
-    .overwrite((tenants) => tenants ?? (undefined as never))
-    .optional()
-    .describe(
-      'The tenants that may call it; `[]` admits no one. Default: every tenant may call it, with its headers and credentials',
-    ),
-  accounts: z
-    .enum(['optional', 'required'])
-    .default('optional')
-    .describe('`required`: an item is rejected unless its partition key names an account of its tenant'),
-  account_secrets: z
-    .array(z.string().regex(/^[A-Za-z_][A-Za-z0-9_]*$/, 'must be the name of a secret, such as API_KEY'))
-    .nullable()
-    .default(null)
-    .describe(
-      'The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin',
-    ),
+  ...accessFields,
   account_origins: accountOriginsSchema,
   paused: z.boolean().default(false).describe('Its jobs wait'),
   allow_private_addresses: z
@@ -445,8 +354,6 @@ export const queueSchema = z.strictObject({
 });
 
 export type Upstream = z.output<typeof upstreamSchema>;
-export type Reconcile = z.output<typeof reconcileSchema>;
-export type RetryPolicy = z.output<typeof retryPolicySchema>;
 export type RateLimit = z.output<typeof rateLimitSchema>;
 export type Queue = z.output<typeof queueSchema>;
 

@@ -2,12 +2,8 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { durationMs } from '../../../../engine/decisions/outcome/duration.ts';
 import { largestCost } from '../../../../engine/model/definitions/costs.ts';
-import {
-  maxPeriodSeconds,
-  maxTimeoutMs,
-  type Upstream,
-  upstreamSchema,
-} from '../../../../engine/model/definitions/definitions.ts';
+import { maxTimeoutMs, type Upstream, upstreamSchema } from '../../../../engine/model/definitions/definitions.ts';
+import { maxPeriodSeconds } from '../../../../engine/model/definitions/field-forms.ts';
 import { integerOption } from '../../../../system/integer-option.ts';
 
 export interface Rate {

@@ -4,7 +4,7 @@
  */
 
 import type { Conditions } from '../../../model/definitions/conditions.ts';
-import type { Reconcile } from '../../../model/definitions/definitions.ts';
+import type { Reconcile } from '../../../model/definitions/reconcile.ts';
 import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
 import { droppedBytes } from '../answers/answer-body.ts';
 import { answerJson, maxParsedBytes } from '../answers/answer-json.ts';

@@ -4,7 +4,7 @@ import { maxParsedBytes } from '../../../../../../src/engine/decisions/outcome/a
 import { findVerdict } from '../../../../../../src/engine/decisions/outcome/lookups/reconcile-verdict.ts';
 import { findRuling } from '../../../../../../src/engine/decisions/outcome/rules.ts';
 import { findSuspect } from '../../../../../../src/engine/decisions/outcome/suspects/suspect.ts';
-import type { Reconcile } from '../../../../../../src/engine/model/definitions/definitions.ts';
+import type { Reconcile } from '../../../../../../src/engine/model/definitions/reconcile.ts';
 import { ruleSchema } from '../../../../../../src/engine/model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../../../../../src/engine/model/jobs/outcome.ts';
 

@@ -1,0 +1,13 @@
+/** The forms and bounds that several fields of the definitions share. */
+import { z } from 'zod';
+
+export const definitionNamePattern = /^[a-z0-9][a-z0-9._-]{0,62}$/;
+export const definitionName = z
+  .string()
+  .regex(definitionNamePattern, 'must match [a-z0-9][a-z0-9._-]{0,62}')
+  .describe('1 to 63 characters: lower case letters, digits, dot, underscore, hyphen; starts with a letter or digit');
+
+/** 31 days in seconds: the longest period of a rate limit. */
+export const maxPeriodSeconds = 2_678_400;
+
+export const status = z.number().int().min(100).max(599);

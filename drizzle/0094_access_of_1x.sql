@@ -1,0 +1,1 @@
+-- Writes the old defaults of `tenants`, `accounts` and `account_secrets` into the stored upstreams.

@@ -1,0 +1,1 @@
+-- Writes the old default of `retry.for_s` into the stored upstreams.

@@ -1,0 +1,1 @@
+-- Prepares the record of the config file for edits that apply field by field.

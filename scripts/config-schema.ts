@@ -6,12 +6,13 @@ import { z } from 'zod';
 import { maxRevision, schemas } from '../src/engine/decisions/definitions/check-definitions.ts';
 import { withCredentialsSchema } from '../src/engine/decisions/definitions/given-credentials.ts';
 import { accountSchema } from '../src/engine/model/definitions/account.ts';
+import { givenUpstreamSchema } from '../src/engine/model/definitions/definitions.ts';
 import { definitionName } from '../src/engine/model/definitions/field-forms.ts';
 import { keepGenerated } from './generated-file.ts';
 
 function configSchemaText(): string {
   const { base_url } = schemas.upstreams.shape;
-  const upstream = schemas.upstreams.extend({
+  const upstream = givenUpstreamSchema.extend({
     base_url: base_url.or(
       z
         .string()

@@ -1,14 +1,9 @@
 /** `sluice check FILE`: reports all errors in a configuration file. Needs no database and no running service. */
 
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { openDefinitionsFile } from '../config/definitions-file.ts';
 import { loadSecrets } from '../config.ts';
-import {
-  below,
-  checkConfigFile,
-  definitionKinds,
-  unstatedHeaderIssues,
-} from '../engine/decisions/definitions/check-definitions.ts';
+import { below, checkConfigFile, definitionKinds } from '../engine/decisions/definitions/check-definitions.ts';
 import type { CheckOptions } from '../engine/decisions/definitions/check-upstream.ts';
 import { expandVariables, type Variables } from '../engine/decisions/definitions/expand-variables.ts';
 import { findUnspread } from '../engine/decisions/definitions/unspread.ts';
@@ -17,7 +12,6 @@ import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
 import { rateLimitSchema, type Upstream, upstreamSchema } from '../engine/model/definitions/definitions.ts';
 import { retryPolicySchema } from '../engine/model/definitions/retry-policy.ts';
 import { soundFields } from '../engine/model/definitions/sound-fields.ts';
-import { strictIssuesOfFile } from '../features/definitions/strict-mode.ts';
 import { findWarnings, type WarningOptions } from '../features/definitions/warnings.ts';
 import type { Issue } from '../system/errors.ts';
 import { methods } from '../system/job-values.ts';
@@ -33,16 +27,15 @@ export function checkCommand(): Command {
     .description('check a configuration file; prints one line per error and exits with 1 if there are any')
     .argument('<file>', 'JSON or YAML file, in the shape of SLUICE_CONFIG')
     .option('--skip-secrets', 'do not read secrets, and accept variables that are not set, for example in CI')
-    .option('--strict', 'also report as errors the warnings that `sluice serve --strict` refuses')
+    .addOption(new Option('--strict').hideHelp())
     .addHelpText(
       'after',
       '\nEnvironment:\n  SLUICE_SECRETS  names of environment variables that definitions may use; each one used must be set',
     )
-    .action(async (file: string, { skipSecrets = false, strict }: { skipSecrets?: boolean; strict?: boolean }) => {
+    .action(async (file: string, { skipSecrets = false }: { skipSecrets?: boolean }) => {
       const { definitions, warnings, issueLines, lineAbout } = await openDefinitionsFile(file);
       const environment = loadSecrets();
-      const issues = [...findIssues(definitions, environment, { skipSecrets }), ...unstatedHeaderIssues(definitions)];
-      if (strict) issues.push(...strictIssuesOfFile(definitions));
+      const issues = findIssues(definitions, environment, { skipSecrets });
       if (issues.length > 0) throw new StartError(issueLines(issues));
       print(warnings, 'stderr');
       const expanded = expandVariables(definitions, environment).definitions;

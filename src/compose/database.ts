@@ -136,9 +136,9 @@ export async function applyDefinitions(
   file: CheckedFile | undefined,
 ): Promise<void> {
   const { config, logger, clock, embedding } = context;
-  const { secrets, strict } = config;
+  const { secrets } = config;
   const [readSecret, notifyWorkers] = [secretsOfWorker(config), notices.notifyWorkers];
-  const deps = { database, clock, secrets, readSecret, strict, vault, notifyWorkers, logger };
+  const deps = { database, clock, secrets, readSecret, vault, notifyWorkers, logger };
   if (embedding !== undefined) await embedding.prepare(deps);
   else await waitUntilReachable(reachable, () => applyDefinitionsFile(file, deps));
 }

@@ -5,7 +5,6 @@ import { type Config, isLoopback, loadConfig } from '../config.ts';
 import { keyBytes, keysVariable } from '../engine/decisions/credentials/vault.ts';
 import { checkConfigFile } from '../engine/decisions/definitions/check-definitions.ts';
 import { expandVariables } from '../engine/decisions/definitions/expand-variables.ts';
-import { strictIssuesOfFile } from '../features/definitions/strict-mode.ts';
 import { membersOf } from '../system/json/members.ts';
 import { StartError } from '../system/start-error.ts';
 import type { Setup } from './messages.ts';
@@ -25,7 +24,6 @@ export async function readSetup(setup: Setup): Promise<CheckedSetup> {
   const { definitions, issues: ofVariables } = expandVariables(file.definitions, config);
   for (const upstream of Object.values(membersOf(membersOf(definitions).upstreams))) allowMock(membersOf(upstream));
   const issues = [...ofVariables, ...checkConfigFile(definitions, config)];
-  if (config.strict) issues.push(...strictIssuesOfFile(definitions));
   if (issues.length > 0) throw new StartError(file.issueLines(issues));
   return { config, definitions };
 }

@@ -85,6 +85,7 @@ export class TestClient extends SluiceClient {
     const body = {
       base_url: url,
       idempotency_header: 'Idempotency-Key',
+      key_ttl_s: 86_400,
       timeout_ms: wantsLongDeadlines() ? hangMs : 5000,
       retry,
       allow_private_addresses: true,

@@ -12,6 +12,7 @@ import {
   type GivenCredentials,
   withoutCredentials,
 } from '../../engine/decisions/definitions/given-credentials.ts';
+import { newAddressIssues } from '../../engine/decisions/definitions/introduced-issues.ts';
 import type { SecretHolder } from '../../engine/decisions/definitions/secret-uses.ts';
 import { moveAccount, publishAccount } from '../../engine/io/accounts/account-jobs.ts';
 import {
@@ -27,7 +28,6 @@ import { type Account, accountSchema } from '../../engine/model/definitions/acco
 import { isIsolated, type WrittenBy } from '../../engine/model/definitions/written-by.ts';
 import { withoutChecks } from '../../system/json/without-checks.ts';
 import { type DefinitionDependencies, refuseIssues, writeCredentials } from '../definitions/change-definitions.ts';
-import { newAddressIssues } from '../definitions/warnings.ts';
 import { keepsCredentials } from './application-rules.ts';
 
 export interface AccountChange extends AccountRef {

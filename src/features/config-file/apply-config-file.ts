@@ -10,6 +10,7 @@ import {
 } from '../../engine/decisions/definitions/check-definitions.ts';
 import { describeDifference, remedyOf } from '../../engine/decisions/definitions/difference.ts';
 import { credentialsIn } from '../../engine/decisions/definitions/given-credentials.ts';
+import { introducedIssues } from '../../engine/decisions/definitions/introduced-issues.ts';
 import { unreadableRemedy } from '../../engine/decisions/definitions/read-stored.ts';
 import { foreignSecretsOfUpstream } from '../../engine/io/accounts/foreign-secrets.ts';
 import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
@@ -45,8 +46,6 @@ import {
   write,
   writeCredentials,
 } from '../definitions/change-definitions.ts';
-import { strictIssues } from '../definitions/strict-mode.ts';
-import { newAddressIssues } from '../definitions/warnings.ts';
 import { type AppliedEntry, applyEntry, type Fate, type FileEntry } from './file-entry.ts';
 import { readLeftDefinitions } from './left-definitions.ts';
 
@@ -178,9 +177,8 @@ async function applyKind(application: Application, reach: GrowingReach, kind: De
       filed,
       credentials: kind === 'upstreams' ? { accountRef, given, stored: states[at]! } : undefined,
       async write(revision) {
-        application.refused.push(...below(place.path, newAddressIssues(definition, stored?.definition)));
-        if (deps.strict)
-          application.refused.push(...below(place.path, strictIssues(kind, definition, stored?.definition)));
+        const edit = { stated: definition, next: parsed, stored: stored?.definition };
+        application.refused.push(...below(place.path, introducedIssues(kind, edit, deps)));
         const next = keepsPause ? { ...parsed, paused: true } : parsed;
         const written = await write(client, reach, kind, name, next, stored, revision, actor);
         await writeCredentials(deps, client, accountRef, given);

@@ -37,8 +37,6 @@ export interface DefinitionDependencies extends WorkHints, WarningOptions {
   readonly clock: Clock;
   /** Environment variables that headers may use. */
   readonly secrets: ReadonlySet<string>;
-  /** Refuses the faults of `strict-mode.ts`. */
-  readonly strict?: boolean;
   /** Seals credentials; undefined: there is no key. */
   readonly vault?: Vault | undefined;
   /** Receives warnings about definitions. */
@@ -144,7 +142,7 @@ export function warnOfDroppedTenants(
   return [message];
 }
 
-/** A definition that omits `paused` ends a pause, and its author may not know that. Returns whether a pause has ended. */
+/** A definition that was copied from a GET has `"paused": false`, and its author may not know of the pause. Returns whether a pause has ended. */
 export function warnOfEndedPause(
   { logger }: DefinitionDependencies,
   kind: DefinitionKind,

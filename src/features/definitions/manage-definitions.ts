@@ -3,6 +3,7 @@
 import type { TransactionClient } from '../../db/transaction.ts';
 import { checkDefinition, schemas, withoutStoredForms } from '../../engine/decisions/definitions/check-definitions.ts';
 import { credentialsIn } from '../../engine/decisions/definitions/given-credentials.ts';
+import { introducedIssues, withKeptFields } from '../../engine/decisions/definitions/introduced-issues.ts';
 import { requireReadable } from '../../engine/decisions/definitions/read-stored.ts';
 import { defaultQueue } from '../../engine/decisions/items/submission.ts';
 import { noteDeletedAccounts } from '../../engine/io/accounts/deleted-accounts.ts';
@@ -21,7 +22,6 @@ import {
   kindWords as words,
 } from '../../engine/model/definitions/definitions.ts';
 import { type Issue, ProblemError, quoted } from '../../system/errors.ts';
-import { isObject } from '../../system/json/members.ts';
 import {
   accountRefOfUpstream,
   change,
@@ -42,10 +42,8 @@ import {
 } from './change-definitions.ts';
 import { applyPatch, patchLimit, readCredentialsToPatch } from './merge-patch.ts';
 import { withoutShownCredentials } from './shown-credentials.ts';
-import { strictIssues } from './strict-mode.ts';
 import { isInUse } from './unfinished-jobs.ts';
 import { readUpstreamCooldowns, type UpstreamCooldown } from './upstream-cooldowns.ts';
-import { newAddressIssues } from './warnings.ts';
 
 export type { DefinitionDependencies };
 
@@ -104,7 +102,10 @@ export interface Put<K extends DefinitionKind> {
   readonly warnings: readonly string[];
 }
 
-/** Creates or replaces a definition. Throws ProblemError `invalid_definition` with every error and its JSON pointer. */
+/**
+ * Creates or replaces a definition, except for the fields of `withKeptFields`. Throws ProblemError `invalid_definition` with every
+ * error and its JSON pointer.
+ */
 export function putDefinition<K extends DefinitionKind>(
   deps: DefinitionDependencies,
   kind: K,
@@ -112,7 +113,9 @@ export function putDefinition<K extends DefinitionKind>(
   body: unknown,
   actor: Actor = noActor,
 ): Promise<Put<K>> {
-  return storeDefinition(deps, { kind, name, body, actor }, async (_client, given) => ({ definition: given }));
+  return storeDefinition(deps, { kind, name, body, actor }, async (_client, given, before) => ({
+    definition: withKeptFields(kind, given, before?.definition),
+  }));
 }
 
 /**
@@ -157,8 +160,7 @@ async function storeDefinition<K extends DefinitionKind>(
     const subject = `the ${words[kind]} ${quoted(name)}`;
     const all = checkDefinition(kind, name, definition, known, { secrets: deps.secrets });
     const issues = withoutStoredForms(schemas[kind], all, definition, before?.definition);
-    issues.push(...newAddressIssues(definition, before?.definition));
-    if (deps.strict && isObject(definition)) issues.push(...strictIssues(kind, definition, before?.definition));
+    issues.push(...introducedIssues(kind, { stated: given, next: definition, stored: before?.definition }, deps));
     refuseIssues(subject, explain?.(issues) ?? issues);
     const parsed = parse(kind, definition, before);
     const stored = await write(client, reach, kind, name, parsed, before, await highestRevision(client), actor);

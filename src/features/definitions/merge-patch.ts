@@ -46,10 +46,7 @@ export function applyPatch(
 export function patchLimit(stored: object, patch: unknown): unknown {
   const algorithm = algorithmNames.find((name) => name === membersOf(patch).algorithm);
   const refused = algorithm === undefined ? [] : foreignFieldsOf(algorithm);
-  // A limit that counts no starts has this period only by default, so its first `limit` gets the warning.
-  const { limit, per } = membersOf(stored);
-  const dropped = !limit && per === 1 ? [...refused, 'per'] : refused;
-  const kept = Object.entries(stored).filter(([field]) => !dropped.includes(field));
+  const kept = Object.entries(stored).filter(([field]) => !refused.includes(field));
   return applyPatch(rateLimitSchema, Object.fromEntries(kept), undefined, patch);
 }
 

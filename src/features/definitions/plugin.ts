@@ -58,10 +58,10 @@ const kinds = {
 
 const putDescriptions: Record<DefinitionKind, string> = {
   upstreams: [
-    'An upstream is an API that Sluice calls. Always state `idempotency_header`:',
+    'An upstream is an API that Sluice calls. It must state `idempotency_header`:',
     '',
     '- `"idempotency_header": "Idempotency-Key"`, or another name, only if the documentation of the API says that it ' +
-      'recognises repeats by this header. Sluice then repeats a call whose response was lost.',
+      'recognises repeats by this header. Sluice then repeats a call whose response was lost. `key_ttl_s` says for how many seconds the API remembers a key.',
     '- `"idempotency_header": null` for every other API. If the response to a POST is lost, its job is then `held` ' +
       'until you decide, or until one of `lookups` finds the record.',
     '',
@@ -322,7 +322,7 @@ async function showPut(
 ): Promise<object> {
   const shown = await showOne(deps, kind, tenant, stored);
   const { name } = stored;
-  const ofPause = `This request has ended the pause of the ${kindWords[kind]} ${name}, so its jobs are sent. To pause it again, POST ${kinds[kind].path}/${name}/pause. A PATCH without "paused" keeps a pause.`;
+  const ofPause = `This request has ended the pause of the ${kindWords[kind]} ${name}, so its jobs are sent. To pause it again, POST ${kinds[kind].path}/${name}/pause. A request without "paused" keeps a pause.`;
   const isPauseOrResume = hasEndedPause || (isObject(body) && body.paused === true);
   const ofTenants = isPauseOrResume ? pauseWarnings(tenant) : [];
   return withWarnings(shown, [...(hasEndedPause ? [ofPause] : []), ...ofTenants, ...warnings]);

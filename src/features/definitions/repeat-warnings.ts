@@ -1,4 +1,4 @@
-/** Finds the settings of an upstream under which a call can take effect twice, or count as done too early (`warnings.ts`). */
+/** Finds the settings of an upstream under which a call can take effect twice (`warnings.ts`). */
 
 import { matchesStatus } from '../../engine/decisions/outcome/conditions.ts';
 import { isNeverRepeated } from '../../engine/decisions/outcome/doubts/effect.ts';
@@ -8,14 +8,7 @@ import { matchPath } from '../../engine/model/definitions/path-pattern.ts';
 import { soundFields } from '../../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../../system/errors.ts';
 import { gatewayTimeouts } from '../../system/job-values.ts';
-import { membersOf } from '../../system/json/members.ts';
 import { listPresets } from './presets.ts';
-
-/** These are valid names of a header, but their author means that there is none. */
-const wordForNoHeader = /^(?:null|nil|none|false|off|no|undefined|disabled|[~0-])$/i;
-
-const rightForms =
-  'If the API has no idempotency keys, write "idempotency_header": null. If its documentation names such a header, write that name, as in "idempotency_header": "Idempotency-Key"';
 
 /** A server or its gateway sends these also after the work is done. */
 const ambiguousStatuses = [500, 502, ...gatewayTimeouts];
@@ -23,37 +16,16 @@ const ambiguousStatuses = [500, 502, ...gatewayTimeouts];
 export function repeatWarnings(definition: unknown): Issue[] {
   const upstream = soundFields(upstreamSchema, definition);
   return [
-    ...headerWarnings(membersOf(definition).idempotency_header),
     ...(upstream.reconcile ? [reconcileWarning(upstream)] : []),
     ...(upstream.idempotency_header === null ? keylessWarnings(upstream) : []),
-    ...unjudgedRecordWarnings(upstream),
     ...repeatedPutWarnings(upstream),
   ];
-}
-
-function headerWarnings(header: unknown): Issue[] {
-  const pointer = '/idempotency_header';
-  if (header === undefined) {
-    const message = `an upstream has no "idempotency_header": Sluice assumes that the API honours Idempotency-Key. If it does not, a repeated POST takes effect twice. ${rightForms}`;
-    return [{ pointer, code: 'assumed_idempotency', message }];
-  }
-  if (typeof header !== 'string' || !wordForNoHeader.test(header)) return [];
-  const message = `"idempotency_header" is the text "${header}": Sluice sends a header of that name and repeats calls, so a POST can take effect twice. ${rightForms}`;
-  return [{ pointer, code: 'assumed_idempotency', message }];
 }
 
 function reconcileWarning({ lookups = [] }: Partial<Upstream>): Issue {
   const calls = `every call of the upstream${lookups.length > 0 ? ' that has no lookup' : ''}`;
   const message = `"reconcile" judges ${calls} by one search. A call for another kind of record can then take effect twice. Use "lookups" instead`;
   return { pointer: '/reconcile', code: 'one_search', message };
-}
-
-export function unjudgedRecordWarnings({ lookups = [], rules = [] }: Partial<Upstream>): Issue[] {
-  return lookups.flatMap((entry, at) => {
-    if (!rules.some((rule) => rule.follow && matchesMethod(rule, entry.method))) return [];
-    const message = `an entry of "lookups" has no "rules", although the API works on after its response: the job of ${entry.method} ${entry.path} succeeds as soon as its record exists, also if the work fails later. Add rules that read the record, as in [{ "body": { "/status": "done" }, "then": "success" }, { "body": { "/status": "failed" }, "then": "fail" }]. If a record exists only after a success, write [{ "then": "success" }]`;
-    return entry.rules ? [] : [{ pointer: `/lookups/${at}`, code: 'unjudged_record', message }];
-  });
 }
 
 /** A lookup only takes the place of a hold, and a PUT counts as safe to repeat. */

@@ -4,6 +4,7 @@ import { z } from 'zod';
 import type { Pause } from '../../engine/io/definitions/pauses.ts';
 import {
   type DefinitionKind,
+  givenUpstreamSchema,
   queueSchema,
   rateLimitSchema,
   upstreamSchema,
@@ -14,13 +15,14 @@ import { sample } from '../../http/schemas.ts';
 import { membersOfPatch, patchCredentialsSchema } from './merge-patch.ts';
 import { putCredentialsSchema, shownCredentialsSchema } from './shown-credentials.ts';
 
-const putUpstreamSchema = upstreamSchema.extend({ credentials: putCredentialsSchema }).meta({
+const putUpstreamSchema = givenUpstreamSchema.extend({ credentials: putCredentialsSchema }).meta({
   id: 'UpstreamDefinition',
   description: 'A third-party API, or a group of its endpoints with a quota of its own',
   examples: [
     {
       base_url: 'http://127.0.0.1:4000',
       idempotency_header: 'Idempotency-Key',
+      key_ttl_s: 86_400,
       allow_private_addresses: true,
       retry: { for_s: 86_400 },
       pace: 'even',

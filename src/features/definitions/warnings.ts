@@ -7,16 +7,11 @@
 import { secretsIn } from '../../engine/decisions/credentials/fill-secrets.ts';
 import { hasPlainReference, pathSecretsIn } from '../../engine/decisions/credentials/path-secrets.ts';
 import { credentialsSchema, textsOf } from '../../engine/decisions/credentials/schema.ts';
-import { missingPeriod } from '../../engine/decisions/definitions/check-definitions.ts';
 import type { FiledKind } from '../../engine/decisions/definitions/difference.ts';
+import { findFaults } from '../../engine/decisions/definitions/faults.ts';
 import { packWarnings } from '../../engine/decisions/packs/pack-warnings.ts';
 import { accountSchema } from '../../engine/model/definitions/account.ts';
-import {
-  longestBaseUrl,
-  type RateLimit,
-  rateLimitSchema,
-  upstreamSchema,
-} from '../../engine/model/definitions/definitions.ts';
+import { rateLimitSchema, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
 import { soundFields } from '../../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../../system/errors.ts';
 import { membersOf } from '../../system/json/members.ts';
@@ -35,33 +30,21 @@ export interface WarningOptions {
 type Check = (definition: unknown, options: WarningOptions) => Issue[];
 
 const checks: Readonly<Record<FiledKind, readonly Check[]>> = {
-  upstreams: [repeatWarnings, addressWarnings, lengthWarnings, secretWarnings, packWarnings, unspreadAt('/pace')],
+  upstreams: [repeatWarnings, addressWarnings, secretWarnings, packWarnings, unspreadAt('/pace')],
   rate_limits: [limitWarnings, unspreadAt('/limit')],
   queues: [],
-  accounts: [accountWarnings, lengthWarnings],
+  accounts: [accountWarnings],
 };
 
 /** Pointers count from the definition. @param definition as it was given, without defaults */
 export function findWarnings(kind: FiledKind, definition: unknown, options: WarningOptions = {}): Issue[] {
+  // A change has been refused for a fault that it introduces, so these were stored before.
+  const faults = kind === 'accounts' ? [] : findFaults(kind, definition, new Set());
   const unset = new Set<string>();
   // One step cures all uses of an unset secret, so only the first one is reported.
-  return checks[kind]
-    .flatMap((check) => check(definition, options))
-    .filter(
-      ({ code, message }) => code !== 'missing_environment_variable' || (!unset.has(message) && unset.add(message)),
-    );
-}
-
-/** Errors in both modes. A stored address stays valid, so that its definition can still be changed. */
-export function newAddressIssues(given: unknown, stored: object | undefined): Issue[] {
-  return membersOf(given).base_url === membersOf(stored).base_url ? [] : lengthWarnings(given);
-}
-
-function lengthWarnings(definition: unknown): Issue[] {
-  const { base_url } = membersOf(definition);
-  if (typeof base_url !== 'string' || base_url.length <= longestBaseUrl) return [];
-  const message = `a new base_url can have at most ${longestBaseUrl} characters, and this one has ${base_url.length}`;
-  return [{ pointer: '/base_url', code: 'invalid', message }];
+  return [...faults, ...checks[kind].flatMap((check) => check(definition, options))].filter(
+    ({ code, message }) => code !== 'missing_environment_variable' || (!unset.has(message) && unset.add(message)),
+  );
 }
 
 const plainAddress: Issue = {
@@ -119,24 +102,12 @@ function unsetSecrets(pointer: string, names: readonly string[], { readSecret }:
 }
 
 function limitWarnings(definition: unknown): Issue[] {
-  const limit = soundFields(rateLimitSchema, definition);
-  const warnings: Issue[] = [];
-  if (missingPeriod(definition, limit) === '/per') {
-    const message =
-      'a rate limit has no "per": a stored limit keeps its period, and a new one gets 1 s. State the period in seconds, such as "per": 60';
-    warnings.push({ pointer: '/per', code: 'missing_period', message });
-  }
-  if (ignoresBurst(limit)) {
-    const message = `"burst" has no effect with the algorithm ${limit.algorithm}, which lets the whole limit start at once. To limit bursts, add "algorithm": "token_bucket". Otherwise, set "burst" to 0`;
-    warnings.push({ pointer: '/burst', code: 'ignored_burst', message });
-  }
+  const { per_item, algorithm } = soundFields(rateLimitSchema, definition);
   // A call leaves as soon as a bucket has room for one job.
-  if (limit.per_item === true && limit.algorithm === 'token_bucket') {
-    const message =
-      'a token bucket with per_item gains room for one job at a time, so a backlog leaves in packs of one. With "algorithm": "sliding_window", packs stay full';
-    warnings.push({ pointer: '/algorithm', code: 'starved_packs', message });
-  }
-  return warnings;
+  if (per_item !== true || algorithm !== 'token_bucket') return [];
+  const message =
+    'a token bucket with per_item gains room for one job at a time, so a backlog leaves in packs of one. With "algorithm": "sliding_window", packs stay full';
+  return [{ pointer: '/algorithm', code: 'starved_packs', message }];
 }
 
 function unspreadAt(pointer: string): Check {
@@ -146,8 +117,4 @@ function unspreadAt(pointer: string): Check {
     const message = `"pace": "even" spreads no call to ${names}, because no limit of a minute or less covers all its queues and replicas. If the API refuses bursts, give the upstream a second limit with "per": 60 and the calls that the API accepts in a minute`;
     return [{ pointer, code: 'unspread_calls', message }];
   };
-}
-
-export function ignoresBurst({ burst = 0, algorithm, scope }: Partial<RateLimit>): boolean {
-  return burst > 0 && algorithm !== undefined && algorithm !== 'token_bucket' && scope !== 'process';
 }

@@ -7,13 +7,19 @@ interface Schema {
 type Schemas = Record<string, Schema>;
 
 /**
- * openapi-python-client sends each default, but Sluice tells a missing `idempotency_header`, `per` or `tenant` from a given one.
+ * openapi-python-client sends each default, but Sluice tells an omitted field from a given one (`withKeptFields`).
  * It also drops a model in which a union has an object as its default, as `outage` has. The descriptions name these defaults.
  */
 const unstatedDefaults: ReadonlyArray<readonly [schema: string, member: string]> = [
   ['Upstream', 'outage'],
   ['UpstreamDefinitionInput', 'outage'],
-  ['UpstreamDefinitionInput', 'idempotency_header'],
+  ['UpstreamDefinitionInput', 'key_ttl_s'],
+  ['UpstreamDefinitionInput', 'rewrite_urls'],
+  ['UpstreamDefinitionInput', 'tenants'],
+  ['UpstreamDefinitionInput', 'accounts'],
+  ['UpstreamDefinitionInput', 'account_secrets'],
+  ['UpstreamDefinitionInput', 'paused'],
+  ['QueueDefinitionInput', 'paused'],
   ['RateLimitDefinitionInput', 'per'],
   ['AccountDefinitionInput', 'tenant'],
 ];

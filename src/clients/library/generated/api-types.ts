@@ -4230,7 +4230,7 @@ export interface Queue {
    */
   name: string;
   /**
-   * Its jobs wait
+   * Its jobs wait. If it is omitted, a pause stays
    * @default false
    */
   paused: boolean;
@@ -4278,10 +4278,7 @@ export interface Queue {
 
 /** A named group of jobs */
 export interface QueueDefinitionInput {
-  /**
-   * Its jobs wait
-   * @default false
-   */
+  /** Its jobs wait. If it is omitted, a pause stays */
   paused?: boolean;
   /**
    * `fifo`: one unfinished job at a time per lane, in order of acceptance
@@ -4306,7 +4303,7 @@ export interface QueueDefinitionInput {
 
 /** The members to change. null restores a default */
 export interface QueuePatchInput {
-  /** Its jobs wait */
+  /** Its jobs wait. If it is omitted, a pause stays */
   paused?: boolean | null;
   /** `fifo`: one unfinished job at a time per lane, in order of acceptance */
   ordering?: "none" | "fifo" | null;
@@ -4338,7 +4335,7 @@ export interface RateLimit {
    */
   limit: number | null;
   /**
-   * Period in seconds. If it is omitted, a stored limit keeps its period and a new limit gets 1
+   * Period in seconds. Required for a new limit above 0. If it is omitted later, the stored value stays
    * @min 1
    * @max 2678400
    * @default 1
@@ -4465,7 +4462,7 @@ export interface RateLimitDefinitionInput {
    */
   limit: number | null;
   /**
-   * Period in seconds. If it is omitted, a stored limit keeps its period and a new limit gets 1
+   * Period in seconds. Required for a new limit above 0. If it is omitted later, the stored value stays
    * @min 1
    * @max 2678400
    */
@@ -4582,7 +4579,7 @@ export interface RateLimitPatchInput {
    */
   limit?: number | null;
   /**
-   * Period in seconds. If it is omitted, a stored limit keeps its period and a new limit gets 1
+   * Period in seconds. Required for a new limit above 0. If it is omitted later, the stored value stays
    * @min 1
    * @max 2678400
    */
@@ -5681,7 +5678,7 @@ export interface Upstream {
    */
   headers: Partial<Record<string, string>>;
   /**
-   * Header that carries the key; null: the API does not support idempotency keys. If it is omitted, Sluice assumes that the API honours `Idempotency-Key`, and logs a warning
+   * Header that carries the key, as the API documents it; null: the API does not support idempotency keys
    * @default "Idempotency-Key"
    * @pattern ^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$
    */
@@ -5689,7 +5686,7 @@ export interface Upstream {
   /** `uuid`: the idempotency header has a UUID that is derived from the key, for an API that limits the form of keys. A change holds the unfinished jobs that were sent before */
   key_format?: "uuid" | null;
   /**
-   * How long the API remembers a key, in seconds
+   * How long the API remembers a key, in seconds. Required when the upstream gets an idempotency header: write 300 if the API documents no time. If it is omitted later, the stored value stays
    * @min 1
    * @max 315360000
    * @default 86400
@@ -6293,7 +6290,7 @@ export interface Upstream {
    */
   gateway: boolean;
   /**
-   * In the JSON response of a live call, each string that is a URL under `base_url` leads to the gateway
+   * In the JSON response of a live call, each string that is a URL under `base_url` leads to the gateway. Required when `gateway` is turned on. If it is omitted later, the stored value stays
    * @default false
    */
   rewrite_urls: boolean;
@@ -6336,7 +6333,7 @@ export interface Upstream {
    */
   account_origins?: string[];
   /**
-   * Its jobs wait
+   * Its jobs wait. If it is omitted, a pause stays
    * @default false
    */
   paused: boolean;
@@ -6395,17 +6392,16 @@ export interface UpstreamDefinitionInput {
    */
   headers?: Partial<Record<string, string>>;
   /**
-   * Header that carries the key; null: the API does not support idempotency keys. If it is omitted, Sluice assumes that the API honours `Idempotency-Key`, and logs a warning
+   * Header that carries the key, as the API documents it; null: the API does not support idempotency keys
    * @pattern ^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$
    */
-  idempotency_header?: string | null;
+  idempotency_header: string | null;
   /** `uuid`: the idempotency header has a UUID that is derived from the key, for an API that limits the form of keys. A change holds the unfinished jobs that were sent before */
   key_format?: "uuid" | null;
   /**
-   * How long the API remembers a key, in seconds
+   * How long the API remembers a key, in seconds. Required when the upstream gets an idempotency header: write 300 if the API documents no time. If it is omitted later, the stored value stays
    * @min 1
    * @max 315360000
-   * @default 86400
    */
   key_ttl_s?: number;
   /**
@@ -7005,10 +7001,7 @@ export interface UpstreamDefinitionInput {
    * @default false
    */
   gateway?: boolean;
-  /**
-   * In the JSON response of a live call, each string that is a URL under `base_url` leads to the gateway
-   * @default false
-   */
+  /** In the JSON response of a live call, each string that is a URL under `base_url` leads to the gateway. Required when `gateway` is turned on. If it is omitted later, the stored value stays */
   rewrite_urls?: boolean;
   /**
    * Live calls with a matching path count under the limits and cooldowns of another upstream. They keep the address, headers and credentials of this one. The first match wins
@@ -7033,25 +7026,16 @@ export interface UpstreamDefinitionInput {
    * @maxItems 1000
    */
   tenants?: string[] | null;
-  /**
-   * `required`: an item is rejected unless its partition key names an account of its tenant
-   * @default "optional"
-   */
+  /** `required`: an item is rejected unless its partition key names an account of its tenant */
   accounts?: "optional" | "required";
-  /**
-   * The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin
-   * @default null
-   */
+  /** The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin */
   account_secrets?: string[] | null;
   /**
    * Lets keys with the scope `accounts` manage accounts, if `accounts` is `required`. Their `base_url` and `token_url` must have one of these origins, where `*` stands for one label. May be empty
    * @maxItems 100
    */
   account_origins?: string[];
-  /**
-   * Its jobs wait
-   * @default false
-   */
+  /** Its jobs wait. If it is omitted, a pause stays */
   paused?: boolean;
   /**
    * Calls may go to loopback, private, link-local and metadata addresses
@@ -7069,14 +7053,14 @@ export interface UpstreamPatchInput {
   /** Sent with every call. Stored and shown as written, so write credentials as `${NAME}`. Sluice reads that environment variable at the time of the call */
   headers?: Partial<Record<string, string | null>> | null;
   /**
-   * Header that carries the key; null: the API does not support idempotency keys. If it is omitted, Sluice assumes that the API honours `Idempotency-Key`, and logs a warning
+   * Header that carries the key, as the API documents it; null: the API does not support idempotency keys
    * @pattern ^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$
    */
   idempotency_header?: string | null;
   /** `uuid`: the idempotency header has a UUID that is derived from the key, for an API that limits the form of keys. A change holds the unfinished jobs that were sent before */
   key_format?: "uuid" | null;
   /**
-   * How long the API remembers a key, in seconds
+   * How long the API remembers a key, in seconds. Required when the upstream gets an idempotency header: write 300 if the API documents no time. If it is omitted later, the stored value stays
    * @min 1
    * @max 315360000
    */
@@ -7641,7 +7625,7 @@ export interface UpstreamPatchInput {
   proxy?: boolean | null;
   /** Keys with the scope `submit` may make live calls, at `/gateway/{upstream}/{path}` */
   gateway?: boolean | null;
-  /** In the JSON response of a live call, each string that is a URL under `base_url` leads to the gateway */
+  /** In the JSON response of a live call, each string that is a URL under `base_url` leads to the gateway. Required when `gateway` is turned on. If it is omitted later, the stored value stays */
   rewrite_urls?: boolean | null;
   /**
    * Live calls with a matching path count under the limits and cooldowns of another upstream. They keep the address, headers and credentials of this one. The first match wins
@@ -7676,7 +7660,7 @@ export interface UpstreamPatchInput {
    * @maxItems 100
    */
   account_origins?: string[] | null;
-  /** Its jobs wait */
+  /** Its jobs wait. If it is omitted, a pause stays */
   paused?: boolean | null;
   /** Calls may go to loopback, private, link-local and metadata addresses */
   allow_private_addresses?: boolean | null;

@@ -26,7 +26,9 @@ import { soundFields } from '../../model/definitions/sound-fields.ts';
 import { foreignFieldsOf, periodFieldOf } from '../../model/windows/rate-window.ts';
 import { checkAccount } from './check-account.ts';
 import { type CheckOptions, upstreamIssues } from './check-upstream.ts';
+import { headerForms } from './faults.ts';
 import { givenCredentialsIssues, withoutCredentials } from './given-credentials.ts';
+import { introducedIssues } from './introduced-issues.ts';
 
 export const schemas = { upstreams: upstreamSchema, rate_limits: rateLimitSchema, queues: queueSchema } as const;
 export const definitionKinds = Object.keys(schemas) as DefinitionKind[];
@@ -47,6 +49,13 @@ export interface KnownNames {
 }
 
 export const maxRevision = 2_147_483_647;
+const namesOfEmptyDatabase: KnownNames = { upstreams: new Set(), queues: new Set(['default']) };
+/** No value is safe for every API. */
+const unstatedHeader: Issue = {
+  pointer: '/idempotency_header',
+  code: 'required',
+  message: `is required. ${headerForms}`,
+};
 const members = ['$schema', 'revision', ...definitionKinds, 'accounts'];
 
 /**
@@ -104,11 +113,16 @@ export function withoutStoredForms(schema: z.ZodType, issues: Issue[], given: un
 }
 
 /**
- * Checks a config file on its own: it must define every name that it uses, except the queue `default`, which always
- * exists.
+ * Checks a config file as for an empty database: it must define every name that it uses, except the queue `default`, and it
+ * introduces each fault that it has.
  */
 export function checkConfigFile(json: unknown, options: CheckOptions): Issue[] {
-  return checkDefinitions(json, { upstreams: new Set(), queues: new Set(['default']) }, options);
+  const introduced = definitionKinds.flatMap((kind) =>
+    Object.entries(membersOf(membersOf(json)[kind])).flatMap(([name, stated]) =>
+      below([kind, name], introducedIssues(kind, { stated, next: stated, stored: undefined }, options)),
+    ),
+  );
+  return [...checkDefinitions(json, namesOfEmptyDatabase, options), ...introduced];
 }
 
 /** The issues of a config file that no stored definition can cure. The file may use names that only the database has. */
@@ -117,16 +131,7 @@ export function checkWithoutDatabase(json: unknown, options: CheckOptions): Issu
     code === 'unknown_upstream' ||
     code === 'unknown_queue' ||
     /^\/accounts\/[^/]+\/[^/]+\/limits\/[^/]+$/.test(pointer);
-  return [...checkConfigFile(json, options).filter((issue) => !isAboutName(issue)), ...unstatedHeaderIssues(json)];
-}
-
-/** No value is safe for every API. */
-export function unstatedHeaderIssues(file: unknown): Issue[] {
-  const message =
-    'is required. If the API has no idempotency keys, write "idempotency_header": null. If its documentation names such a header, write that name, as in "idempotency_header": "Idempotency-Key"';
-  return Object.entries(membersOf(membersOf(file).upstreams))
-    .filter(([, given]) => isObject(given) && given.idempotency_header === undefined)
-    .map(([name]) => ({ pointer: jsonPointer(['upstreams', name, 'idempotency_header']), code: 'required', message }));
+  return checkDefinitions(json, namesOfEmptyDatabase, options).filter((issue) => !isAboutName(issue));
 }
 
 /** A definition in the input takes the place of the stored one. */
@@ -190,6 +195,7 @@ function definitionIssues(
     const upstream = soundFields(upstreamSchema, definition);
     return [
       ...issues,
+      ...(definition.idempotency_header === undefined ? [unstatedHeader] : []),
       ...upstreamIssues(upstream, options),
       ...givenCredentialsIssues(definition, upstream, options),
       ...(upstream.routes ?? []).flatMap((route, index) =>
@@ -228,7 +234,7 @@ function withLimitCode(issue: Issue): Issue {
 }
 
 /** Returns the pointer of the period field if a limit on starts has none, else null. */
-export function missingPeriod(definition: unknown, { limit, algorithm }: Partial<RateLimit>): string | null {
+function missingPeriod(definition: unknown, { limit, algorithm }: Partial<RateLimit>): string | null {
   if (!limit || algorithm === undefined) return null;
   const field = periodFieldOf(algorithm);
   return (membersOf(definition)[field] ?? null) === null ? `/${field}` : null;

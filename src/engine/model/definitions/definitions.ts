@@ -109,9 +109,7 @@ export const upstreamSchema = z.strictObject({
   idempotency_header: headerName
     .nullable()
     .default('Idempotency-Key')
-    .describe(
-      'Header that carries the key; null: the API does not support idempotency keys. If it is omitted, Sluice assumes that the API honours `Idempotency-Key`, and logs a warning',
-    ),
+    .describe('Header that carries the key, as the API documents it; null: the API does not support idempotency keys'),
   key_format: z
     .enum(['uuid'])
     .nullable()
@@ -126,7 +124,9 @@ export const upstreamSchema = z.strictObject({
     .min(1)
     .max(315_360_000)
     .default(86_400)
-    .describe('How long the API remembers a key, in seconds'),
+    .describe(
+      'How long the API remembers a key, in seconds. Required when the upstream gets an idempotency header: write 300 if the API documents no time. If it is omitted later, the stored value stays',
+    ),
   timeout_ms: z
     .number()
     .int()
@@ -229,7 +229,9 @@ export const upstreamSchema = z.strictObject({
   rewrite_urls: z
     .boolean()
     .default(false)
-    .describe('In the JSON response of a live call, each string that is a URL under `base_url` leads to the gateway'),
+    .describe(
+      'In the JSON response of a live call, each string that is a URL under `base_url` leads to the gateway. Required when `gateway` is turned on. If it is omitted later, the stored value stays',
+    ),
   routes: z
     .array(
       z.strictObject({
@@ -248,11 +250,18 @@ export const upstreamSchema = z.strictObject({
     ),
   ...accessFields,
   account_origins: accountOriginsSchema,
-  paused: z.boolean().default(false).describe('Its jobs wait'),
+  paused: z.boolean().default(false).describe('Its jobs wait. If it is omitted, a pause stays'),
   allow_private_addresses: z
     .boolean()
     .default(false)
     .describe('Calls may go to loopback, private, link-local and metadata addresses'),
+});
+
+/** As a PUT or the config file must give it. */
+export const givenUpstreamSchema = upstreamSchema.extend({
+  idempotency_header: upstreamSchema.shape.idempotency_header
+    .unwrap()
+    .describe(upstreamSchema.shape.idempotency_header.description!),
 });
 
 export const rateLimitSchema = z.strictObject({
@@ -263,7 +272,7 @@ export const rateLimitSchema = z.strictObject({
     .min(1)
     .max(maxPeriodSeconds)
     .default(1)
-    .describe('Period in seconds. If it is omitted, a stored limit keeps its period and a new limit gets 1'),
+    .describe('Period in seconds. Required for a new limit above 0. If it is omitted later, the stored value stays'),
   algorithm: z
     .enum(algorithmNames)
     .default('sliding_window')
@@ -333,7 +342,7 @@ export function algorithmOfLimit({ scope, algorithm }: Pick<RateLimit, 'scope' |
 }
 
 export const queueSchema = z.strictObject({
-  paused: z.boolean().default(false).describe('Its jobs wait'),
+  paused: z.boolean().default(false).describe('Its jobs wait. If it is omitted, a pause stays'),
   ordering: z
     .enum(['none', 'fifo'])
     .default('none')

@@ -1,0 +1,86 @@
+/**
+ * The errors that depend on what is stored. Sluice refuses only a fault that a change introduces, so a stored definition can always
+ * be changed. A PUT, a PATCH and the config file share these checks; `sluice check` takes each definition as new.
+ */
+import type { Issue } from '../../../system/errors.ts';
+import { isObject, membersOf } from '../../../system/json/members.ts';
+import { type DefinitionKind, longestBaseUrl, rateLimitSchema } from '../../model/definitions/definitions.ts';
+import { soundFields } from '../../model/definitions/sound-fields.ts';
+import { periodFieldOf } from '../../model/windows/rate-window.ts';
+import { findFaults } from './faults.ts';
+
+export interface DefinitionChange {
+  /** What the request, or the entry of the file, says. */
+  readonly stated: unknown;
+  /** The whole definition after the change, with or without its defaults. It need not be valid. */
+  readonly next: unknown;
+  /** undefined: the definition is new. */
+  readonly stored: object | undefined;
+}
+
+/** Leaving one of these out is no decision, and its default could open the upstream, end a pause or multiply a rate. */
+const keptFields: Readonly<Record<DefinitionKind, readonly string[]>> = {
+  upstreams: ['key_ttl_s', 'rewrite_urls', 'tenants', 'accounts', 'account_secrets', 'paused'],
+  rate_limits: ['per'],
+  queues: ['paused'],
+};
+
+/** The body of a PUT, with the stored value of each such field that it omits. Credentials are stored apart, and stay too. */
+export function withKeptFields(kind: DefinitionKind, given: unknown, stored: object | undefined): unknown {
+  if (!isObject(given)) return given;
+  const kept = Object.entries(stored ?? {}).filter(
+    ([field]) => keptFields[kind].includes(field) && given[field] === undefined,
+  );
+  return { ...given, ...Object.fromEntries(kept) };
+}
+
+/** Pointers count from the definition. */
+export function introducedIssues(
+  kind: DefinitionKind,
+  change: DefinitionChange,
+  { secrets }: { readonly secrets: ReadonlySet<string> },
+): Issue[] {
+  const { next, stored } = change;
+  const storedFaults = new Set(findFaults(kind, stored, secrets).map(({ message }) => message));
+  const faults = findFaults(kind, next, secrets).filter(({ message }) => !storedFaults.has(message));
+  if (kind === 'rate_limits') return [...unstatedPeriod(change), ...faults];
+  if (kind === 'queues') return faults;
+  // A word such as "none" is no header, so its message must not ask for a lifetime.
+  const ofKeys = faults.some(({ pointer }) => pointer === '/idempotency_header') ? [] : unstatedKeyLife(change);
+  return [...ofKeys, ...unstatedRewrite(change), ...newAddressIssues(next, stored), ...faults];
+}
+
+/** For an upstream or an account. */
+export function newAddressIssues(given: unknown, stored: object | undefined): Issue[] {
+  const { base_url } = membersOf(given);
+  if (typeof base_url !== 'string' || base_url.length <= longestBaseUrl) return [];
+  const message = `a new base_url can have at most ${longestBaseUrl} characters, and this one has ${base_url.length}`;
+  return base_url === membersOf(stored).base_url ? [] : [{ pointer: '/base_url', code: 'invalid', message }];
+}
+
+function unstatedKeyLife({ stated, next, stored }: DefinitionChange): Issue[] {
+  const gainsHeader = membersOf(next).idempotency_header != null && membersOf(stored).idempotency_header == null;
+  if (!gainsHeader || membersOf(stated).key_ttl_s != null) return [];
+  const message =
+    'is required with an idempotency header, because a repeat takes effect twice once the API has forgotten the key. State the seconds that the API documents, as in "key_ttl_s": 86400. If it documents none, write 300. For a receiver of webhooks, write 86400';
+  return [{ pointer: '/key_ttl_s', code: 'required', message }];
+}
+
+function unstatedRewrite({ stated, next, stored }: DefinitionChange): Issue[] {
+  const opensGateway = membersOf(next).gateway === true && membersOf(stored).gateway !== true;
+  if (!opensGateway || membersOf(stated).rewrite_urls != null) return [];
+  const message =
+    'is required with "gateway": true. Write "rewrite_urls": true if your programs follow links in responses; with false, such a program sends its Sluice key to the API. Write "rewrite_urls": false if they store links; with true, they store the address of the gateway';
+  return [{ pointer: '/rewrite_urls', code: 'required', message }];
+}
+
+function unstatedPeriod({ stated, next, stored }: DefinitionChange): Issue[] {
+  const { limit, algorithm } = soundFields(rateLimitSchema, next);
+  if (!limit || algorithm === undefined || periodFieldOf(algorithm) !== 'per') return [];
+  const [{ per }, before] = [membersOf(stated), membersOf(stored)];
+  // A limit that has never counted starts has its second only by default.
+  const hasPeriod = stored !== undefined && (before.limit !== null || before.per !== 1);
+  if (per === undefined ? hasPeriod : per !== null) return [];
+  const message = `is required if limit is above 0. State the period in seconds: "per": 1 allows ${limit} calls a second, and "per": 60 allows ${limit} a minute`;
+  return [{ pointer: '/per', code: 'required', message }];
+}

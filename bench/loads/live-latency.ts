@@ -17,7 +17,7 @@ export async function liveLatency(scene: Scene, { runs = 3 }: Options): Promise<
   const added: number[] = [];
   for (let run = 0; run < runs; run += 1) {
     ofJobs.push(await medianMs(scene, timePosts, {}));
-    added.push(await medianMs(scene, timeLiveCalls, { gateway: true }));
+    added.push(await medianMs(scene, timeLiveCalls, { gateway: true, rewrite_urls: false }));
   }
   scene.note(`p50 in ms: a job ${spreadInWords(spread(ofJobs))}, added to a live call ${spreadInWords(spread(added))}`);
   const ratios = pairRatios(added, ofJobs);

@@ -24,6 +24,7 @@ export async function prepareSluice(stage: Stage, api: Case, url: string, replic
   const body = {
     base_url: url,
     idempotency_header: api.hasKeys ? 'Idempotency-Key' : null,
+    key_ttl_s: 86_400,
     allow_private_addresses: true,
     retry: { for_s: 86_400 },
     ...(api.quotaPerMinute && { pace: 'even' }),

@@ -10,7 +10,7 @@ import { eventStream, startRecordingApi } from '../support/recording-api.ts';
 t.test('one service, and an upstream for each test', async (t) => {
   const secrets = { API_KEY: 'secret-of-the-api' };
   const { url, client, key, database, log } = await useComposedService(t, secrets);
-  const definition = { gateway: true, headers: { authorization: 'Bearer ${API_KEY}' } };
+  const definition = { gateway: true, rewrite_urls: false, headers: { authorization: 'Bearer ${API_KEY}' } };
   const call = (path: string, signal: AbortSignal | null = null) =>
     fetch(`${url}/gateway/${path}`, { headers: { 'x-api-key': key, 'sluice-wait': '240' }, signal });
   const count = async (rows: string) => (await database.query(`select from sluice.${rows}`)).length;

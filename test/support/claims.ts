@@ -3,6 +3,7 @@
  * workers that claim and settle by hand.
  */
 
+import { withKeys } from './with-keys.ts';
 import type { Test } from 'tap';
 import { v7 as newId } from 'uuid';
 import type { Database } from '../../src/db/database.ts';
@@ -87,7 +88,7 @@ export async function useClaims(t: Test, options: TestDatabaseOptions = {}): Pro
     workerId,
     memories,
     async putUpstream(name, definition = {}) {
-      await putDefinition(deps, 'upstreams', name, { base_url: 'https://api.example.test', ...definition });
+      await putDefinition(deps, 'upstreams', name, { base_url: 'https://api.example.test', ...withKeys, ...definition });
     },
     async putLimit(name, definition) {
       await putDefinition(deps, 'rate_limits', name, definition);

@@ -1,6 +1,7 @@
 /**
  * The API as tests speak it: typed answers for what they look at, and waiting by polling for a condition.
  */
+import { withKeys } from './with-keys.ts';
 import { SluiceClient } from '../../src/clients/library/index.ts';
 import { wantsLongDeadlines } from '../../src/config.ts';
 import { systemClock } from '../../src/system/clock.ts';
@@ -84,8 +85,7 @@ export class TestClient extends SluiceClient {
     const retry = { max_attempts: 12, base_ms: 100, cap_ms: 1000 };
     const body = {
       base_url: url,
-      idempotency_header: 'Idempotency-Key',
-      key_ttl_s: 86_400,
+      ...withKeys,
       timeout_ms: wantsLongDeadlines() ? hangMs : 5000,
       retry,
       allow_private_addresses: true,

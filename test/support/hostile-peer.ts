@@ -3,6 +3,7 @@
  * of its own, so that its work does not count as the service's (test/e2e/http/pauses.test.ts).
  * Arguments: URL of the service, seed, number of requests, largest body in bytes, and an API key if the service needs one.
  */
+import { withKeys } from './with-keys.ts';
 import { createServer, type IncomingMessage, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import fc from 'fast-check';
@@ -189,7 +190,7 @@ upstream.listen(0, '127.0.0.1', async () => {
   const definition = {
     base_url: `http://127.0.0.1:${port}`,
     allow_private_addresses: true,
-    idempotency_header: 'Idempotency-Key',
+    ...withKeys,
     retry: { max_attempts: 1 },
     // Many answers in a row are errors. The next calls must not wait.
     outage: null,

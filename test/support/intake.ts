@@ -1,4 +1,5 @@
 /** Intake without workers: an app on a database of its own, an upstream `api`, and requests as a client makes them. */
+import { withKeys } from './with-keys.ts';
 import type { Test } from 'tap';
 import type { AppDependencies } from '../../src/app.ts';
 import type { Database } from '../../src/db/database.ts';
@@ -87,7 +88,7 @@ export async function useStore(t: Test, options: TestDatabaseOptions = {}): Prom
     database,
     connectionString,
     async putUpstream(name, definition = {}) {
-      await putDefinition(deps, 'upstreams', name, { base_url: 'https://api.example.test', ...definition });
+      await putDefinition(deps, 'upstreams', name, { base_url: 'https://api.example.test', ...withKeys, ...definition });
     },
     async putLimit(name, definition) {
       await putDefinition(deps, 'rate_limits', name, definition);

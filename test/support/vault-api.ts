@@ -1,4 +1,5 @@
 /** The API of Sluice with a vault, and an upstream on loopback that records its calls and also issues OAuth tokens. */
+import { withKeys } from './with-keys.ts';
 import { randomBytes } from 'node:crypto';
 import type { Test } from 'tap';
 import { Vault } from '../../src/engine/decisions/credentials/vault.ts';
@@ -55,7 +56,7 @@ export async function useVault(t: Test, baseUrl: string, vault = new Vault([newK
     send,
     job,
     putApi: (definition: object = {}) =>
-      send('PUT', '/admin/upstreams/api', { base_url: baseUrl, allow_private_addresses: true, ...definition }),
+      send('PUT', '/admin/upstreams/api', { base_url: baseUrl, allow_private_addresses: true, ...withKeys, ...definition }),
     putAccount: (key: string, account: object) => send('PUT', `/admin/upstreams/api/accounts/${key}`, account),
     work: (options: Partial<WorkerOptions> = {}) => startWorker(t, { ...intake, vault, awake: true, ...options }),
     /** Submits a job for each partition key, and returns the ids. The path names the key. */

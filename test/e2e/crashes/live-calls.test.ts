@@ -20,7 +20,7 @@ t.test('the live calls of a killed replica are not sent later, and its waiting c
   };
   const countJobs = async () =>
     (await database.query('select from sluice.ready_jobs union all select from sluice.running_jobs')).length;
-  await victim.client.putUpstream('api', api.url, { gateway: true, timeout_ms: 120_000 });
+  await victim.client.putUpstream('api', api.url, { gateway: true, rewrite_urls: false, timeout_ms: 120_000 });
   await allow(victim, 2);
 
   const running = callTwice(victim, 'running');

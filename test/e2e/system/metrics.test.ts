@@ -121,7 +121,7 @@ t.test('every metric changes in a scripted run', async (t) => {
   });
   await shows('failing_jobs{upstream="broken"}', 1);
 
-  await client.putUpstream('live', upstream.url, { gateway: true });
+  await client.putUpstream('live', upstream.url, { gateway: true, rewrite_urls: false });
   for (const name of ['live', 'api']) await (await fetch(`${url}/gateway/${name}/a`, { method: 'POST' })).text();
   await shows('live_calls_total{upstream="live",result="2xx"}', 1);
   await shows('live_calls_total{upstream="api",result="forbidden"}', 1);

@@ -19,7 +19,7 @@ t.test('the page says why live calls are refused, and no text of the API is stor
   await client.putUpstream('crm', api.url);
   await call('crm/200');
   await call('unknown/200');
-  await client.putUpstream('crm', api.url, { gateway: true, timeout_ms: 60_000 });
+  await client.putUpstream('crm', api.url, { gateway: true, rewrite_urls: false, timeout_ms: 60_000 });
   for (const status of [200, 200, 401]) await call(`crm/${status}`);
   t.match(await call('crm/429'), new RegExp(`wait_exceeded.*${privateText}`));
   await call('crm/200');

@@ -14,7 +14,7 @@ async function startCell(t: Test, number: number, upstream: string) {
   const env = { SLUICE_CELL: String(number), SLUICE_ADMIN_KEY: adminKey };
   const service = await startService(t, { databaseUrl, env });
   const api = await startRecordingApi(t);
-  await service.client.putUpstream(upstream, api.url, { gateway: true, timeout_ms: 60_000 });
+  await service.client.putUpstream(upstream, api.url, { gateway: true, rewrite_urls: false, timeout_ms: 60_000 });
   return { name: `0${number}`, service, api, upstream };
 }
 

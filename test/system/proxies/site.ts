@@ -19,6 +19,6 @@ export async function startSite(t: Test, respond: Responder): Promise<Site> {
   const { connectionString: databaseUrl } = await createTestDatabase(t);
   const { url, client } = await startService(t, { databaseUrl, env: { SLUICE_ADMIN_KEY: apiKey } });
   const api = await startRecordingApi(t, respond);
-  await client.putUpstream('api', api.url, { gateway: true, timeout_ms: 180_000 });
+  await client.putUpstream('api', api.url, { gateway: true, rewrite_urls: false, timeout_ms: 180_000 });
   return { address: new URL(url).host, direct: client, api };
 }

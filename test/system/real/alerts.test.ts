@@ -88,7 +88,7 @@ t.test('each incident raises an alert that ends after the fix, and a backlog und
     t.equal(response.status, 200, path);
   }
   await client.call('POST', '/admin/dead-letter/redrive', { body: { filter: { state: 'held' } } });
-  await put('live', '200', { gateway: true });
+  await put('live', '200', { gateway: true, rewrite_urls: false });
   await callLive(13);
   await expectAlerts([]);
   await eventually('the backlog to be there still', async () => (await query(backlog))?.length === 2);

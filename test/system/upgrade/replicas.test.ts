@@ -127,7 +127,7 @@ async function startWork(t: Test, stage: Stage) {
     return upstream;
   };
   await declare('free');
-  const hourly = await declare('hourly', {}, { gateway: true });
+  const hourly = await declare('hourly', {}, { gateway: true, rewrite_urls: false });
   const busy = await declare('busy', { faults: { slow: 0.1, slowMs: [200, 1_000], cut: 0.05 } });
   const refusing = await declare('refusing', { rules: [{ answer: { status: 401 } }] });
   // It sees the keys, but Sluice may not rely on them.
@@ -214,7 +214,7 @@ async function startApplication(t: Test, stage: Stage) {
   const ordered = await useUpstream(t, { faults: { slow: 0.05, slowMs: [200, 500], cut: 0.03, failed: 0.03 } });
   const live = await useUpstream(t, { rules: [{ answer: { delayMs: 100 } }] });
   await client().putUpstream('ordered', ordered.url, { timeout_ms: 60_000 });
-  await client().putUpstream('live', live.url, { timeout_ms: 60_000, gateway: true });
+  await client().putUpstream('live', live.url, { timeout_ms: 60_000, gateway: true, rewrite_urls: false });
   const perSecond = 8 / loadDivisor;
   const limit = (limit: number) => client().putRateLimit('shared', { limit, per: 1, upstreams: ['ordered', 'live'] });
   const beganMs = systemClock.monotonicMs();

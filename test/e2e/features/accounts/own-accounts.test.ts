@@ -89,7 +89,7 @@ async function setup(t: Test) {
     accounts: 'required',
     account_secrets: ['SECRET'],
     account_origins: [one, two],
-    gateway: true,
+    gateway: true, rewrite_urls: false,
     routes: [{ path: '/routed', upstream: 'counted' }],
     packs: [{ method: 'POST', path: '/bulk', items: '', max_items: 10, repeatable: true, unlisted: 'success' }],
     reconcile: { path: '/find?key={key}' },

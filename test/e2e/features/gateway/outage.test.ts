@@ -21,7 +21,7 @@ async function call(path: string): Promise<number> {
 
 /** Returns the batch of the bad jobs. Their next probe is an hour away. */
 async function beginOutage(name: string, isPartitioned: boolean): Promise<string> {
-  await client.putUpstream(name, api.url, { gateway: true, retry: { max_attempts: 2, base_ms: 10 } });
+  await client.putUpstream(name, api.url, { gateway: true, rewrite_urls: false, retry: { max_attempts: 2, base_ms: 10 } });
   if (isPartitioned) await client.putRateLimit(name, { limit: null, by_partition: true, upstreams: [name] });
   const { batch_id } = await client.submit(
     name,
@@ -56,13 +56,13 @@ t.test('a Retry-After during an outage holds for live calls', async (t) => {
 });
 
 t.test('live calls begin no outage', async (t) => {
-  await client.putUpstream('failing', api.url, { gateway: true, outage: { failures: 2 } });
+  await client.putUpstream('failing', api.url, { gateway: true, rewrite_urls: false, outage: { failures: 2 } });
   for (let nth = 0; nth < 3; nth += 1) t.equal(await call('failing/502'), 502);
   t.strictSame((await client.call<{ cooldowns: unknown }>('GET', '/admin/upstreams/failing')).cooldowns, []);
 });
 
 t.test("an operator's cooldown holds live calls, even if its reason is the word outage", async (t) => {
-  await client.putUpstream('closed', api.url, { gateway: true });
+  await client.putUpstream('closed', api.url, { gateway: true, rewrite_urls: false });
   await client.putRateLimit('closed', { limit: 100, per: 1, upstreams: ['closed'] });
   await client.call('POST', '/admin/rate-windows/closed/cooldown', { body: { seconds: 600, reason: 'outage' } });
   t.equal(await call('closed/200'), 429);

@@ -41,7 +41,7 @@ async function putRouted(name: string, baseUrl = api.url, fields: object = {}): 
     accounts: 'required',
   });
   const routes = [{ path: '/search/*', upstream: `${name}-search` }];
-  await client.putUpstream(name, baseUrl, { gateway: true, routes, ...fields });
+  await client.putUpstream(name, baseUrl, { gateway: true, rewrite_urls: false, routes, ...fields });
 }
 
 t.test('a routed call counts only under the limits of its route', async (t) => {
@@ -96,8 +96,8 @@ t.test('a limit by partition on a route keeps the throttles of accounts apart', 
 });
 
 t.test("no other tenant can spend an account's quota at the upstream of a route", async (t) => {
-  const open = { gateway: true, routes: [{ path: '/search/*', upstream: 'owned-search' }] };
-  await client.putUpstream('owned-search', api.url, { gateway: true });
+  const open = { gateway: true, rewrite_urls: false, routes: [{ path: '/search/*', upstream: 'owned-search' }] };
+  await client.putUpstream('owned-search', api.url, { gateway: true, rewrite_urls: false });
   for (const name of ['owned', 'beside']) await client.putUpstream(name, api.url, open);
   await client.putRateLimit('owned', { limit: 2, per: 3_600, by_partition: true, upstreams: ['owned-search'] });
   await client.call('PUT', '/admin/upstreams/owned/accounts/a', { body: {} });
@@ -149,7 +149,7 @@ t.test(
   'an endpoint that always responds with 401 stops no other, costs few tokens, and shows in the overview',
   async (t) => {
     const own = await startTokenApi(t, respond);
-    await client.putUpstream('partly', own.url, { gateway: true, credentials: own.credentials });
+    await client.putUpstream('partly', own.url, { gateway: true, rewrite_urls: false, credentials: own.credentials });
     const problems = async () =>
       findProblems(await takeSnapshot(database), new Date()).filter(({ upstream }) => upstream === 'partly');
     for (let round = 0; round < 5; round += 1) {
@@ -168,7 +168,7 @@ t.test('a 401 that comes too late for a repeat reaches its caller', async (t) =>
   const own = await startTokenApi(t, (response, request) =>
     setTimeout(respond, request.url === '/401' ? 1_100 : 0, response, request),
   );
-  await client.putUpstream('slow', own.url, { gateway: true, credentials: own.credentials });
+  await client.putUpstream('slow', own.url, { gateway: true, rewrite_urls: false, credentials: own.credentials });
   await call('slow/a');
   let seen = '';
   await eventually('a call that starts within its second', async () => {

@@ -27,7 +27,7 @@ async function setup(t: Test, app: Partial<AppDependencies> = {}, bounds: Partia
   const plan: LivePlan = {};
   const live = fakeLiveSide(plan, bounds);
   const intake = await useIntake(t, { app: { live, ...app } });
-  await intake.putUpstream('live', { gateway: true });
+  await intake.putUpstream('live', { gateway: true, rewrite_urls: false });
   const url = await intake.app.app.listen({ host: '127.0.0.1', port: 0 });
   const start = (path: string, { body, ...sent }: Sent = {}) => {
     const method = body === undefined ? 'GET' : 'POST';
@@ -164,7 +164,7 @@ t.test('options and estimates reach the ticket, and a call that an item could no
 
 t.test("another tenant's account is refused like a missing one", async (t) => {
   const { send, intake, calls } = await setup(t);
-  await intake.putUpstream('live', { gateway: true, accounts: 'required' });
+  await intake.putUpstream('live', { gateway: true, rewrite_urls: false, accounts: 'required' });
   const { key } = await tenantClient(intake, 'acme');
   const headers = { 'sluice-partition-key': 'shop' };
   const refusal = async () => {

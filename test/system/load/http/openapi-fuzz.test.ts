@@ -57,7 +57,7 @@ async function useTarget(
   // A live call that passes all checks is refused, so that it never reaches a made-up address.
   const live = fakeLiveSide({ end: { kind: 'too_costly', cause: 'No call is made.' } });
   const intake = await useIntake(t, { app: { live } });
-  await intake.putUpstream('live', { gateway: true });
+  await intake.putUpstream('live', { gateway: true, rewrite_urls: false });
   await intake.putQueue('line', { ordering: 'fifo' });
   await intake.putLimit('quota', { limit: 5, per: 60, upstreams: ['api'], max_in_flight: 2 });
   await intake.putLimit('each', { limit: 5, per: 1, by_partition: true, upstreams: ['api'] });

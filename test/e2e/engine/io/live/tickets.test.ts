@@ -8,7 +8,7 @@ import { Gate, startWorker } from '../../../../support/worker.ts';
 
 async function setup(t: Test) {
   const store = await useClaims(t);
-  await store.putUpstream('api', { gateway: true, rate_headers: 'off', pace: 'off' });
+  await store.putUpstream('api', { gateway: true, rewrite_urls: false, rate_headers: 'off', pace: 'off' });
   const worker = await startWorker(t, { connectionString: store.connectionString });
   const seen = { attempts: 0 };
   const count = async (table: string) => (await store.database.query(`select from sluice.${table}`)).length;

@@ -77,7 +77,7 @@ t.test('a `follow` rule is chosen by the call, and its poll is a GET', async (t)
 
 t.test('a live call is repeated only by a rule for its method', async (t) => {
   const rules = [{ method: 'PUT', body: { '/busy': true }, then: 'throttle' }];
-  await client.putUpstream('live', upstream.url, { gateway: true, pace: 'off', rules, retry: { max_throttles: 1 } });
+  await client.putUpstream('live', upstream.url, { gateway: true, rewrite_urls: false, pace: 'off', rules, retry: { max_throttles: 1 } });
   for (const [method, calls] of [
     ['POST', 1],
     ['PUT', 2],
@@ -102,7 +102,7 @@ t.test('a new judgement reads the method', async (t) => {
 });
 
 t.test('a job, its fresh key and a pack have the UUID that the job shows', async (t) => {
-  const definition = { key_format: 'uuid', gateway: true };
+  const definition = { key_format: 'uuid', gateway: true, rewrite_urls: false };
   const { jobs, read } = await run('uuids', definition, [{ idempotency_key: 'abc', path: '/gone' }]);
   // The SHA-256 of "abc" begins with ba7816bf 8f01cfea 414140de 5dae2223 (FIPS 180-2).
   const first = 'ba7816bf-8f01-4fea-8141-40de5dae2223';

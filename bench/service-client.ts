@@ -10,7 +10,13 @@ export async function declareUpstream(
   fields: object = {},
 ): Promise<void> {
   await new SluiceClient({ baseUrl: serviceUrl }).call('PUT', `/admin/upstreams/${name}`, {
-    body: { base_url: baseUrl, idempotency_header: 'Idempotency-Key', key_ttl_s: 86_400, allow_private_addresses: true, ...fields },
+    body: {
+      base_url: baseUrl,
+      idempotency_header: 'Idempotency-Key',
+      key_ttl_s: 86_400,
+      allow_private_addresses: true,
+      ...fields,
+    },
   });
 }
 

@@ -94,7 +94,8 @@ async function startApi(scope: Scope, { limit, per, roundTripMs, idleSeconds }: 
 async function define(client: TestClient, name: string, url: string, { limit, per }: Api): Promise<void> {
   const body = {
     base_url: url,
-    idempotency_header: 'Idempotency-Key', key_ttl_s: 86_400,
+    idempotency_header: 'Idempotency-Key',
+    key_ttl_s: 86_400,
     allow_private_addresses: true,
     retry: { for_s: 86_400 },
     pace: 'even',

@@ -44,7 +44,8 @@ export async function startFleet(stage: Stage, scope: Scope, replicas: number, s
       const limiter = await server.start(scope);
       const body = {
         base_url: limiter.url,
-        idempotency_header: 'Idempotency-Key', key_ttl_s: 86_400,
+        idempotency_header: 'Idempotency-Key',
+        key_ttl_s: 86_400,
         allow_private_addresses: true,
         retry: { for_s: 86_400 },
         pace: 'even',

@@ -44,7 +44,8 @@ async function measure(scene: Scene, { client, replicas }: Side, id: string, eac
     return upstream;
   };
   const upstreams = [await start(id, each.body, {})];
-  if (each.hasLiveCaller) upstreams.push(await start(`${id}-live`, picture(70_000), { gateway: true, rewrite_urls: false }));
+  if (each.hasLiveCaller)
+    upstreams.push(await start(`${id}-live`, picture(70_000), { gateway: true, rewrite_urls: false }));
 
   const beforeSeconds = await cpuSeconds(pid);
   const startMs = clock.monotonicMs();

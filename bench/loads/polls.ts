@@ -120,7 +120,8 @@ async function prepare({ client: admin, upstream }: Side, id: string, each: Case
   await upstream.setFaults(waitsFor === 'retry-after' ? { throttled: 1, retryAfterSeconds: 600 } : {});
   await admin.admin.upstreams.put(id, {
     base_url: `${upstream.url}/${id}`,
-    idempotency_header: 'Idempotency-Key', key_ttl_s: 86_400,
+    idempotency_header: 'Idempotency-Key',
+    key_ttl_s: 86_400,
     allow_private_addresses: true,
     retry: { for_s: 86_400 },
     ...((waitsFor === 'pace' || waitsFor === 'retry-after') && { pace: 'even' }),

@@ -144,7 +144,13 @@ async function measureRetention(scene: Scene, { target }: Store): Promise<void> 
 }
 
 async function setPaused({ database }: BenchDatabase, url: string, paused: boolean): Promise<void> {
-  const definition = { base_url: url, idempotency_header: 'Idempotency-Key', key_ttl_s: 86_400, allow_private_addresses: true, paused };
+  const definition = {
+    base_url: url,
+    idempotency_header: 'Idempotency-Key',
+    key_ttl_s: 86_400,
+    allow_private_addresses: true,
+    paused,
+  };
   await putDefinition(definitionDependencies(database), 'upstreams', 'paused', definition);
 }
 

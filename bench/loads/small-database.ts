@@ -163,7 +163,8 @@ async function startSluice({ stage, target, upstream }: Site, each: Case, dist: 
   for (const name of each.burstEveryMs ? ['batches', 'events'] : ['batches']) {
     await admin.admin.upstreams.put(name, {
       base_url: `${upstream.url}/${name}`,
-      idempotency_header: 'Idempotency-Key', key_ttl_s: 86_400,
+      idempotency_header: 'Idempotency-Key',
+      key_ttl_s: 86_400,
       allow_private_addresses: true,
       retry: { for_s: 86_400 },
       ...(each.perMinute !== undefined && { pace: 'even' }),

@@ -3,7 +3,6 @@
  * workers that claim and settle by hand.
  */
 
-import { withKeys } from './with-keys.ts';
 import type { Test } from 'tap';
 import { v7 as newId } from 'uuid';
 import type { Database } from '../../src/db/database.ts';
@@ -20,6 +19,7 @@ import { createCountedDatabase } from './counted-clock.ts';
 import type { TestDatabaseOptions } from './database.ts';
 import { definitionDependencies } from './definitions.ts';
 import { eventually } from './eventually.ts';
+import { withKeys } from './with-keys.ts';
 
 export interface JobsToAdd {
   readonly count: number;
@@ -88,7 +88,11 @@ export async function useClaims(t: Test, options: TestDatabaseOptions = {}): Pro
     workerId,
     memories,
     async putUpstream(name, definition = {}) {
-      await putDefinition(deps, 'upstreams', name, { base_url: 'https://api.example.test', ...withKeys, ...definition });
+      await putDefinition(deps, 'upstreams', name, {
+        base_url: 'https://api.example.test',
+        ...withKeys,
+        ...definition,
+      });
     },
     async putLimit(name, definition) {
       await putDefinition(deps, 'rate_limits', name, definition);

@@ -1,11 +1,12 @@
 /**
  * The API as tests speak it: typed answers for what they look at, and waiting by polling for a condition.
  */
-import { withKeys } from './with-keys.ts';
+
 import { SluiceClient } from '../../src/clients/library/index.ts';
 import { wantsLongDeadlines } from '../../src/config.ts';
 import { systemClock } from '../../src/system/clock.ts';
 import { hangMs, pauseAfterProbe } from './eventually.ts';
+import { withKeys } from './with-keys.ts';
 
 export interface VerdictItem {
   readonly index: number;

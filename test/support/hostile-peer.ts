@@ -3,10 +3,11 @@
  * of its own, so that its work does not count as the service's (test/e2e/http/pauses.test.ts).
  * Arguments: URL of the service, seed, number of requests, largest body in bytes, and an API key if the service needs one.
  */
-import { withKeys } from './with-keys.ts';
+
 import { createServer, type IncomingMessage, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import fc from 'fast-check';
+import { withKeys } from './with-keys.ts';
 
 /** Sent to the parent before each request and after its end. */
 export interface PeerMessage {

@@ -1,5 +1,5 @@
 /** Intake without workers: an app on a database of its own, an upstream `api`, and requests as a client makes them. */
-import { withKeys } from './with-keys.ts';
+
 import type { Test } from 'tap';
 import type { AppDependencies } from '../../src/app.ts';
 import type { Database } from '../../src/db/database.ts';
@@ -10,6 +10,7 @@ import type { BatchAnswer, VerdictItem } from './client.ts';
 import { createCountedDatabase } from './counted-clock.ts';
 import type { TestDatabaseOptions } from './database.ts';
 import { definitionDependencies } from './definitions.ts';
+import { withKeys } from './with-keys.ts';
 
 export interface Answer<T> {
   readonly status: number;
@@ -88,7 +89,11 @@ export async function useStore(t: Test, options: TestDatabaseOptions = {}): Prom
     database,
     connectionString,
     async putUpstream(name, definition = {}) {
-      await putDefinition(deps, 'upstreams', name, { base_url: 'https://api.example.test', ...withKeys, ...definition });
+      await putDefinition(deps, 'upstreams', name, {
+        base_url: 'https://api.example.test',
+        ...withKeys,
+        ...definition,
+      });
     },
     async putLimit(name, definition) {
       await putDefinition(deps, 'rate_limits', name, definition);

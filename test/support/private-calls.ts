@@ -30,7 +30,8 @@ export async function makePrivateCalls(t: Scope, client: TestClient, key: string
   // Sluice keeps a body in memory only if a rule reads it.
   const rules = [{ body: { '/never': true }, then: 'fail' }];
   await client.putUpstream('private', api.url, {
-    gateway: true, rewrite_urls: false,
+    gateway: true,
+    rewrite_urls: false,
     rules,
     timeout_ms: 60_000,
     retry: { max_throttles: 1 },

@@ -1,11 +1,12 @@
 /** The API of Sluice with a vault, and an upstream on loopback that records its calls and also issues OAuth tokens. */
-import { withKeys } from './with-keys.ts';
+
 import { randomBytes } from 'node:crypto';
 import type { Test } from 'tap';
 import { Vault } from '../../src/engine/decisions/credentials/vault.ts';
 import { eventually } from './eventually.ts';
 import { useIntake } from './intake.ts';
 import { type SeenRequest, sendJson, startRecordingApi } from './recording-api.ts';
+import { withKeys } from './with-keys.ts';
 import { startWorker, type WorkerOptions } from './worker.ts';
 
 export type SeenCall = SeenRequest;
@@ -56,7 +57,12 @@ export async function useVault(t: Test, baseUrl: string, vault = new Vault([newK
     send,
     job,
     putApi: (definition: object = {}) =>
-      send('PUT', '/admin/upstreams/api', { base_url: baseUrl, allow_private_addresses: true, ...withKeys, ...definition }),
+      send('PUT', '/admin/upstreams/api', {
+        base_url: baseUrl,
+        allow_private_addresses: true,
+        ...withKeys,
+        ...definition,
+      }),
     putAccount: (key: string, account: object) => send('PUT', `/admin/upstreams/api/accounts/${key}`, account),
     work: (options: Partial<WorkerOptions> = {}) => startWorker(t, { ...intake, vault, awake: true, ...options }),
     /** Submits a job for each partition key, and returns the ids. The path names the key. */

@@ -130,7 +130,12 @@ export function forAccounts(preset: Preset): Preset {
 /** The preset with upstreams that take live calls, and with limits that keep room for these calls. */
 export function forGateway(preset: Preset): Preset {
   const { routes, rate_limits: routeLimits, caveats = [], ...fields } = preset.gateway ?? {};
-  const upstreams = addToEach(preset.definitions.upstreams, { gateway: true, live_streams: true, rewrite_urls: false, ...fields });
+  const upstreams = addToEach(preset.definitions.upstreams, {
+    gateway: true,
+    live_streams: true,
+    rewrite_urls: false,
+    ...fields,
+  });
   const [name, first] = Object.entries(upstreams)[0]!;
   if (routes !== undefined) upstreams[name] = { ...first, routes };
   for (const { upstream } of routes ?? []) upstreams[upstream] ??= first;

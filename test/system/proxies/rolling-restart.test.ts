@@ -98,7 +98,12 @@ t.test('a rolling restart fails no poll, and lets a running call finish', async 
   // The second replica starts later, so that the first one has the call.
   const first = await start(0);
   const client = new TestClient(first.url, apiKey);
-  await client.putUpstream('api', api.url, { idempotency_header: null, gateway: true, rewrite_urls: false, timeout_ms: 600_000 });
+  await client.putUpstream('api', api.url, {
+    idempotency_header: null,
+    gateway: true,
+    rewrite_urls: false,
+    timeout_ms: 600_000,
+  });
   const { batch_id } = await client.submit('api', [{ idempotency_key: 'slow', method: 'POST', path: '/slow' }]);
   const call = await eventually('the call', () => calls[0]);
   const second = await start(1);

@@ -28,7 +28,8 @@ async function setup(t) {
   const patient = { outage: null, pace: 'off', retry: { max_attempts: 1000, base_ms: 50, cap_ms: 100 } };
   await operator.putUpstream('payroll', api.url, {
     ...patient,
-    gateway: true, rewrite_urls: false,
+    gateway: true,
+    rewrite_urls: false,
     rules: [
       { status: 418, then: 'hold' },
       {

@@ -24,7 +24,12 @@ t.test(`both ends see the same with and without the gateway (seed ${seed})`, asy
   const { url, client, key } = await useComposedService(t, { API_KEY: secret });
   let call: DrawnCall;
   const api = await startRecordingApi(t, (response) => respond(response, call));
-  const plain = { gateway: true, rewrite_urls: false, timeout_ms: 60_000, headers: { authorization: 'Bearer ${API_KEY}' } };
+  const plain = {
+    gateway: true,
+    rewrite_urls: false,
+    timeout_ms: 60_000,
+    headers: { authorization: 'Bearer ${API_KEY}' },
+  };
   const rules = [{ body: { '/error': 'busy' }, then: 'throttle' }];
   await client.putUpstream('plain', api.url, plain);
   await client.putUpstream('reading', api.url, { ...plain, rules, live_streams: true, rewrite_urls: true });

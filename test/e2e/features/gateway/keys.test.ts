@@ -44,7 +44,13 @@ t.test('a service with API keys', async (t) => {
     response.writeHead(200, { ...json, vary: 'Accept, Authorization' }).end(JSON.stringify({ ok: true, sid, token })),
   );
   const define = (name: string, more: object = {}) =>
-    client.putUpstream(name, api.url, { ...more, base_url: api.url, timeout_ms: 60_000, gateway: true, rewrite_urls: false });
+    client.putUpstream(name, api.url, {
+      ...more,
+      base_url: api.url,
+      timeout_ms: 60_000,
+      gateway: true,
+      rewrite_urls: false,
+    });
   const putAccount = (upstream: string, body: object) =>
     client.call('PUT', `/admin/upstreams/${upstream}/accounts/b`, { body });
   const ofAccount = { 'sluice-partition-key': 'b' };

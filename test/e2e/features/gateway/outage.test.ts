@@ -21,7 +21,11 @@ async function call(path: string): Promise<number> {
 
 /** Returns the batch of the bad jobs. Their next probe is an hour away. */
 async function beginOutage(name: string, isPartitioned: boolean): Promise<string> {
-  await client.putUpstream(name, api.url, { gateway: true, rewrite_urls: false, retry: { max_attempts: 2, base_ms: 10 } });
+  await client.putUpstream(name, api.url, {
+    gateway: true,
+    rewrite_urls: false,
+    retry: { max_attempts: 2, base_ms: 10 },
+  });
   if (isPartitioned) await client.putRateLimit(name, { limit: null, by_partition: true, upstreams: [name] });
   const { batch_id } = await client.submit(
     name,

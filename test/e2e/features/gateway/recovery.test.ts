@@ -42,7 +42,12 @@ async function passFault(fault: string, access: string, company: string): Promis
   const serve: Responder = (response, request) => (isFaulty ? respond(response, request) : response.end('{}'));
   const oauth = access === 'key' ? undefined : await startTokenApi(t, serve);
   const api = oauth ?? (await startRecordingApi(t, serve));
-  await client.putUpstream(name, api.url, { gateway: true, rewrite_urls: false, timeout_ms: 7_000, credentials: oauth?.credentials });
+  await client.putUpstream(name, api.url, {
+    gateway: true,
+    rewrite_urls: false,
+    timeout_ms: 7_000,
+    credentials: oauth?.credentials,
+  });
   await client.putRateLimit(name, { limit: 6_000, per: 60, upstreams: [name] });
   await call(name, 60);
 

@@ -194,7 +194,12 @@ t.test('one service, with the presets', async (t) => {
     await client.putUpstream(name, api.url, { ...upstream, base_url: api.url, timeout_ms: 60_000 });
   }
   const headers = { authorization: 'Bearer ${SLACK_TOKEN}' };
-  await client.putUpstream('slack-files', files.url, { gateway: true, rewrite_urls: false, headers, timeout_ms: 60_000 });
+  await client.putUpstream('slack-files', files.url, {
+    gateway: true,
+    rewrite_urls: false,
+    headers,
+    timeout_ms: 60_000,
+  });
 
   async function record(each: Case, through: 'direct' | 'gateway') {
     const origins = through === 'direct' ? [api.url, files.url] : [url];

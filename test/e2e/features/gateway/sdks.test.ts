@@ -247,7 +247,13 @@ t.test('one service, with the presets', async (t) => {
   const api = await startRecordingApi(t, (response, request) => respond(response, request));
   for (const { definitions } of presets) {
     for (const [name, upstream] of Object.entries(definitions.upstreams)) {
-      await client.putUpstream(name, api.url, { ...upstream, base_url: api.url, timeout_ms: 60_000, gateway: true, rewrite_urls: false });
+      await client.putUpstream(name, api.url, {
+        ...upstream,
+        base_url: api.url,
+        timeout_ms: 60_000,
+        gateway: true,
+        rewrite_urls: false,
+      });
     }
     for (const [name, limit] of Object.entries(definitions.rate_limits)) await client.putRateLimit(name, limit);
   }

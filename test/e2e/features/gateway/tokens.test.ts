@@ -10,7 +10,11 @@ t.test(
     const { url, client, key } = await useComposedService(t, {}, encryptionEnv);
     const provider = await OAuthProvider.start(t);
     provider.refuses = (path) => path === '/refused';
-    await client.putUpstream('oauth', provider.url, { gateway: true, rewrite_urls: false, credentials: provider.credentials('a') });
+    await client.putUpstream('oauth', provider.url, {
+      gateway: true,
+      rewrite_urls: false,
+      credentials: provider.credentials('a'),
+    });
     const statusesOf = async (...paths: string[]) => {
       const statuses: number[] = [];
       for (const path of paths) {

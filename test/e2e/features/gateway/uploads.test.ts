@@ -27,7 +27,11 @@ t.test('of twenty uploads of 30 MB at once, each passes or gets a 503, and the p
     response.setHeader('connection', 'close').end(String(length));
   });
   const client = new TestClient(url, key);
-  await client.putUpstream('api', `http://127.0.0.1:${await listen(t, api)}`, { gateway: true, rewrite_urls: false, timeout_ms: 120_000 });
+  await client.putUpstream('api', `http://127.0.0.1:${await listen(t, api)}`, {
+    gateway: true,
+    rewrite_urls: false,
+    timeout_ms: 120_000,
+  });
   const cost_from = { bytes_per_unit: 4, per_file: 1000, add: ['/max_tokens'] };
   await client.putRateLimit('tokens', { limit: 1_000_000_000, per: 60, cost_from, upstreams: ['api'] });
   const upload = async (body: Buffer, headers: object) => {

@@ -77,7 +77,13 @@ t.test('a `follow` rule is chosen by the call, and its poll is a GET', async (t)
 
 t.test('a live call is repeated only by a rule for its method', async (t) => {
   const rules = [{ method: 'PUT', body: { '/busy': true }, then: 'throttle' }];
-  await client.putUpstream('live', upstream.url, { gateway: true, rewrite_urls: false, pace: 'off', rules, retry: { max_throttles: 1 } });
+  await client.putUpstream('live', upstream.url, {
+    gateway: true,
+    rewrite_urls: false,
+    pace: 'off',
+    rules,
+    retry: { max_throttles: 1 },
+  });
   for (const [method, calls] of [
     ['POST', 1],
     ['PUT', 2],

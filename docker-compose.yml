@@ -30,8 +30,6 @@ services:
       SLUICE_ADMIN_KEY: ${SLUICE_ADMIN_KEY:?write it into .env, see docs/guides/deployment.md}
       # Needed to store credentials (docs/reference/encryption.md). Without a value here, it is passed on only if it is set.
       SLUICE_ENCRYPTION_KEYS:
-      # Set it to true (docs/reference/strict-mode.md). Without a value here, it is passed on only if it is set.
-      SLUICE_STRICT:
       # Names of variables that headers of upstreams may use. Add these variables to this list, too.
       SLUICE_SECRETS: ${SLUICE_SECRETS:-}
       # These too are passed on only if they are set, in the shell or in .env (docs/reference/configuration.md).

@@ -23,8 +23,6 @@ configMapGenerator:
       - SLUICE_ADMIN_KEY_FILE=/run/secrets/sluice/admin-key
       # Longer than a failover of PostgreSQL, so that workers keep their jobs.
       - SLUICE_LEASE_SECONDS=60
-      # Recommended (docs/reference/strict-mode.md).
-      # - SLUICE_STRICT=true
       # If you have several cells (docs/guides/cells.md): the number of this one.
       # - SLUICE_CELL=1
       # To store credentials (docs/reference/encryption.md): add the key `encryption-keys` to the secret `sluice`, and this line here.

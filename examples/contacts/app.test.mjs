@@ -22,7 +22,6 @@ test('the CRM gets the newest value and one welcome, and each event ends', { tim
   });
   await once(crm.listen(0, '127.0.0.1').unref(), 'listening');
   const sluice = await startSluice({
-    strict: true,
     definitions: new URL('sluice.yaml', import.meta.url),
     env: { CRM_URL: `http://127.0.0.1:${crm.address().port}` },
     secrets: { CRM_KEY: 'key-of-the-test' },

@@ -36,7 +36,6 @@ t.test("the guide's first step writes each required variable into .env, and keep
     t.match(one[name], /^\w{32,}$/, `${name} fits into a URL`);
     t.not(one[name], other[name], `${name} is random`);
   }
-  t.equal(one.SLUICE_STRICT, 'true');
   t.equal(statSync(`${folder}/one/.env`).mode & 0o077, 0, 'only its owner can read the file');
   t.strictSame(runIn('one'), one);
 });

@@ -35,10 +35,10 @@ function setupWith(definition, accepting) {
   };
 }
 
-t.test('a service in strict mode accepts each file', async (t) => {
+t.test('a service accepts each file', async (t) => {
   for (const provider of ['azure', 'google', 'replicate', 'zendesk']) {
     const definitions = fileURLToPath(new URL(`../../../examples/following/${provider}.json`, import.meta.url));
-    await t.resolves(readSetup({ definitions, env: { SLUICE_STRICT: 'true' }, secrets: {} }), provider);
+    await t.resolves(readSetup({ definitions, env: {}, secrets: {} }), provider);
   }
 });
 

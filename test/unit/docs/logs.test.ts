@@ -12,7 +12,7 @@ const source = readdirSync(folder, { recursive: true, encoding: 'utf8' })
   .join('\n');
 
 /** The first fixed part of each line in the tables of log lines. `…` stands for a part that varies. */
-const pages = ['troubleshooting', 'strict-mode'].map((name) => readDocument(`docs/reference/${name}.md`)).join('\n');
+const pages = ['troubleshooting', 'warnings'].map((name) => readDocument(`docs/reference/${name}.md`)).join('\n');
 const explained = [...pages.matchAll(/^\| log line .*\n((?:\|.*\n)+)/gm)]
   .flatMap(([, rows = '']) => rows.split('\n').map((row) => row.split('|')[1] ?? ''))
   .flatMap((cell) => [...cell.matchAll(/`([^`]+)`/g)].map(([, line = '']) => line.split('…').find(Boolean) as string));

@@ -45,7 +45,6 @@ const defaults: Readonly<Record<string, (config: Config) => string>> = {
   SLUICE_ENCRYPTION_KEYS: ({ encryptionKeys }) => (encryptionKeys.length === 0 ? 'none' : 'set'),
   SLUICE_ROLES: ({ roles }) => [...roles].join(),
   SLUICE_ADMIN_KEY: ({ adminKey }) => adminKey ?? 'none',
-  SLUICE_STRICT: ({ strict }) => String(strict),
   SLUICE_CONCURRENCY: ({ concurrency }) => String(concurrency),
   SLUICE_LIVE_CALLS: ({ liveCalls }) => String(liveCalls),
   SLUICE_LIVE_BODY_MIB: ({ liveBodyBytes }) => String(liveBodyBytes / 1_048_576),

@@ -356,6 +356,24 @@ t.test('a new upstream has no idempotency header, and a limit can change its alg
   t.match(await ask('GET', path), strictly({ limit: 500, per: 30, algorithm: 'sliding_window', calendar: undefined }));
 });
 
+t.test('the form asks for the lifetime of keys and for the links of live calls', async (t) => {
+  const path = '/admin/upstreams/asked';
+  await ask('PUT', path, { base_url: 'https://api.example.test', idempotency_header: null });
+  await page.goto(`${url}/#/upstreams/asked?edit`);
+  const [links, life] = ['Links in the responses to live calls', 'The API remembers a key for, in seconds'];
+  await field('Allow live calls').check();
+  await field('Idempotency header').fill('Idempotency-Key');
+  await page.keyboard.press('Enter');
+  t.match(await errorAt(links), containing('is required'));
+  await field(links).selectOption('false');
+  await field('Idempotency header').press('Enter');
+  t.match(await errorAt(life), containing('is required'));
+  await field(life).fill('86400');
+  await page.keyboard.press('Enter');
+  await sees('Saved asked.');
+  t.hasStrict(await ask('GET', path), { gateway: true, rewrite_urls: false, idempotency_header: 'Idempotency-Key' });
+});
+
 t.test('a saved upstream keeps its lookups, and the page of a job shows its doubt', async (t) => {
   const path = '/admin/upstreams/searched';
   const lookups = [{ method: 'POST', path: '/orders', key: '/ref', get: '/me?ref={key}', list: '' }];

@@ -4,6 +4,7 @@ import type { Preset } from '../../library/generated/api-types.ts';
 import { checkName } from './definitions.ts';
 import { Field } from './field.tsx';
 import { Form, type FormState, forget, InvalidInput } from './form.tsx';
+import { keyLifeLook } from './key-life.ts';
 import { numberIn, textOf } from './members.ts';
 import type { Definition } from './merge.ts';
 import {
@@ -36,6 +37,7 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
   const [tokenHeader, ...otherHeaders] = preset === undefined ? [] : secretHeaders(preset);
   const isBasic = tokenHeader?.[1].startsWith('Basic ') === true;
   const tokenField = isBasic ? '/credentials/password' : '/credentials/value';
+  const hasKeys = typed('/keys') !== '';
   const isCorrection = stored.value.preset?.name === preset?.name && mainName(stored.value) === name;
   const keepsToken = isCorrection && stored.value.upstreams.get(name)?.credentials != null;
 
@@ -69,6 +71,8 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
       throw new InvalidInput({ pointer: '/base_url', message: 'is an example. Enter the address of your account.' });
     }
     checkName(name, '/name');
+    if (hasKeys && typed('/key_ttl_s') === '')
+      throw new InvalidInput({ pointer: '/key_ttl_s', message: 'is required' });
     const headers = otherHeaders.map(([header]) => [header, typed(`/headers/${header}`)] as const);
     const missing = headers.find(([, value]) => value === '');
     if (missing !== undefined) throw new InvalidInput({ pointer: `/headers/${missing[0]}`, message: 'is required' });
@@ -83,7 +87,7 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
     };
     const plan =
       preset === undefined
-        ? planOfAddress(choices, typed('/keys') !== '')
+        ? planOfAddress(choices, hasKeys ? { seconds: numberIn(typed('/key_ttl_s')) } : undefined)
         : planOfPreset(preset, choices, typed('/resend', 'on') !== '');
     await storePlan(stored, plan, preset, isCorrection);
     // The name stays if the user comes back to correct the address.
@@ -158,6 +162,7 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
             label="The API honours the header Idempotency-Key"
             hint="Tick this only if its documentation says so. Sluice then repeats a POST whose answer was lost. Otherwise, such a call waits for your decision."
           />
+          {hasKeys && <Field form={form} name="/key_ttl_s" {...keyLifeLook} />}
         </>
       )}
       {presetUpstream !== undefined && resendsWithoutKeys(presetUpstream) && (

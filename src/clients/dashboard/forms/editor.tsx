@@ -68,8 +68,9 @@ export function Create({ kind, initial }: { readonly kind: Kind; readonly initia
 
 export function Edit({ kind, name, stored }: { readonly kind: Kind; readonly name: string; readonly stored: object }) {
   const form = useForm();
-  const shown = useRef(stored as Definition);
-  if (Object.keys(form.typed.value).length === 0) shown.current = stored as Definition;
+  const chosen = withoutUnasked(kind, stored as Definition);
+  const shown = useRef(chosen);
+  if (Object.keys(form.typed.value).length === 0) shown.current = chosen;
   const run = async () => {
     said.value = null;
     const path = pathOf(kind.collection, name);
@@ -129,13 +130,14 @@ function Fields({ kind, shown, form }: { readonly kind: Kind; readonly shown: De
         .filter(({ when }) => when?.(current) ?? true)
         .map(({ member, presence, ...look }) => {
           const value = valueAt(shown, member);
+          const initial = look.isBoolean ? String(value ?? '') : textOf(value);
           return (
             <Fragment key={member}>
               {presence && (
                 <Field form={form} name={tickOf(member)} kind="tick" initial={textOf(value != null)} {...presence} />
               )}
               {(!presence || valueAt(current, member) != null) && (
-                <Field form={form} name={`/${member}`} initial={textOf(value)} {...look} />
+                <Field form={form} name={`/${member}`} initial={initial} {...look} />
               )}
             </Fragment>
           );
@@ -161,6 +163,10 @@ function Fields({ kind, shown, form }: { readonly kind: Kind; readonly shown: De
 /** `shown` with all that the user has typed. Throws InvalidInput. */
 function edited(kind: Kind, shown: Definition, form: FormState): Definition {
   const definition = withFields(kind, shown, form);
+  const open = kind.members.find(
+    ({ member, isAsked, when }) => isAsked && when?.(definition) && valueAt(definition, member) === undefined,
+  );
+  if (open !== undefined) throw new InvalidInput({ pointer: `/${open.member}`, message: 'is required' });
   const text = form.typed.value[otherMembers];
   if (text === undefined) return definition;
   const others = objectIn(text, otherMembers);
@@ -175,6 +181,13 @@ function edited(kind: Kind, shown: Definition, form: FormState): Definition {
   let whole = { ...membersOf(definition, (member) => !isOther(kind, member)), ...others };
   for (const member of innerMembers(kind)) whole = withValue(whole, member, valueAt(definition, member));
   return whole;
+}
+
+function withoutUnasked({ members }: Kind, stored: Definition): Definition {
+  return membersOf(
+    stored,
+    (name) => !members.some((each) => each.member === name && each.isAsked && !each.when?.(stored)),
+  );
 }
 
 /** All that has no field of its own. */

@@ -14,6 +14,10 @@ export interface Member extends FieldLook {
   readonly presence?: FieldLook;
   /** Whether the definition has this member, given its other members. Default: always. */
   readonly when?: (definition: Definition) => boolean;
+  /** Once `when` holds, the user must give a value. One that is stored from before is a default that no one has chosen. */
+  readonly isAsked?: boolean;
+  /** A choice with the options `true` and `false`. */
+  readonly isBoolean?: boolean;
 }
 
 export function valueAt(definition: Definition, member: string): unknown {
@@ -39,12 +43,13 @@ export function textOf(value: unknown): string {
 }
 
 /** Throws InvalidInput for a field of JSON. Other invalid input is passed on, so that the service reports the error. */
-export function memberOf({ kind, nullable }: Member, typed: string, pointer: string): unknown {
+export function memberOf({ kind, nullable, isBoolean }: Member, typed: string, pointer: string): unknown {
   const text = typed.trim();
   if (kind === 'tick') return text !== '';
   if (kind === 'names') return text.split(' ').filter((name) => name !== '');
   if (kind === 'list') return [...new Set(text.match(/[^\s,]+/g))];
   if (text === '') return nullable ? null : undefined;
+  if (isBoolean) return text === 'true';
   if (kind === 'json') return objectIn(text, pointer);
   return kind === 'number' ? numberIn(text) : text;
 }

@@ -42,12 +42,13 @@ export function withToken(template: string, token: string): string {
   return token.toLowerCase().startsWith(scheme.toLowerCase()) ? token : scheme + token;
 }
 
-/** Without `honoursKeys`, the upstream has no idempotency header, so a POST whose answer is lost is held. */
-export function planOfAddress(choices: Choices, honoursKeys: boolean): Plan {
+/** @param keys undefined: the API has no idempotency keys, so a POST whose answer is lost is held */
+export function planOfAddress(choices: Choices, keys: { readonly seconds: unknown } | undefined): Plan {
   const upstream = {
     base_url: choices.address,
     allow_private_addresses: choices.allowPrivate,
-    idempotency_header: honoursKeys ? 'Idempotency-Key' : null,
+    idempotency_header: keys === undefined ? null : 'Idempotency-Key',
+    key_ttl_s: keys?.seconds,
     rate_headers: 'auto',
     account_secrets: [],
     retry: { for_s: choices.trySeconds },

@@ -6,6 +6,7 @@ import { upstreams } from './definitions.ts';
 import { Create, Delete, Edit, type Kind } from './editor.tsx';
 import { evenPaceHint } from './even-pace.ts';
 import { useForm } from './form.tsx';
+import { keyLifeLook } from './key-life.ts';
 import { TestCall } from './test-call.tsx';
 import { proposedTrySeconds, tryForLook } from './try-for.ts';
 
@@ -31,6 +32,20 @@ const kind: Kind = {
       label: 'Allow live calls',
       kind: 'tick',
       hint: 'A program can then use /gateway/NAME of Sluice as the base URL of its SDK.',
+    },
+    {
+      member: 'rewrite_urls',
+      label: 'Links in the responses to live calls',
+      kind: 'choice',
+      options: [
+        ['', 'choose'],
+        ['true', 'lead to Sluice, because programs follow them'],
+        ['false', 'stay as they are, because programs store or ignore them'],
+      ],
+      hint: 'A program that follows an unchanged link sends its Sluice key to the API.',
+      isBoolean: true,
+      isAsked: true,
+      when: ({ gateway }) => gateway === true,
     },
     {
       member: 'tenants',
@@ -60,6 +75,12 @@ const kind: Kind = {
       nullable: true,
       hint: 'Such as Idempotency-Key. Name one only if the API honours it: Sluice then repeats a POST whose answer was lost. Otherwise leave this empty.',
     },
+    {
+      member: 'key_ttl_s',
+      ...keyLifeLook,
+      isAsked: true,
+      when: ({ idempotency_header }) => idempotency_header != null,
+    },
     { member: 'timeout_ms', label: 'Time limit of a call, in milliseconds', kind: 'number' },
     { member: 'retry/for_s', ...tryForLook },
     {
@@ -80,7 +101,6 @@ const kind: Kind = {
   link: (name) => link('upstreams', name),
 };
 
-/** The service's default is an idempotency header, which would let it repeat a POST at an API that ignores the header. */
 const initial = {
   idempotency_header: null,
   pace: 'even',

@@ -89,6 +89,9 @@ export class ConfigError extends Error {
 }
 
 /** Without SLUICE_CONFIG, the first of these that exists is the config file. */
+/** A key must outlast a repeated submission, also where jobs are deleted early to save space. */
+const leastKeyDays = 7;
+
 const defaultConfigFiles = ['sluice.json', 'sluice.jsonc', 'sluice.yaml', 'sluice.yml'];
 
 /** Checks the environment. Throws a ConfigError with every issue in it. */
@@ -145,7 +148,7 @@ export function loadConfig(given: Environment = process.env): Config {
     shutdownSeconds: found.SLUICE_SHUTDOWN_SECONDS,
     poolMax: found.SLUICE_POOL_MAX,
     retentionDays: found.SLUICE_RETENTION_DAYS,
-    keyRetentionDays: found.SLUICE_KEY_RETENTION_DAYS,
+    keyRetentionDays: found.SLUICE_KEY_RETENTION_DAYS ?? Math.max(found.SLUICE_RETENTION_DAYS, leastKeyDays),
     eraseAfterDays: found.SLUICE_ERASE_AFTER_DAYS,
     intakePerMinute: found.SLUICE_INTAKE_PER_MINUTE,
     shedDelayMs: found.SLUICE_SHED_DELAY_MS === 0 ? undefined : found.SLUICE_SHED_DELAY_MS,

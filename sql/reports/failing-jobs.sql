@@ -223,7 +223,7 @@ end $$;
 create function fn.gives_up_at(p_job uuid, p_since timestamptz) returns timestamptz
 language plpgsql stable strict set sluice.plan = 'indexes' as $$
 begin
-  return (select p_since + make_interval(secs => nullif((u.definition #>> '{retry,for_s}')::float8, 0))
+  return (select p_since + make_interval(secs => nullif(u.retry_for_s, 0))
             from sluice.jobs j join sluice.upstreams u on u.name = j.upstream collate "C"
            -- `for_s` applies neither to a job with its own `max_attempts` nor to a callback.
            where j.id = p_job and j.max_attempts is null and not fn.is_callback(j.key_source, j.idempotency_key));

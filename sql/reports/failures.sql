@@ -8,7 +8,7 @@
 -- p_jobs: these jobs instead of the dead letters. For the last columns, see src/features/advice/read-facts.ts.
 create function fn.failure_groups(p_tenant text, p_batch uuid, p_max int, p_jobs uuid[] default null)
 returns table (upstream text, state text, reason text, status int, jobs int, "firstAt" timestamptz, "lastAt" timestamptz, "jobId" uuid,
-               message text, "amidSuccesses" boolean, "isOneRecord" boolean, code text, "forSeconds" int,
+               message text, "amidSuccesses" boolean, "isOneRecord" boolean, code text,
                "isOvertaken" boolean, "retryPolls" boolean, "operationEnded" boolean, "inDoubt" int, doubts uuid[],
                earlier uuid[], "firstId" uuid, head uuid, "followsOutsider" boolean, passed uuid, "hasFifo" boolean,
                kinds json)
@@ -64,10 +64,6 @@ begin
              and fn.has_success_near(g.first_id, j.upstream),
            -- isOneRecord: the first and the newest job have the same ordering key.
            (j.ordering_key = (select x.ordering_key from sluice.jobs x where x.id = g.first_id)) is true, a.code,
-           -- forSeconds: the upstream's `retry.for_s`; null: more time would not have kept the example going.
-           (select coalesce((u.definition #>> '{retry,for_s}')::int, 0) from sluice.upstreams u
-             where u.name = j.upstream collate "C" and j.max_attempts is null
-               and (u.definition #>> '{retry,max_attempts}' is distinct from '1' or a.effect = 'none')),
            -- retryPolls leaves out the reason `upstream_changed`, whose group mixes jobs with and without operations.
            g.is_overtaken, f.reason = 'operation_unknown' and j.operation is not null, a.accepted_status is not null,
            g.in_doubt, g.doubts, coalesce(fn.earlier_doubts(string_to_array(g.ordered, ',')::uuid[]), '{}'),

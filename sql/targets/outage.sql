@@ -8,10 +8,6 @@ create function fn.is_small_outage(t sluice.targets) returns boolean language sq
   select fn.was_closed_by_outage(t) and t.ramp is not null and fn.have_few_jobs_failed(t)
 $$;
 
-create function fn.is_patient(u sluice.upstreams) returns boolean language sql immutable as $$
-  select (u.definition #>> '{retry,for_s}')::float8 > 0
-$$;
-
 -- The next job of a lane that may pass a small outage, and when. A job that has not failed may pass at once. If the
 -- probes are rare, it gets three repeats too, whose pauses grow tenfold. Otherwise, a good job with one failure would
 -- queue behind the bad ones for hours. Reads the first 500 jobs and the newest. `at` null: none may pass.
@@ -85,7 +81,7 @@ begin
     v_at := greatest(v_now, least(v_found.until, to_timestamp((coalesce(v_found.last_ms, 0) + k_spacing_ms) / 1000)));
     if v_found.probes >= k_max_probes then
       -- Under `for_s`, bad jobs stay and pile up. So a new job is still the next probe, but that comes no sooner.
-      continue when (select fn.is_patient(u) from sluice.upstreams u where u.name = v_found.name) is not true;
+      continue when (select u.retry_for_s > 0 from sluice.upstreams u where u.name = v_found.name) is not true;
       v_at := greatest(v_now, v_found.until);
     end if;
     update sluice.targets t

@@ -10,7 +10,7 @@ import { findUnspread } from '../engine/decisions/definitions/unspread.ts';
 import { repeatRisk } from '../engine/decisions/outcome/doubts/effect.ts';
 import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
 import { rateLimitSchema, type Upstream, upstreamSchema } from '../engine/model/definitions/definitions.ts';
-import { retryPolicySchema } from '../engine/model/definitions/retry-policy.ts';
+import { retryForSeconds } from '../engine/model/definitions/retry-time.ts';
 import { soundFields } from '../engine/model/definitions/sound-fields.ts';
 import { findWarnings, type WarningOptions } from '../features/definitions/warnings.ts';
 import type { Issue } from '../system/errors.ts';
@@ -18,9 +18,6 @@ import { methods } from '../system/job-values.ts';
 import { membersOf } from '../system/json/members.ts';
 import { StartError } from '../system/start-error.ts';
 import { print } from '../system/terminal.ts';
-
-/** Most outages last longer. */
-const shortTrySeconds = 60;
 
 export function checkCommand(): Command {
   return new Command('check')
@@ -45,7 +42,7 @@ export function checkCommand(): Command {
       const { upstreams = {} } = definitions as { upstreams?: object };
       // On stderr, because programs compare stdout.
       for (const [name, upstream] of Object.entries(upstreams)) {
-        const notes = [describeTries(upstream.retry), ...describeKeyLife(upstream), ...describeDoubts(upstream)];
+        const notes = [describeTries(upstream), ...describeKeyLife(upstream), ...describeDoubts(upstream)];
         print(
           notes.map((note) => `${file}: ${name} ${note}`),
           'stderr',
@@ -79,32 +76,24 @@ function warningsOfFile(file: unknown, options: WarningOptions): Issue[] {
 
 /** How long a single job is tried if each of its calls fails at once. */
 export function describeTries(written: unknown): string {
-  const retry = retryPolicySchema.parse(written ?? {});
-  const { max_attempts: attempts, for_s: forSeconds = 0 } = retry;
+  const upstream = withDefaults(written);
+  const { retry } = upstream;
+  const attempts = retry.max_attempts;
+  const forSeconds = retryForSeconds(upstream);
   let pauseSeconds = 0;
   for (let failures = 1; failures < attempts; failures++) pauseSeconds += backoffMs(retry, failures, 1) / 1000;
-  const advice = '. To outlast an outage, set retry.for_s, for example to 86400';
   if (attempts === 1) {
     const once = 'sends a failing job once';
-    if (forSeconds > 0) return `${once}, and tries for ${inWords(forSeconds)} if it cannot connect`;
-    return `${once}${advice}, and max_attempts above 1`;
+    return forSeconds > 0 ? `${once}, and tries for ${inWords(forSeconds)} if it cannot connect` : once;
   }
-  const tries =
-    forSeconds >= pauseSeconds
-      ? `for ${inWords(forSeconds)}`
-      : `${attempts} times, with pauses of up to ${inWords(pauseSeconds)} in total`;
-  // The jitter halves the pauses on average.
-  const isShort = Math.max(forSeconds, pauseSeconds / 2) < shortTrySeconds;
-  return `tries a failing job ${tries}${isShort ? advice : ''}`;
+  if (forSeconds >= pauseSeconds) return `tries a failing job for ${inWords(forSeconds)}`;
+  return `tries a failing job ${attempts} times, with pauses of up to ${inWords(pauseSeconds)} in total`;
 }
 
 /** The methods whose repeats `key_ttl_s` ends before `for_s` does. */
 export function describeKeyLife(written: unknown): string[] {
-  const upstream = {
-    ...upstreamSchema.parse({ base_url: 'https://example.com' }),
-    ...soundFields(upstreamSchema, written),
-  } as Upstream;
-  const firstSentAgeMs = (upstream.retry.for_s ?? 0) * 1000;
+  const upstream = withDefaults(written);
+  const firstSentAgeMs = retryForSeconds(upstream) * 1000;
   const bound = methods.filter((method) => repeatRisk({ method, firstSentAgeMs }, upstream) === 'key_expired');
   if (bound.length === 0) return [];
   const calls = new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(bound);
@@ -123,6 +112,11 @@ export function describeDoubts(written: unknown): string[] {
   return [
     'holds a POST whose response is lost for a person. To let Sluice search for its record instead, add "lookups"',
   ];
+}
+
+function withDefaults(written: unknown): Upstream {
+  const defaults = upstreamSchema.parse({ base_url: 'https://example.com' });
+  return { ...defaults, ...soundFields(upstreamSchema, written) } as Upstream;
 }
 
 function inWords(seconds: number): string {

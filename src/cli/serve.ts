@@ -37,7 +37,7 @@ Environment:
   SLUICE_SHUTDOWN_SECONDS    how long SIGTERM waits for calls in flight (25)
   SLUICE_POOL_MAX            PostgreSQL connections, not counting one for notifications (10)
   SLUICE_RETENTION_DAYS      how long ended batches and jobs are kept (30)
-  SLUICE_KEY_RETENTION_DAYS  how long keys and receipts are kept after their job ended (7)
+  SLUICE_KEY_RETENTION_DAYS  how long keys and receipts are kept after their job ended (as jobs, but at least 7)
   SLUICE_ERASE_AFTER_DAYS    erase a job's request and answers this long after it ended (never)
   SLUICE_INTAKE_PER_MINUTE   most submissions per minute from one key or address, for each process (no limit)
   SLUICE_SHED_DELAY_MS       delay of the event loop above which expensive requests are refused (2000); 0: never

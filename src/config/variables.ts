@@ -89,7 +89,7 @@ export const schema = z.object({
   SLUICE_SHUTDOWN_SECONDS: integer(0, 86_400).default(25),
   SLUICE_POOL_MAX: integer(1, 1_000).default(10),
   SLUICE_RETENTION_DAYS: integer(0, 36_500).default(30),
-  SLUICE_KEY_RETENTION_DAYS: integer(0, 36_500).default(7),
+  SLUICE_KEY_RETENTION_DAYS: integer(0, 36_500).optional(),
   SLUICE_ERASE_AFTER_DAYS: integer(0, 36_500).optional(),
   SLUICE_INTAKE_PER_MINUTE: integer(1, 1_000_000).optional(),
   SLUICE_SHED_DELAY_MS: integer(0, 600_000).default(2000),

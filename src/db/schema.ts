@@ -86,6 +86,8 @@ export const upstreams = sluice.table(
     createdAt: instant('created_at').default(clock),
     /** When `lookups` last changed, so that a new search can have another result. null: not since release 1.5.0. */
     lookupsChangedAt: instant('lookups_changed_at'),
+    /** The effect of `retry.for_s`, also if that is null (src/engine/model/definitions/retry-time.ts). */
+    retryForSeconds: integer('retry_for_s').notNull().default(0),
     updatedAt: instant('updated_at').notNull().default(clock),
   },
   (t) => [

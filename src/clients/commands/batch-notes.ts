@@ -8,14 +8,7 @@ import { refusedWords } from '../library/advice/refused-words.ts';
 import { cancelledInDoubtNote, inDoubtNote } from '../library/held-jobs.ts';
 import { type BatchProgress, type Job, type SluiceClient, SluiceError, type SuspectGroup } from '../library/index.ts';
 import { isRedirected, labelNote, shortMessage } from './failure-lines.ts';
-import {
-  type AdviceContext,
-  failureRuleAdvice,
-  longerRetryAdvice,
-  lookupAdvice,
-  suspectAdvice,
-  uploadAdvice,
-} from './rule-advice.ts';
+import { type AdviceContext, failureRuleAdvice, lookupAdvice, suspectAdvice, uploadAdvice } from './rule-advice.ts';
 
 export interface NoteOptions {
   readonly signal: AbortSignal;
@@ -38,7 +31,6 @@ export async function notesOf(client: SluiceClient, batch: BatchProgress, option
   return [
     ...(suspects > 0 ? await suspectLines(client, context, options) : []),
     ...new Set(failures.flatMap((group) => failureRuleAdvice(group, context))),
-    ...new Set(failures.flatMap((group) => longerRetryAdvice(group, context))),
     ...(failures.some(isRedirected) ? [redirectNote] : []),
     ...(failures.some((group) => group.cancelled_in_doubt) ? [`${cancelledInDoubtNote} ${signsOfEffect()}`] : []),
     ...new Set(failures.flatMap((group) => uploadAdvice(group, context))),

@@ -70,14 +70,6 @@ export function failureRuleAdvice(
   ];
 }
 
-/** For failures of an outage. Empty: the group proposes no longer time, or the run has no definition to put it in. */
-export function longerRetryAdvice({ retry, upstream }: FailureGroup, { isLocal }: AdviceContext): string[] {
-  if (retry === null || isLocal) return [];
-  return [
-    `Jobs failed because ${upstream} was unavailable. So that later jobs outlast an outage, add to its definition: "retry": ${JSON.stringify(retry)}`,
-  ];
-}
-
 /** A run without a service has options instead of definitions (src/clients/spreadsheet/commands/local/error-advice.ts). */
 export function uploadAdvice({ message }: FailureGroup, { isLocal }: AdviceContext): string[] {
   return isSlowUpload(message) && !isLocal ? [slowUploadAdvice] : [];

@@ -4,6 +4,7 @@ import type { Logger } from '../../system/logger.ts';
 import { type KnownUpstream, readDefinition, unreadableRemedy } from '../decisions/definitions/read-stored.ts';
 import type { Claim, StoredUpstream } from '../io/claim/claim-jobs.ts';
 import type { Upstream } from '../model/definitions/definitions.ts';
+import { retryForSeconds } from '../model/definitions/retry-time.ts';
 import type { TermsByUpstream } from '../model/definitions/run-terms.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
 
@@ -47,7 +48,9 @@ export class KnownUpstreams {
   #parse({ name, updatedAt, definition: stored }: StoredUpstream): KnownUpstream {
     const kept = this.#kept.get(name);
     if (kept?.updatedAt === updatedAt) return kept.upstream;
-    const { definition, unreadable } = readDefinition('upstreams', name, stored);
+    const { definition: read, unreadable } = readDefinition('upstreams', name, stored);
+    // A pack is decided under a copy with another `on_unknown`, which must not change the time.
+    const definition = { ...read, retry: { ...read.retry, for_s: retryForSeconds(read) } };
     if (unreadable !== null) return this.#refuse(definition, unreadable);
     const { mayIgnoreKeys, runTerms } = this.#options;
     const upstream = mayIgnoreKeys ? { ...definition, mayIgnoreKeys, ...runTerms?.get(name) } : definition;

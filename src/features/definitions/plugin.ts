@@ -66,7 +66,7 @@ const putDescriptions: Record<DefinitionKind, string> = {
       'until you decide, or until one of `lookups` finds the record.',
     '',
     'A token goes into `"credentials": { "type": "bearer", "token": "…" }`. A local or private address needs ' +
-      '`allow_private_addresses`. `retry.for_s` says how long Sluice tries a failing call. `"pace": "even"` spreads all ' +
+      '`allow_private_addresses`. `"pace": "even"` spreads all ' +
       'calls over the limit, also small batches and live calls. The example declares the ' +
       'practice API, which `node dist/simulator/main.js \'{ "port": 4000 }\'` starts in a clone.',
   ].join('\n'),

@@ -31,8 +31,6 @@ export interface FailureGroup extends Group {
   readonly isOneRecord: boolean;
   /** Of the last call of `jobId`. */
   readonly code: AttemptCode | null;
-  /** The upstream's `retry.for_s`. null: more time would not keep the job `jobId`, because of a `max_attempts`. */
-  readonly forSeconds: number | null;
   /** Later jobs of their ordering keys have overtaken all its jobs. Otherwise none of them is overtaken. */
   readonly isOvertaken: boolean;
   /** They are held because no poll has decided. Jobs without an address have another cause. */

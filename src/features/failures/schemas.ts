@@ -12,7 +12,6 @@ import { jobExample, jobSchema, lookOnlySchema } from '../jobs/schemas.ts';
 import { throttleRuleFor } from './disguised-refusal.ts';
 import { failingSchema } from './failing-jobs.ts';
 import type { Groups } from './failures.ts';
-import { longerRetryFor } from './longer-retry.ts';
 import { maxGroups } from './max-groups.ts';
 import { refusedGroupSchema } from './refused-items.ts';
 
@@ -33,7 +32,6 @@ const groupExample = {
   advised_requests: [],
   overtaken: false,
   rule: null,
-  retry: null,
 };
 
 const suspectExample = {
@@ -104,12 +102,6 @@ const failureGroupSchema = z
       .nullable()
       .describe(
         'The response states a rate limit or has a Retry-After. Or many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. For the challenge of a bot filter, it is a `stop` rule. null: nothing suggests a rule',
-      ),
-    retry: z
-      .object({ for_s: z.number().int().describe('How long Sluice would try, in seconds') })
-      .nullable()
-      .describe(
-        'The jobs failed because the API was unavailable. Add this to `retry` of the upstream, so that later jobs outlast an outage. null: they have another cause, or more time would not help',
       ),
   })
   .meta({ id: 'FailureGroup', description: 'Failures with the same cause', examples: [groupExample] });
@@ -182,7 +174,6 @@ export function showGroups({ failures, suspects, refused, failing }: Groups): z.
       ...(group.retryPolls && { retry_polls: true }),
       ...(group.operationEnded && { operation_ended: true }),
       rule: challengeRule(group.response) ?? throttleRuleFor(group),
-      retry: longerRetryFor(group),
     })),
     suspects: suspects.map(({ batchId: _, hasRule: __, ...group }) => ({
       ...group,

@@ -18,7 +18,6 @@ import {
   withToken,
 } from './plan.ts';
 import { mainName, type Stored, storePlan } from './store-plan.ts';
-import { proposedTrySeconds, tryForLook } from './try-for.ts';
 
 interface ApiStepProps {
   readonly form: FormState;
@@ -76,14 +75,12 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
     const headers = otherHeaders.map(([header]) => [header, typed(`/headers/${header}`)] as const);
     const missing = headers.find(([, value]) => value === '');
     if (missing !== undefined) throw new InvalidInput({ pointer: `/headers/${missing[0]}`, message: 'is required' });
-    const trySeconds = typed('/retry/for_s', String(proposedTrySeconds));
     const choices = {
       name,
       address,
       allowPrivate: typed('/allow_private_addresses') !== '',
       credentials: credentials(),
       headers: Object.fromEntries(headers),
-      trySeconds: trySeconds === '' ? undefined : numberIn(trySeconds),
     };
     const plan =
       preset === undefined
@@ -175,7 +172,6 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
           hint="The API may then carry it out and bill it twice. Otherwise, such a call waits for your decision."
         />
       )}
-      <Field form={form} name="/retry/for_s" initial={String(proposedTrySeconds)} {...tryForLook} />
       <Field form={form} name="/name" label="Name" initial={name} hint="Sluice calls this API an upstream." />
     </Form>
   );

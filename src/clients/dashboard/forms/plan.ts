@@ -18,8 +18,6 @@ export interface Choices {
   readonly credentials: Definition | undefined;
   /** Values for the preset's other headers with a `${NAME}`. */
   readonly headers: Readonly<Record<string, string>>;
-  /** `retry.for_s` as it was typed. The service checks it. */
-  readonly trySeconds?: unknown;
 }
 
 export function mainUpstream({ definitions }: Preset): readonly [name: string, upstream: Definition] {
@@ -51,7 +49,6 @@ export function planOfAddress(choices: Choices, keys: { readonly seconds: unknow
     key_ttl_s: keys?.seconds,
     rate_headers: 'auto',
     account_secrets: [],
-    retry: { for_s: choices.trySeconds },
     credentials: choices.credentials,
   };
   return { upstreams: new Map([[choices.name, upstream]]), limits: new Map() };
@@ -90,7 +87,6 @@ export function planOfPreset(preset: Preset, choices: Choices, resends: boolean)
       ...upstream,
       ...(upstream.base_url === main.base_url ? own : {}),
       ...(resendsWithoutKeys(upstream) && !resends ? { on_unknown: null } : {}),
-      retry: { ...(upstream.retry as Definition | undefined), for_s: choices.trySeconds },
       headers: { ...Object.fromEntries(plain), ...choices.headers },
       credentials: choices.credentials,
     };

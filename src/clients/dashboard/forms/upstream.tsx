@@ -8,7 +8,6 @@ import { evenPaceHint } from './even-pace.ts';
 import { useForm } from './form.tsx';
 import { keyLifeLook } from './key-life.ts';
 import { TestCall } from './test-call.tsx';
-import { proposedTrySeconds, tryForLook } from './try-for.ts';
 
 const kind: Kind = {
   word: 'API',
@@ -82,7 +81,12 @@ const kind: Kind = {
       when: ({ idempotency_header }) => idempotency_header != null,
     },
     { member: 'timeout_ms', label: 'Time limit of a call, in milliseconds', kind: 'number' },
-    { member: 'retry/for_s', ...tryForLook },
+    {
+      member: 'retry/for_s',
+      label: 'Keep trying a failing call for, in seconds',
+      kind: 'number',
+      hint: 'If this is empty, Sluice usually tries for a day.',
+    },
     {
       member: 'accounts',
       label: 'Calls without an account',
@@ -108,7 +112,6 @@ const initial = {
   account_secrets: [],
   timeout_ms: 15_000,
   headers: {},
-  retry: { for_s: proposedTrySeconds },
 };
 
 export function NewUpstream() {

@@ -17,7 +17,6 @@ import { AdvisedAction } from './advised-action.tsx';
 import { FailingJobs } from './failing-group.tsx';
 import { GroupAction } from './group-action.tsx';
 import { Example } from './label.tsx';
-import { ProposedRetry } from './proposed-retry.tsx';
 import { ProposedRule } from './proposed-rule.tsx';
 import { RefusedItems } from './refused-group.tsx';
 import { SuspectGroup } from './suspect-group.tsx';
@@ -68,7 +67,7 @@ export function FailureGroups({ batchId, from, empty, only = () => true }: Group
 const staysHeld = 'They stay held, so their batches do not end, and the application gets no answer for them.';
 
 function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly group: FailureGroup }) {
-  const { upstream, reason, status, message, jobs, job_id, first_at, last_at, rule, retry, overtaken } = group;
+  const { upstream, reason, status, message, jobs, job_id, first_at, last_at, rule, overtaken } = group;
   const { state, step, in_doubt } = group;
   const thenRetry = allowsPlainRetry(group) ? ' Retry the group to send these again.' : '';
   const isInDoubt = in_doubt > 0 || (state === 'held' && step === 'search');
@@ -124,7 +123,6 @@ function Group({ group, batchId }: Pick<GroupsProps, 'batchId'> & { readonly gro
           First <Ago time={first_at} />, last <Ago time={last_at} />
         </p>
       )}
-      {retry != null && <ProposedRetry upstream={upstream} retry={retry} next={thenRetry} />}
       {rule != null && <ProposedRule upstream={upstream} rule={rule} next={`It applies to new calls.${thenRetry}`} />}
     </Problem>
   );

@@ -2589,11 +2589,6 @@ export interface FailureGroup {
      */
     probe_s?: number;
   } | null;
-  /** The jobs failed because the API was unavailable. Add this to `retry` of the upstream, so that later jobs outlast an outage. null: they have another cause, or more time would not help */
-  retry: {
-    /** How long Sluice would try, in seconds */
-    for_s: number;
-  } | null;
 }
 
 /** Failures by cause */
@@ -5720,7 +5715,7 @@ export interface Upstream {
   connect_timeout_ms: number;
   /**
    * How often, and after which waits, a call is made again
-   * @default {"max_attempts":5,"base_ms":500,"cap_ms":30000,"max_throttles":100,"retry_after_cap_s":86400}
+   * @default {"max_attempts":5,"base_ms":500,"cap_ms":30000,"max_throttles":100,"retry_after_cap_s":86400,"for_s":null}
    */
   retry: {
     /**
@@ -5759,11 +5754,12 @@ export interface Upstream {
      */
     retry_after_cap_s: number;
     /**
-     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. Default: 0. It does not apply to an item with its own `max_attempts`
+     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is not 5, or if an upstream without an idempotency header says `resend` or lists a 5xx in `retry_statuses`. It does not apply to an item with its own `max_attempts`
      * @min 0
      * @max 2592000
+     * @default null
      */
-    for_s?: number;
+    for_s: number | null;
   };
   /**
    * How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random
@@ -6180,9 +6176,8 @@ export interface Upstream {
         }
     )[];
     /**
-     * Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. The conditions of both lists are tried before their bare statuses
-     * @minItems 1
-     * @default [404]
+     * Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. List only what proves that, because a search can lag. The conditions of both lists are tried before their bare statuses
+     * @default []
      */
     absent_when: (
       | number
@@ -6432,7 +6427,7 @@ export interface UpstreamDefinitionInput {
   connect_timeout_ms?: number;
   /**
    * How often, and after which waits, a call is made again
-   * @default {"max_attempts":5,"base_ms":500,"cap_ms":30000,"max_throttles":100,"retry_after_cap_s":86400}
+   * @default {"max_attempts":5,"base_ms":500,"cap_ms":30000,"max_throttles":100,"retry_after_cap_s":86400,"for_s":null}
    */
   retry?: {
     /**
@@ -6471,11 +6466,12 @@ export interface UpstreamDefinitionInput {
      */
     retry_after_cap_s?: number;
     /**
-     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. Default: 0. It does not apply to an item with its own `max_attempts`
+     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is not 5, or if an upstream without an idempotency header says `resend` or lists a 5xx in `retry_statuses`. It does not apply to an item with its own `max_attempts`
      * @min 0
      * @max 2592000
+     * @default null
      */
-    for_s?: number;
+    for_s?: number | null;
   };
   /**
    * How long the API is closed after a throttle without Retry-After, in seconds; null: 0.25, doubled by each further throttle up to 60, plus up to 50 % at random
@@ -6892,9 +6888,8 @@ export interface UpstreamDefinitionInput {
         }
     )[];
     /**
-     * Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. The conditions of both lists are tried before their bare statuses
-     * @minItems 1
-     * @default [404]
+     * Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. List only what proves that, because a search can lag. The conditions of both lists are tried before their bare statuses
+     * @default []
      */
     absent_when?: (
       | number
@@ -7118,7 +7113,7 @@ export interface UpstreamPatchInput {
      */
     retry_after_cap_s?: number | null;
     /**
-     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. Default: 0. It does not apply to an item with its own `max_attempts`
+     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is not 5, or if an upstream without an idempotency header says `resend` or lists a 5xx in `retry_statuses`. It does not apply to an item with its own `max_attempts`
      * @min 0
      * @max 2592000
      */
@@ -7536,10 +7531,7 @@ export interface UpstreamPatchInput {
             }
         )[]
       | null;
-    /**
-     * Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. The conditions of both lists are tried before their bare statuses
-     * @minItems 1
-     */
+    /** Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. List only what proves that, because a search can lag. The conditions of both lists are tried before their bare statuses */
     absent_when?:
       | (
           | number

@@ -1,12 +1,11 @@
 /**
- * When a job whose calls fail gives up. Its attempts and a stated time, `retry.for_s`, decide that. Whether the job or the API is
+ * When a job whose calls fail gives up. Its attempts and a time, `retry.for_s`, decide that. Whether the job or the API is
  * to blame plays no part: an outage (src/engine/decisions/targets/outages/outage.ts) only gives attempts back, and slows the calls down.
  */
-import type { Upstream } from '../../model/definitions/definitions.ts';
+import { type RetryTerms, retryForSeconds } from '../../model/definitions/retry-time.ts';
 import type { CallOptions, Ledger } from '../../model/jobs/job.ts';
 
 export type FailingJob = Pick<Ledger, 'attemptsUsed' | 'failingAgeMs'> & Pick<CallOptions, 'maxAttempts'>;
-type Policy = Pick<Upstream, 'retry'>;
 
 /** A day of failures then costs under 200 calls. */
 export const longestPauseMs = 900_000;
@@ -19,7 +18,7 @@ export const longestPauseMs = 900_000;
  */
 export function givesUp(
   job: FailingJob,
-  upstream: Policy,
+  upstream: RetryTerms,
   {
     spent,
     nextInMs,
@@ -33,12 +32,12 @@ export function givesUp(
 }
 
 /** Whether the job has no attempt left after `more` attempts. */
-export function attemptsSpent(job: FailingJob, { retry }: Policy, more = 0): boolean {
+export function attemptsSpent(job: FailingJob, { retry }: RetryTerms, more = 0): boolean {
   return job.attemptsUsed + more >= (job.maxAttempts ?? retry.max_attempts);
 }
 
 /** Whether `for_s` allows a call that starts `inMs` after the claimed one. */
-export function hasTime(job: FailingJob, upstream: Policy, inMs = 0): boolean {
+export function hasTime(job: FailingJob, upstream: RetryTerms, inMs = 0): boolean {
   const forMs = tryForMs(job, upstream);
   return forMs > 0 && (job.failingAgeMs ?? 0) + inMs <= forMs;
 }
@@ -47,18 +46,18 @@ export function hasTime(job: FailingJob, upstream: Policy, inMs = 0): boolean {
  * Whether `for_s` keeps a job whose throttles are spent. A 503 with Retry-After is how many APIs announce maintenance. An outage can
  * use up the throttles, so a 429 after it ends no job either.
  */
-export function outlastsThrottle(job: FailingJob, upstream: Policy, status: number, inMs = 0): boolean {
+export function outlastsThrottle(job: FailingJob, upstream: RetryTerms, status: number, inMs = 0): boolean {
   return (status === 503 || job.failingAgeMs != null) && hasTime(job, upstream, inMs);
 }
 
-/** Whether the job has a stated time, and that allows no call `inMs` after the claimed one. */
-export function isTimeUp(job: FailingJob, upstream: Policy, inMs = 0): boolean {
+/** Whether the job has a time, and that allows no call `inMs` after the claimed one. */
+export function isTimeUp(job: FailingJob, upstream: RetryTerms, inMs = 0): boolean {
   return tryForMs(job, upstream) > 0 && !hasTime(job, upstream, inMs);
 }
 
 /** 0: only attempts count. An item that states its own attempts means them. */
-export function tryForMs({ maxAttempts }: Pick<FailingJob, 'maxAttempts'>, { retry }: Policy): number {
-  return maxAttempts === null ? (retry.for_s ?? 0) * 1000 : 0;
+export function tryForMs({ maxAttempts }: Pick<FailingJob, 'maxAttempts'>, upstream: RetryTerms): number {
+  return maxAttempts === null ? retryForSeconds(upstream) * 1000 : 0;
 }
 
 /** The shortest pause of a job that has only time left: a twentieth to a tenth of the time for which it has been failing. */

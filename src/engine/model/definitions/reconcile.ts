@@ -24,10 +24,9 @@ export const reconcileSchema = z.strictObject({
     ),
   absent_when: z
     .array(reconcileEntry)
-    .min(1)
-    .default([404])
+    .default([])
     .describe(
-      'Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. The conditions of both lists are tried before their bare statuses',
+      'Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. List only what proves that, because a search can lag. The conditions of both lists are tried before their bare statuses',
     ),
 });
 

@@ -5,40 +5,41 @@ import { maxPeriodSeconds } from './field-forms.ts';
 /** 30 days. */
 const maxTrySeconds = 2_592_000;
 
-export const retryPolicySchema = z
-  .strictObject({
-    max_attempts: z
-      .number()
-      .int()
-      .min(1)
-      .max(1000)
-      .default(5)
-      .describe('Attempts a job may spend; throttles are counted separately'),
-    base_ms: z
-      .number()
-      .int()
-      .min(1)
-      .max(86_400_000)
-      .default(500)
-      .describe('First backoff, in milliseconds, before jitter'),
-    cap_ms: z.number().int().min(1).max(86_400_000).default(30_000).describe('Longest backoff, in milliseconds'),
-    max_throttles: z.number().int().min(0).max(1_000_000).default(100).describe('Throttled answers a job may get'),
-    retry_after_cap_s: z
-      .number()
-      .int()
-      .min(1)
-      .max(maxPeriodSeconds)
-      .default(86_400)
-      .describe('Upper limit for Retry-After, in seconds; longer waits are shortened to it'),
-    for_s: z
-      .int()
-      .min(0)
-      .max(maxTrySeconds)
-      .optional()
-      .describe(
-        'A job whose attempts are spent keeps trying until this many seconds after its first failed call. Default: 0. It does not apply to an item with its own `max_attempts`',
-      ),
-  })
-  .overwrite(({ for_s, ...retry }) => (for_s ? { ...retry, for_s } : retry));
+export const usualAttempts = 5;
+
+export const retryPolicySchema = z.strictObject({
+  max_attempts: z
+    .number()
+    .int()
+    .min(1)
+    .max(1000)
+    .default(usualAttempts)
+    .describe('Attempts a job may spend; throttles are counted separately'),
+  base_ms: z
+    .number()
+    .int()
+    .min(1)
+    .max(86_400_000)
+    .default(500)
+    .describe('First backoff, in milliseconds, before jitter'),
+  cap_ms: z.number().int().min(1).max(86_400_000).default(30_000).describe('Longest backoff, in milliseconds'),
+  max_throttles: z.number().int().min(0).max(1_000_000).default(100).describe('Throttled answers a job may get'),
+  retry_after_cap_s: z
+    .number()
+    .int()
+    .min(1)
+    .max(maxPeriodSeconds)
+    .default(86_400)
+    .describe('Upper limit for Retry-After, in seconds; longer waits are shortened to it'),
+  for_s: z
+    .int()
+    .min(0)
+    .max(maxTrySeconds)
+    .nullable()
+    .default(null)
+    .describe(
+      'A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is not 5, or if an upstream without an idempotency header says `resend` or lists a 5xx in `retry_statuses`. It does not apply to an item with its own `max_attempts`',
+    ),
+});
 
 export type RetryPolicy = z.output<typeof retryPolicySchema>;

@@ -90,6 +90,8 @@ export function planLocal(request: LocalRequest, environment: Environment = inhe
     ...(onUnknown === undefined ? {} : { on_unknown: onUnknown }),
     ...(request.pace === undefined ? {} : { pace: request.pace }),
     ...(timeout === undefined ? {} : { timeout_ms: timeout }),
+    // A person waits for this run, and a second run can send the failed rows.
+    retry: { ...preset?.upstream.retry, for_s: 0 },
     // Neither changes for an origin, because that would hold its unfinished jobs.
     base_url: origin,
     idempotency_header: keyHeader,

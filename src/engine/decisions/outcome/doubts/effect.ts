@@ -30,7 +30,7 @@ export type RepeatRisk = 'declared' | 'no_key' | 'key_expired';
 export type RepeatedCall = Pick<ClaimedJob, 'method' | 'supersede' | 'firstSentAgeMs'> &
   Partial<Pick<ClaimedJob, 'maxAttempts' | 'lastCall'>>;
 export type RepeatTerms = Pick<Upstream, 'idempotency_header' | 'on_unknown' | 'key_ttl_s'> &
-  Partial<Pick<Upstream, 'retry'>> & {
+  Partial<Pick<Upstream, 'retry' | 'retry_statuses'>> & {
     /** A run sends keys without knowing whether the API honours them. */
     readonly mayIgnoreKeys?: boolean;
   };
@@ -70,12 +70,10 @@ export function keyLeftMs(call: RepeatedCall, terms: KeyTerms): number {
   return terms.key_ttl_s * 1000 - call.firstSentAgeMs;
 }
 
-/** Its method makes the repeat safe. Without `for_s`, `key_ttl_s` binds such a call too, as in earlier releases. */
-function needsNoKey(
-  { method, maxAttempts = null, lastCall }: RepeatedCall,
-  { retry, idempotency_header }: KeyTerms,
-): boolean {
-  if (retry === undefined || tryForMs({ maxAttempts }, { retry }) === 0) return false;
+/** Its method makes the repeat safe. If only its attempts count, `key_ttl_s` binds such a call too. */
+function needsNoKey({ method, maxAttempts = null, lastCall }: RepeatedCall, terms: KeyTerms): boolean {
+  const { retry, idempotency_header } = terms;
+  if (retry === undefined || tryForMs({ maxAttempts }, { ...terms, retry }) === 0) return false;
   const wasPacked = lastCall?.isRepeatable != null;
   return method === 'GET' || (idempotency_header === null && !isUnsafeMethod(method) && !wasPacked);
 }

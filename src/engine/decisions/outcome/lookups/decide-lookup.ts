@@ -189,9 +189,9 @@ function waitForAbsence(facts: LookupFacts, error: string): LookupDecision | nul
   return { ...asked(facts, 'unclear', error), next, isUncounted: true };
 }
 
-/** Without `absent_when` for a 2xx, `reconcile` would hold a job again after each retry, so that no person could send it. */
+/** Without `absent_when`, `reconcile` would hold a job again after each retry, so that no person could send it. */
 function endsRetry(facts: LookupFacts, status: number): boolean {
-  return facts.job.lastCall?.isRetried === true && status <= 299 && askedTooOften(facts);
+  return facts.job.lastCall?.isRetried === true && (status === 404 || (status <= 299 && askedTooOften(facts)));
 }
 
 const blindText = ', but it searches for a key that the request does not contain; use lookups';

@@ -38,7 +38,7 @@ t.test('an empty environment gives the defaults', async (t) => {
     shutdownSeconds: 25,
     poolMax: 10,
     retentionDays: 30,
-    keyRetentionDays: 7,
+    keyRetentionDays: 30,
     intakePerMinute: undefined,
     shedDelayMs: 2000,
     restored: false,
@@ -398,4 +398,11 @@ t.test('a schema that Sluice ignores gets a warning, also in strict mode', async
     });
     t.equal(/^DATABASE_URL: .*its own database$/.test(warnings.join()), warns, `${query} ${PGOPTIONS}`);
   }
+});
+
+t.test('keys are kept as long as jobs, but for at least a week, unless their time is stated', async (t) => {
+  const keyDays = (env: Environment) => loadConfig(env).keyRetentionDays;
+  t.equal(keyDays({ SLUICE_RETENTION_DAYS: '90' }), 90);
+  t.equal(keyDays({ SLUICE_RETENTION_DAYS: '1' }), 7);
+  t.equal(keyDays({ SLUICE_KEY_RETENTION_DAYS: '0' }), 0);
 });

@@ -2,7 +2,7 @@
 
 import { visible } from '../../system/terminal.ts';
 import type { Advised } from '../library/advice/advised-retry.ts';
-import type { AdvisedRequest } from '../library/index.ts';
+import type { AdvisedRequest, Job } from '../library/index.ts';
 import { batchArguments } from './batch-arguments.ts';
 
 export interface Caller {
@@ -30,6 +30,11 @@ export function adviceLines({ advice, advised_requests = [] }: Advised, caller: 
   const commands = requests.map((request) => `    ${conditionOf(request)}: ${toCommand(request, caller)}`);
   const hasReceipt = requests.some((each) => each.path.startsWith(receiptPath) && toArguments(each) !== undefined);
   return [`  ${advice}`, ...commands, ...(hasReceipt ? [receiptBody] : [])];
+}
+
+export function cancelCommand({ job_id, idempotency_key: key }: Job, caller: Caller): string {
+  const filter = isArgument(key) ? `--idempotency-key ${quoteForShell(key)}` : `--short-id ${job_id.slice(-8)}`;
+  return `sluice jobs cancel ${batchArguments(filter, caller)}`;
 }
 
 /** A request stays a request unless a command does exactly the same. */

@@ -2,7 +2,7 @@
 
 import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
 import { allowsPlainRetry } from '../library/advice/advised-retry.ts';
-import type { FailureGroups, RefusedGroup } from '../library/generated/api-types.ts';
+import type { FailingGroup, FailureGroups, RefusedGroup } from '../library/generated/api-types.ts';
 import { mayHaveTakenEffect } from '../library/held-jobs.ts';
 import type { BatchProgress, FailureGroup, SluiceClient } from '../library/index.ts';
 import { adviceLines, type Caller } from './advice-commands.ts';
@@ -93,15 +93,17 @@ export function failureLines(groups: readonly FailureGroup[], max = groups.lengt
   return rest === 0 ? lines : [...lines, `${rest} for other reasons`];
 }
 
-/** `2 × still failing, crm answered 500, for example: boom (job 01a2…)`, each with what to do. */
+/** Each group of jobs that Sluice still tries, with what to do. */
 export function failingLines({ failing = [], failing_sampled }: FailureGroups, caller: Caller = {}): string[] {
-  const lines = failing.flatMap((group) => {
-    const { jobs, upstream, status, message, job_id, label } = group;
-    const what = status === null ? upstream : `${upstream} answered ${status}`;
-    const why = message === null ? '' : `${jobs > 1 ? ', for example' : ''}: ${shortMessage(message)}`;
-    return [`${jobs} × still failing, ${what}${why} (job ${job_id})${labelNote(label)}`, ...adviceLines(group, caller)];
-  });
+  const lines = failing.flatMap((group) => [failingLine(group), ...adviceLines(group, caller)]);
   return failing_sampled ? [...lines, 'Sluice has read only a sample, so more jobs may be failing.'] : lines;
+}
+
+/** `2 × still failing, crm answered 500, for example: boom (job 01a2…)`. */
+export function failingLine({ jobs, upstream, status, message, job_id, label }: FailingGroup): string {
+  const what = status === null ? upstream : `${upstream} answered ${status}`;
+  const why = message === null ? '' : `${jobs > 1 ? ', for example' : ''}: ${shortMessage(message)}`;
+  return `${jobs} × still failing, ${what}${why} (job ${job_id})${labelNote(label)}`;
 }
 
 /** `3 × rejected, for example item 0: /idempotency_key: must be a string`, and then what to do. */

@@ -13,6 +13,7 @@ import { hasOnlyHeldJobs, mayHaveOnlyStoppedJobs } from '../library/stops.ts';
 import { batchArguments } from './batch-arguments.ts';
 import type { NamedBatch } from './batch-command.ts';
 import { progressIn, type ShowBatch, stateWords } from './batch-progress.ts';
+import { FailingJobs } from './failing-jobs.ts';
 import { areHeldForPolls, areHeldOvertaken, failuresOf, heldInDoubt, shortMessage } from './failure-lines.ts';
 import type { ProgressView } from './progress-view.ts';
 import { exitCodes } from './run-client-command.ts';
@@ -37,12 +38,16 @@ export async function followBatch(following: Following): Promise<BatchProgress> 
     showInView(batch);
   };
   const onOutage = sayOnce(view);
+  const over = new AbortController();
+  const naming = new FailingJobs(client, view).watch(batchId, over.signal);
   try {
     const first = await client.getBatch(batchId, { signal });
     show(first);
     if (await isOver(first, following)) return first;
     return (await byEvents(following, show, onOutage)) ?? (await byAsking(following, show, onOutage));
   } finally {
+    over.abort();
+    await naming;
     view.end();
   }
 }

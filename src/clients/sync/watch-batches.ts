@@ -2,6 +2,7 @@
 
 import { systemClock } from '../../system/clock.ts';
 import { progressIn, type ShowBatch } from '../commands/batch-progress.ts';
+import { FailingJobs } from '../commands/failing-jobs.ts';
 import type { ProgressView } from '../commands/progress-view.ts';
 import type { BatchProgress } from '../library/index.ts';
 import { patiently } from '../library/patience.ts';
@@ -19,6 +20,7 @@ const rereadMs = 3_000;
 export class BatchWatch {
   readonly #service: Service;
   readonly #show: ShowBatch;
+  readonly #failing: FailingJobs;
   /** Of each batch that this run has waited for. */
   readonly #counts = new Map<string, Partial<Counts>>();
   /** What each batch looked like when it was last worth reading. */
@@ -27,6 +29,7 @@ export class BatchWatch {
   constructor(service: Service, view: ProgressView) {
     this.#service = service;
     this.#show = progressIn(view);
+    this.#failing = new FailingJobs(service.client, view);
   }
 
   /**
@@ -50,6 +53,7 @@ export class BatchWatch {
         const poll = await patiently(() => client.getBatch(batchId, { signal }), this.#service);
         const { jobs } = poll;
         this.#showSum(poll, batches.size);
+        await this.#failing.nameIfDue(batchId, signal);
         if (systemClock.monotonicMs() >= rereadAtMs) news.set(batchId, poll);
         // The later batches wait behind this one, and to read a batch is expensive.
         if (jobs.ready > 0 && !needsPerson(poll)) break;

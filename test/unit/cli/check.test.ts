@@ -3,20 +3,17 @@ import t from 'tap';
 import { describeDoubts, describeKeyLife, describeTries } from '../../../src/cli/check.ts';
 import { containing } from '../../support/patterns.ts';
 
-for (const [retry, words, advises] of [
-  [undefined, 'tries a failing job 5 times, with pauses of up to 7.5 s in total', true],
-  [{ for_s: 5 }, '5 times', true],
-  [{ for_s: 59 }, 'for 59 s', true],
-  [{ for_s: 60 }, 'for 60 s', false],
-  [{ for_s: 86_400 }, 'for 24 h', false],
-  [{ max_attempts: 9 }, 'up to 91.5 s', true],
-  [{ max_attempts: 20 }, 'up to 7.03 min', false],
-  [{ max_attempts: 1 }, 'sends a failing job once', true],
-  [{ max_attempts: 1, for_s: 3600 }, 'once, and tries for 60 min if it cannot connect', false],
+for (const [upstream, words] of [
+  [{}, 'tries a failing job for 24 h'],
+  [{ idempotency_header: null, on_unknown: 'resend' }, '5 times, with pauses of up to 7.5 s in total'],
+  [{ retry: { for_s: 5 } }, '5 times'],
+  [{ retry: { for_s: 60 } }, 'for 60 s'],
+  [{ retry: { max_attempts: 20 } }, 'up to 7.03 min'],
+  [{ retry: { max_attempts: 1 } }, 'sends a failing job once'],
+  [{ retry: { max_attempts: 1, for_s: 3600 } }, 'once, and tries for 60 min if it cannot connect'],
 ] as const) {
-  t.test(`${JSON.stringify(retry)}: ${words}`, async (t) => {
-    t.match(describeTries(retry), containing(words));
-    t.equal(describeTries(retry).includes('retry.for_s'), advises);
+  t.test(`${JSON.stringify(upstream)}: ${words}`, async (t) => {
+    t.match(describeTries(upstream), containing(words));
   });
 }
 
@@ -36,4 +33,5 @@ t.test('check names key_ttl_s where it ends the repeats before for_s does', asyn
   t.same(describeKeyLife({ retry, idempotency_header: null }), []);
   t.same(describeKeyLife({ retry, key_ttl_s: retry.for_s }), []);
   t.same(describeKeyLife({}), []);
+  t.match(describeKeyLife({ key_ttl_s: 300 }).join(), /only 5 min/);
 });

@@ -30,9 +30,11 @@ t.test('every form of every preset is a valid file that tries for a day', async 
   }
 });
 
-t.test('without the flag, no preset has either field, so 1.0.0 can read it', async (t) => {
+t.test('without the flag, a preset that states its attempts still tries for a day', async (t) => {
   for (const { name, definitions } of listPresets().map(forGateway)) {
-    t.notMatch(JSON.stringify(definitions), /for_s|probe_path/, name);
+    for (const { retry } of Object.values(definitions.upstreams)) {
+      t.equal(retry?.for_s, retry?.max_attempts && 86_400, name);
+    }
   }
 });
 

@@ -2,11 +2,13 @@ import t from 'tap';
 import { decideLookup } from '../../../../../src/engine/decisions/outcome/lookups/decide-lookup.ts';
 import { decidePathProbe } from '../../../../../src/engine/decisions/outcome/outages/path-probe.ts';
 import { decideSettlement, refuseLateResend } from '../../../../../src/engine/decisions/outcome/settle.ts';
+import { retryForSeconds } from '../../../../../src/engine/model/definitions/retry-time.ts';
 import type { CallResult } from '../../../../../src/engine/model/jobs/outcome.ts';
 import { claimedJob, upstream } from '../../../../support/claimed-job.ts';
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
 const forADay = { retry: { for_s: 86_400 } };
+const noTime = { retry: { for_s: 0 } };
 const context = { random01: 0.5, nowWallMs: 0 };
 const noConnection = { kind: 'not_sent', code: 'ECONNREFUSED', error: 'refused' } as const;
 const timeout = { kind: 'no_answer', reason: 'timeout', error: 'timeout', sentAfterMs: 1 } as const;
@@ -36,10 +38,10 @@ function callsUntilEnd(result: CallResult, definition: Record<string, unknown>, 
   }
 }
 
-t.test('a job that always fails tries for its time, with growing pauses, and then fails', async (t) => {
+t.test('a job that always fails tries for a day, with growing pauses, and then fails', async (t) => {
   for (const result of [answered(500), answered(503), timeout, noConnection]) {
     for (const random01 of [0.01, 0.5, 0.99]) {
-      const starts = callsUntilEnd(result, forADay, random01);
+      const starts = callsUntilEnd(result, {}, random01);
       t.ok(starts.at(-1)! > dayMs - 15 * minuteMs && starts.at(-1)! <= dayMs, 'its last call is at the end of the day');
       t.ok(starts.length < 400, `${starts.length} calls`);
       const wrongPauses = starts.slice(4, -1).filter((ageMs, at) => {
@@ -49,7 +51,7 @@ t.test('a job that always fails tries for its time, with growing pauses, and the
       });
       t.strictSame(wrongPauses, []);
     }
-    t.equal(callsUntilEnd(result, {}, 0.5).length, 5, 'without a time, its attempts end it');
+    t.equal(callsUntilEnd(result, noTime, 0.5).length, 5, 'without a time, its attempts end it');
   }
 });
 
@@ -75,7 +77,7 @@ t.test('a time never makes a repeat safe', async (t) => {
 t.test('a job whose key and time have both run out fails, and is not held', async (t) => {
   const late = { failingAgeMs: dayMs + 1, firstSentAgeMs: dayMs + 1 };
   t.equal(refuseLateResend(claimedJob(late), upstream(forADay))?.next.kind, 'done');
-  t.equal(refuseLateResend(claimedJob(late), upstream())?.next.kind, 'held');
+  t.equal(refuseLateResend(claimedJob(late), upstream(noTime))?.next.kind, 'held');
   t.equal(fate(answered(500), late, forADay), 'attempts_exhausted', 'also if an outage gave its attempts back');
 });
 
@@ -89,7 +91,7 @@ t.test('a 503 and an `unavailable` do not start the age of a key', async (t) => 
 t.test('a time outlasts the throttles of a failing job, but a 429 does not start that time', async (t) => {
   const job = { throttles: 100, failingAgeMs: hourMs };
   t.equal(fate(answered(503, { 'retry-after': '30' }), job, forADay), 'ready');
-  t.equal(fate(answered(503, { 'retry-after': '30' }), job, {}), 'throttled_too_long');
+  t.equal(fate(answered(503, { 'retry-after': '30' }), job, noTime), 'throttled_too_long');
   t.equal(fate(answered(429, { 'retry-after': '30' }), job, forADay), 'ready');
   t.equal(fate(answered(429, { 'retry-after': '30' }), { throttles: 100 }, forADay), 'throttled_too_long');
 });
@@ -98,9 +100,9 @@ t.test('reconcile calls go on while the API is down and the job has time', async
   const job = { outcomeUnknown: true, reconcileFailures: 100, failingAgeMs: hourMs };
   const reconcile = { path: '/find?key={key}' };
   t.equal(fate(answered(502), job, { ...forADay, reconcile }, decideLookup), 'scheduled');
-  t.equal(fate(answered(502), job, { reconcile }, decideLookup), 'outcome_unknown');
+  t.equal(fate(answered(502), job, { ...noTime, reconcile }, decideLookup), 'outcome_unknown');
   t.equal(fate(answered(429), job, { ...forADay, reconcile }, decideLookup), 'ready', 'when it comes back');
-  t.equal(fate(answered(429), job, { reconcile }, decideLookup), 'outcome_unknown');
+  t.equal(fate(answered(429), job, { ...noTime, reconcile }, decideLookup), 'outcome_unknown');
   t.equal(fate(answered(400), job, { ...forADay, reconcile }, decideLookup), 'outcome_unknown');
 });
 
@@ -116,6 +118,21 @@ t.test('the probe of a path passes with any response that does not say that the 
   for (const status of [200, 301, 401, 404]) t.equal(probe(answered(status)), 'passed');
 });
 
-t.test('the defaults of the new fields are left out of a definition', async (t) => {
-  t.strictSame(upstream({ retry: { for_s: 0 }, outage: { probe_path: null } }), upstream());
+t.test('an omitted time is a day, unless the attempts are stated or each repeat can take effect', async (t) => {
+  const keyless = { idempotency_header: null };
+  for (const [definition, seconds] of [
+    [{}, 86_400],
+    [keyless, 86_400],
+    [{ on_unknown: 'resend', retry_statuses: [500] }, 86_400],
+    [{ ...keyless, on_unknown: 'hold', retry_statuses: [409, 499] }, 86_400],
+    [{ retry: { max_attempts: 5, base_ms: 1 } }, 86_400],
+    [{ retry: { max_attempts: 4 } }, 0],
+    [{ retry: { max_attempts: 6 } }, 0],
+    [{ ...keyless, on_unknown: 'resend' }, 0],
+    [{ ...keyless, retry_statuses: [409, 500] }, 0],
+    [{ ...keyless, on_unknown: 'resend', retry: { max_attempts: 2, for_s: 7 } }, 7],
+    [noTime, 0],
+  ] as const) {
+    t.equal(retryForSeconds(upstream(definition)), seconds, JSON.stringify(definition));
+  }
 });

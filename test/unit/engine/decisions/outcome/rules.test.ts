@@ -113,7 +113,7 @@ t.test('retry_after: seconds or a pointer; a longer Retry-After header goes befo
   t.equal(waitMs(30, '', { 'retry-after': '60' }), 60_000);
   t.equal(waitMs(30, '', { 'retry-after': '5' }), 30_000);
   const retried = settle([{ then: 'retry', retry_after: 7 }], answer(400));
-  t.same(retried.next, { kind: 'scheduled', delayMs: 7_000, reason: null });
+  t.has(retried.next, { kind: 'scheduled', delayMs: 7_000, reason: null });
 });
 
 t.test('a body that broke off is no success, whatever a rule says of its status', async (t) => {

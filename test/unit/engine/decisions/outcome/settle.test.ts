@@ -7,10 +7,15 @@ import type { Upstream } from '../../../../../src/engine/model/definitions/defin
 import { callbackKeyPrefix } from '../../../../../src/engine/model/jobs/callback.ts';
 import { type CallResult, cancelledCode, type UpstreamAnswer } from '../../../../../src/engine/model/jobs/outcome.ts';
 import { isLegalTransition } from '../../../../../src/engine/model/jobs/state-machine.ts';
-import { claimedJob, upstream } from '../../../../support/claimed-job.ts';
+import { claimedJob, upstream as withDefaults } from '../../../../support/claimed-job.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
 const context = { random01: 0.5, nowWallMs: Date.parse('2026-01-01T00:00:00Z') };
+
+/** Here, only attempts count. `give-up.test.ts` covers the time that follows them. */
+function upstream(fields: Record<string, unknown> = {}): Upstream {
+  return withDefaults({ ...fields, retry: { for_s: 0, ...(fields.retry as object) } });
+}
 
 type Headers = UpstreamAnswer['headers'];
 type Answered = Extract<CallResult, { kind: 'answered' }>;

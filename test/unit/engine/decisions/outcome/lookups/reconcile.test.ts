@@ -14,8 +14,8 @@ import { claimedJob, upstream } from '../../../../../support/claimed-job.ts';
 import { strictly } from '../../../../../support/patterns.ts';
 
 const context = { random01: 0.5, nowWallMs: Date.parse('2026-01-01T00:00:00Z') };
-const reconcile = { path: '/charges?key={key}' };
-const askable = (more: Record<string, unknown> = {}) => upstream({ reconcile, ...more });
+const reconcile = { path: '/charges?key={key}', absent_when: [404] };
+const askable = (more: Record<string, unknown> = {}) => upstream({ reconcile, retry: { for_s: 0 }, ...more });
 const unknown = { outcomeUnknown: true, firstSentAgeMs: 1_000, attemptsUsed: 1 };
 
 function answered(status: number, headers: UpstreamAnswer['headers'] = {}): CallResult {
@@ -43,6 +43,13 @@ const held = { kind: 'held', reason: 'outcome_unknown' } as const;
 const ready = { kind: 'ready' } as const;
 const scheduled = (delayMs: number) => ({ kind: 'scheduled', delayMs, reason: null }) as const;
 const exhausted = { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null } as const;
+
+t.test('by default, a 404 proves nothing, so only a person sends the call again', async (t) => {
+  const onlyPath = upstream({ idempotency_header: null, reconcile: { path: reconcile.path } });
+  t.has(ask(answered(404), {}, onlyPath), { verdict: 'unclear', next: scheduled(250), outcomeUnknown: true });
+  t.same(ask(answered(404), { reconcileFailures: 100 }, onlyPath).next, held);
+  t.same(ask(answered(404), { lastCall: { isRetried: true } }, onlyPath).next, ready);
+});
 
 t.test('a job whose key may be forgotten searches before its call', async (t) => {
   const hour = { key_ttl_s: 3600 };

@@ -13,7 +13,7 @@ const { client } = await startService(thisFile, { databaseUrl });
 
 t.test('a lone job outlasts its attempts, and its key does not age while it gets a 503', async (t) => {
   const api = await useUpstream(t, { rules: [{ answer: { status: 503 } }] });
-  const retry = { for_s: 600, base_ms: 20, cap_ms: 100 };
+  const retry = { base_ms: 20, cap_ms: 100 };
   await client.putUpstream('lone', api.url, { retry, key_ttl_s: 1 });
   const jobId = (await client.submit('lone', numberedItems('lone', 1))).items[0]!.job_id!;
   const { requests } = api.log;

@@ -148,7 +148,7 @@ t.test('any other answer, and none, is asked again after a backoff and charges n
 });
 
 t.test('what tells nothing too often in a row is held for a person: max_throttles is the measure', async (t) => {
-  const three = askable({ retry: { max_throttles: 3 } });
+  const three = askable({ retry: { max_throttles: 3, for_s: 0 } });
   for (const end of [answered(500), noAnswer(), noAnswer('aborted'), answered(429), refusedConnection]) {
     t.not(ask(end, { reconcileFailures: 2 }, three).next.kind, 'held', 'the third');
     t.same(ask(end, { reconcileFailures: 3 }, three).next, held, 'the fourth');
@@ -190,7 +190,7 @@ t.test('a job whose call got no answer is not held but asked about, also after i
   t.same(settle({}, askable({ on_unknown: 'hold' })), scheduled(250));
   t.same(settle({}, upstream({ on_unknown: 'hold' })), held, 'the control');
   t.same(settle({ attemptsUsed: 4 }, askable()), scheduled(4000));
-  t.same(settle({ attemptsUsed: 4 }, upstream()), exhausted, 'the control');
+  t.same(settle({ attemptsUsed: 4 }, upstream({ retry: { for_s: 0 } })), exhausted, 'the control');
   t.same(settle({}, askable(), { kind: 'lease_expired' }), ready);
   const late = { firstSentAgeMs: 2000 };
   t.same(settle(late, askable({ key_ttl_s: 1 }), answered(500)).kind, 'scheduled', 'asked before it is sent that late');

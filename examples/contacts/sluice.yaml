@@ -4,6 +4,5 @@ upstreams:
     idempotency_header: Idempotency-Key # null if your API has none
     key_ttl_s: 86400 # how long your API remembers a key
     headers: { Authorization: "Bearer ${CRM_KEY}" }
-    retry: { for_s: 86400 }
 rate_limits:
   crm: { limit: 20, per: 1, upstreams: [crm] }

@@ -173,7 +173,7 @@ export class CheckedUpload {
     if (obstacle === 'ordered') throw refusal(cause, ...advice, wayOn(calls, isPipe, key));
     if (obstacle === 'unreadable') {
       const risk =
-        'This command cannot read it. If its keys are forgotten, by default after 7 days, a new batch repeats its calls.';
+        'This command cannot read it. If its keys are forgotten, by default after 30 days, a new batch repeats its calls.';
       throw refusal(cause, ...advice, risk, wayOn(calls, isPipe, key));
     }
     if (obstacle === 'forgotten') {

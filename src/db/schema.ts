@@ -579,6 +579,8 @@ export const batches = sluice.table(
     elsewhere: integer('elsewhere').notNull().default(0),
     /** Sluice has closed its silent stream, so items may be missing. */
     isAbandoned: boolean('is_abandoned').notNull().default(false),
+    /** `Principal.key` of the request that created it. It is no foreign key, because it outlasts a deleted key. */
+    apiKeyId: text('api_key_id'),
   },
   (t) => [
     uniqueIndex('batches_request_key').on(t.tenant, t.requestKey).where(sql`${t.requestKey} is not null`),

@@ -24,6 +24,8 @@ declare module 'fastify' {
   interface FastifyContextConfig {
     /** What a key must allow for this route. `any`: every key will do. `open`: no key is needed. */
     scope?: Scope | 'any' | 'open';
+    /** A second scope that opens the route. */
+    orScope?: Scope;
     /** Its requests come from the SDKs of other APIs. */
     isGateway?: true;
   }
@@ -93,13 +95,13 @@ export function addAuth(app: FastifyInstance, options: AuthOptions): void {
 
   app.addHook('onRequest', async (request, reply) => {
     // A path that does not exist has no scope: it needs a key all the same, so that paths cannot be tried out.
-    const { scope } = request.routeOptions.config;
+    const { scope, orScope } = request.routeOptions.config;
     if (scope === 'open') return;
     guard?.(request);
     const principal = await principalOf(request, reply);
     Object.defineProperty(request, 'principal', { value: principal, writable: true });
     if (principal.key !== null) request.facts.key_id = principal.key;
-    if (scope !== undefined && scope !== 'any') requireScope(reply, scope, 'this');
+    if (scope !== undefined && scope !== 'any') requireScope(reply, scope, 'this', orScope);
     const tenant = requestedTenant(request.headers, principal);
     if (tenant === principal.tenant) return;
     requireScope(reply, 'admin', 'acting for another tenant');
@@ -108,10 +110,14 @@ export function addAuth(app: FastifyInstance, options: AuthOptions): void {
   });
 }
 
-function requireScope(reply: FastifyReply, scope: Scope, action: string): void {
-  if (reply.request.principal.scopes.has(scope)) return;
+function requireScope(reply: FastifyReply, scope: Scope, action: string, orScope?: Scope): void {
+  const given = reply.request.principal.scopes;
+  if (given.has(scope) || (orScope !== undefined && given.has(orScope))) return;
   challenge(reply, 'error="insufficient_scope"', `scope="${scope}"`);
-  throw new ProblemError('forbidden', `${action} needs a key with the scope ${scope}`);
+  throw new ProblemError(
+    'forbidden',
+    `${action} needs a key with the scope ${scope}${orScope ? ` or ${orScope}` : ''}`,
+  );
 }
 
 /** Returns the bearer token (RFC 6750, section 2.1) without validating it, if there is one. */

@@ -39,7 +39,7 @@ export function jobCommand(): Command {
     .description('retry or dismiss one job, or record that its call went through')
     .addCommand(
       stepCommand('receipt', putReceipt)
-        .description('record that the call went through, so that the job succeeds; needs the scope receipts')
+        .description('record that the call went through, so that the job succeeds')
         .argument('<key>', 'idempotency key of the item')
         .option('--answer <text>', "the API's answer, which the application gets with the status 200"),
     )

@@ -20,6 +20,10 @@ export function may(...needed: readonly Scope[]): boolean {
   return value !== undefined && (value === 'all' || needed.every((scope) => value.includes(scope)));
 }
 
+export function mayPutReceipts(): boolean {
+  return may('submit') || may('receipts');
+}
+
 /** Asks the service once. It has data as soon as `may` can answer. */
 export function useAccess(): Polled<true> {
   const isKnown = scopes.value !== undefined;

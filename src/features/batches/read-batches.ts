@@ -8,6 +8,7 @@ export interface StoredBatch {
   readonly name: string | null;
   readonly upstreams: readonly string[];
   readonly correlationId: string | null;
+  readonly apiKeyId: string | null;
   /** The batch that this one reports on; null: it is no callback. */
   readonly callbackOf: string | null;
   readonly createdAt: Date;
@@ -39,7 +40,7 @@ export const batchUpstreams = `
 /** The columns of `StoredBatch`, from `sluice.batches b`. */
 export const batchColumns = `
   b.id as "batchId", b.correlation_id as "correlationId", b.created_at as "createdAt", b.cancelled_at as "cancelledAt",
-  b.name, b.elsewhere, ${batchUpstreams} as upstreams, ${reportedBatch} as "callbackOf",
+  b.api_key_id as "apiKeyId", b.name, b.elsewhere, ${batchUpstreams} as upstreams, ${reportedBatch} as "callbackOf",
   exists (select 1 from sluice.batch_streams s where s.batch_id = b.id) as incomplete,
   case when b.is_abandoned then 'abandoned'
        else (select case when s.held_until > clock_timestamp() then 'writing'

@@ -97,6 +97,12 @@ const identity = {
   batch_id: z.uuid().describe('Id of the batch'),
   name: z.string().nullable().describe('As given with the batch, such as the name of its file; null: none was'),
   upstreams: z.array(z.string()).describe('The upstreams of its jobs'),
+  api_key_id: z
+    .string()
+    .nullable()
+    .describe(
+      'The `id` of the API key that submitted it, or `bootstrap` for SLUICE_ADMIN_KEY. null: it was submitted without a key, is a callback, or is older than version 2.0.0',
+    ),
   callback_of: z.uuid().optional().describe('The batch that this callback reports on. Absent: it is no callback'),
 };
 
@@ -104,6 +110,7 @@ const summaryExample = {
   batch_id: sample.batchId,
   name: 'orders.csv',
   upstreams: ['practice'],
+  api_key_id: null,
   status: 'processing',
   condition: sampleCondition('processing'),
   waits_for_person: false,

@@ -75,7 +75,8 @@ function addPuts(app: FastifyInstance, deps: ReceiptDependencies): void {
     errors: ['not_found', 'conflict'] as const,
     response: { 200: receiptSchema.describe('The receipt, with that evidence') },
   };
-  const access = { scope: 'receipts' } as const;
+  // A key that may retry a job in doubt must be able to give the other answer too.
+  const access = { scope: 'receipts', orScope: 'submit' } as const;
 
   typed.put(
     path,

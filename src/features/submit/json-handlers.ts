@@ -33,12 +33,12 @@ async function withBatch<T>(
   use: (sent: BatchToInsert) => Promise<T>,
 ): Promise<T> {
   refuseStreamParameters(request.query);
-  const { tenant } = request.principal;
+  const { tenant, key: apiKeyId } = request.principal;
   const bytes = (request.body as Buffer | undefined) ?? Buffer.alloc(0);
   const hasKey = request.headers['idempotency-key'] !== undefined;
   return reader.read({ tenant, bytes, hasKey }, ({ submission, fingerprint }) => {
     const key = readRequestKey(request);
     const requestKey = key === null ? null : { key, ...fingerprint() };
-    return use({ ...submission, tenant, requestKey, traceparent: readTraceparent(request) });
+    return use({ ...submission, tenant, apiKeyId, requestKey, traceparent: readTraceparent(request) });
   });
 }

@@ -87,12 +87,12 @@ function describeRoute(document: Parameters<SwaggerTransform>[0]): ReturnType<Sw
   const convert = (schema: FastifySchema) => jsonSchemaTransform({ ...document, schema }).schema as Converted;
   const { route, url } = document;
   const { errors = [], events, body, ...own } = document.schema;
-  const scope = route.config?.scope;
+  const { scope, orScope } = route.config ?? {};
+  const needed = `Scope: \`${scope}\`${orScope ? ` or \`${orScope}\`` : ''}.`;
   const schema = convert({
     ...own,
     security: scope === 'open' ? [] : [{ key: [] }],
-    ...(scope !== 'open' &&
-      scope !== 'any' && { description: [own.description, `Scope: \`${scope}\`.`].filter(Boolean).join('\n\n') }),
+    ...(scope !== 'open' && scope !== 'any' && { description: [own.description, needed].filter(Boolean).join('\n\n') }),
     response: { ...(own.response as object), ...errorResponses(route, errors) },
   });
   // The type provider converts neither a body with several media types nor the data of events.

@@ -72,7 +72,7 @@ t.test('the guide has at most 600 words', async (t) => {
 t.test('an operator sets up two teams, finds the one that floods, stops only that one, and removes it', async (t) => {
   const { url, client, database, seen, variables, run } = await setup(t);
   const { key } = await run('"name":"campaigns"');
-  variables.set('KEY', key).set('ID', '').set('ACCOUNT', '');
+  variables.set('KEY', key).set('ID', '').set('ACCOUNT', '').set('BATCH', '');
   const marketing = new SluiceClient({ baseUrl: url, apiKey: key });
   const hrKey = await client.admin.apiKeys.create({ name: 'people', tenant: 'hr', scopes: ['submit', 'read'] });
   const hr = new SluiceClient({ baseUrl: url, apiKey: hrKey.key });
@@ -114,6 +114,10 @@ t.test('an operator sets up two teams, finds the one that floods, stops only tha
   variables.set('ID', keys.items[0].id);
   await run('api-keys?tenant', 'DELETE');
   await t.rejects(marketing.me(), { status: 401 });
+  const ofKey = (await run('api_key_id=', 'GET')).items;
+  t.equal(ofKey.length, 3, 'the batches of the deleted key');
+  variables.set('BATCH', ofKey[0].batch_id);
+  t.match(await run('api_key_id='), strictly({ status: 'cancelled' }));
   t.match(await run('ALL='), strictly({ changed: 5, skipped: 0 }));
   t.match(await run('ALL='), strictly({ changed: 0, skipped: 0 }), 'the repeats come to an end');
   variables.set('ACCOUNT', (await run('accounts?tenant', 'GET')).items[0].partition_key);

@@ -7,7 +7,7 @@ import { useRef, useState } from 'preact/hooks';
 import { signsOfEffect } from '../../../system/effect-question.ts';
 import type { Explanation, JobSummary } from '../../library/generated/api-types.ts';
 import { mayHaveTakenEffect } from '../../library/held-jobs.ts';
-import { may } from '../access.ts';
+import { may, mayPutReceipts } from '../access.ts';
 import { Action } from '../action.tsx';
 import { save } from '../api.ts';
 import { Filters, useNames } from '../filters.tsx';
@@ -181,7 +181,7 @@ function Decisions({ rows, fill }: { readonly rows: readonly Row[]; readonly fil
         call did not go through.
       </p>
       <div class="buttons">
-        {given.length > 0 && may('receipts') && <RecordAll rows={given} />}
+        {given.length > 0 && mayPutReceipts() && <RecordAll rows={given} />}
         {toRetry.length > 0 && may('submit') && (
           <JobsAction verb="retry" read={async () => toRetry} after={forget}>
             {`Retry ${counted(toRetry.length, 'call')} without an answer`}
@@ -193,7 +193,7 @@ function Decisions({ rows, fill }: { readonly rows: readonly Row[]; readonly fil
           </JobsAction>
         )}
       </div>
-      {!may('receipts') && <p>Your key cannot record answers. That needs the scope receipts.</p>}
+      {!mayPutReceipts() && <p>Your key cannot record answers. That needs the scope submit or receipts.</p>}
     </>
   );
 }

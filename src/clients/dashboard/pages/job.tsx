@@ -1,7 +1,7 @@
 /** One job: why it waits or how it ended, then its calls, then what was sent and answered. */
 import type { BatchProgress, Explanation, Job as JobData, Upstream } from '../../library/generated/api-types.ts';
 import { mayHaveTakenEffect } from '../../library/held-jobs.ts';
-import { may } from '../access.ts';
+import { may, mayPutReceipts } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
 import { indentJson, shortId, words } from '../format.ts';
@@ -240,7 +240,7 @@ function Controls({ path, job }: { readonly path: string; readonly job: JobData 
           Jobs of its pack
         </a>
       )}
-      {(isInDoubt || (job.in_doubt && isActionable(job))) && may('receipts') && <WentThrough job={job} />}
+      {(isInDoubt || (job.in_doubt && isActionable(job))) && mayPutReceipts() && <WentThrough job={job} />}
       {may('submit') && unsuccessful.includes(state) && dismissed_at === null && !job.erased_at && (
         <Action run={act('dismiss', 'Dismissed the job. It is no longer listed as a failure.')}>Dismiss</Action>
       )}

@@ -496,7 +496,7 @@ export type AnswerLine =
 /** An API key, without its secret */
 export interface ApiKey {
   /**
-   * Names the key in the log (`key_id`) and in this API; it is no secret
+   * Names the key in the log (`key_id`), in its batches (`api_key_id`) and in this API; it is no secret
    * @format uuid
    */
   id: string;
@@ -504,7 +504,7 @@ export interface ApiKey {
   name: string;
   /** Whose batches, jobs, keys and receipts it works on; a tenant sees only its own. Same syntax as names of definitions */
   tenant: string;
-  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs; `read`: read batches and jobs, and `/metrics`; `receipts`: put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs */
+  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs, also by receipts; `read`: read batches and jobs, and `/metrics`; `receipts`: only put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs */
   scopes: ("submit" | "read" | "receipts" | "admin" | "accounts" | "erase")[];
   /**
    * When it was made
@@ -522,7 +522,7 @@ export interface ApiKeyRequestInput {
    */
   name: string;
   /**
-   * The permissions of the key. No scope implies another. `submit`: submit and manage jobs; `read`: read batches and jobs, and `/metrics`; `receipts`: put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs
+   * The permissions of the key. No scope implies another. `submit`: submit and manage jobs, also by receipts; `read`: read batches and jobs, and `/metrics`; `receipts`: only put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs
    * @maxItems 6
    * @minItems 1
    */
@@ -1014,6 +1014,8 @@ export interface BatchProgress {
   name: string | null;
   /** The upstreams of its jobs */
   upstreams: string[];
+  /** The `id` of the API key that submitted it, or `bootstrap` for SLUICE_ADMIN_KEY. null: it was submitted without a key, is a callback, or is older than version 2.0.0 */
+  api_key_id: string | null;
   /**
    * The batch that this callback reports on. Absent: it is no callback
    * @format uuid
@@ -1231,6 +1233,8 @@ export interface BatchSummary {
   name: string | null;
   /** The upstreams of its jobs */
   upstreams: string[];
+  /** The `id` of the API key that submitted it, or `bootstrap` for SLUICE_ADMIN_KEY. null: it was submitted without a key, is a callback, or is older than version 2.0.0 */
+  api_key_id: string | null;
   /**
    * The batch that this callback reports on. Absent: it is no callback
    * @format uuid
@@ -3824,7 +3828,7 @@ export interface NeedsActionCallback {
 /** A key that was just made; `key` is shown this once */
 export interface NewApiKey {
   /**
-   * Names the key in the log (`key_id`) and in this API; it is no secret
+   * Names the key in the log (`key_id`), in its batches (`api_key_id`) and in this API; it is no secret
    * @format uuid
    */
   id: string;
@@ -3832,7 +3836,7 @@ export interface NewApiKey {
   name: string;
   /** Whose batches, jobs, keys and receipts it works on; a tenant sees only its own. Same syntax as names of definitions */
   tenant: string;
-  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs; `read`: read batches and jobs, and `/metrics`; `receipts`: put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs */
+  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs, also by receipts; `read`: read batches and jobs, and `/metrics`; `receipts`: only put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs */
   scopes: ("submit" | "read" | "receipts" | "admin" | "accounts" | "erase")[];
   /**
    * When it was made
@@ -8776,6 +8780,11 @@ export interface ListBatchesParams {
   search?: string;
   /** Only batches with jobs of this upstream */
   upstream?: string;
+  /**
+   * Only batches that the API key with this `id` has submitted, even if that key is deleted
+   * @pattern ^(?:[\da-fA-F-]{36}|bootstrap)$
+   */
+  api_key_id?: string;
   /** Only the batch that was submitted with this `Idempotency-Key` header, also while its stream goes on. Give the key without the quotes of the header */
   idempotency_key?: string;
   /** false: leaves out the batches that are callbacks. Default: true */

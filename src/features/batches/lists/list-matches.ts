@@ -15,6 +15,7 @@ export interface BatchFilter {
   /** A part of the name or the correlation id in any case, or the id, or its last 8 digits. */
   readonly search?: string | undefined;
   readonly upstream?: string | undefined;
+  readonly apiKeyId?: string | undefined;
   readonly state?: (typeof listedStates)[number] | undefined;
   readonly withoutCallbacks?: boolean;
   /** The Idempotency-Key of the request that created the batch. */
@@ -45,13 +46,14 @@ interface Matches {
 }
 
 const usualLookedAt = 2_000;
-/** A search reads only the row of each batch, so it looks at this many times more. */
+/** A search, also for an API key, reads only the row of each batch, so it looks at this many times more. */
 const searchFactor = 25;
 const older = 'b.tenant = $1 and ($2::uuid is null or b.id < $2)';
 
 export async function findBatches(database: Database, walk: BatchWalk, budget: ActivityBudget): Promise<Matches> {
-  const { tenant, before, limit, filter: { search, upstream, state, withoutCallbacks, requestKey } = {} } = walk;
-  const isFiltered = withoutCallbacks || (search ?? upstream ?? state) !== undefined;
+  const { tenant, before, limit, filter = {} } = walk;
+  const { search, upstream, apiKeyId, state, withoutCallbacks, requestKey } = filter;
+  const isFiltered = withoutCallbacks || (search ?? upstream ?? apiKeyId ?? state) !== undefined;
   // A key names at most one batch, however old.
   const isBounded = isFiltered && requestKey === undefined;
   const open = isBounded && state === 'unfinished' ? await mayBeUnfinished(database, walk, budget) : undefined;
@@ -64,13 +66,23 @@ export async function findBatches(database: Database, walk: BatchWalk, budget: A
       where ${older} and ($3::uuid is null or b.id >= $3) and ($8::uuid[] is null or b.id = any ($8))
         and ($4::text is null or strpos(lower(b.name), lower($4)) > 0 or strpos(lower(b.correlation_id), lower($4)) > 0
              or lower(ltrim($4, '#')) in (b.id::text, right(b.id::text, 8)))
-        and ($5::text is null or $5 = any (${batchUpstreams}))
+        and ($5::text is null or $5 = any (${batchUpstreams})) and ($9::text is null or b.api_key_id = lower($9))
         and ${requestKey === undefined ? '$7::text is null' : 'b.request_key = $7'}
         ${byFailures ? `and (b.rejected + b.conflict > 0 or ${hasFailed})` : ''}
         ${withoutCallbacks ? `and (${reportedBatch}) is null` : ''}
         ${state === 'cancelled' ? 'and b.cancelled_at is not null' : ''}
       order by b.id desc limit $6`,
-    [tenant, before, last, search ?? null, upstream ?? null, maxRows, requestKey ?? null, open?.ids ?? null],
+    [
+      tenant,
+      before,
+      last,
+      search ?? null,
+      upstream ?? null,
+      maxRows,
+      requestKey ?? null,
+      open?.ids ?? null,
+      apiKeyId ?? null,
+    ],
   );
   const reached = rows.length === maxRows ? rows.at(-1)!.id : last;
   const undecided = { ids: rows.flatMap(({ id, isMatch }) => (isMatch ? [] : id)), next: reached };
@@ -102,10 +114,11 @@ async function mayBeUnfinished(
 /** null: the page can look at all that are left. */
 async function lastToLookAt(
   database: Database,
-  { tenant, before, filter: { search, upstream, state } = {} }: BatchWalk,
+  { tenant, before, filter: { search, upstream, apiKeyId, state } = {} }: BatchWalk,
   { maxItems, maxLookedAt = usualLookedAt }: ActivityBudget,
 ): Promise<string | null> {
-  const max = search !== undefined && (upstream ?? state) === undefined ? maxLookedAt * searchFactor : maxLookedAt;
+  const readsOnlyRows = (search ?? apiKeyId) !== undefined && (upstream ?? state) === undefined;
+  const max = readsOnlyRows ? maxLookedAt * searchFactor : maxLookedAt;
   // The failures of duplicates are looked up one by one.
   const [row] = await database.query<{ id: string }>(
     `select x.id from (

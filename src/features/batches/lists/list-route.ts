@@ -20,6 +20,11 @@ const batchFilters = {
       'Only batches whose name or correlation id contains this text, in any case, or with this id. The last 8 digits of an id suffice, with or without `#`',
     ),
   upstream: z.string().optional().describe('Only batches with jobs of this upstream'),
+  api_key_id: z
+    .string()
+    .regex(/^(?:[\da-fA-F-]{36}|bootstrap)$/, 'must be the id of an API key, or "bootstrap" for SLUICE_ADMIN_KEY')
+    .optional()
+    .describe('Only batches that the API key with this `id` has submitted, even if that key is deleted'),
   idempotency_key: storableTextSchema
     .optional()
     .describe(
@@ -52,8 +57,15 @@ export function listRoute(app: FastifyInstance, deps: BatchDependencies & { read
       },
     },
     async (request) => {
-      const { cursor: _cursor, limit, callbacks, idempotency_key: requestKey, ...others } = request.query;
-      const filter = { ...others, requestKey, withoutCallbacks: callbacks === 'false' };
+      const {
+        cursor: _cursor,
+        limit,
+        callbacks,
+        idempotency_key: requestKey,
+        api_key_id: apiKeyId,
+        ...others
+      } = request.query;
+      const filter = { ...others, requestKey, apiKeyId, withoutCallbacks: callbacks === 'false' };
       const before = (await request.openCursor(z.uuid())) ?? null;
       const { items, next } = await listBatches(deps, request.principal.tenant, { filter, before, limit });
       return { items: items.map(showSummary), next_cursor: await request.sealCursor(next) };

@@ -99,7 +99,8 @@ function admitStream(deps: StreamHandlerDependencies, request: SubmitRequest, re
   const wait = new ResponseWait(deps.clock, waitLimits(request.raw.headers));
   // No line is stored after an error, so a proxy can do no more harm.
   stop.signal.addEventListener('abort', () => wait.end());
-  return { ...parameters, tenant, requestKey, traceparent: readTraceparent(request), stop, memory, wait };
+  const apiKeyId = request.principal.key;
+  return { ...parameters, tenant, apiKeyId, requestKey, traceparent: readTraceparent(request), stop, memory, wait };
 }
 
 /** @param stored the items below this index were stored by an earlier stream */

@@ -39,6 +39,7 @@ export interface BatchHead {
   readonly batchId: string;
   readonly correlationId: string | null;
   readonly requestKey?: RequestKey | null;
+  readonly apiKeyId?: string | null;
   readonly traceparent?: string | undefined;
   readonly name?: string | null | undefined;
 }
@@ -59,6 +60,7 @@ export const batchColumns: Readonly<Record<string, SourceColumn<Batch>>> = {
   correlation_id: ['text', ({ head }) => head.correlationId],
   request_key: ['text', ({ head }) => head.requestKey?.key ?? null],
   request_fingerprint: ['bytea', ({ head }) => (head.requestKey ? `\\x${head.requestKey.fingerprint}` : null)],
+  api_key_id: ['text', ({ head }) => head.apiKeyId ?? null],
   traceparent: ['text', ({ head }) => head.traceparent ?? null],
   name: ['text', ({ head }) => head.name ?? null],
   total: ['int', ({ summary }) => summary.total],

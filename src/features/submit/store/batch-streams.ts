@@ -39,9 +39,9 @@ export function beginStream(database: Database, stream: StreamToBegin): Promise<
   return inTransaction(database, async (client): Promise<BegunStream> => {
     const [made] = await client.query<{ id: string }>(
       `with made as (
-         insert into sluice.batches (id, tenant, correlation_id, request_key, request_fingerprint,
+         insert into sluice.batches (id, tenant, api_key_id, correlation_id, request_key, request_fingerprint,
                                      total, accepted, duplicate, conflict, rejected, traceparent, name, upstreams)
-         values ($1, $2, $3, $4, decode($5, 'hex'), 0, 0, 0, 0, 0, $8, $9, '{}')
+         values ($1, $2, $10, $3, $4, decode($5, 'hex'), 0, 0, 0, 0, 0, $8, $9, '{}')
              on conflict (tenant, request_key) where request_key is not null do nothing
          returning id)
        insert into sluice.batch_streams (batch_id, holder, held_until)
@@ -57,6 +57,7 @@ export function beginStream(database: Database, stream: StreamToBegin): Promise<
         holdSeconds,
         traceparent ?? null,
         name ?? null,
+        stream.apiKeyId ?? null,
       ],
       'begin-stream',
     );

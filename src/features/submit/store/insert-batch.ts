@@ -12,6 +12,8 @@ import { storeItems } from './store-items.ts';
 /** Its items are not yet checked against the definitions. */
 export interface BatchToInsert extends Submission {
   readonly tenant: string;
+  /** The API key of the request. Absent: Sluice itself submits the batch. */
+  readonly apiKeyId?: string | null;
   readonly requestKey: RequestKey | null;
   /** The trace context of the request. undefined: it had none. */
   readonly traceparent?: string | undefined;

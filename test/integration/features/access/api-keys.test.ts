@@ -182,7 +182,12 @@ t.test('each scope opens its own routes and no other: every route of the documen
   t.same([...found].sort(), ['accounts', 'admin', 'any', 'erase', 'open', 'read', 'receipts', 'submit']);
   for (const scope of scopes) {
     const its = await tenantClient({ database, app }, 'acme', [scope]);
-    const others = await tenantClient({ database, app }, 'acme', scopes.filter((each) => each !== scope) as Scope[]);
+    const opening: Scope[] = scope === 'receipts' ? [scope, 'submit'] : [scope];
+    const others = await tenantClient(
+      { database, app },
+      'acme',
+      scopes.filter((each) => !opening.includes(each)),
+    );
     for (const route of routes.filter((each) => each.scope === scope)) {
       // Without a body, and of things that are not there: whatever it answers, it is not for want of a scope.
       const opened = await its.send<Problem>(route.method, route.url);

@@ -174,6 +174,7 @@ t.test('batches are listed newest first, each with the status that its own page 
   t.hasStrict(job, { idempotency_key: 'd', state: 'cancelled' });
   t.same(rest, {
     name: null,
+    api_key_id: null,
     waits_for_person: false,
     upstreams: ['api'],
     condition: { state: 'cancelled', cause: null, until: null },

@@ -11,6 +11,11 @@ create function fn.lock_changes() returns void language sql as $$
   select pg_advisory_xact_lock(7305008)
 $$;
 
+-- Operators change accounts side by side, but not while the upstream that they are checked against changes.
+create function fn.share_changes() returns void language sql as $$
+  select pg_advisory_xact_lock_shared(7305008)
+$$;
+
 -- Taken by each settle, the transaction that stores the outcomes of calls.
 create function fn.share_settles() returns void language sql as $$
   select pg_advisory_xact_lock_shared(7305005)

@@ -76,6 +76,10 @@ export async function migrate(
   let role = '';
   const run = async (client: pg.Client) => {
     role = client.user ?? '';
+    // SQLSTATE warning: a migration has decided something that an operator should check.
+    client.on('notice', ({ code, message }) => {
+      if (code === '01000') logger.warn(message);
+    });
     const { lossyEncoding } = await checkServer(client);
     if (lossyEncoding !== undefined) {
       logger.warn(

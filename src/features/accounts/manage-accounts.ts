@@ -19,6 +19,8 @@ import {
   removeAccount,
   type StoredAccount,
 } from '../../engine/io/accounts/stored-accounts.ts';
+import { watchAccounts } from '../../engine/io/accounts/watch-accounts.ts';
+import { shareChangesLock } from '../../engine/io/definitions/changes.ts';
 import {
   filedNameOf,
   forgetAgreedCredentials,
@@ -191,6 +193,8 @@ async function storeAccount(
   define: (client: TransactionClient) => Promise<unknown>,
 ): ReturnType<typeof writeAccount> {
   const change = await inTransaction(deps.database, async (client) => {
+    // The check of an operator's account and that of its upstream must not both miss the other's change.
+    if (owner === undefined) await shareChangesLock(client);
     const kept = await orm(client)
       .select({ name: upstreams.name })
       .from(upstreams)
@@ -210,7 +214,10 @@ async function storeAccount(
     };
     const author = owner === undefined ? 'operator' : 'application';
     const revision = await highestRevision(client);
+    const accounts = owner === undefined ? [accountRef] : [];
+    const findIntroduced = await watchAccounts({ client, vault: deps.vault }, { accounts });
     const written = await writeAccount(deps, client, accountRef, { definition, revision, author, approve });
+    for (const { issues } of await findIntroduced()) refuseIssues(subjectOf(accountRef), issues);
     await reviewDifferences(client, 'accounts', filedNameOf(accountRef), written.after, definition);
     return written;
   });

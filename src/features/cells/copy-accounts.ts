@@ -53,11 +53,11 @@ export async function copyAccounts(
 
 /** As JSON text, in alphabetical order. undefined: the cell has no such upstream. */
 async function accountSecretsOf(cell: Database, upstream: string): Promise<string | undefined> {
-  const [row] = await cell.query<{ names: string[] | null }>(
+  const [row] = await cell.query<{ names: string[] }>(
     `select definition -> 'account_secrets' as names from sluice.upstreams where name = $1`,
     [upstream],
   );
-  return row && JSON.stringify(row.names && [...new Set(row.names)].sort());
+  return row && JSON.stringify([...new Set(row.names)].sort());
 }
 
 /**

@@ -14,6 +14,7 @@ import { introducedIssues } from '../../engine/decisions/definitions/introduced-
 import { unreadableRemedy } from '../../engine/decisions/definitions/read-stored.ts';
 import { foreignSecretsOfUpstream } from '../../engine/io/accounts/foreign-secrets.ts';
 import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
+import { watchFile } from '../../engine/io/accounts/watch-accounts.ts';
 import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
 import {
   fieldsOf,
@@ -27,6 +28,7 @@ import { readUnspread } from '../../engine/io/definitions/read-unspread.ts';
 import { readAllStored, readDefinitions, readStored } from '../../engine/io/definitions/stored-definitions.ts';
 import { asRead } from '../../engine/io/definitions/write-definitions.ts';
 import { resumeLanesOfUpstream } from '../../engine/io/jobs/stopped-lanes.ts';
+import { everyName } from '../../engine/model/definitions/access-fields.ts';
 import type { DefinitionKind, Upstream } from '../../engine/model/definitions/definitions.ts';
 import { type Issue, ProblemError } from '../../system/errors.ts';
 import { membersOf } from '../../system/json/members.ts';
@@ -37,10 +39,10 @@ import {
   change,
   type DefinitionDependencies,
   type GrowingReach,
+  logTenants,
   namesInLog,
   parse,
   readCoveredNames,
-  warnOfDroppedTenants,
   warnOfEndedPause,
   warnOfRisks,
   write,
@@ -86,10 +88,12 @@ export async function applyConfigFile(deps: DefinitionDependencies, json: unknow
     refuseFile(checkDefinitions(json, await readKnown(client, json), { secrets: deps.secrets }));
     const application: Application = { deps, client, file: json as ConfigFile, applied: [], refused: [] };
     const before = await readDefinitions(client, 'upstreams', Object.keys(application.file.upstreams ?? {}));
+    const findFaultsOfAccounts = await watchFile({ client, vault: deps.vault }, application.file);
     for (const kind of definitionKinds) await applyKind(application, reach, kind);
     refuseFile(application.refused);
     await guardPlainText(application, before);
     const accounts = await applyAccounts(application);
+    refuseFile(await findFaultsOfAccounts());
     const limits = await readDefinitions(client, 'rate_limits', Object.keys(application.file.rate_limits ?? {}));
     const unspread = await readUnspread(client, Object.keys(application.file.upstreams ?? {}), [...limits.values()]);
     return { applied: application.applied, accounts, left: await readLeftDefinitions(client), unspread };
@@ -123,10 +127,10 @@ function refuseFile(issues: Issue[]): void {
   if (issues.length > 0) throw new ProblemError('invalid_definition', 'the config file has faults', { errors: issues });
 }
 
-/** If the file removes `account_secrets`, a text that a customer has typed must not become the secret of another upstream. */
+/** If the file allows accounts every secret, a text that a customer has typed must not become the secret of another upstream. */
 async function guardPlainText({ deps, client, file }: Application, before: Map<string, Upstream>): Promise<void> {
   for (const [name, earlier] of before) {
-    if (earlier.account_secrets === null) continue;
+    if (earlier.account_secrets.includes(everyName)) continue;
     const upstream = (await readStored(client, 'upstreams', name))!.definition;
     const scope = { database: client, vault: deps.vault, name, upstream };
     const isFiled = (partitionKey: string) => Object.hasOwn(file.accounts?.[name] ?? {}, partitionKey);
@@ -183,7 +187,7 @@ async function applyKind(application: Application, reach: GrowingReach, kind: De
         const written = await write(client, reach, kind, name, next, stored, revision, actor);
         await writeCredentials(deps, client, accountRef, given);
         warnOfEndedPause(deps, kind, stored, written, actor);
-        warnOfDroppedTenants(deps, stored, written, actor);
+        logTenants(deps, stored, written, actor);
       },
     });
   }

@@ -3,6 +3,7 @@
  * and updates the lane groups. Once a change has returned, no call starts under the old definition.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import type { WorkHints } from '../../db/notices.ts';
@@ -127,19 +128,16 @@ export function warnOfUncovered(
   });
 }
 
-/** A definition that omits `tenants` lends its credentials to every key. Returns the warnings for the response. */
-export function warnOfDroppedTenants(
+/** Records each change of the tenants that may call an upstream. */
+export function logTenants(
   { logger }: DefinitionDependencies,
   before: Stored | undefined,
   after: Stored,
   { by }: Actor,
-): string[] {
-  const [had, has] = [before, after].map((stored) => membersOf(stored?.definition).tenants !== undefined);
-  if (!had || has) return [];
-  const message =
-    'this change has removed "tenants", so every tenant may call the upstream with its credentials. To limit it again, set "tenants" with a PATCH';
-  logger?.warn({ upstream: after.name, by }, message);
-  return [message];
+): void {
+  const [from, to] = [before, after].map((stored) => membersOf(stored?.definition).tenants);
+  if (before === undefined || isDeepStrictEqual(from, to)) return;
+  logger?.info({ upstream: after.name, by, from, to }, 'the tenants of an upstream have changed');
 }
 
 /** A definition that was copied from a GET has `"paused": false`, and its author may not know of the pause. Returns whether a pause has ended. */

@@ -8,6 +8,7 @@ import { requireReadable } from '../../engine/decisions/definitions/read-stored.
 import { defaultQueue } from '../../engine/decisions/items/submission.ts';
 import { noteDeletedAccounts } from '../../engine/io/accounts/deleted-accounts.ts';
 import { foreignSecretsOfUpstream } from '../../engine/io/accounts/foreign-secrets.ts';
+import { watchAccounts } from '../../engine/io/accounts/watch-accounts.ts';
 import { forgetAgreedCredentials, reviewDifferences } from '../../engine/io/definitions/filed-definitions.ts';
 import { type Actor, type Pause, readPauses } from '../../engine/io/definitions/pauses.ts';
 import { readUnspread } from '../../engine/io/definitions/read-unspread.ts';
@@ -27,12 +28,12 @@ import {
   change,
   type DefinitionDependencies,
   extend,
+  logTenants,
   namesInLog,
   type Pausable,
   parse,
   readCoveredNames,
   refuseIssues,
-  warnOfDroppedTenants,
   warnOfEndedPause,
   warnOfRisks,
   warnOfUncovered,
@@ -163,8 +164,11 @@ async function storeDefinition<K extends DefinitionKind>(
     issues.push(...introducedIssues(kind, { stated: given, next: definition, stored: before?.definition }, deps));
     refuseIssues(subject, explain?.(issues) ?? issues);
     const parsed = parse(kind, definition, before);
+    const upstreams = kind === 'upstreams' && before !== undefined ? [name] : [];
+    const findIntroduced = await watchAccounts({ client, vault: deps.vault }, { upstreams });
     const stored = await write(client, reach, kind, name, parsed, before, await highestRevision(client), actor);
     await writeCredentials(deps, client, accountRef, credentialsIn(definition));
+    for (const { issues } of await findIntroduced()) refuseIssues(subject, issues);
     if (kind === 'upstreams' && before !== undefined) {
       const scope = { database: client, vault: deps.vault, name, upstream: parsed as Upstream };
       refuseIssues(subject, await foreignSecretsOfUpstream(scope, before.definition as Upstream));
@@ -180,7 +184,7 @@ async function storeDefinition<K extends DefinitionKind>(
     warnings.push(...warnOfUncovered(deps, name, before.definition as RateLimit, stored.definition as RateLimit));
   }
   if (kind === 'upstreams') {
-    warnings.push(...warnOfDroppedTenants(deps, before, stored, actor));
+    logTenants(deps, before, stored, actor);
     // The new definition may correct the cause of the stop.
     await resumeLanesOfUpstream(deps.database, name);
     deps.notifyWorkers?.();

@@ -12,7 +12,11 @@ import { migrateTo } from './restore.ts';
 const migrationsOf1x = readMigrationFiles({ migrationsFolder: 'drizzle' }).slice(0, 91);
 
 /** Lets `fill` write rows as 1.x did, and then migrates. */
-export async function upgradedFrom1x(t: Test, fill: (client: pg.Client) => Promise<unknown>): Promise<Database> {
+export async function upgradedFrom1x(
+  t: Test,
+  fill: (client: pg.Client) => Promise<unknown>,
+  logger = testLogger(),
+): Promise<Database> {
   const { connectionString } = await createEmptyDatabase(t);
   const client = new pg.Client({ connectionString });
   await client.connect();
@@ -25,7 +29,7 @@ export async function upgradedFrom1x(t: Test, fill: (client: pg.Client) => Promi
   } finally {
     await client.end();
   }
-  await migrate(connectionString, initialQueue, testLogger());
+  await migrate(connectionString, initialQueue, logger);
   const database = openDatabase({ connectionString, max: 2, logger: testLogger() });
   t.teardown(() => database.close());
   return database;

@@ -26,7 +26,7 @@ function kindOf(upstream: string): Kind {
         label: 'Address',
         nullable: true,
         placeholder: inherited,
-        hint: 'Without credentials of its own, the account sends the API’s credentials to this address.',
+        hint: 'On another host than the API’s, the account needs credentials of its own.',
       },
       { member: 'tenant', label: 'Tenant', placeholder: 'default', hint: 'Only its items may use the account.' },
     ],

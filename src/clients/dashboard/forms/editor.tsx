@@ -2,7 +2,7 @@
  * The form of one definition. Common members have fields, and the others are edited as JSON. Saving sends only the user's changes
  * on top of the newest version. The form follows the service until the user types, and then stays as it is.
  */
-import { type ComponentChildren, Fragment } from 'preact';
+import type { ComponentChildren } from 'preact';
 import { useRef } from 'preact/hooks';
 import { systemClock } from '../../../system/clock.ts';
 import type { CredentialsState } from '../../library/generated/api-types.ts';
@@ -128,20 +128,9 @@ function Fields({ kind, shown, form }: { readonly kind: Kind; readonly shown: De
     <>
       {kind.members
         .filter(({ when }) => when?.(current) ?? true)
-        .map(({ member, presence, ...look }) => {
-          const value = valueAt(shown, member);
-          const initial = look.isBoolean ? String(value ?? '') : textOf(value);
-          return (
-            <Fragment key={member}>
-              {presence && (
-                <Field form={form} name={tickOf(member)} kind="tick" initial={textOf(value != null)} {...presence} />
-              )}
-              {(!presence || valueAt(current, member) != null) && (
-                <Field form={form} name={`/${member}`} initial={initial} {...look} />
-              )}
-            </Fragment>
-          );
-        })}
+        .map(({ member, ...look }) => (
+          <Field key={member} form={form} name={`/${member}`} initial={textOf(valueAt(shown, member))} {...look} />
+        ))}
       {kind.hasCredentials && (
         <CredentialFields form={form} stored={credentialsOf(shown)} canPatch={kind.canPatch ?? false} />
       )}
@@ -206,10 +195,8 @@ function withFields({ members }: Kind, shown: Definition, { typed }: FormState):
   let definition = shown;
   for (const each of members) {
     const pointer = `/${each.member}`;
-    const tick = typed.value[tickOf(each.member)];
-    const text = typed.value[pointer] ?? (tick ? textOf(valueAt(shown, each.member)) : undefined);
-    if (tick === '') definition = withValue(definition, each.member, undefined);
-    else if (text !== undefined) definition = withValue(definition, each.member, memberOf(each, text, pointer));
+    const text = typed.value[pointer];
+    if (text !== undefined) definition = withValue(definition, each.member, memberOf(each, text, pointer));
   }
   // A field that a choice has hidden could not show its error.
   for (const { member, when } of members) {
@@ -217,11 +204,6 @@ function withFields({ members }: Kind, shown: Definition, { typed }: FormState):
     definition = withValue(definition, member, when(shown) ? undefined : valueAt(shown, member));
   }
   return definition;
-}
-
-/** The name of the field for a member's `presence`. It is no pointer, so errors go to the member's own field. */
-function tickOf(member: string): string {
-  return `has ${member}`;
 }
 
 function credentialsOf({ credentials = null }: Definition): CredentialsState | null {

@@ -10,8 +10,6 @@ export interface Member extends FieldLook {
   readonly member: string;
   /** An empty field means null. Otherwise, it omits the member. */
   readonly nullable?: boolean;
-  /** A tick before the field, for a list whose absence differs from an empty list. Without the tick, the member is omitted. */
-  readonly presence?: FieldLook;
   /** Whether the definition has this member, given its other members. Default: always. */
   readonly when?: (definition: Definition) => boolean;
   /** Once `when` holds, the user must give a value. One that is stored from before is a default that no one has chosen. */

@@ -48,7 +48,6 @@ export function planOfAddress(choices: Choices, keys: { readonly seconds: unknow
     idempotency_header: keys === undefined ? null : 'Idempotency-Key',
     key_ttl_s: keys?.seconds,
     rate_headers: 'auto',
-    account_secrets: [],
     credentials: choices.credentials,
   };
   return { upstreams: new Map([[choices.name, upstream]]), limits: new Map() };
@@ -83,7 +82,6 @@ export function planOfPreset(preset: Preset, choices: Choices, resends: boolean)
     const plain = headersOf(upstream).filter(([, value]) => value.search(secretPattern) < 0);
     const own = { base_url: choices.address, allow_private_addresses: choices.allowPrivate };
     const definition = {
-      account_secrets: [],
       ...upstream,
       ...(upstream.base_url === main.base_url ? own : {}),
       ...(resendsWithoutKeys(upstream) && !resends ? { on_unknown: null } : {}),

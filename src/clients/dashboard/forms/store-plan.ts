@@ -4,6 +4,7 @@
  */
 import type { Signal } from '@preact/signals';
 import type { Preset, Upstream } from '../../library/generated/api-types.ts';
+import { shownTenant } from '../access.ts';
 import { call } from '../api.ts';
 import { namesIn } from '../read-page.ts';
 import { isNotFound, pathOf, rateLimits, type Saved, upstreams } from './definitions.ts';
@@ -47,15 +48,17 @@ export async function storePlan(
     for (const name of stored.value.limits.keys()) await remove(stored, 'limits', name);
     stored.value = { ...stored.value, preset };
   }
-  for (const [name, body] of plan.upstreams) await put(stored, 'upstreams', name, { ...body, ...kept.get(name) });
+  const tenants = [shownTenant.value];
+  for (const [name, body] of plan.upstreams)
+    await put(stored, 'upstreams', name, { ...body, tenants, ...kept.get(name) });
   for (const [name, body] of plan.limits) if (!stored.value.limits.has(name)) await put(stored, 'limits', name, body);
 }
 
-/** An operator may have paused the upstream or named its tenants after the first try. A PUT would undo both. */
+/** An operator may have paused the upstream or named its tenants after the first try. Deleting it would undo both. */
 async function restrictionsOf(upstream: string): Promise<Definition> {
   try {
     const { paused, tenants } = await call<Upstream>('GET', pathOf(upstreams, upstream));
-    return { ...(paused && { paused }), ...(tenants && { tenants }) };
+    return { ...(paused && { paused }), tenants };
   } catch (error) {
     if (isNotFound(error)) return {};
     throw error;

@@ -1,5 +1,7 @@
 /** The forms of an upstream: a new one, and the settings of a stored one with a test call. */
+
 import type { Upstream as UpstreamData } from '../../library/generated/api-types.ts';
+import { shownTenant } from '../access.ts';
 import { link } from '../route.ts';
 import { Grant } from './credentials.tsx';
 import { upstreams } from './definitions.ts';
@@ -48,14 +50,10 @@ const kind: Kind = {
     },
     {
       member: 'tenants',
-      presence: {
-        label: 'Allow only certain tenants',
-        hint: 'Without this tick, every tenant may call the API with its credentials.',
-      },
       label: 'Allowed tenants',
       kind: 'list',
       placeholder: 'no tenant',
-      hint: 'Names in lower case, separated by spaces or commas. If this is empty, no tenant may call the API. The waiting jobs of other tenants are held when their turn comes.',
+      hint: 'Names in lower case, separated by spaces or commas. Only they may call the API with its credentials, and * stands for every tenant. The waiting jobs of other tenants are held when their turn comes.',
     },
     {
       member: 'pace',
@@ -91,10 +89,13 @@ const kind: Kind = {
       member: 'accounts',
       label: 'Calls without an account',
       kind: 'choice',
+      nullable: true,
       options: [
-        ['optional', 'use this address and these credentials'],
+        ['', 'this API has no accounts'],
         ['required', 'are rejected'],
+        ['optional', 'use this address and these credentials'],
       ],
+      hint: 'Choose before you add an account. Unless such calls are rejected, a misspelt account gets these credentials.',
     },
   ],
   hasCredentials: true,
@@ -108,8 +109,7 @@ const kind: Kind = {
 const initial = {
   idempotency_header: null,
   pace: 'even',
-  accounts: 'optional',
-  account_secrets: [],
+  accounts: null,
   timeout_ms: 15_000,
   headers: {},
 };
@@ -126,7 +126,7 @@ export function NewUpstream() {
           In config files and programs, an API is called an upstream. For a well-known API,{' '}
           <a href={link('start')}>use a preset</a>.
         </p>
-        <Create kind={kind} initial={initial} />
+        <Create kind={kind} initial={{ ...initial, tenants: [shownTenant.value] }} />
       </section>
     </>
   );

@@ -6312,20 +6312,21 @@ export interface Upstream {
     upstream: string;
   }[];
   /**
-   * The tenants that may call it; `[]` admits no one. Default: every tenant may call it, with its headers and credentials
+   * The tenants that may call it, with its headers and credentials. `[]` admits no tenant, and `["*"]` every tenant. Default: the stored value, or `["default"]`
    * @maxItems 1000
+   * @default ["default"]
    */
-  tenants?: string[] | null;
+  tenants: string[];
   /**
-   * `required`: an item is rejected unless its partition key names an account of its tenant
-   * @default "optional"
-   */
-  accounts: "optional" | "required";
-  /**
-   * The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin
+   * `required`: an item is rejected unless its partition key names an account of its tenant. `optional`: such an item is sent with the address and credentials of the upstream. null: the same, but no account can have its own `base_url`, `headers` or `credentials`. Default: the stored value, or null
    * @default null
    */
-  account_secrets: string[] | null;
+  accounts: "optional" | "required" | null;
+  /**
+   * The secrets that its accounts may use. Any other `${…}` in an account is plain text. `["*"]`: any secret, but a PUT cannot take a secret of other upstreams to a new origin. Default: the stored value, or `[]`
+   * @default []
+   */
+  account_secrets: string[];
   /**
    * Lets keys with the scope `accounts` manage accounts, if `accounts` is `required`. Their `base_url` and `token_url` must have one of these origins, where `*` stands for one label. May be empty
    * @maxItems 100
@@ -7021,14 +7022,14 @@ export interface UpstreamDefinitionInput {
     upstream: string;
   }[];
   /**
-   * The tenants that may call it; `[]` admits no one. Default: every tenant may call it, with its headers and credentials
+   * The tenants that may call it, with its headers and credentials. `[]` admits no tenant, and `["*"]` every tenant. Default: the stored value, or `["default"]`
    * @maxItems 1000
    */
-  tenants?: string[] | null;
-  /** `required`: an item is rejected unless its partition key names an account of its tenant */
-  accounts?: "optional" | "required";
-  /** The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin */
-  account_secrets?: string[] | null;
+  tenants?: string[];
+  /** `required`: an item is rejected unless its partition key names an account of its tenant. `optional`: such an item is sent with the address and credentials of the upstream. null: the same, but no account can have its own `base_url`, `headers` or `credentials`. Default: the stored value, or null */
+  accounts?: "optional" | "required" | null;
+  /** The secrets that its accounts may use. Any other `${…}` in an account is plain text. `["*"]`: any secret, but a PUT cannot take a secret of other upstreams to a new origin. Default: the stored value, or `[]` */
+  account_secrets?: string[];
   /**
    * Lets keys with the scope `accounts` manage accounts, if `accounts` is `required`. Their `base_url` and `token_url` must have one of these origins, where `*` stands for one label. May be empty
    * @maxItems 100
@@ -7643,13 +7644,13 @@ export interface UpstreamPatchInput {
       }[]
     | null;
   /**
-   * The tenants that may call it; `[]` admits no one. Default: every tenant may call it, with its headers and credentials
+   * The tenants that may call it, with its headers and credentials. `[]` admits no tenant, and `["*"]` every tenant. Default: the stored value, or `["default"]`
    * @maxItems 1000
    */
   tenants?: string[] | null;
-  /** `required`: an item is rejected unless its partition key names an account of its tenant */
+  /** `required`: an item is rejected unless its partition key names an account of its tenant. `optional`: such an item is sent with the address and credentials of the upstream. null: the same, but no account can have its own `base_url`, `headers` or `credentials`. Default: the stored value, or null */
   accounts?: "optional" | "required" | null;
-  /** The secrets that its accounts may use. Any other `${…}` in an account is plain text, so `[]` is safe for values that customers type. null: any secret, but a PUT cannot take a secret of other upstreams to a new origin */
+  /** The secrets that its accounts may use. Any other `${…}` in an account is plain text. `["*"]`: any secret, but a PUT cannot take a secret of other upstreams to a new origin. Default: the stored value, or `[]` */
   account_secrets?: string[] | null;
   /**
    * Lets keys with the scope `accounts` manage accounts, if `accounts` is `required`. Their `base_url` and `token_url` must have one of these origins, where `*` stands for one label. May be empty

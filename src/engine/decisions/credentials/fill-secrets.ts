@@ -1,6 +1,7 @@
 /** Replaces each `${NAME}` with the value that the secret has now. */
 import { trimForHeader } from '../../../system/request/header-secret.ts';
 import { secretPattern } from '../../../system/request/request-rules.ts';
+import { admits } from '../../model/definitions/access-fields.ts';
 import { type CallResult, missingSecretCode } from '../../model/jobs/outcome.ts';
 import { type Credentials, typeOf } from './schema.ts';
 
@@ -8,12 +9,12 @@ import { type Credentials, typeOf } from './schema.ts';
 export type NotSent = Extract<CallResult, { kind: 'not_sent' }>;
 export type ReadSecret = (name: string) => string | undefined;
 
-/** `account_secrets` for the texts of an account. null or undefined: every `${NAME}` is a secret. */
+/** `account_secrets` for the texts of an account. null or undefined: the texts of an upstream, where every `${NAME}` is a secret. */
 export type Listed = readonly string[] | null | undefined;
 
 /** If not, `${name}` is plain text. */
 export function isSecret(name: string, listed: Listed): boolean {
-  return listed?.includes(name) ?? true;
+  return listed == null || admits(listed, name);
 }
 
 /** The names of the secrets in a text. */

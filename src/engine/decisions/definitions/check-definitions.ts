@@ -12,6 +12,8 @@ import { namesOf } from '../../../system/json/json-pointer.ts';
 import { isObject, membersOf } from '../../../system/json/members.ts';
 import { checkShape, jsonPointer } from '../../../system/json/schema-issues.ts';
 import { didYouMean } from '../../../system/near-name.ts';
+import { listForms } from '../../model/definitions/access-fields.ts';
+import { accountSchema } from '../../model/definitions/account.ts';
 import {
   algorithmOfLimit,
   type DefinitionKind,
@@ -24,6 +26,8 @@ import {
 import { definitionNamePattern } from '../../model/definitions/field-forms.ts';
 import { soundFields } from '../../model/definitions/sound-fields.ts';
 import { foreignFieldsOf, periodFieldOf } from '../../model/windows/rate-window.ts';
+import { credentialsSchema } from '../credentials/schema.ts';
+import { findAccountFaults, termsOfAccount, termsOfUpstream } from './account-faults.ts';
 import { checkAccount } from './check-account.ts';
 import { type CheckOptions, upstreamIssues } from './check-upstream.ts';
 import { headerForms } from './faults.ts';
@@ -122,7 +126,27 @@ export function checkConfigFile(json: unknown, options: CheckOptions): Issue[] {
       below([kind, name], introducedIssues(kind, { stated, next: stated, stored: undefined }, options)),
     ),
   );
-  return [...checkDefinitions(json, namesOfEmptyDatabase, options), ...introduced];
+  return [...checkDefinitions(json, namesOfEmptyDatabase, options), ...introduced, ...faultsOfAccounts(json)];
+}
+
+/** Skips a definition in which a field that these faults depend on is invalid. */
+function faultsOfAccounts(json: unknown): Issue[] {
+  const { upstreams, accounts } = membersOf(json);
+  const credentialsOf = (entry: unknown) => credentialsSchema.nullish().safeParse(membersOf(entry).credentials);
+  return Object.entries(membersOf(accounts)).flatMap(([name, entries]) => {
+    const stated = membersOf(upstreams)[name];
+    const [fields, own] = [soundFields(upstreamSchema, stated), credentialsOf(stated)];
+    if (!own.success || [fields.base_url, fields.headers, fields.accounts, fields.account_secrets].includes(undefined))
+      return [];
+    const upstream = termsOfUpstream(name, fields as Upstream, own.data ?? null);
+    return Object.entries(membersOf(entries)).flatMap(([key, entry]) => {
+      const [{ base_url, headers }, credentials] = [soundFields(accountSchema, entry), credentialsOf(entry)];
+      if (!credentials.success || base_url === undefined || headers === undefined) return [];
+      const account = termsOfAccount({ base_url, headers }, credentials.data ?? null, { entry });
+      const issues = findAccountFaults(account, upstream).map(({ upstreamPointer: _, ...issue }) => issue);
+      return below(['accounts', name, key], issues);
+    });
+  });
 }
 
 /** The issues of a config file that no stored definition can cure. The file may use names that only the database has. */
@@ -194,7 +218,7 @@ function definitionIssues(
   if (kind === 'upstreams') {
     const upstream = soundFields(upstreamSchema, definition);
     return [
-      ...issues,
+      ...issues.map(withListForm),
       ...(definition.idempotency_header === undefined ? [unstatedHeader] : []),
       ...upstreamIssues(upstream, options),
       ...givenCredentialsIssues(definition, upstream, options),
@@ -219,6 +243,11 @@ function definitionIssues(
     ];
   }
   return issues;
+}
+
+function withListForm(issue: Issue): Issue {
+  const form = listForms[issue.pointer ?? ''];
+  return form === undefined ? issue : { ...issue, message: `${issue.message}. ${form}` };
 }
 
 /** Fields of a rate limit whose issues have codes of their own. */

@@ -8,6 +8,7 @@ import type { Issue } from '../../../system/errors.ts';
 import { jsonPointer } from '../../../system/json/schema-issues.ts';
 import { didYouMean } from '../../../system/near-name.ts';
 import { headerIssue, isConnectionHeader, secretPattern } from '../../../system/request/request-rules.ts';
+import { everyName } from '../../model/definitions/access-fields.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { Reconcile } from '../../model/definitions/reconcile.ts';
 import { type Listed, secretsIn } from '../credentials/fill-secrets.ts';
@@ -37,6 +38,7 @@ export function upstreamIssues(upstream: Partial<Upstream>, options: CheckOption
     ...headersIssues(headers, idempotency_header, options),
   ];
   for (const [at, name] of (upstream.account_secrets ?? []).entries()) {
+    if (name === everyName) continue;
     issues.push(
       ...secretIssues(`\${${name}}`, options).map((issue) => ({ ...issue, pointer: `/account_secrets/${at}` })),
     );

@@ -7,6 +7,7 @@ import { isObject, membersOf } from '../../../system/json/members.ts';
 import { type DefinitionKind, longestBaseUrl, rateLimitSchema } from '../../model/definitions/definitions.ts';
 import { soundFields } from '../../model/definitions/sound-fields.ts';
 import { periodFieldOf } from '../../model/windows/rate-window.ts';
+import { type AccountFault, type AccountTerms, findAccountFaults, type UpstreamTerms } from './account-faults.ts';
 import { findFaults } from './faults.ts';
 
 export interface DefinitionChange {
@@ -41,13 +42,44 @@ export function introducedIssues(
   { secrets }: { readonly secrets: ReadonlySet<string> },
 ): Issue[] {
   const { next, stored } = change;
-  const storedFaults = new Set(findFaults(kind, stored, secrets).map(({ message }) => message));
-  const faults = findFaults(kind, next, secrets).filter(({ message }) => !storedFaults.has(message));
+  const faults = withoutStored(findFaults(kind, next, secrets), findFaults(kind, stored, secrets));
   if (kind === 'rate_limits') return [...unstatedPeriod(change), ...faults];
   if (kind === 'queues') return faults;
   // A word such as "none" is no header, so its message must not ask for a lifetime.
   const ofKeys = faults.some(({ pointer }) => pointer === '/idempotency_header') ? [] : unstatedKeyLife(change);
   return [...ofKeys, ...unstatedRewrite(change), ...newAddressIssues(next, stored), ...faults];
+}
+
+/** An account with its upstream. A change can write either, or both. */
+interface Pair {
+  readonly account: AccountTerms;
+  readonly upstream: UpstreamTerms;
+}
+
+/** @param stored a member is undefined if its definition is new */
+export function introducedAccountFaults(
+  { account, upstream }: Pair,
+  stored: { readonly [Member in keyof Pair]?: Pair[Member] | undefined },
+): AccountFault[] {
+  const faults = findAccountFaults(account, upstream);
+  if (stored.account === undefined || stored.upstream === undefined) return faults;
+  return withoutStored(faults, findAccountFaults(stored.account, withNewValues(stored.upstream, upstream)));
+}
+
+/** A new value of a stored header or of stored credentials introduces no fault, so a token can always be replaced. */
+function withNewValues(stored: UpstreamTerms, next: UpstreamTerms): UpstreamTerms {
+  const withNewSecret = next.secretHeaders.filter((header) => stored.headers.includes(header));
+  const isRefreshToken = next.credentials?.isRefreshToken ?? false;
+  return {
+    ...stored,
+    secretHeaders: [...stored.secretHeaders, ...withNewSecret],
+    credentials: stored.credentials && { ...stored.credentials, isRefreshToken },
+  };
+}
+
+function withoutStored<Fault extends Issue>(faults: readonly Fault[], stored: readonly Fault[]): Fault[] {
+  const messages = new Set(stored.map(({ message }) => message));
+  return faults.filter(({ message }) => !messages.has(message));
 }
 
 /** For an upstream or an account. */

@@ -50,7 +50,7 @@ export function usesOfUpstream(
     secrets: new Set([
       ...pathSecretsIn(base_url),
       ...secretsIn(JSON.stringify([headers, tls, credentials])),
-      ...(account_secrets ?? []),
+      ...account_secrets,
     ]),
     origins: [base_url, ...tokenUrls].map(originOf),
   };

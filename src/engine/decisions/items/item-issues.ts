@@ -18,7 +18,7 @@ export interface ItemRules extends BodyRules {
   readonly upstream: string;
   readonly queueExists: boolean;
   readonly upstreamExists: boolean;
-  /** null: every tenant may call the upstream. */
+  /** null: there is no such upstream. */
   readonly tenants: readonly string[] | null;
   readonly fifo: boolean;
   readonly idempotencyHeader: string | null;

@@ -1,5 +1,5 @@
 /**
- * Guards upstreams without `account_secrets`, whose accounts may name any secret. A secret is foreign if only other upstreams use
+ * Guards upstreams with `"account_secrets": ["*"]`, whose accounts may name any secret. A secret is foreign if only other upstreams use
  * it. A change must not take a foreign secret to an origin that those upstreams do not use. Only what a change adds is judged, so
  * a stored account keeps working. A message names the secret, and repeats nothing else of the account's values.
  */
@@ -17,6 +17,7 @@ import {
   usesOfAccount,
   usesOfUpstream,
 } from '../../decisions/definitions/secret-uses.ts';
+import { everyName } from '../../model/definitions/access-fields.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { openCredentials } from '../credentials/store-credentials.ts';
 
@@ -41,7 +42,7 @@ export async function foreignSecretsOfAccount(
   given: SecretHolder,
 ): Promise<Issue[]> {
   const { upstream } = scope;
-  if (upstream.account_secrets !== null) return [];
+  if (!upstream.account_secrets.includes(everyName)) return [];
   if (given.credentials !== undefined && usesOfAccount(given, upstream).length === 0) return [];
   const [stored] = await readHolders(scope, '=', partitionKey);
   const credentials = given.credentials === undefined ? stored?.credentials : given.credentials;
@@ -54,7 +55,7 @@ export async function foreignSecretsOfAccount(
 }
 
 /**
- * For a change of an upstream, after it is written. Its accounts can move with it, and without `account_secrets` their plain text
+ * For a change of an upstream, after it is written. Its accounts can move with it, and with `["*"]` their plain text
  * becomes secrets. Only these two changes read the accounts. Reports the first account, with a pointer from the upstream.
  * @param isExempt whether the operator has written the account with this partition key
  */
@@ -65,8 +66,8 @@ export async function foreignSecretsOfUpstream(
 ): Promise<Issue[]> {
   const { upstream } = scope;
   const listed = before.account_secrets;
-  if (upstream.account_secrets !== null) return [];
-  if (listed === null && originOf(before.base_url) === originOf(upstream.base_url)) return [];
+  if (!upstream.account_secrets.includes(everyName)) return [];
+  if (listed.includes(everyName) && originOf(before.base_url) === originOf(upstream.base_url)) return [];
   let users: Users | undefined;
   for (let after: string | undefined = ''; after !== undefined; ) {
     const page: StoredHolder[] = await readHolders(scope, '>', after);
@@ -97,7 +98,7 @@ function isRefused({ secret, origin }: SecretUse, scope: SecretScope, users: Use
 }
 
 function whyRefused({ secret }: SecretUse): string {
-  return `\${${secret}} is a secret of another upstream, and would reach an origin which that upstream does not use. Set account_secrets on this upstream: a listed name is allowed, and any other is plain text`;
+  return `\${${secret}} is a secret of another upstream, and would reach an origin which that upstream does not use. Replace "*" in account_secrets of this upstream with names: a listed name is allowed, and any other is plain text`;
 }
 
 interface StoredHolder extends SecretHolder {

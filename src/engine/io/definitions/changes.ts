@@ -9,6 +9,11 @@ export async function lockChanges(client: TransactionClient): Promise<void> {
   await client.query(`select ${fn}.lock_changes()`);
 }
 
+/** Keeps the definitions unchanged until the transaction ends. Any number of transactions can do so at once. */
+export async function shareChangesLock(client: TransactionClient): Promise<void> {
+  await client.query(`select ${fn}.share_changes()`);
+}
+
 /** The upstreams and queues that a change affects. */
 export interface Reach {
   readonly upstreams: readonly string[];

@@ -134,33 +134,3 @@ t.test('a change that ends a pause says so', async (t) => {
   );
   t.hasStrict(lines.filter(isEnd), [{ queue: 'default', by: 'config file' }]);
 });
-
-t.test('`tenants` outlasts a PATCH and a pause, and each change that drops it says so', async (t) => {
-  const { database, call, patch, service } = await setup(t);
-  const dropped = /has removed "tenants", so every tenant may call/;
-  const upstream = { base_url, idempotency_header: null };
-  t.notOk('tenants' in (await call('PUT', api, { ...upstream, tenants: null })), 'its default is not shown');
-  t.hasStrict(await patch({ tenants: ['Not a name'] }), { errors: [{ pointer: '/tenants/0' }] });
-  for (const drop of [() => call('PUT', api, upstream), () => patch({ tenants: null })]) {
-    t.hasStrict(await patch({ tenants: [] }), { warnings: undefined });
-    await call('POST', `${api}/pause`);
-    t.strictSame((await patch({ paused: false })).tenants, []);
-    const opened = await drop();
-    t.notOk('tenants' in opened);
-    t.match(opened.warnings, strictly([dropped]));
-  }
-  t.equal(service.logLines().filter(({ msg }) => dropped.test(String(msg))).length, 2);
-
-  const lines: string[] = [];
-  const deps = {
-    ...definitionDependencies(database),
-    logger: testLogger('warn', { write: (line) => void lines.push(line) }),
-  };
-  await applyConfigFile(deps, { upstreams: { filed: { ...upstream, tenants: ['hr'] } } });
-  t.strictSame([(await call('GET', '/admin/upstreams/filed')).tenants, lines], [['hr'], []]);
-  await applyConfigFile(deps, { upstreams: { filed: upstream } });
-  t.match(
-    lines.map((line) => JSON.parse(line)),
-    strictly([{ msg: dropped, upstream: 'filed', by: 'config file' }]),
-  );
-});

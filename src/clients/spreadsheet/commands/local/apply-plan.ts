@@ -41,6 +41,6 @@ function secretsOf(
   { headers, account_secrets }: LocalPlan['definition'],
   renamed: LocalPlan['secretVersions'],
 ): unknown {
-  const stored = JSON.stringify([headers, account_secrets ?? []]);
+  const stored = JSON.stringify([headers, account_secrets]);
   return JSON.parse(renamed.reduce((text, { name, formerName }) => text.replaceAll(formerName, name), stored));
 }

@@ -1,0 +1,130 @@
+/**
+ * The faults that an account has together with its upstream: a call could leave with credentials that are not meant for it. Either
+ * definition can introduce one (`introduced-issues.ts`). Each side is reduced to its *terms*, which have no secret value.
+ * A message stays the same as long as its fault does.
+ */
+import type { Issue } from '../../../system/errors.ts';
+import { jsonPointer } from '../../../system/json/schema-issues.ts';
+import { admits } from '../../model/definitions/access-fields.ts';
+import type { Account } from '../../model/definitions/account.ts';
+import type { Upstream } from '../../model/definitions/definitions.ts';
+import { secretsIn } from '../credentials/fill-secrets.ts';
+import { type Credentials, headerNameOf } from '../credentials/schema.ts';
+import { originOf } from './secret-uses.ts';
+
+/** Only the type is known of stored credentials that no key opens. */
+export type KnownCredentials = Credentials | { readonly type: Credentials['type']; readonly isClosed: true } | null;
+
+/** Names of headers are in lower case. */
+export interface UpstreamTerms {
+  readonly name: string;
+  readonly statesAccounts: boolean;
+  readonly origin: string;
+  readonly headers: readonly string[];
+  /** `authorization`, and each header with a secret. */
+  readonly secretHeaders: readonly string[];
+  /** `header` carries them; empty: none does, or it is unknown. */
+  readonly credentials: { readonly header: string; readonly isRefreshToken: boolean } | null;
+  readonly accountSecrets: readonly string[];
+}
+
+export interface AccountTerms {
+  /** The first of `base_url`, `headers` and `credentials` that it has. */
+  readonly ownField: string | undefined;
+  /** null: it has no address of its own, or is isolated and gets nothing of its upstream. */
+  readonly origin: string | null;
+  /** The headers that it replaces, also through its credentials. */
+  readonly headers: readonly string[];
+  readonly hasCredentials: boolean;
+  /** The secrets that the config file names in it. */
+  readonly filedSecrets: readonly string[];
+}
+
+/** `pointer` counts from the account. */
+export interface AccountFault extends Issue {
+  /** The field of the upstream that takes part in it. */
+  readonly upstreamPointer: string;
+}
+
+export function termsOfUpstream(name: string, upstream: Upstream, credentials: KnownCredentials): UpstreamTerms {
+  const headers = Object.entries(upstream.headers).map(([header, text]) => ({ header: header.toLowerCase(), text }));
+  const secret = headers.filter(({ header, text }) => header === 'authorization' || secretsIn(text).length > 0);
+  return {
+    name,
+    statesAccounts: upstream.accounts !== null,
+    origin: originOf(upstream.base_url),
+    headers: headers.map(({ header }) => header),
+    secretHeaders: secret.map(({ header }) => header),
+    credentials: credentials && {
+      header: headerOf(credentials),
+      isRefreshToken: credentials.type === 'oauth2_refresh_token',
+    },
+    accountSecrets: upstream.account_secrets,
+  };
+}
+
+/** @param entry of the config file. Texts that came through the API may be a customer's, and are no fault */
+export function termsOfAccount(
+  { base_url, headers }: Pick<Account, 'base_url' | 'headers'>,
+  credentials: KnownCredentials,
+  { isIsolated = false, entry }: { readonly isIsolated?: boolean; readonly entry?: unknown },
+): AccountTerms {
+  const names = Object.keys(headers).map((header) => header.toLowerCase());
+  const has = { base_url: base_url !== null, headers: names.length > 0, credentials: credentials !== null };
+  const ofEntry = entry === undefined || isIsolated ? [] : secretsIn(JSON.stringify(entry));
+  return {
+    ownField: Object.entries(has).find(([, isOwn]) => isOwn)?.[0],
+    origin: base_url === null || isIsolated ? null : originOf(base_url),
+    headers: credentials === null ? names : [...names, headerOf(credentials)],
+    hasCredentials: has.credentials,
+    filedSecrets: secretsIn(JSON.stringify([headers, credentials]), ofEntry),
+  };
+}
+
+function headerOf(credentials: NonNullable<KnownCredentials>): string {
+  return 'isClosed' in credentials ? '' : headerNameOf(credentials);
+}
+
+export function findAccountFaults(account: AccountTerms, upstream: UpstreamTerms): AccountFault[] {
+  return [...unstatedAccounts(account, upstream), ...lentSecrets(account, upstream), ...unlisted(account, upstream)];
+}
+
+function unstatedAccounts({ ownField }: AccountTerms, { name, statesAccounts }: UpstreamTerms): AccountFault[] {
+  if (statesAccounts || ownField === undefined) return [];
+  const message = `an account with its own base_url, headers or credentials needs "accounts" on the upstream ${name}. Write "accounts": "required" there, which rejects an item that names no account. With "optional", an item with a misspelt account is sent with the credentials of the upstream`;
+  return [{ pointer: `/${ownField}`, upstreamPointer: '/accounts', code: 'unstated_accounts', message }];
+}
+
+/** Follows the order in which `declareHeaders` replaces headers and credentials. */
+function lentSecrets({ origin, headers, hasCredentials }: AccountTerms, upstream: UpstreamTerms): AccountFault[] {
+  if (origin === null || origin === upstream.origin) return [];
+  const fault = (what: string, path: readonly string[], remedy: string): AccountFault => ({
+    pointer: '/base_url',
+    upstreamPointer: jsonPointer(path),
+    code: 'lent_credentials',
+    message: `${origin} would get ${what} of the upstream ${upstream.name}, which has another origin. ${remedy}`,
+  });
+  const move = (what: string) =>
+    `Put ${what} into each account instead, and list each secret that they use in "account_secrets" of the upstream`;
+  const { credentials, secretHeaders } = upstream;
+  const lendsCredentials = credentials !== null && !hasCredentials && !headers.includes(credentials.header);
+  const ofHeaders = secretHeaders
+    .filter((header) => !headers.includes(header) && !(lendsCredentials && header === credentials.header))
+    .map((header) => fault(`the header ${header}`, ['headers'], move('such headers')));
+  if (!lendsCredentials) return ofHeaders;
+  // Each account would rotate its copy of a refresh token.
+  const remedy = credentials.isRefreshToken
+    ? 'Accounts cannot share a refresh token, so define a second upstream for that origin'
+    : move('the credentials');
+  return [fault('the credentials', ['credentials'], remedy), ...ofHeaders];
+}
+
+function unlisted({ filedSecrets }: AccountTerms, { name, accountSecrets }: UpstreamTerms): AccountFault[] {
+  return filedSecrets
+    .filter((secret) => !admits(accountSecrets, secret))
+    .map((secret) => ({
+      upstreamPointer: '/account_secrets',
+      code: 'secret_not_allowed',
+      message: `\${${secret}} would be sent as plain text. To send the secret, list it on the upstream ${name}, as in "account_secrets": ["${secret}"]`,
+    }));
+}

@@ -1,0 +1,171 @@
+/**
+ * Finds the faults that a change introduces between upstreams and their accounts (`account-faults.ts`), by reading both before and
+ * after it is written. The caller holds the lock of changes. Only a change of an upstream's terms reads all its accounts.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { column } from '../../../db/column.ts';
+import type { TransactionClient } from '../../../db/transaction.ts';
+import { type Issue, quoted } from '../../../system/errors.ts';
+import { membersOf } from '../../../system/json/members.ts';
+import type { Credentials } from '../../decisions/credentials/schema.ts';
+import type { AccountRef, Vault } from '../../decisions/credentials/vault.ts';
+import {
+  type AccountTerms,
+  type KnownCredentials,
+  termsOfAccount,
+  termsOfUpstream,
+  type UpstreamTerms,
+} from '../../decisions/definitions/account-faults.ts';
+import { below } from '../../decisions/definitions/check-definitions.ts';
+import { introducedAccountFaults } from '../../decisions/definitions/introduced-issues.ts';
+import { openCredentials } from '../credentials/store-credentials.ts';
+import { readCredentialStates } from '../definitions/credential-states.ts';
+import { readDefinitions } from '../definitions/stored-definitions.ts';
+
+const pageRows = 1_000;
+
+interface Scope {
+  readonly client: TransactionClient;
+  readonly vault: Vault | undefined;
+}
+
+/** What a change may write. */
+interface Watched {
+  readonly upstreams?: readonly string[];
+  readonly accounts?: readonly AccountRef[];
+  /** The member `accounts` of the config file, if that is the change. */
+  readonly entries?: unknown;
+}
+
+/** The issues of one definition. Their pointers count from it. */
+interface IssuesAt {
+  /** Its place in the shape of the config file. */
+  readonly path: readonly string[];
+  readonly issues: Issue[];
+}
+
+/** Call it before the change, and its result after the change. */
+export async function watchAccounts(
+  scope: Scope,
+  { upstreams = [], accounts = [], entries }: Watched,
+): Promise<() => Promise<IssuesAt[]>> {
+  const names = [...new Set([...upstreams, ...accounts.map(({ upstream }) => upstream)])];
+  const upstreamsBefore = await readUpstreamTerms(scope, names);
+  const accountsBefore = await readAccountTerms(scope, accounts, entries);
+  return async () => {
+    const upstreamsAfter = upstreams.length === 0 ? upstreamsBefore : await readUpstreamTerms(scope, names);
+    const accountsAfter = await readAccountTerms(scope, accounts, entries);
+    const found: IssuesAt[] = [];
+    for (const [at, { upstream: name, partitionKey }] of accounts.entries()) {
+      const [account, upstream] = [accountsAfter[at], upstreamsAfter.get(name)];
+      if (account === undefined || upstream === undefined) continue;
+      const stored = { account: accountsBefore[at], upstream: upstreamsBefore.get(name) };
+      const issues = introducedAccountFaults({ account, upstream }, stored).map(
+        ({ upstreamPointer: _, ...issue }) => issue,
+      );
+      found.push({ path: ['accounts', name, partitionKey], issues });
+    }
+    for (const name of upstreams) {
+      const [before, after] = [upstreamsBefore.get(name), upstreamsAfter.get(name)];
+      if (before === undefined || after === undefined || isDeepStrictEqual(before, after)) continue;
+      const judged = new Set(accounts.filter(({ upstream }) => upstream === name).map((each) => each.partitionKey));
+      found.push({ path: ['upstreams', name], issues: await issuesOfOtherAccounts(scope, before, after, judged) });
+    }
+    return found.filter(({ issues }) => issues.length > 0);
+  };
+}
+
+/** As `watchAccounts`, for a checked config file. Pointers count from the file. */
+export async function watchFile(
+  scope: Scope,
+  file: { readonly upstreams?: object; readonly accounts?: Readonly<Record<string, object>> },
+): Promise<() => Promise<Issue[]>> {
+  const { upstreams = {}, accounts: entries = {} } = file;
+  const accounts = Object.entries(entries).flatMap(([upstream, byKey]) =>
+    Object.keys(byKey).map((partitionKey) => ({ upstream, partitionKey })),
+  );
+  const findIntroduced = await watchAccounts(scope, { upstreams: Object.keys(upstreams), accounts, entries });
+  return async () => (await findIntroduced()).flatMap(({ path, issues }) => below(path, issues));
+}
+
+/** Reports only the first account that has any. */
+async function issuesOfOtherAccounts(
+  scope: Scope,
+  before: UpstreamTerms,
+  upstream: UpstreamTerms,
+  judged: ReadonlySet<string>,
+): Promise<Issue[]> {
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    const page: Row[] = await scope.client.query<Row>(
+      `select ${columns} from sluice.accounts a where a.upstream = $1 and a.partition_key > $2
+        order by a.partition_key limit ${pageRows}`,
+      [upstream.name, after],
+    );
+    for (const row of page.filter(({ partitionKey }) => !judged.has(partitionKey))) {
+      const account = termsOfRow(scope, row, undefined);
+      const faults = introducedAccountFaults({ account, upstream }, { account, upstream: before });
+      if (faults.length === 0) continue;
+      return faults.map(({ upstreamPointer: pointer, code, message }) => ({
+        pointer,
+        code,
+        message: `through the account ${quoted(row.partitionKey)}, ${message}`,
+      }));
+    }
+    after = page[pageRows - 1]?.partitionKey;
+  }
+  return [];
+}
+
+async function readUpstreamTerms(scope: Scope, names: readonly string[]): Promise<Map<string, UpstreamTerms>> {
+  if (names.length === 0) return new Map();
+  const definitions = [...(await readDefinitions(scope.client, 'upstreams', names))];
+  const accountRefs = definitions.map(([upstream]) => ({ upstream, partitionKey: '' }));
+  const states = await readCredentialStates(scope.client, accountRefs);
+  return new Map(
+    definitions.map(([name, definition], at) => {
+      const credentials = states[at] ? open(scope, { ...accountRefs[at]!, ...states[at] }) : null;
+      return [name, termsOfUpstream(name, definition, credentials)];
+    }),
+  );
+}
+
+interface Sealed extends AccountRef {
+  readonly type: Credentials['type'] | null;
+  readonly sealed: Buffer | null;
+}
+
+interface Row extends Sealed {
+  readonly base_url: string | null;
+  readonly headers: Record<string, string>;
+  readonly isIsolated: boolean;
+}
+
+const columns = `a.upstream, a.partition_key as "partitionKey", a.base_url, coalesce(a.headers, '{}') as headers,
+  a.credentials_type as type, a.credentials as sealed, a.written_by is not null as "isIsolated"`;
+
+/** In the order of `accountRefs`. undefined: there is no such account. */
+async function readAccountTerms(
+  scope: Scope,
+  accountRefs: readonly AccountRef[],
+  entries: unknown,
+): Promise<Array<AccountTerms | undefined>> {
+  if (accountRefs.length === 0) return [];
+  const rows = await scope.client.query<Row | { upstream: null }>(
+    `select ${columns} from unnest($1::text[], $2::text[]) with ordinality k (upstream, partition_key, ordinal)
+       left join lateral (select * from sluice.accounts x
+                           where x.upstream = k.upstream and x.partition_key = k.partition_key offset 0) a on true
+      order by k.ordinal`,
+    [column(accountRefs.map(({ upstream }) => upstream)), column(accountRefs.map(({ partitionKey }) => partitionKey))],
+  );
+  return rows.map((row) => (row.upstream === null ? undefined : termsOfRow(scope, row, entries)));
+}
+
+function termsOfRow(scope: Scope, row: Row, entries: unknown): AccountTerms {
+  const entry = membersOf(membersOf(entries)[row.upstream])[row.partitionKey];
+  return termsOfAccount(row, open(scope, row), { isIsolated: row.isIsolated, entry });
+}
+
+function open({ vault }: Scope, { type, sealed, upstream, partitionKey }: Sealed): KnownCredentials {
+  if (type === null || sealed === null) return null;
+  return (vault && openCredentials(vault, sealed, { upstream, partitionKey })) ?? { type, isClosed: true };
+}

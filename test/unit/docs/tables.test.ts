@@ -85,10 +85,19 @@ t.test('the table of variables has every variable, with its default', (t) => {
   t.end();
 });
 
+/** Their schema has a default, but a change that makes them matter must state them. */
+const askedFields = {
+  idempotency_header: 'required',
+  key_ttl_s: 'required with an idempotency_header',
+  rewrite_urls: 'required with gateway',
+  per: 'required with a limit above 0',
+};
+
 /** Fields with their defaults, as the table writes them. */
 function fieldsOf(schema: z.ZodObject, prefix = ''): (string | undefined)[][] {
   return Object.entries(schema.shape).flatMap(([name, field]) => {
     if (name === 'retry') return fieldsOf(retryPolicySchema, 'retry.');
+    if (name in askedFields) return [[name, askedFields[name]]];
     const { success, data } = (field as z.ZodType).safeParse(undefined);
     return [[`${prefix}${name}`, success ? JSON.stringify(data) : 'required']];
   });

@@ -649,7 +649,7 @@ t.test(
     const other = await createTestApp(t, database);
     const body = { items: [{ idempotency_key: 'k', upstream: 'later', path: '/x' }] };
     t.same(codesOf((await post(body)).body.items[0]!), ['unknown_upstream']);
-    const upstream = { base_url: 'https://later.example.test' };
+    const upstream = { base_url: 'https://later.example.test', idempotency_header: null };
     t.equal(
       (await other.app.inject({ method: 'PUT', url: '/admin/upstreams/later', payload: upstream })).statusCode,
       201,

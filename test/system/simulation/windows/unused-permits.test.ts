@@ -11,13 +11,15 @@ import { horizonUs } from '../../../../src/engine/model/windows/sliding-window.t
 import { coverAllBy, neverLeft, useClaims } from '../../../support/claims.ts';
 import { seed } from '../../../support/seed.ts';
 
-const rules = fc.record({
-  limit: fc.integer({ min: 1, max: 12 }),
-  per: fc.constant(1),
-  algorithm: fc.constantFrom('sliding_window', 'token_bucket'),
-  burst: fc.integer({ min: 0, max: 12 }),
-  slack_ms: fc.constant(25),
-}) satisfies fc.Arbitrary<WindowRule>;
+const rules = fc
+  .record({
+    limit: fc.integer({ min: 1, max: 12 }),
+    per: fc.constant(1),
+    algorithm: fc.constantFrom('sliding_window', 'token_bucket'),
+    burst: fc.integer({ min: 0, max: 12 }),
+    slack_ms: fc.constant(25),
+  })
+  .map((rule) => (rule.algorithm === 'token_bucket' ? rule : { ...rule, burst: 0 })) satisfies fc.Arbitrary<WindowRule>;
 
 const histories = fc.array(
   fc.record({

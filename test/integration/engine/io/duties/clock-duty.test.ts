@@ -42,7 +42,13 @@ for (const algorithm of ['sliding_window', 'fixed_window', 'token_bucket']) {
       by_partition: fc.boolean(),
     });
     for (const [nth, { step, per, before, by_partition }] of fc.sample(cases, 6).entries()) {
-      await coverAllBy(store, `limit-${nth}`, { algorithm, limit: 5, burst: 5, per, by_partition });
+      await coverAllBy(store, `limit-${nth}`, {
+        algorithm,
+        limit: 5,
+        burst: algorithm === 'token_bucket' ? 5 : 0,
+        per,
+        by_partition,
+      });
       const calls = [await store.after(10, before), await store.after(-step), await store.after(per * 0.15)];
       t.strictSame(calls, [before, 5 - before, 0], `${step} s back, 5 per ${per} s`);
       t.equal(await store.after(per * 0.85 + 10), 5);

@@ -360,8 +360,8 @@ t.test('a permit that was not used goes back to its windows, and is admitted aga
   for (const algorithm of ['sliding_window', 'fixed_window', 'token_bucket']) {
     const store = await useClaims(t, { max: 1 });
     await store.putUpstream('api');
-    await store.putLimit('slow', { limit: 1, per: 60, algorithm, burst: 1, upstreams: ['api'] });
-    await store.putLimit('account', { limit: 1, per: 60, algorithm, burst: 1, by_partition: true, upstreams: ['api'] });
+    await store.putLimit('slow', { limit: 1, per: 60, algorithm, upstreams: ['api'] });
+    await store.putLimit('account', { limit: 1, per: 60, algorithm, by_partition: true, upstreams: ['api'] });
     await store.addJobs({ count: 2, partitionKey: 'a' });
     // A moment ahead of what was written by the real clock, and standing still.
     await store.setClock((await store.clockUs()) + second);

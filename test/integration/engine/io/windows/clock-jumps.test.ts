@@ -9,7 +9,13 @@ t.test('a jump of the clock forward admits at most N more calls, and a jump back
   const algorithms = ['fixed_window', 'sliding_window', 'token_bucket'];
   for (const algorithm of algorithms) {
     await store.putUpstream(algorithm);
-    await store.putLimit(algorithm, { limit: 3, per: 60, algorithm, burst: 3, upstreams: [algorithm] });
+    await store.putLimit(algorithm, {
+      limit: 3,
+      per: 60,
+      algorithm,
+      burst: algorithm === 'token_bucket' ? 3 : 0,
+      upstreams: [algorithm],
+    });
     await store.addJobs({ count: 12, upstream: algorithm });
   }
   const startUs = (await store.clockUs()) + 1_000_000;

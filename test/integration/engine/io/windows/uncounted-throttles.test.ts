@@ -34,7 +34,13 @@ for (const [nth, algorithm] of algorithmNames.entries()) {
     const store = await useClaims(t, { max: 1 });
     await store.putUpstream('api', { pace: 'off' });
     const own = { algorithm, by_partition: nth % 2 === 1, ...(algorithm === 'calendar_window' && { calendar: 'day' }) };
-    await store.putLimit('day', { ...daily, ...own, limit: 8, burst: 8, counts_throttles: false });
+    await store.putLimit('day', {
+      ...daily,
+      ...own,
+      limit: 8,
+      burst: algorithm === 'token_bucket' ? 8 : 0,
+      counts_throttles: false,
+    });
     await store.putLimit('other', { ...daily, limit: 100 });
     await store.addJobs({ count: 30, partitionKey: 'shop', tenant: 'acme' });
     const drawn = fc.sample(fc.constantFrom(...Object.values(fates)), 40);

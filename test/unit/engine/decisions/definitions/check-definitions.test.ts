@@ -11,7 +11,7 @@ import { containing } from '../../../../support/patterns.ts';
 /** How a header refers to an environment variable. */
 const ref = (name: string) => `\${${name}}`;
 const secrets = new Set(['STRIPE_KEY', 'OTHER_KEY']);
-const stripe = { base_url: 'https://api.example.test' };
+const stripe = { base_url: 'https://api.example.test', idempotency_header: null };
 const noNames = { upstreams: new Set<string>(), queues: new Set<string>() };
 
 const codesOf = (issues: readonly Issue[]) => issues.map(({ pointer, code }) => `${pointer ?? ''} ${code}`);
@@ -36,6 +36,7 @@ t.test('the example of the documentation has no faults', async (t) => {
         base_url: 'https://api.example.test',
         headers: { authorization: `Bearer ${ref('STRIPE_KEY')}` },
         idempotency_header: 'Idempotency-Key',
+        key_ttl_s: 86400,
         timeout_ms: 15000,
         retry: { max_attempts: 5, base_ms: 500, cap_ms: 30000, max_throttles: 100 },
       },
@@ -57,7 +58,7 @@ t.test('all faults come in one go, each with its pointer, code and words', async
       upstream: {},
       upstreams: {
         Stripe: { ...stripe, timeout: 5 },
-        mail: { base_url: 'http://10.0.0.1', headers: { authorization: `Bearer ${ref('STRIPE_KEI')}` } },
+        mail: { ...stripe, base_url: 'http://10.0.0.1', headers: { authorization: `Bearer ${ref('STRIPE_KEI')}` } },
       },
       rate_limits: {
         none: { limit: 1, per: 1 },
@@ -171,8 +172,8 @@ t.test('addresses that are not public need allow_private_addresses', async (t) =
   ];
   hosts.push('192.168.1.1', '169.254.169.254', '100.64.0.1', 'LOCALHOST.', '[fe80::1]');
   for (const host of hosts) {
-    t.same(upstreamCodes({ base_url: `http://${host}` }), ['/base_url base_url_private'], host);
-    t.same(upstreamCodes({ base_url: `http://${host}`, allow_private_addresses: true }), [], host);
+    t.same(upstreamCodes({ ...stripe, base_url: `http://${host}` }), ['/base_url base_url_private'], host);
+    t.same(upstreamCodes({ ...stripe, base_url: `http://${host}`, allow_private_addresses: true }), [], host);
   }
   for (const host of [
     '8.8.8.8',
@@ -181,7 +182,7 @@ t.test('addresses that are not public need allow_private_addresses', async (t) =
     'localhost.example.test',
     '10.0.0.1.example.test',
   ]) {
-    t.same(upstreamCodes({ base_url: `http://${host}` }), [], host);
+    t.same(upstreamCodes({ ...stripe, base_url: `http://${host}` }), [], host);
   }
 });
 
@@ -196,21 +197,22 @@ t.test('base_url: what could not be kept or called is refused', async (t) => {
     'https://a.test/\u0000',
     'https://a.test/\ud800',
   ];
-  for (const base_url of bad) t.same(upstreamCodes({ base_url }), ['/base_url invalid'], JSON.stringify(base_url));
+  for (const base_url of bad)
+    t.same(upstreamCodes({ ...stripe, base_url }), ['/base_url invalid'], JSON.stringify(base_url));
   for (const base_url of [
     'http://a.test',
     'https://a.test:8443/v1/',
     'https://a.test/v1?tenant=1',
     'https://bücher.test',
   ]) {
-    t.same(upstreamCodes({ base_url }), [], base_url);
+    t.same(upstreamCodes({ ...stripe, base_url }), [], base_url);
   }
   t.same(upstreamCodes({}), ['/base_url required']);
 });
 
 // nodejs/undici#5059 and CVE-2023-23936: a header that would split or reframe the request is refused when it is defined.
 t.test('headers of an upstream cannot steer the connection or the service', async (t) => {
-  const codes = (headers: object) => upstreamCodes({ ...stripe, headers });
+  const codes = (headers: object) => upstreamCodes({ ...stripe, idempotency_header: 'Idempotency-Key', headers });
   t.same(codes({ 'X-Api-Key': 'v', accept: 'text/plain; q=0.5' }), []);
   for (const name of [
     'Host',
@@ -249,7 +251,7 @@ t.test('reconcile: its path stays below base_url and names the key, an answer sa
 
 t.test('one wrong field does not hide what is wrong with the others', async (t) => {
   const headers = { host: 'x', 'x-a': ref('PATH') };
-  t.same(upstreamCodes({ base_url: 'http://127.0.0.1', timeout_ms: 0, extra: 1, headers }), [
+  t.same(upstreamCodes({ ...stripe, base_url: 'http://127.0.0.1', timeout_ms: 0, extra: 1, headers }), [
     '/timeout_ms invalid',
     '/extra unknown_field',
     '/base_url base_url_private',

@@ -45,7 +45,10 @@ for (const [base_url, code, message] of [
   ),
 ] as const) {
   t.test(`${base_url} has one issue, which shows no value`, async (t) => {
-    const { definitions, issues } = expandVariables({ upstreams: { a: { base_url } } }, variables);
+    const { definitions, issues } = expandVariables(
+      { upstreams: { a: { base_url, idempotency_header: null } } },
+      variables,
+    );
     t.match(
       [...issues, ...checkConfigFile(definitions, variables)],
       strictly({ length: 1, 0: { pointer: '/upstreams/a/base_url', code, message } }),

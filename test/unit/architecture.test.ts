@@ -228,7 +228,8 @@ t.test('every database function that is called exists, and each is called', asyn
     new Set(texts.flatMap((text) => [...text.matchAll(pattern)].map((match) => match[1]!)));
   const created = namesIn(sql, /^create (?:function|type) fn\.(\w+)/gm);
   // The end of types.sql makes a function for each type that it lists.
-  for (const type of namesIn(sql, /'fn\.(\w+)'/g)) created.add(`new_${type}`);
+  const listed = [...namesIn(sql, /foreach v_type in array array\[([^\]]+)/g)];
+  for (const type of namesIn(listed, /'fn\.(\w+)'/g)) created.add(`new_${type}`);
   const called = namesIn(
     [...sql.map((text) => text.replace(/^create \w+ fn\.\w+/gm, '')), ...src.map(({ code }) => code)],
     /(?:\bfn|\$\{fn\})\.(\w+)/g,

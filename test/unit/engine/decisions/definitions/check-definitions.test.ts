@@ -207,7 +207,7 @@ t.test('base_url: what could not be kept or called is refused', async (t) => {
   ]) {
     t.same(upstreamCodes({ ...stripe, base_url }), [], base_url);
   }
-  t.same(upstreamCodes({}), ['/base_url required']);
+  t.same(upstreamCodes({ idempotency_header: null }), ['/base_url required']);
 });
 
 // nodejs/undici#5059 and CVE-2023-23936: a header that would split or reframe the request is refused when it is defined.
@@ -259,7 +259,12 @@ t.test('one wrong field does not hide what is wrong with the others', async (t) 
     '/headers/x-a secret_not_allowed',
   ]);
   t.same(
-    upstreamCodes({ headers: { 'bad name': 'x' }, allow_private_addresses: 'yes', base_url: 'http://127.0.0.1' }),
+    upstreamCodes({
+      ...stripe,
+      headers: { 'bad name': 'x' },
+      allow_private_addresses: 'yes',
+      base_url: 'http://127.0.0.1',
+    }),
     ['/headers/bad name invalid', '/allow_private_addresses invalid', '/base_url base_url_private'],
   );
   t.same(limitCodes({ per: 0, upstreams: 'stripe' }), ['/per invalid_period', '/upstreams invalid']);

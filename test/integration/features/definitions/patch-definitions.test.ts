@@ -9,7 +9,6 @@ import { createTestApp } from '../../../support/app.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
 import { testLogger } from '../../../support/log.ts';
 import { backsOff, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
-import { strictly } from '../../../support/patterns.ts';
 
 const api = '/admin/upstreams/api';
 const base_url = 'https://api.example.test';

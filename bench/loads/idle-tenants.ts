@@ -68,11 +68,11 @@ async function statementsPerJob(
   seconds: number,
   { idle, polls }: { readonly idle: number; readonly polls: boolean },
 ): Promise<number> {
-  const upstream = await scene.startUpstream(admin, 'api');
+  const names = Array.from({ length: tenants.busy + idle }, (_, nth) => `tenant-${nth}`);
+  const upstream = await scene.startUpstream(admin, 'api', { tenants: names });
   await admin.putRateLimit('api', { limit: 1_000, per: 1, upstreams: ['api'] });
   const clients: TestClient[] = [];
-  while (clients.length < tenants.busy + idle) {
-    const tenant = `tenant-${clients.length}`;
+  for (const tenant of names) {
     const { key } = await admin.admin.apiKeys.create({ name: tenant, tenant, scopes: ['submit', 'read'] });
     clients.push(new TestClient(admin.baseUrl, key));
   }

@@ -40,10 +40,12 @@ async function measure(scene: Scene, dist: string, nodeOptions: string, body: Bl
   const target = await scene.stage.createEmptyDatabase('large_submissions');
   const env = { SLUICE_ADMIN_KEY: adminKey, NODE_OPTIONS: nodeOptions };
   const replica = await scene.stage.startService(target, { dist, env, warns: true });
-  const upstream = await scene.startUpstream(new TestClient(replica.url, adminKey), 'api', { timeout_ms: 60_000 });
+  const teams = Array.from({ length: tenants }, (_, nth) => `team-${nth}`);
+  const definition = { timeout_ms: 60_000, tenants: teams };
+  const upstream = await scene.startUpstream(new TestClient(replica.url, adminKey), 'api', definition);
 
   const startMs = clock.monotonicMs();
-  const submissions = Array.from({ length: tenants }, (_, tenant) => submit(replica.url, `team-${tenant}`, body));
+  const submissions = teams.map((team) => submit(replica.url, team, body));
   const refusals = (await Promise.all(submissions)).reduce((sum, each) => sum + each);
   const seconds = (clock.monotonicMs() - startMs) / 1000;
   const jobs = tenants * batch.items;

@@ -119,6 +119,7 @@ async function prepare({ client: admin, upstream }: Side, id: string, each: Case
   const { waitsFor, perMinute = usualPerMinute } = each;
   await upstream.setFaults(waitsFor === 'retry-after' ? { throttled: 1, retryAfterSeconds: 600 } : {});
   await admin.admin.upstreams.put(id, {
+    tenants: [id],
     base_url: `${upstream.url}/${id}`,
     idempotency_header: 'Idempotency-Key',
     key_ttl_s: 86_400,

@@ -162,6 +162,7 @@ async function startSluice({ stage, target, upstream }: Site, each: Case, dist: 
   const admin = new TestClient(replicas[0]!.url, adminKey);
   for (const name of each.burstEveryMs ? ['batches', 'events'] : ['batches']) {
     await admin.admin.upstreams.put(name, {
+      tenants: ['shop'],
       base_url: `${upstream.url}/${name}`,
       idempotency_header: 'Idempotency-Key',
       key_ttl_s: 86_400,

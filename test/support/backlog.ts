@@ -6,7 +6,7 @@ type Intake = Awaited<ReturnType<typeof useIntake>>;
 export async function addBacklog(intake: Intake, kind: 'dismissed' | 'open'): Promise<void> {
   const post = async (url: string, payload: object) =>
     (await intake.app.app.inject({ method: 'POST', url, payload, headers: { 'sluice-tenant': 'archive' } })).json();
-  await intake.putUpstream('archive', { base_url: 'https://archive.example.test' });
+  await intake.putUpstream('archive', { tenants: ['archive'], base_url: 'https://archive.example.test' });
   await intake.putQueue('archive', {});
   const defaults = { upstream: 'archive', queue: 'archive', method: 'POST', path: '/orders', body: {} };
   for (const length of [1_000, 1]) {

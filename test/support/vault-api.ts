@@ -45,6 +45,7 @@ export async function recordingServer(t: Test, reply: (call: SeenCall) => Reply 
 
 export async function useVault(t: Test, baseUrl: string, vault = new Vault([newKey()]), fresh = false) {
   const intake = await useIntake(t, { fresh, app: { vault, secrets: new Set(['API_KEY', 'OTHER_KEY']) } });
+  await intake.putUpstream('api', { accounts: 'optional' });
   const send = async (method: 'PUT' | 'POST' | 'DELETE', url: string, payload?: object) => {
     const answer = await intake.app.app.inject({ method, url, ...(payload && { payload }) });
     if (answer.statusCode >= 300) throw new Error(`${url} answered ${answer.payload}`);

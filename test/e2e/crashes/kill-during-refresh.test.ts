@@ -28,7 +28,12 @@ t.test('a kill at each step of a refresh costs the grant only between the reques
   const key = randomBytes(32);
   const intake = await useIntake(t, { app: { vault: new Vault([key]) } });
   const provider = await OAuthProvider.start(t);
-  await intake.putUpstream('api', { base_url: provider.url, allow_private_addresses: true, timeout_ms: 1_000 });
+  await intake.putUpstream('api', {
+    accounts: 'optional',
+    base_url: provider.url,
+    allow_private_addresses: true,
+    timeout_ms: 1_000,
+  });
   const start = (plan?: string) =>
     startService(t, {
       databaseUrl: intake.connectionString,

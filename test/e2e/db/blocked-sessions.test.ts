@@ -10,7 +10,7 @@ t.test('work goes on beside a blocked request and a blocked settle', async (t) =
   const { client, database, services, upstream } = await startFleet(t, {
     env: { ...shortLease, SLUICE_ADMIN_KEY: 'admin-key-of-the-blocked-sessions-test' },
     upstream: { rules: [{ times: 1, answer: { gate: 'first' } }] },
-    definition: { timeout_ms: 60_000 },
+    definition: { tenants: ['default', 'other'], timeout_ms: 60_000 },
   });
   const body = { name: 'other', tenant: 'other', scopes: ['submit', 'read'] };
   const { key } = await client.call<{ key: string }>('POST', '/admin/api-keys', { body });

@@ -230,7 +230,8 @@ t.test('a poll that follows an empty one reads nothing for itself, and gets its 
 });
 
 t.test('a poll finds a result behind more results of another tenant than one statement numbers', async (t) => {
-  const { app, get, submit, database, waiting } = await setup(t);
+  const { app, get, submit, database, waiting, putUpstream } = await setup(t);
+  await putUpstream('api', { tenants: ['default', 'other'] });
   const later = { run_at: '2999-01-01T00:00:00Z' };
   const headers = { 'sluice-tenant': 'other' };
   const jobIds: string[] = [];

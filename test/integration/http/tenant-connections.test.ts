@@ -8,6 +8,7 @@ import { tenantClient } from '../../support/tenants.ts';
 
 t.test('a tenant is served while more batches of another one wait than there are connections', async (t) => {
   const intake = await useIntake(t, { fresh: true, max: 4 });
+  await intake.putUpstream('api', { tenants: ['default', 'other'] });
   const other = await tenantClient(intake, 'other');
   await intake.submit([{ idempotency_key: 'first' }]);
   const locker = new pg.Client(intake.connectionString);
@@ -26,6 +27,7 @@ t.test('a tenant is served while more batches of another one wait than there are
 
 t.test('a tenant is served while more cancellations of another one wait than there are connections', async (t) => {
   const intake = await useIntake(t, { max: 4 });
+  await intake.putUpstream('api', { tenants: ['default', 'other'] });
   const other = await tenantClient(intake, 'other');
   const [job] = await intake.submit([{ idempotency_key: 'first' }]);
   const locker = new pg.Client(intake.connectionString);

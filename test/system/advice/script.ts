@@ -76,7 +76,7 @@ export class Script {
   /** Also brings back a deleted upstream. */
   async define(changes: object = {}): Promise<void> {
     this.#upstream = { ...this.#upstream, ...changes };
-    await this.service.define(this.#upstream);
+    await this.service.define({ ...this.#upstream, tenants: ['default', 'shop'] });
     const { hasAccount, tenant } = this.case;
     if (hasAccount) await this.send('PUT', '/admin/upstreams/api/accounts/one', { tenant });
     this.isDefined = true;

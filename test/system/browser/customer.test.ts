@@ -8,7 +8,7 @@ import { openBrowser } from './browser.ts';
 t.test('a tile leads to its jobs, and the list changes only the filtered ones', async (t) => {
   t.setTimeout(300_000);
   const { url, client } = await useComposedService(t);
-  await client.putUpstream('shops', (await useUpstream(t)).url, { paused: true });
+  await client.putUpstream('shops', (await useUpstream(t)).url, { tenants: ['acme'], paused: true });
   const { key } = await client.admin.apiKeys.create({ name: 'app', tenant: 'acme', scopes: ['submit', 'read'] });
   const app = new SluiceClient({ baseUrl: url, apiKey: key });
   const { items } = await app.submitBatch({

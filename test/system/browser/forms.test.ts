@@ -275,7 +275,11 @@ t.test('an account gets each kind of credentials, and one new value needs none o
   t.setTimeout(120_000);
   const server = await recordingServer(t);
   const path = '/admin/upstreams/shops/accounts/shop';
-  await ask('PUT', '/admin/upstreams/shops', { base_url: server.url, allow_private_addresses: true });
+  await ask('PUT', '/admin/upstreams/shops', {
+    accounts: 'optional',
+    base_url: server.url,
+    allow_private_addresses: true,
+  });
   await ask('PUT', path, { headers: { 'x-plan': 'free', 'x-trial': 'yes' } });
   await page.goto(`${url}/#/upstreams/shops?account=shop`);
   /** Returns the next call that the API gets for the account. */

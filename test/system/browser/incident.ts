@@ -110,7 +110,7 @@ export async function produceIncident(t: Test, { staysDown = false } = {}) {
   const { connectionString, database } = await createTestDatabase(t);
   const service = await startService(t, { databaseUrl: connectionString, env: { SLUICE_ADMIN_KEY: adminKey } });
   const { url, client: admin } = service;
-  const calm = { outage: null, pace: 'off' };
+  const calm = { tenants: ['*'], outage: null, pace: 'off' };
   await admin.putUpstream('shops', api.url, { ...calm, idempotency_header: null, accounts: 'required' });
   await admin.putRateLimit('per-shop', { limit: 40, per: 1, by_partition: true, upstreams: ['shops'] });
   await admin.putUpstream('analytics', api.url, {

@@ -27,7 +27,7 @@ async function useOperator(t: Test) {
     button: (name: string) => visitor.page.getByRole('button', { name, exact: true }),
     field: (label: string) => visitor.page.getByLabel(label, { exact: true }),
     tenantsOf: async (name: string) =>
-      (await client.call<{ tenants?: string[] }>('GET', `/admin/upstreams/${name}`)).tenants ?? 'all',
+      (await client.call<{ tenants: string[] }>('GET', `/admin/upstreams/${name}`)).tenants,
     submit: (tenant: string, jobs: number, defaults: object = {}) =>
       as(tenant).submitBatch({
         defaults: { upstream: 'crm', path: `/${tenant}`, ...defaults },
@@ -38,7 +38,7 @@ async function useOperator(t: Test) {
 
 t.test('among 100 tenants, each number of the overview leads to its jobs', async (t) => {
   const { url, client, api, as, submit, page, button, sees, inspect, errors } = await useOperator(t);
-  await client.putUpstream('crm', api.url, { paused: true });
+  await client.putUpstream('crm', api.url, { tenants: ['*'], paused: true });
   await client.putUpstream('mail', api.url);
   const table = page.getByRole('table', { name: 'Tenants with the most waiting jobs' });
   const figure = (name: string) => page.locator('.figures > div', { hasText: name }).getByRole('link');
@@ -89,17 +89,15 @@ t.test('among 100 tenants, each number of the overview leads to its jobs', async
   t.same(errors, []);
 });
 
-t.test('the form of an API shows its tenants, and drops them only on request', async (t) => {
+t.test('the form of an API shows its tenants, and admits all only on request', async (t) => {
   const { url, client, api, tenantsOf, page, button, field, sees, inspect } = await useOperator(t);
   await client.putUpstream('crm', api.url);
-  const [tick, names] = [field('Allow only certain tenants'), field('Allowed tenants')];
+  const names = field('Allowed tenants');
   const save = async () => {
     await button('Save').click();
     await sees('Saved crm.');
-    const said = await page.getByRole('status').textContent();
     await page.reload();
-    await tick.waitFor();
-    return said;
+    await names.waitFor();
   };
   /** New credentials make the form save with a PUT, and not with a PATCH. */
   const enterToken = async () => {
@@ -107,7 +105,8 @@ t.test('the form of an API shows its tenants, and drops them only on request', a
     await field('Token').fill('a-token');
   };
   await page.goto(`${url}/#/upstreams/crm?edit`);
-  await tick.check();
+  t.equal(await names.inputValue(), 'default');
+  await names.fill('');
   await save();
   t.strictSame(await tenantsOf('crm'), []);
 
@@ -131,19 +130,14 @@ t.test('the form of an API shows its tenants, and drops them only on request', a
     .waitFor();
   await inspect(t, 'the form with tenants');
 
-  await tick.uncheck();
+  await names.fill('*');
   await save();
-  t.equal(await tenantsOf('crm'), 'all');
+  t.strictSame(await tenantsOf('crm'), ['*']);
 
   await field('Time limit of a call, in milliseconds').fill('9000');
   await client.call('PATCH', '/admin/upstreams/crm', { body: { tenants: ['hr'], credentials: null } });
   await save();
   t.strictSame(await tenantsOf('crm'), ['hr'], 'a list that another operator has set stays');
-
-  await tick.uncheck();
-  await enterToken();
-  t.match(await save(), /Warning: .*tenant/);
-  t.equal(await tenantsOf('crm'), 'all');
 });
 
 t.test('a correction in the first run keeps the tenants', async (t) => {
@@ -163,7 +157,7 @@ t.test('a correction in the first run keeps the tenants', async (t) => {
 
 t.test('the held job of an excluded tenant says why, and continues once the tenant is allowed', async (t) => {
   const { url, client, api, as, submit, page, button, sees } = await useOperator(t);
-  await client.putUpstream('crm', api.url, { paused: true });
+  await client.putUpstream('crm', api.url, { tenants: ['*'], paused: true });
   const jobId = (await submit('ads', 1)).items[0]!.job_id!;
   const reaches = (state: string) => eventually(state, async () => (await as('ads').getJob(jobId)).state === state);
   await client.call('PATCH', '/admin/upstreams/crm', { body: { tenants: ['hr'], paused: false } });

@@ -38,7 +38,7 @@ const { url, client } = await startService(t, {
 const { page, inspect } = await openBrowser(t, { width: 1440, height: 900 });
 
 for (const name of ['payments', 'books', 'crm', 'mail', 'shop']) {
-  await client.putUpstream(name, api.url, { timeout_ms: 600_000 });
+  await client.putUpstream(name, api.url, { accounts: 'optional', timeout_ms: 600_000 });
 }
 await client.putRateLimit('payments', { limit: 300, per: 600, upstreams: ['payments'] });
 await client.putRateLimit('mail-daily', { limit: 10_000, per: 86_400, upstreams: ['mail'] });

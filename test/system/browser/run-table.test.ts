@@ -200,6 +200,7 @@ t.test('a person without a terminal runs a table', async (t) => {
     const { key } = await client.call<{ key: string }>('POST', '/admin/api-keys', {
       body: { name: 'acme', tenant: 'acme', scopes: ['submit', 'read'] },
     });
+    await client.call('PATCH', '/admin/upstreams/api', { body: { tenants: ['default', 'acme'] } });
     const field = (label: string) => page.getByLabel(label, { exact: true });
     const click = (name: string) => page.locator('a, button').getByText(name, { exact: true }).click();
     const upload = async (content: string | Buffer) => {

@@ -56,7 +56,7 @@ async function setup(t: Test) {
   };
   /** Of the two accounts of `books`, `zenith` has lost its grant. Resolves with the id of their batch. */
   const revokeGrant = async () => {
-    await client.putUpstream('books', upstream.url);
+    await client.putUpstream('books', upstream.url, { accounts: 'optional' });
     const grant = { type: 'oauth2_refresh_token', token_url: `${upstream.url}/token`, client_id: 'app' };
     const accounts = { acme: {}, zenith: { credentials: { ...grant, refresh_token: 'revoked' } } };
     for (const [key, body] of Object.entries(accounts)) {
@@ -266,7 +266,7 @@ t.test('every page shows the same state and cause', async (t) => {
   }
 
   await t.test('a batch offers Resume for an account that a rule has stopped', async (t) => {
-    await client.putUpstream('desk', upstream.url, { rules: [{ status: 401, then: 'stop' }] });
+    await client.putUpstream('desk', upstream.url, { accounts: 'optional', rules: [{ status: 401, then: 'stop' }] });
     await client.call('PUT', '/admin/upstreams/desk/accounts/west', {
       body: { credentials: { type: 'bearer', token: 'expired-token' } },
     });

@@ -20,7 +20,7 @@ t.test('an operator creates a key, retries the failures of its tenant, and revok
     databaseUrl: connectionString,
     env: { SLUICE_ADMIN_KEY: adminKey },
   });
-  await client.putUpstream('shop', upstream.url, { gateway: true, rewrite_urls: false });
+  await client.putUpstream('shop', upstream.url, { tenants: ['*'], gateway: true, rewrite_urls: false });
   const { page, sees, inspect, errors } = await openBrowser(t, { width: 390, height: 844 });
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const tenantSwitch = page.getByRole('combobox', { name: 'Tenant' });

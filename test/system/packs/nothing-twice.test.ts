@@ -43,8 +43,8 @@ async function setup(t) {
   const definition = {
     retry: { max_attempts: 12, base_ms: 100, cap_ms: 400 },
     outage: null,
+    tenants,
     accounts: 'required',
-    account_secrets: [],
   };
   const apis = [];
   for (const [nth, kind] of kinds.entries()) {

@@ -18,7 +18,12 @@ t.test('100 clients poll their batches until success, and nginx with a limit acc
   const { connectionString } = await createTestDatabase(t);
   const { url } = await startService(t, { databaseUrl: connectionString, env: { SLUICE_ADMIN_KEY: adminKey } });
   const admin = new TestClient(url, adminKey);
-  await admin.putUpstream('api', nginx.url, { retry: { for_s: 86_400 }, pace: 'even', timeout_ms: hangMs });
+  await admin.putUpstream('api', nginx.url, {
+    tenants: ['shop'],
+    retry: { for_s: 86_400 },
+    pace: 'even',
+    timeout_ms: hangMs,
+  });
   await admin.putRateLimit('api', { limit: perSecond, per: 1, upstreams: ['api'] });
   const { key } = await admin.admin.apiKeys.create({ name: 'shop', tenant: 'shop', scopes: ['submit', 'read'] });
 

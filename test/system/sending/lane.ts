@@ -52,6 +52,7 @@ export class Lane {
     const pack = { method: 'POST', path: '/charges', items: '', max_items: jobsPerCall, unlisted: 'success' };
     await this.#client.putUpstream(this.name, url ?? (await this.#startApi(scope, 0)), {
       pace,
+      ...(accounts && { accounts: 'optional' }),
       timeout_ms: hangMs,
       // By the time of a retry, the neighbour's quick claims have made the permits short again.
       retry: { base_ms: 3_000, cap_ms: 3_000 },

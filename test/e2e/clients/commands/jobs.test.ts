@@ -12,7 +12,7 @@ const asTerminal = '--import=data:text/javascript,process.stdin.isTTY=true';
 t.test('an operator acts on the jobs of one shop', async (t) => {
   t.setTimeout(300_000);
   const { url, client } = await useComposedService(t);
-  await client.putUpstream('shops', (await useUpstream(t)).url, { paused: true });
+  await client.putUpstream('shops', (await useUpstream(t)).url, { tenants: ['acme'], paused: true });
   const { key } = await client.admin.apiKeys.create({ name: 'app', tenant: 'acme', scopes: ['submit', 'read'] });
   const app = new SluiceClient({ baseUrl: url, apiKey: key });
   const { items } = await app.submitBatch({

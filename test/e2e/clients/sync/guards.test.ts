@@ -142,7 +142,8 @@ t.test('--moved accepts another key column only with most of the same keys', asy
 
 t.test('the state of a tenant works with its keys, and with no others', async (t) => {
   const { key: apiKey } = await client.admin.apiKeys.create({ name: 'a', tenant: 'acme', scopes: ['submit', 'read'] });
-  const { night, refused, synced } = await setup(t);
+  const { declare, night, refused, synced } = await setup(t);
+  await declare({ tenants: ['default', 'acme'] });
   await night({ mug: 8, pot: -1 }, 1, ['POST mug', 'POST pot'], { pot: 'refused' }, { apiKey, flags: ['--new'] });
   await refused({ mug: 9, pot: 30 }, /tenant.*acme.*--moved/s);
   await synced({ mug: 9, pot: 30 }, ['PUT mug', 'POST pot'], { apiKey: adminKey, flags: ['--tenant', 'acme'] });
@@ -155,6 +156,7 @@ t.test('for an account with its own base_url, only that address counts', async (
   const other = await startShop(t);
   const putAccount = (base_url: string) =>
     client.call('PUT', `/admin/upstreams/${upstream}/accounts/north`, { body: { base_url } });
+  await declare({ accounts: 'optional' });
   await putAccount(shop.url);
   await synced(numbered(2), callsFor('POST', numbered(2)), { flags: ['--new'] });
   await declare({ base_url: other.url });

@@ -27,6 +27,7 @@ async function setup(t) {
   const api = await useApiWithKeys(t);
   const patient = { outage: null, pace: 'off', retry: { max_attempts: 1000, base_ms: 50, cap_ms: 100 } };
   await operator.putUpstream('payroll', api.url, {
+    tenants: ['*'],
     ...patient,
     gateway: true,
     rewrite_urls: false,
@@ -50,12 +51,13 @@ async function setup(t) {
     ],
   });
   await operator.putUpstream('ledger', api.url, {
+    tenants: ['*'],
     ...patient,
     idempotency_header: null,
     cooldown_s: 0.5,
     lookups: [{ method: 'POST', path: '/loses', key: '/id', get: '/search?id={key}', list: '', record_key: '/id' }],
   });
-  await operator.putUpstream('shops', api.url, { accounts: 'required', account_origins: [api.url] });
+  await operator.putUpstream('shops', api.url, { tenants: ['*'], accounts: 'required', account_origins: [api.url] });
   const wish = { name: 'marketing', tenant: 'marketing', scopes: scopes.filter((scope) => scope !== 'admin') };
   const { key } = await operator.admin.apiKeys.create(wish);
   const tenant = new TestClient(url, key);
@@ -195,7 +197,7 @@ t.test('an excluded tenant tries each operation, and the API sees no request', a
 
 t.test('items, callbacks and a due callback are refused with one code', async (t) => {
   const { url, key, api, tenant, operator, submit, allow, untilAtRest } = await setup(t);
-  await operator.putUpstream('open', api.url);
+  await operator.putUpstream('open', api.url, { tenants: ['*'] });
   await operator.call('POST', '/admin/upstreams/open/pause');
   const open = batchOf(item('open', '/works', { upstream: 'open' }));
   const { batch_id } = await submit({ ...open, callback });

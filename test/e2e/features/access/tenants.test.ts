@@ -14,6 +14,7 @@ interface List {
 
 async function setup(t: Test) {
   const intake = await useIntake(t);
+  await intake.putUpstream('api', { tenants: ['*'] });
   const of = (tenant: string) => tenantClient(intake, tenant);
   return { intake, acme: await of('acme'), beta: await of('beta') };
 }
@@ -184,8 +185,8 @@ t.test("dead letters, cooldowns and workers: an operator with another tenant's k
       { path: '/slow', answer: { status: 200, gate: 'never' } },
     ],
   });
-  await intake.putUpstream('down', { base_url: upstream.url, allow_private_addresses: true });
-  await intake.putUpstream('slow', { base_url: upstream.url, allow_private_addresses: true });
+  await intake.putUpstream('down', { tenants: ['*'], base_url: upstream.url, allow_private_addresses: true });
+  await intake.putUpstream('slow', { tenants: ['*'], base_url: upstream.url, allow_private_addresses: true });
   await intake.putLimit('down', { limit: 100, per: 60, upstreams: ['down'] });
   const worker = await startWorker(t, { connectionString: intake.connectionString });
   const idOf = async (item: object) => {

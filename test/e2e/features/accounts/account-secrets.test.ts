@@ -19,7 +19,7 @@ const typed = { credentials: headerCredentials(foreign) };
 /** The upstream `pay` uses OTHER_KEY. No worker runs. */
 async function setup(t: Test, uses: object = { headers: { authorization: `Bearer ${foreign}` } }) {
   const api = await useVault(t, 'https://api.example.test');
-  await api.putApi();
+  await api.putApi({ account_secrets: ['*'] });
   await api.send('PUT', '/admin/upstreams/pay', { base_url: pay, ...uses });
   const accounts = accountsOf(api.app);
   const errorsOf = ({ body }: Awaited<ReturnType<typeof accounts.put>>) =>
@@ -66,20 +66,23 @@ t.test('only listed secrets are filled into an account, and the upstream keeps i
 t.test('plain text is checked as what it is, also in the config file', async (t) => {
   const issuesOf = (account_secrets: unknown, account: object) =>
     checkConfigFile(
-      { upstreams: { api: { base_url: shop, account_secrets } }, accounts: { api: { a: account } } },
+      {
+        upstreams: { api: { base_url: shop, accounts: 'required', account_secrets } },
+        accounts: { api: { a: account } },
+      },
       { secrets },
     ).map(({ pointer, code }) => `${pointer?.split('/').at(-1)} ${code}`);
   const odd = { headers: { a: `\${PATH} \${` } };
-  t.same(issuesOf([], odd), []);
-  t.same(issuesOf(undefined, odd), ['a secret_not_allowed', 'a invalid']);
+  t.same(issuesOf([], { headers: { a: '${' } }), []);
+  t.same(issuesOf(['*'], odd), ['a secret_not_allowed', 'a invalid']);
   t.same(issuesOf(['PATH'], {}), ['0 secret_not_allowed']);
   t.same(issuesOf([own], {}), ['0 invalid']);
   const named = { credentials: { ...client, token_url: own, header: own } };
-  t.same(issuesOf([], named), ['header invalid', 'token_url invalid']);
+  t.same(issuesOf([], named), ['header invalid', 'token_url invalid', 'a secret_not_allowed']);
   t.same(issuesOf(['API_KEY'], named), []);
 });
 
-t.test('without the list, no field of an account takes a foreign secret to another origin', async (t) => {
+t.test('with "*", no field of an account takes a foreign secret to another origin', async (t) => {
   const { put, accounts } = await setup(t);
   const fields: Array<[string, object]> = [
     ['value', headerCredentials(`Bearer ${foreign}`)],
@@ -114,7 +117,7 @@ t.test('a foreign secret may go to the origins of its upstream, and stays there'
   t.same(await put('c', typed), []);
   t.same(await putApi({}), ['/account_secrets secret_not_allowed'], 'the account would move with its upstream');
   t.same(await putApi({ headers: { a: foreign } }), [], 'the upstream uses the secret too');
-  t.same(await put('c', { base_url: 'https://any.example.test' }), []);
+  t.same(await put('c', { base_url: 'https://any.example.test', headers: { a: 'own' } }), []);
 });
 
 t.test('an account of the file keeps its foreign secret through a PUT, but cannot move', async (t) => {
@@ -124,12 +127,12 @@ t.test('an account of the file keeps its foreign secret through a PUT, but canno
   t.same(await put('a', { base_url: login }), ['/credentials/value secret_not_allowed']);
 });
 
-t.test('removing the list does not turn typed text into a foreign secret', async (t) => {
+t.test('"*" in place of a list does not turn typed text into a foreign secret', async (t) => {
   const { put, putApi, apply } = await setup(t);
   t.same(await putApi({ account_secrets: [] }), []);
   t.same(await put('a', typed), []);
-  t.same(await putApi({}), ['/account_secrets secret_not_allowed']);
-  const file = { revision: 1, upstreams: { api: { base_url: shop } } };
+  t.same(await putApi({ account_secrets: ['*'] }), ['/account_secrets secret_not_allowed']);
+  const file = { revision: 1, upstreams: { api: { base_url: shop, account_secrets: ['*'] } } };
   await t.rejects(apply(file), { code: 'invalid_definition' });
   await t.resolves(apply({ ...file, accounts: { api: { a: typed } } }), 'the file may give the secret');
 });

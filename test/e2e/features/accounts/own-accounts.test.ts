@@ -86,6 +86,7 @@ async function setup(t: Test) {
     headers: { 'x-literal': 'canary-header', 'x-secret': secret },
     credentials: oauth(api),
     tls: { ca: authority.ca, cert: identity.cert, key: '${TLS_KEY}' },
+    tenants: ['*'],
     accounts: 'required',
     account_secrets: ['SECRET'],
     account_origins: [one, two],
@@ -162,7 +163,7 @@ t.test('no kind of call of an application’s account has anything of the operat
 
   await must('PUT', stored('a'), await must('GET', stored('a')));
   t.equal((await live('a')).status, 200, 'an operator sends back what a GET has shown');
-  await must('PATCH', 'upstreams/shops', { base_url: `${api}/v2`, account_secrets: null, account_origins: [two] });
+  await must('PATCH', 'upstreams/shops', { base_url: `${api}/v2`, account_secrets: ['*'], account_origins: [two] });
   const calls = seen.length;
   t.match(await jobs('a', { path: '/x' }), strictly([{ state: 'held' }]), 'its origin is no longer allowed');
   t.equal(seen.length, calls);

@@ -34,8 +34,9 @@ const refused = {
 
 async function setup(t: Test, options: TestDatabaseOptions = {}) {
   const intake = await useIntake(t, { ...options, app: { signsCallbacks: true } });
+  await intake.putUpstream('api', { tenants: ['*'] });
   const { database } = intake;
-  await intake.putUpstream('app', { paused: true });
+  await intake.putUpstream('app', { tenants: ['*'], paused: true });
   const workerId = await newWorker(database);
   const submit = async (keys: readonly string[], events?: readonly string[], more: object = {}) => {
     const items = keys.map((key) => ({ idempotency_key: key, ...more }));

@@ -41,7 +41,7 @@ t.test('one account of a stream needs consent', async (t) => {
     response.end();
   });
   const local = { allow_private_addresses: true };
-  await intake.putUpstream('api', { ...local, base_url: provider.url });
+  await intake.putUpstream('api', { ...local, base_url: provider.url, accounts: 'optional' });
   await intake.putUpstream('app', { ...local, base_url: `http://127.0.0.1:${await listen(t, receiver)}` });
   const client = await clientOf(t, intake.app);
   const connect = (account: string, grant: string) =>

@@ -56,7 +56,7 @@ t.test('nothing is copied to a cell in which the plain text of an account would 
   const copy = () => copyAccounts(old.database, young.database, ['api']);
   await old.putApi({ account_secrets: [] });
   await old.putAccount('a', bearer(`\${API_KEY}`));
-  for (const account_secrets of [null, ['API_KEY']]) {
+  for (const account_secrets of [['*'], ['API_KEY']]) {
     await young.putApi({ account_secrets });
     t.match(await copy(), containing('set "account_secrets": [] there'));
   }

@@ -45,6 +45,8 @@ t.test('a service with API keys', async (t) => {
   );
   const define = (name: string, more: object = {}) =>
     client.putUpstream(name, api.url, {
+      tenants: ['*'],
+      accounts: 'optional',
       ...more,
       base_url: api.url,
       timeout_ms: 60_000,
@@ -162,7 +164,12 @@ t.test('a service with API keys', async (t) => {
       response.writeHead(200, json).end(JSON.stringify({ id: organisation, next }));
     });
     const declared = { authorization: 'Bearer ${TOKEN}', 'xero-tenant-id': '${XERO_TENANT_ID}' };
-    await client.putUpstream('echo', own.url, { headers: declared, gateway: true, rewrite_urls: true });
+    await client.putUpstream('echo', own.url, {
+      accounts: 'optional',
+      headers: declared,
+      gateway: true,
+      rewrite_urls: true,
+    });
     await putAccount('echo', { headers: { 'xero-tenant-id': 'organisation-b' } });
     const { id, next } = JSON.parse((await withKey('echo')).text) as { id: string; next: string };
     t.not(id, organisation);

@@ -41,7 +41,14 @@ async function putRouted(name: string, baseUrl = api.url, fields: object = {}): 
     accounts: 'required',
   });
   const routes = [{ path: '/search/*', upstream: `${name}-search` }];
-  await client.putUpstream(name, baseUrl, { gateway: true, rewrite_urls: false, routes, ...fields });
+  await client.putUpstream(name, baseUrl, {
+    tenants: ['*'],
+    accounts: 'optional',
+    gateway: true,
+    rewrite_urls: false,
+    routes,
+    ...fields,
+  });
 }
 
 t.test('a routed call counts only under the limits of its route', async (t) => {
@@ -96,8 +103,13 @@ t.test('a limit by partition on a route keeps the throttles of accounts apart', 
 });
 
 t.test("no other tenant can spend an account's quota at the upstream of a route", async (t) => {
-  const open = { gateway: true, rewrite_urls: false, routes: [{ path: '/search/*', upstream: 'owned-search' }] };
-  await client.putUpstream('owned-search', api.url, { gateway: true, rewrite_urls: false });
+  const open = {
+    tenants: ['*'],
+    gateway: true,
+    rewrite_urls: false,
+    routes: [{ path: '/search/*', upstream: 'owned-search' }],
+  };
+  await client.putUpstream('owned-search', api.url, { tenants: ['*'], gateway: true, rewrite_urls: false });
   for (const name of ['owned', 'beside']) await client.putUpstream(name, api.url, open);
   await client.putRateLimit('owned', { limit: 2, per: 3_600, by_partition: true, upstreams: ['owned-search'] });
   await client.call('PUT', '/admin/upstreams/owned/accounts/a', { body: {} });

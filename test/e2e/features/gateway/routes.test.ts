@@ -27,7 +27,7 @@ async function setup(t: Test, app: Partial<AppDependencies> = {}, bounds: Partia
   const plan: LivePlan = {};
   const live = fakeLiveSide(plan, bounds);
   const intake = await useIntake(t, { app: { live, ...app } });
-  await intake.putUpstream('live', { gateway: true, rewrite_urls: false });
+  await intake.putUpstream('live', { tenants: ['default', 'acme'], gateway: true, rewrite_urls: false });
   const url = await intake.app.app.listen({ host: '127.0.0.1', port: 0 });
   const start = (path: string, { body, ...sent }: Sent = {}) => {
     const method = body === undefined ? 'GET' : 'POST';

@@ -23,7 +23,8 @@ const grouping = (names: string[]) => names.map((name) => names.indexOf(name));
 
 for (const by_partition of [false, true]) {
   t.test(`both give the same jobs one target, under a limit with by_partition: ${by_partition}`, async (t) => {
-    const { database, app, putLimit, submit } = await useIntake(t);
+    const { database, app, putUpstream, putLimit, submit } = await useIntake(t);
+    await putUpstream('api', { accounts: 'optional' });
     await putLimit('calls', { limit: 1_000, per: 3_600, upstreams: ['api'], by_partition });
     for (const [n, base_url] of urls.entries()) t.equal((await accountsOf(app).put(`${n}`, { base_url })).status, 201);
     const keys = [null, 'no-account', ...Object.keys(urls)];

@@ -12,6 +12,7 @@ const actingFor = (tenant: string) => ({ headers: { 'sluice-tenant': tenant } })
 
 async function setup(t: Test) {
   const intake = await useIntake(t, { app: { adminKey } });
+  await intake.putUpstream('api', { tenants: ['*'] });
   const acme = await tenantClient(intake, 'acme', ['submit', 'read']);
   const { batch_id, items } = (await acme.send<BatchAnswer>('POST', '/v1/batches', { body })).body;
   return { intake, acme, admin: withKey(intake.app, adminKey), batch_id, job_id: items[0]!.job_id! };

@@ -10,6 +10,7 @@ const adminKey = 'the-key-of-the-operator';
 
 t.test('items that name accounts', async (t) => {
   const intake = await useIntake(t, { app: { adminKey, signsCallbacks: true } });
+  await intake.putUpstream('api', { tenants: ['default', 'acme'], accounts: 'optional' });
   const accounts = accountsOf(intake.app, adminKey);
   const acme = await tenantClient(intake, 'acme');
   await intake.putLimit('each', { limit: 10, per: 1, by_partition: true, upstreams: ['api'] });
@@ -46,7 +47,7 @@ t.test('items that name accounts', async (t) => {
     const codes = async (items: Item[]) => (await submit(items)).map((item) => codesOf(item).sort().join());
 
     await t.test(`in ${way}, only the account of another tenant is unknown while accounts are optional`, async (t) => {
-      await intake.putUpstream('api');
+      await intake.putUpstream('api', { accounts: 'optional' });
       const items = [
         { partition_key: 'plain' },
         { partition_key: 'missing' },

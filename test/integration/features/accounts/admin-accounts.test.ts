@@ -10,6 +10,7 @@ const secret = 'a-value-that-must-stay-hidden';
 
 t.test('accounts and credentials through the admin API', async (t) => {
   const intake = await useIntake(t);
+  await intake.putUpstream('api', { accounts: 'optional' });
   const accounts = accountsOf(intake.app);
   const issuesOf = ({ errors }: AccountAnswer) => errors.map(({ pointer, code }) => `${pointer} ${code}`).sort();
   await intake.putUpstream('other');

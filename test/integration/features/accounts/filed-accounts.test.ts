@@ -14,7 +14,7 @@ import { definitionDependencies } from '../../../support/definitions.ts';
 import { testLogger } from '../../../support/log.ts';
 import { containing } from '../../../support/patterns.ts';
 
-const api = { base_url: 'https://api.example.test', idempotency_header: 'Idempotency-Key' };
+const api = { accounts: 'optional', base_url: 'https://api.example.test', idempotency_header: 'Idempotency-Key' };
 const given = (word: string) => ({ credentials: headerCredentials(`private-${word}`) });
 
 async function setup(t: Test, partitionKey: string) {

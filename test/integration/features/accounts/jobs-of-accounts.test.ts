@@ -14,7 +14,7 @@ const retried = {
 /** The accounts `own`, which has its own address, and `plain`, and the key `none`. Each has a job. */
 async function setup(t: Test) {
   const claims = await useClaims(t);
-  await claims.putUpstream('api');
+  await claims.putUpstream('api', { accounts: 'optional' });
   const accounts = accountsOf(await createTestApp(t, claims.database));
   await accounts.put('own', { base_url: 'https://own.example.test' });
   await accounts.put('plain');

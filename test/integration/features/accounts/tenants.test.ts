@@ -10,7 +10,8 @@ import { stopLaneOf } from '../../../support/stops.ts';
 async function setup(t: Test) {
   const intake = await useIntake(t);
   const deps = definitionDependencies(intake.database);
-  for (const name of ['api', 'bulk']) await intake.putUpstream(name, { accounts: 'required', account_origins: [] });
+  for (const name of ['api', 'bulk'])
+    await intake.putUpstream(name, { tenants: ['*'], accounts: 'required', account_origins: [] });
   const put = (upstream: string, partitionKey: string, tenant: string) =>
     putAccount(deps, { upstream, partitionKey }, {}, tenant);
   return { ...intake, deps, put };

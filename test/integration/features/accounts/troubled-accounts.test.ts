@@ -7,6 +7,7 @@ import { stopLaneOf } from '../../../support/stops.ts';
 
 t.test('troubled accounts can be selected or listed first, with any size of pages', async (t) => {
   const intake = await useIntake(t);
+  await intake.putUpstream('api', { accounts: 'optional' });
   const { database } = intake;
   const accounts = accountsOf(intake.app);
   const client = { token_url: 'https://auth.example.test/token', client_id: 'id', client_secret: 'a-test-secret' };

@@ -105,7 +105,7 @@ t.test('a replacement has the time of the job that it replaces', async (t) => {
 });
 
 t.test("an operator's receipt and redrive act for the tenant of the advice", async (t) => {
-  const s = await useAdvisedJobs(t);
+  const s = await useAdvisedJobs(t, { tenants: ['default', 'shop'] });
   const shop = { 'Sluice-Tenant': 'shop' };
   const items = ['a', 'b', 'c'].map((name) => order(name, { upstream: 'api', method: 'POST' }));
   await s.lose(order('a'));

@@ -20,7 +20,7 @@ import { stopLaneOf } from '../../../support/stops.ts';
 
 async function setup(t, limit = { limit: 1_000, per: 1 }) {
   const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api', { pace: 'off' });
+  await store.putUpstream('api', { tenants: ['default', 'another'], pace: 'off' });
   await store.putQueue('other', {});
   await store.putLimit('api', { ...limit, by_partition: true, upstreams: ['api'] });
   const counted = countStatements(store.database);

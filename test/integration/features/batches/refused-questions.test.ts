@@ -14,7 +14,7 @@ import { strictly } from '../../../support/patterns.ts';
 const expired = response(401, { message: 'token expired' });
 
 async function setup(t: Test, upstream = {}) {
-  const store = await useAdvisedJobs(t, { lookups: [lookup], ...upstream });
+  const store = await useAdvisedJobs(t, { accounts: 'optional', lookups: [lookup], ...upstream });
   return {
     ...store,
     conclusion: async (name: string) => (await store.poll(name)).conclusion,

@@ -8,7 +8,7 @@ import { containing, strictly } from '../../../support/patterns.ts';
 async function setup(t: Test) {
   const store = await useClaims(t);
   const { database } = store;
-  await store.putUpstream('api');
+  await store.putUpstream('api', { accounts: 'optional' });
   const { app } = await createTestApp(t, database);
   return {
     /** An account with one job, after a claim. Returns the path of the job. @param token assignments to its row of `tokens` */

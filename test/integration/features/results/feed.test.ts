@@ -90,6 +90,7 @@ t.test('a cancel, a hold after a retry and a receipt each add a result; a late r
 
 t.test('a tenant gets only its own results, and cannot use the cursor of another', async (t) => {
   const feed = await useFeed(t);
+  await feed.putUpstream('api', { tenants: ['default', 'acme'] });
   const acme = await tenantClient(feed, 'acme');
   await acme.send('POST', '/v1/batches', {
     body: { items: [{ idempotency_key: 'theirs', upstream: 'api', path: '/' }] },

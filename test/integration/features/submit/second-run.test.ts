@@ -74,6 +74,7 @@ t.test('duplicates that have succeeded at another address get a warning', async 
 
 t.test("an account's own address counts before that of its upstream", async (t) => {
   const { putUpstream, warnings, run, send } = await setup(t);
+  await putUpstream('api', { accounts: 'optional' });
   const put = (name: string, account: object) => send('PUT', `/admin/upstreams/api/accounts/${name}`, account);
   const [own, shared] = [item('own', { partition_key: 'own' }), item('shared', { partition_key: 'shared' })];
   await put('own', { base_url: 'https://own.example.test' });

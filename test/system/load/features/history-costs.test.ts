@@ -75,7 +75,12 @@ const mayGrow: Record<string, string[]> = {
 
 /** From old to new: a few rare jobs, an import that has failed, many successes, a test call and one failure. */
 async function useHistory(t: Test, jobs: number) {
-  const store = await usePackedJobs(t, { packs: [], outage: null }, {}, { max: 1, fresh: true, breaks: 'all' });
+  const store = await usePackedJobs(
+    t,
+    { tenants: ['*'], packs: [], outage: null },
+    {},
+    { max: 1, fresh: true, breaks: 'all' },
+  );
   const { database } = store;
   await store.putUpstream('rare');
   await store.putUpstream('shops', { accounts: 'required', account_origins: [] });

@@ -163,7 +163,7 @@ export function storyOf(scenario: Scenario, beginMs: number): Story {
     lostLeases,
     personComesAfterS: 300 + Math.max(...jobs.map(({ takesS = 0 }) => takesS)),
     definitions: Object.fromEntries([
-      ['upstreams/api', upstreamOf(scenario, scenario.setting ?? {})],
+      ['upstreams/api', { tenants: ['*'], accounts: 'optional', ...upstreamOf(scenario, scenario.setting ?? {}) }],
       ['queues/default', isFifo ? { ordering: 'fifo' } : {}],
       ...tenants.map((_, shop) => [`upstreams/api/accounts/shop-${shop}`, accountOf(scenario, shop)]),
       ...limits.map((limit, nth) => [`rate-limits/limit-${nth}`, { ...limit, upstreams: ['api'] }]),

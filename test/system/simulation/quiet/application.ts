@@ -24,6 +24,7 @@ export async function declare(database: Database, scenario: QuietScenario): Prom
   const { definition, limit, fifo = false, hasHostPerAccount, tokenLifeS, packSize, events } = scenario;
   const deps = buildDependencies(database);
   await putDefinition(deps, 'upstreams', 'api', {
+    accounts: 'optional',
     base_url: 'https://api.example.test',
     ...(tokenLifeS !== undefined && { credentials: oauth }),
     ...(packSize !== undefined && { packs: [{ ...upserts, max_items: packSize }] }),

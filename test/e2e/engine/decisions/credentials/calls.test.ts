@@ -16,8 +16,15 @@ const base64 = (text: string) => Buffer.from(text).toString('base64');
 t.test("an account's address, headers and credentials go over those of the upstream and the item", async (t) => {
   const [own, other] = [await recordingServer(t), await recordingServer(t)];
   const api = await useVault(t, own.url);
-  await api.putApi({ headers: { 'X-One': 'upstream', 'X-Two': 'upstream' }, ...header('Bearer upstream') });
-  await api.putAccount('moved', { base_url: `${other.url}/shop/?v=1`, headers: { 'x-one': `\${API_KEY}` } });
+  await api.putApi({
+    headers: { 'X-One': 'upstream', 'X-Two': 'upstream' },
+    ...header('Bearer upstream'),
+    account_secrets: ['API_KEY', 'OTHER_KEY'],
+  });
+  await api.putAccount('moved', {
+    base_url: `${other.url}/shop/?v=1`,
+    headers: { authorization: 'moved', 'x-one': `\${API_KEY}` },
+  });
   await api.putAccount('keyed', { headers: { 'x-key': `\${OTHER_KEY}` }, ...header(`key \${API_KEY}`, 'X-Key') });
   await api.putAccount('basic', { credentials: { type: 'basic', username: 'jörg', password: `a:\${API_KEY}` } });
   await api.putAccount('oauth', { credentials: { ...own.grant, header: 'X-Key' } });
@@ -30,7 +37,7 @@ t.test("an account's address, headers and credentials go over those of the upstr
     Object.fromEntries(
       calls.map(({ url, headers: h }) => [url, [h.authorization, h['x-key'], h['x-one'], h['x-two']]]),
     );
-  t.same(sent(other), { '/shop/moved?v=1': ['Bearer upstream', 'item', 'secret', 'upstream'] });
+  t.same(sent(other), { '/shop/moved?v=1': ['moved', 'item', 'secret', 'upstream'] });
   t.same(sent(own), {
     '/keyed': ['item', 'key secret', 'upstream', 'upstream'],
     '/basic': [`Basic ${base64('jörg:a:secret')}`, 'item', 'upstream', 'upstream'],

@@ -21,7 +21,7 @@ t.test('batches outlast their tokens, and a revoked account waits alone for new 
   const [first] = await startReplicas(t, 2, { databaseUrl: database.connectionString, env: encryptionEnv });
   const { client } = first!;
   // With one attempt, a job fails if a refused token costs it one.
-  await client.putUpstream('api', server.apiUrl, { retry: { max_attempts: 1 } });
+  await client.putUpstream('api', server.apiUrl, { accounts: 'optional', retry: { max_attempts: 1 } });
   await client.putRateLimit('each', { limit: 3, per: 1, by_partition: true, upstreams: ['api'] });
   const accounts = ['a', 'b', 'c'];
   for (const account of accounts) await connectAccount(client, server, account);

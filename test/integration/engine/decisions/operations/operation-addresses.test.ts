@@ -150,7 +150,7 @@ t.test('explain promises a poll only if the corrected get finds an address in th
 });
 
 t.test('a corrected get asks no other address of an account, also after its lane was removed', async (t) => {
-  const store = await useOperations(t, following({ get: '/tasks/{/missing}' }));
+  const store = await useOperations(t, { ...following({ get: '/tasks/{/missing}' }), accounts: 'optional' });
   const move = async (base_url) => {
     const request = { method: 'PUT', url: '/admin/upstreams/api/accounts/shop', payload: { base_url } };
     t.ok((await store.app.app.inject(request)).statusCode < 300);

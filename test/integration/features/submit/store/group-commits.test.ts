@@ -26,7 +26,7 @@ const mixed = [
 t.test('batches that share a commit are answered and stored as if they came one after the other', async (t) => {
   const outcomeOf = async (isTogether: boolean) => {
     const { database, putUpstream } = await useStore(t);
-    await putUpstream('second');
+    for (const name of ['api', 'second']) await putUpstream(name, { tenants: ['default', 'other'] });
     const commits = new GroupCommits();
     const sent = [];
     for (const batch of mixed)

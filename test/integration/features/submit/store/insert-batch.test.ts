@@ -211,6 +211,7 @@ t.test('batches that share keys in opposite orders do not lock each other out, a
 
 t.test('the same key in two tenants is two jobs (brandur/sorg#193)', async (t) => {
   const intake = await useStore(t);
+  await intake.putUpstream('api', { tenants: ['a', 'b'] });
   const [a] = await verdictsOf(intake.database, [{ idempotency_key: '1', body: 'a' }], 'a');
   const [b] = await verdictsOf(intake.database, [{ idempotency_key: '1', body: 'b' }], 'b');
   t.match([a, b], strictly([{ verdict: 'accepted' }, { verdict: 'accepted' }]));
@@ -303,6 +304,7 @@ t.test('what is to run later is parked, on the clock of the database; the rest i
 
 t.test('a lane is a queue at an upstream of a tenant, and a partition key', async (t) => {
   const intake = await useStore(t);
+  await intake.putUpstream('api', { tenants: ['*'] });
   await intake.putUpstream('other');
   await intake.putQueue('sms', {});
   await verdictsOf(intake.database, [

@@ -87,7 +87,7 @@ for (const fields of [{}, keyed]) {
 for (const query of ['', '?v=2']) {
   t.test(`a slash at the end of base_url${query} is no change of the address`, async (t) => {
     const base_url = (end: string) => `https://api.example.test/v1${end}${query}`;
-    const { lose, define, after, states, app } = await setup(t, { base_url: base_url('') });
+    const { lose, define, after, states, app } = await setup(t, { accounts: 'optional', base_url: base_url('') });
     const putAccount = async (end: string) => {
       const payload = { base_url: base_url(end) };
       const put = await app.app.inject({ method: 'PUT', url: '/admin/upstreams/api/accounts/shop', payload });
@@ -107,7 +107,7 @@ for (const [name, addresses, looks] of [
   ['was changed back', ['new', 'third', 'api'], true],
 ]) {
   t.test(`if base_url ${name}, a retry makes ${looks ? 'its' : 'no'} lookup`, async (t) => {
-    const { lose, define, act, after, states, app } = await setup(t, { outage: null });
+    const { lose, define, act, after, states, app } = await setup(t, { accounts: 'optional', outage: null });
     const putAccount = (payload) =>
       app.app.inject({ method: 'PUT', url: '/admin/upstreams/api/accounts/shop', payload });
     await putAccount({ base_url: 'https://api.example.test/shop' });
@@ -126,7 +126,7 @@ for (const [name, addresses, looks] of [
 t.test(
   'after a change of the idempotency header, a retry looks first, also at the address of an account',
   async (t) => {
-    const { lose, define, act, after, app } = await setup(t, { ...keyed, outage: null });
+    const { lose, define, act, after, app } = await setup(t, { accounts: 'optional', ...keyed, outage: null });
     const payload = { base_url: 'https://shop.example.test/' };
     await app.app.inject({ method: 'PUT', url: '/admin/upstreams/api/accounts/shop', payload });
     await lose(order('a'), order('b', { partition_key: 'shop' }));

@@ -32,9 +32,10 @@ export function adviceLines({ advice, advised_requests = [] }: Advised, caller: 
   return [`  ${advice}`, ...commands, ...(hasReceipt ? [receiptBody] : [])];
 }
 
+/** A short id can match other jobs too, so the command has the key. */
 export function cancelCommand({ job_id, idempotency_key: key }: Job, caller: Caller): string {
-  const filter = isArgument(key) ? `--idempotency-key ${quoteForShell(key)}` : `--short-id ${job_id.slice(-8)}`;
-  return `sluice jobs cancel ${batchArguments(filter, caller)}`;
+  if (!isArgument(key)) return `POST /v1/jobs/${job_id}/cancel`;
+  return `sluice jobs cancel ${batchArguments(`--idempotency-key ${quoteForShell(key)}`, caller)}`;
 }
 
 /** A request stays a request unless a command does exactly the same. */

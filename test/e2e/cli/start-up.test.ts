@@ -135,7 +135,7 @@ t.test('check tells every fault without a database, and its exit code says wheth
   t.same([good.code, good.stdout], [0, 'mine.json: no faults\n']);
   t.match(
     good.stderr,
-    /^mine\.json: api tries a failing job 5 times, [^\n]*retry\.for_s[^\n]*\nmine\.json: api holds a POST [^\n]*"lookups"\n$/,
+    /^mine\.json: api tries a failing job for 24 h\nmine\.json: api holds a POST [^\n]*"lookups"\n$/,
   );
 
   const cells = await run(t, folder, ['cells', 'mine.json']).ended;

@@ -6,7 +6,7 @@ import { strictly } from '../../support/patterns.ts';
 import { crash, type Service, startService } from '../../support/service.ts';
 
 const lookupPath = '/lookup?key=';
-const definition = { reconcile: { path: `${lookupPath}{key}` } };
+const definition = { reconcile: { path: `${lookupPath}{key}`, absent_when: [404] } };
 
 /** Calls that should do the work, and questions, for a key. */
 function callsOf(log: Awaited<ReturnType<typeof waitForLog>>, key: string): string {

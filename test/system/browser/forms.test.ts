@@ -189,7 +189,6 @@ t.test('the first run warns of an even pace without a rate, and sets none withou
 
 t.test('an edit keeps the credentials, the other fields and what others have changed meanwhile', async (t) => {
   const path = '/admin/upstreams/api';
-  t.hasStrict(await ask('GET', path), { retry: { for_s: 86_400 } }, 'the first run has stated a day');
   const rules = [{ body: { '/errors': { empty: false } }, then: 'throttle', retry_after_ms: '/wait' }];
   const absent_when = [{ status: 200, body: { '': { empty: true } } }];
   const reconcile = { path: '/search?q={key}', applied_when: [200], absent_when };
@@ -335,7 +334,7 @@ t.test('a new upstream has no idempotency header, and a limit can change its alg
   await field('Name').fill('crm');
   await page.keyboard.press('Enter');
   await sees('Created crm.');
-  t.hasStrict(await ask('GET', '/admin/upstreams/crm'), { pace: 'even', retry: { for_s: 86_400 } });
+  t.hasStrict(await ask('GET', '/admin/upstreams/crm'), { pace: 'even', retry: { for_s: null } });
   t.match(await ask('GET', '/admin/upstreams/crm'), strictly({ idempotency_header: null }));
 
   await page.goto(`${url}/#/new/limit`);
@@ -461,7 +460,7 @@ t.test(
 
     await field(label).fill('');
     await save();
-    t.hasStrict(await retry(), { for_s: undefined, max_attempts: 7 });
+    t.hasStrict(await retry(), { for_s: null, max_attempts: 7 });
     t.hasStrict(await ask('GET', path), { outage: { failures: 10 } }, 'a removed field gets its default, not null');
   },
 );

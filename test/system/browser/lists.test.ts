@@ -31,7 +31,6 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
       { path: '/notes', answer: { body: '{"id":1,"errors":["The note was shortened"]}' } },
       { path: '/invalid', answer: { status: 400 } },
       { path: '/crash', answer: { status: 500 } },
-      { path: '/away', answer: { status: 503 } },
       { path: '/evasive', answer: { status: 403 } },
       { path: '/reset', times: 1, answer: { reset: 'after_effect' } },
       { path: '/mails', skip: 50, answer: { status: 429, headers: [['Retry-After', '1800']] } },
@@ -319,18 +318,6 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
     await sees('Added the rule to apache.');
     const { rules } = await client.call<{ rules: unknown }>('GET', '/admin/upstreams/apache');
     t.strictSame(rules, [{ status: 403, then: 'throttle' }]);
-  });
-
-  await t.test('jobs that failed in an outage lead to a longer time', async (t) => {
-    await client.putUpstream('away', upstream.url, { retry: { max_attempts: 2, base_ms: 5 }, outage: null });
-    const items = [0, 1].map((n) => ({ idempotency_key: `away-${n}`, path: '/away' }));
-    const { batch_id: id } = await client.submit('away', items);
-    await client.waitForBatch(id);
-    await page.goto(`${url}/#/batches/${id}`);
-    await page.getByRole('button', { name: 'Try for longer…' }).click();
-    await confirm('Try for longer');
-    await sees('Sluice now tries the jobs of away for 24 hours.');
-    t.has(await client.call('GET', '/admin/upstreams/away'), { retry: { max_attempts: 2, for_s: 86_400 } });
   });
 
   t.same(errors, []);

@@ -36,7 +36,7 @@ async function setup(t: Test, upstream: object, replicas: number): Promise<Stage
 /** Returns the jobs, once none of them goes on by itself. */
 async function meetFaults(t: Test, stage: Stage, api: Awaited<ReturnType<typeof startUnsteadyApi>>) {
   const names = Array.from({ length: count }, (_, nth) => `record-${nth}`);
-  const items = names.map((name) => ({ idempotency_key: name, body: { name } }));
+  const items = names.map((name, nth) => ({ idempotency_key: name, path: `/calls/${nth}`, body: { name } }));
   const { batch_id } = await stage.client.submit('api', items);
   const killOne = () => stage.kill(stage.replicas[0]!);
   const faults = [killOne, () => api.restart(restartMs), () => api.refuse(burstMs), killOne];
@@ -108,12 +108,13 @@ t.test('a command that waits names a record that always gets a 500, and how to c
     await eventually(`${command} to name the record`, () => child.exitCode !== null || said.includes('cancel'), hangMs);
     const [, jobId, until, cancel] =
       /still failing, api answered 500: boom \(job (\S+)\).*\n.* until (\S+)\. .*: sluice (.*)/.exec(said) ?? [];
-    t.ok(jobId, said);
+    t.ok(jobId, `${command} names the job`, { said });
     t.match(said, new RegExp(`bad-${command}`));
     t.has(await stage.client.job(jobId!), { gives_up_at: until });
     // A job cannot be cancelled during its call.
-    await eventually('the cancel', async () => (await sluice(cancel!).ended).code === 0);
-    t.equal((await ended).code, 1, `${command} ends`);
+    await eventually('the cancel', async () => (await sluice(cancel!.replaceAll("'", '')).ended).code === 0);
+    // After a 500, a sync asks a person whether the record exists.
+    t.equal((await ended).code, command === 'sync' ? 5 : 1, `${command} ends`);
   };
   await Promise.all(Object.entries(commands).map(check));
 });

@@ -208,7 +208,7 @@ export function upstreamOf(scenario: Scenario, { lacksLookups, baseUrl, wrongGet
     ],
     ...(lookup && !lacksLookups && { lookups: [lookup] }),
     ...(reconcile && {
-      reconcile: { path: search, ...(list && reconcile.provesAbsence && { absent_when: [isEmpty] }) },
+      reconcile: { path: search, absent_when: list && reconcile.provesAbsence ? [isEmpty] : [404] },
     }),
     ...(packs && { packs: [{ ...call, items: '/inputs', key: '/name', ...lists[matchesBy!], ...entry }] }),
     ...upstream,

@@ -11,6 +11,7 @@ import { dayS, forADay, probePath, type QuietScenario, withoutKeys } from './sce
 
 const store = await useClaims(thisFile, { max: 1, breaks: 'all', fresh: true });
 const run = (scenario: QuietScenario) => runQuiet(store, scenario);
+const noTime = { retry: { for_s: 0 } };
 const goodJobs = ({ jobs }: QuietRun) => jobs.filter(({ bad }) => bad === undefined);
 
 t.test('in drawn outages, also without keys, each job is applied once', async (t) => {
@@ -20,7 +21,9 @@ t.test('in drawn outages, also without keys, each job is applied once', async (t
 });
 
 t.test('the judge finds a lost job, a second effect and a wrong order', async (t) => {
-  t.strictSame(findComplaints(await run(cases.oneEvent())), ['job 0 is failed (attempts_exhausted) after 5 calls']);
+  t.strictSame(findComplaints(await run(cases.oneEvent(noTime))), [
+    'job 0 is failed (attempts_exhausted) after 5 calls',
+  ]);
   const outages = [{ status: 502, fromS: 0, forS: 1, applies: true }];
   const resends = cases.oneEvent({ ...forADay, ...withoutKeys, on_unknown: 'resend' });
   t.match(findComplaints(await run({ ...resends, outages })).join(), /^job 0 was applied \d times$/);
@@ -29,19 +32,19 @@ t.test('the judge finds a lost job, a second effect and a wrong order', async (t
 });
 
 for (const [name, scenario] of Object.entries({
-  'one event outlasts 45 s of 503': cases.oneEvent(forADay),
+  'one event outlasts 45 s of 503': cases.oneEvent(),
   'five shops on one host outlast 30 s of 503': cases.fiveShopsOnOneHost(forADay),
   '30 shops with a host each outlast a minute without connections': cases.shopsWithOwnHosts(forADay),
   'a FIFO queue outlasts eight minutes of 500': cases.fifoQueue(forADay),
-  '30 events of one record outlast 20 s of 503 in their order, also without for_s': cases.oneRecord(),
+  '30 events of one record outlast 20 s of 503 in their order, also with a for_s of 0': cases.oneRecord(noTime),
   'one event outlasts an hour of 503 with Retry-After, and a 429 after it': cases.maintenanceThenThrottle(forADay),
   'tokens that end unannounced between two windows fail no job': cases.shortLivedTokens(),
 })) {
   t.test(name, async (t) => t.strictSame(findComplaints(await run(scenario)), []));
 }
 
-t.test('without for_s, 30 s of 503 fail at most the first of five shops on one host', async (t) => {
-  const { jobs } = await run(cases.fiveShopsOnOneHost());
+t.test('with a for_s of 0, 30 s of 503 fail at most the first of five shops on one host', async (t) => {
+  const { jobs } = await run(cases.fiveShopsOnOneHost(noTime));
   t.strictSame(new Set(jobs.slice(1).map(({ state }) => state)), new Set(['succeeded']));
 });
 

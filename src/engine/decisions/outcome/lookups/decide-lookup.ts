@@ -143,7 +143,7 @@ function afterFinding(
     case 'several':
       return askAgain(facts, delayMs, `${seen} with several records that have the job's reference`);
     case 'unclear':
-      if (isBlind && status <= 299) return withoutEvidence(facts, delayMs, seen + blindText);
+      if (isBlind && (status <= 299 || status === 404)) return withoutEvidence(facts, delayMs, seen + blindText);
       return (lookup || endsRetry(facts, status) ? withoutEvidence : askAgain)(facts, delayMs, seen + found.why);
     case 'absent':
       if (isBlind) return withoutEvidence(facts, delayMs, seen + blindText);

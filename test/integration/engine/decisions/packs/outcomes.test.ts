@@ -85,7 +85,7 @@ t.test('without keys, a lost response holds a PUT, and repeats only what is repe
 });
 
 t.test('without keys, reconcile asks for each job alone', async (t) => {
-  const store = await usePackedJobs(t, { ...withoutKeys, reconcile: { path: '/find/{key}' } });
+  const store = await usePackedJobs(t, { ...withoutKeys, reconcile: { path: '/find/{key}', absent_when: [404] } });
   await store.add(...elements('abc'));
   await store.work(lost);
   await store.later();

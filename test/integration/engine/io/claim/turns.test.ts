@@ -46,7 +46,7 @@ t.test('a raised limit has no debt from its old size', async (t) => {
 });
 
 t.test('with reconcile, a job takes turns after key_ttl_s too', async (t) => {
-  const upstream = { key_ttl_s: 600, reconcile: { path: '/orders/{key}' } };
+  const upstream = { key_ttl_s: 600, reconcile: { path: '/orders/{key}', absent_when: [404] } };
   const { after, states } = await setup(t, upstream, ({ method }) => response(method === 'GET' ? 404 : 500));
   t.equal(await after(1000), '');
   t.same(await states(), { scheduled: 'a' });

@@ -25,7 +25,7 @@ async function setup(
     base_url: upstream.url,
     allow_private_addresses: true,
     retry: { base_ms: 20, cap_ms: 50 },
-    reconcile: { path: `${lookupPath}{key}` },
+    reconcile: { path: `${lookupPath}{key}`, absent_when: [404] },
     ...definition,
   });
   return { store, upstream };

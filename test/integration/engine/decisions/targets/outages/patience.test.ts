@@ -51,7 +51,7 @@ for (const [name, repeats, ...story] of [
   ['a limit per calendar day', 4, { algorithm: 'calendar_window', calendar: 'day', slack_ms: 0 }],
   ['a limit per 59 minutes', 8, { per: 3540 }],
   ['a limit per hour, with max_attempts of their own', 8, { per: 3600 }, { max_attempts: 5 }],
-  ['a limit per hour, without for_s', 8, { per: 3600 }, {}, { retry: {} }],
+  ['a limit per hour, with a for_s of 0', 8, { per: 3600 }, {}, { retry: { for_s: 0 } }],
 ]) {
   t.test(`under ${name}, ${repeats} of 8 failed jobs make their second call`, async (t) => {
     t.equal(await countRepeats(t, ...story), repeats);

@@ -26,7 +26,11 @@ async function setup(t: Test, respond: Parameters<typeof startRecordingApi>[1], 
   await client.admin.upstreams.put('webhooks', { ...definitions.upstreams.webhooks, ...trial, ...changes });
   await client.admin.rateLimits.put('endpoint', definitions.rate_limits.endpoint);
   await client.admin.queues.put('webhooks', definitions.queues.webhooks);
-  const { key } = await client.admin.apiKeys.create({ name: 'webhooks', scopes: ['accounts', 'submit', 'read'] });
+  const { key } = await client.admin.apiKeys.create({
+    name: 'webhooks',
+    tenant: 'webhooks',
+    scopes: ['accounts', 'submit', 'read'],
+  });
   const sluice = new SluiceClient({ baseUrl: url, apiKey: key });
   const secret = newSecret();
   const putAccount = () =>
@@ -43,7 +47,7 @@ async function setup(t: Test, respond: Parameters<typeof startRecordingApi>[1], 
   const reach = (state: string, count: number) =>
     eventually(
       `${count} jobs are ${state}`,
-      async () => (await client.call('GET', '/v1/jobs', { query: { state } })).items.length === count,
+      async () => (await sluice.call('GET', '/v1/jobs', { query: { state } })).items.length === count,
     );
   return { sluice, secret, seen: receiver.seen, putAccount, send, reach };
 }

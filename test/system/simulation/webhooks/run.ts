@@ -26,7 +26,11 @@ export async function runWebhooks({ store, app }: Service, endpoints: Endpoints,
   const receivers = new Receivers(endpoints);
   const world = await ServiceWorld.open(store, receivers, 1);
   const sluice = connect(app);
-  await sluice.admin.upstreams.put('webhooks', { ...definitions.upstreams.webhooks, ...changes.upstream });
+  await sluice.admin.upstreams.put('webhooks', {
+    ...definitions.upstreams.webhooks,
+    tenants: ['default'],
+    ...changes.upstream,
+  });
   await sluice.admin.rateLimits.put('endpoint', { ...definitions.rate_limits.endpoint, ...changes.limit });
   await sluice.admin.queues.put('webhooks', { ...definitions.queues.webhooks, ...changes.queue });
   for (const name of Object.keys(endpoints)) {

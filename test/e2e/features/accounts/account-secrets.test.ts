@@ -20,13 +20,17 @@ const typed = { credentials: headerCredentials(foreign) };
 async function setup(t: Test, uses: object = { headers: { authorization: `Bearer ${foreign}` } }) {
   const api = await useVault(t, 'https://api.example.test');
   await api.putApi({ account_secrets: ['*'] });
-  await api.send('PUT', '/admin/upstreams/pay', { base_url: pay, ...uses });
+  await api.send('PUT', '/admin/upstreams/pay', { base_url: pay, idempotency_header: null, ...uses });
   const accounts = accountsOf(api.app);
   const errorsOf = ({ body }: Awaited<ReturnType<typeof accounts.put>>) =>
     (body.errors ?? []).map(({ pointer, code }) => `${pointer} ${code}`);
   const put = async (key: string, body: object) => errorsOf(await accounts.put(key, body));
   const putApi = async (body: object) =>
-    errorsOf(await accounts.send('PUT', '/admin/upstreams/api', { body: { base_url: shop, ...body } }));
+    errorsOf(
+      await accounts.send('PUT', '/admin/upstreams/api', {
+        body: { base_url: shop, idempotency_header: null, ...body },
+      }),
+    );
   const deps = { database: api.database, clock: systemClock, secrets, vault: api.vault };
   return { api, accounts, put, putApi, apply: (file: object) => applyConfigFile(deps, file) };
 }
@@ -67,7 +71,7 @@ t.test('plain text is checked as what it is, also in the config file', async (t)
   const issuesOf = (account_secrets: unknown, account: object) =>
     checkConfigFile(
       {
-        upstreams: { api: { base_url: shop, accounts: 'required', account_secrets } },
+        upstreams: { api: { base_url: shop, idempotency_header: null, accounts: 'required', account_secrets } },
         accounts: { api: { a: account } },
       },
       { secrets },
@@ -132,7 +136,10 @@ t.test('"*" in place of a list does not turn typed text into a foreign secret', 
   t.same(await putApi({ account_secrets: [] }), []);
   t.same(await put('a', typed), []);
   t.same(await putApi({ account_secrets: ['*'] }), ['/account_secrets secret_not_allowed']);
-  const file = { revision: 1, upstreams: { api: { base_url: shop, account_secrets: ['*'] } } };
+  const file = {
+    revision: 1,
+    upstreams: { api: { base_url: shop, idempotency_header: null, account_secrets: ['*'] } },
+  };
   await t.rejects(apply(file), { code: 'invalid_definition' });
   await t.resolves(apply({ ...file, accounts: { api: { a: typed } } }), 'the file may give the secret');
 });

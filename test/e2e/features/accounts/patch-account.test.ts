@@ -156,7 +156,12 @@ t.test('a patch of a stored account', async (t) => {
 
   await t.test('takes no secret of another upstream to a new origin', async (t) => {
     const [base_url, foreign] = ['https://pay.example.test', `\${OTHER_KEY}`];
-    await api.send('PUT', '/admin/upstreams/pay', { base_url, headers: { authorization: foreign } });
+    await api.putApi({ account_secrets: ['*'] });
+    await api.send('PUT', '/admin/upstreams/pay', {
+      base_url,
+      idempotency_header: null,
+      headers: { authorization: foreign },
+    });
     await api.putAccount('a', { credentials: { ...server.grant, token_url: base_url, refresh_token: foreign } });
     const refused = ['/credentials/refresh_token secret_not_allowed'];
     t.same(issuesOf(await patch('a', { base_url: fields.base_url })), refused);

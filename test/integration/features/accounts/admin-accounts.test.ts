@@ -10,7 +10,7 @@ const secret = 'a-value-that-must-stay-hidden';
 
 t.test('accounts and credentials through the admin API', async (t) => {
   const intake = await useIntake(t);
-  await intake.putUpstream('api', { accounts: 'optional' });
+  await intake.putUpstream('api', { accounts: 'optional', account_secrets: ['*'] });
   const accounts = accountsOf(intake.app);
   const issuesOf = ({ errors }: AccountAnswer) => errors.map(({ pointer, code }) => `${pointer} ${code}`).sort();
   await intake.putUpstream('other');
@@ -21,7 +21,7 @@ t.test('accounts and credentials through the admin API', async (t) => {
   await t.test('every legal partition key can be put, read, listed and deleted', async (t) => {
     const keys = ['NULL', 'a "b",\\{c}', 'a/b?c#d%2F', 'shop-1', '😀'.repeat(255)];
     await accounts.send('PUT', '/admin/upstreams/api', {
-      body: { base_url: 'https://api.example.test', credentials: headerCredentials(secret) },
+      body: { base_url: 'https://api.example.test', idempotency_header: null, credentials: headerCredentials(secret) },
     });
     for (const key of keys) {
       t.equal((await accounts.put(key, { credentials: headerCredentials(secret) })).status, 201);
@@ -92,7 +92,7 @@ t.test('accounts and credentials through the admin API', async (t) => {
 
   for (const [what, path, fields] of [
     ['an account', '/admin/upstreams/api/accounts/kept', {}],
-    ['an upstream', '/admin/upstreams/kept', { base_url: 'https://api.example.test' }],
+    ['an upstream', '/admin/upstreams/kept', { base_url: 'https://api.example.test', idempotency_header: null }],
   ] as const) {
     const put = (more: object, to: string = path) =>
       accounts.send<AccountAnswer>('PUT', to, { body: { ...fields, ...more } });

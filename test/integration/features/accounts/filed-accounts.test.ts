@@ -14,7 +14,7 @@ import { definitionDependencies } from '../../../support/definitions.ts';
 import { testLogger } from '../../../support/log.ts';
 import { containing } from '../../../support/patterns.ts';
 
-const api = { accounts: 'optional', base_url: 'https://api.example.test', idempotency_header: 'Idempotency-Key' };
+const api = { base_url: 'https://api.example.test', idempotency_header: null, accounts: 'optional' };
 const given = (word: string) => ({ credentials: headerCredentials(`private-${word}`) });
 
 async function setup(t: Test, partitionKey: string) {
@@ -141,6 +141,7 @@ t.test('the check of a file finds the errors of its accounts by the definitions 
       '/accounts/api/c invalid',
       '/accounts/local/a/limits/each invalid_limit',
       '/accounts/none unknown_upstream',
+      '/accounts/api/a~1b/base_url lent_credentials',
     ],
   );
 });

@@ -21,7 +21,7 @@ async function setup(t: Test, duringCall: (renew: () => void) => void = () => {}
     return { status: headers.authorization === 'renewed' ? 200 : 401 };
   });
   const api = await useVault(t, server.url);
-  await api.putApi({ headers: { Authorization: `\${API_KEY}` } });
+  await api.putApi({ account_secrets: ['API_KEY', 'OTHER_KEY'], headers: { Authorization: `\${API_KEY}` } });
   await api.putAccount('own', { credentials: { type: 'header', value: `\${OTHER_KEY}` } });
   await api.putAccount('sealed', { credentials: { type: 'header', value: `\${API_KEY}` } });
   const stopsOf = () =>
@@ -105,6 +105,7 @@ async function setupClient(t: Test) {
   const provider = await OAuthProvider.start(t);
   provider.script.push({ status: 401, body: { error: 'invalid_client' } });
   const credentials = provider.credentials('a', { client_secret: `\${API_KEY}` });
+  await api.putApi({ account_secrets: ['API_KEY'] });
   await api.putAccount('oauth', { base_url: provider.url, credentials });
   return { ...api, provider };
 }

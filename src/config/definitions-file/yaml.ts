@@ -5,14 +5,15 @@ import type { Parsed, Remark } from './parsed.ts';
 /** The messages of the library for these errors quote the text, which may be secret, or address programmers. */
 const messages: Readonly<Record<string, string>> = {
   MULTIPLE_DOCS: 'a second document starts; remove the ---',
+  NON_STRING_KEY: 'a name must be plain text; put a text with brackets or braces in quotes',
   TAG_RESOLVE_FAILED: 'tags are not supported; put a text that starts with ! in quotes',
   UNEXPECTED_TOKEN: 'unexpected text; check the indentation, and put a text with brackets or braces in quotes',
   BLOCK_AS_IMPLICIT_KEY: 'unexpected colon; check the indentation of the next line, or put the text in quotes',
 };
 
 export function parseYaml(text: string): Parsed {
-  // A pretty error quotes its line.
-  const document = parseDocument(text, { prettyErrors: false, merge: true, logLevel: 'error' });
+  // A pretty error quotes its line. Without `stringKeys`, the account 004712 would become 4712.
+  const document = parseDocument(text, { prettyErrors: false, merge: true, stringKeys: true, logLevel: 'error' });
   const [first] = [...document.errors, ...document.warnings];
   const error = first ? { offset: first.pos[0], message: messages[first.code] ?? first.message } : badAlias(document);
   return {

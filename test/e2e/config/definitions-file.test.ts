@@ -75,6 +75,7 @@ for (const [name, text, message] of [
   ['a.yaml', 'a: 1\nb: *a-secret', /alias.*\(line 2,/],
   ['a.yaml', 'a: &a\n  b: *a', /alias.*\(line 2,/],
   ['a.yaml', 'a: 1\nb: !a-secret c', /tags.*\(line 2,/],
+  ['a.yaml', 'a: 1\nb: {{a-secret}}', /plain text.*\(line 2,/],
   ['a.yaml', 'a: 1\n---\nb: 2', /second document.*\(line 2,/],
 ] as const) {
   t.test(`the syntax error in ${JSON.stringify(text)} names its line and quotes no value`, async (t) => {
@@ -86,6 +87,16 @@ for (const [name, text, message] of [
     t.notMatch(error, /a-secret/);
   });
 }
+
+t.test('a name in YAML is text, also if it looks like a number', async (t) => {
+  const names = ['004712', '12345678901234567890', '+4915112345678', '1.10', '1e3', '0x1f', 'null'];
+  const text = `accounts:\n  shops:\n${names.map((name) => `    ${name}: {}\n`).join('')}`;
+  const { definitions, issueLines } = await open(t, 'a.yaml', text);
+  t.strictSame(structuredClone(definitions), {
+    accounts: { shops: Object.fromEntries(names.map((name) => [name, {}])) },
+  });
+  t.match(issueLines([{ pointer: '/accounts/shops/1.10', code: 'invalid', message: 'a' }]), strictly([/\(line 6\)$/]));
+});
 
 t.test('a missing field has the line of its definition, and a repeated name gets a warning', async (t) => {
   const { definitions, issueLines, warnings } = await open(t, 'a.json', '{ "upstreams": {\n"a": {},\n"a":\n{} } }');

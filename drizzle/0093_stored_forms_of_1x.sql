@@ -92,4 +92,18 @@ ALTER TABLE "sluice"."missed_permits" DROP COLUMN "next_jobs";--> statement-brea
 ALTER TABLE "sluice"."parked_jobs" DROP COLUMN "resume_at";--> statement-breakpoint
 ALTER TABLE "sluice"."retired_batches" DROP COLUMN "next_index";--> statement-breakpoint
 ALTER TABLE "sluice"."retired_batches" DROP COLUMN "due_at";--> statement-breakpoint
-ALTER TABLE "sluice"."running_jobs" DROP COLUMN "probes_path";
+ALTER TABLE "sluice"."running_jobs" DROP COLUMN "probes_path";--> statement-breakpoint
+
+-- 1.x has left an edit of the config file unapplied if the API had changed another field. For these two lists, the file's record
+-- goes back to what was applied, so that the next start finds the edit. After 0094, a list of the API looks like a migrated one.
+DO $$
+DECLARE
+  field text;
+BEGIN
+  FOREACH field IN ARRAY '{tenants,account_secrets}'::text[] LOOP
+    UPDATE sluice.filed_definitions f SET wanted = f.wanted || jsonb_build_object(field, f.agreed -> field)
+      FROM sluice.upstreams u
+     WHERE f.kind = 'upstreams' AND f.name = u.name
+       AND coalesce(f.agreed -> field, 'null') = coalesce(u.definition -> field, 'null');
+  END LOOP;
+END $$;

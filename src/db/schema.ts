@@ -276,9 +276,11 @@ export const filedDefinitions = sluice.table(
     /** As the file names it: `rate_limits`. */
     kind: text('kind').notNull(),
     name: exactText('name').notNull(),
-    /** The definition when the file and the database last agreed; null: they never did. */
+    /** The entry as the file stated it when it was last applied; null: it never was. */
+    applied: jsonb('applied'),
+    /** The values that the entry then had, with its defaults. A stored value that differs has come through the API. */
     agreed: jsonb('agreed'),
-    /** The definition in the file at the last start; null: the file no longer has it. */
+    /** The entry at the last start; null: the file no longer has it. */
     wanted: jsonb('wanted'),
     /** Only a file with a higher revision creates the definition again after a DELETE. */
     revision: integer('revision').notNull(),

@@ -6,7 +6,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { TransactionClient } from '../../db/transaction.ts';
 import type { AccountRef } from '../../engine/decisions/credentials/vault.ts';
-import { below } from '../../engine/decisions/definitions/check-definitions.ts';
 import {
   credentialsIn,
   type GivenCredentials,
@@ -58,8 +57,7 @@ export async function writeAccount(
   const account = author === 'application' ? { ...given, limits: before?.definition.limits ?? {} } : given;
   const credentials = credentialsIn(definition);
   await approve?.({ ...account, credentials }, before);
-  const place = author === 'file' ? ['accounts', accountRef.upstream, accountRef.partitionKey] : [];
-  refuseIssues('the account', below(place, newAddressIssues(account, before?.definition)));
+  refuseIssues('the account', newAddressIssues(account, before?.definition));
   await moveAccount(client, accountRef, before?.definition.base_url ?? null, account.base_url);
   // In a step of its own, because equal credentials would keep their tokens, although `${…}` now has another meaning.
   if (before !== undefined && dropsCredentials(author, before, account)) {

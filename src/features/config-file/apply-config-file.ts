@@ -1,12 +1,16 @@
 /** Applies a config file, completely or not at all. `file-entry.ts` decides about each definition. Replicas that start at once take turns. */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { TransactionClient } from '../../db/transaction.ts';
-import { limitsNamedBy } from '../../engine/decisions/definitions/check-account.ts';
+import { checkAccount, limitsNamedBy } from '../../engine/decisions/definitions/check-account.ts';
 import {
   below,
+  checkDefinition,
   checkDefinitions,
   definitionKinds,
+  isAboutName,
   type KnownNames,
+  namesOfEmptyDatabase,
 } from '../../engine/decisions/definitions/check-definitions.ts';
 import { describeDifference, remedyOf } from '../../engine/decisions/definitions/difference.ts';
 import { credentialsIn } from '../../engine/decisions/definitions/given-credentials.ts';
@@ -16,20 +20,13 @@ import { foreignSecretsOfUpstream } from '../../engine/io/accounts/foreign-secre
 import { readAccounts } from '../../engine/io/accounts/stored-accounts.ts';
 import { watchFile } from '../../engine/io/accounts/watch-accounts.ts';
 import { readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
-import {
-  fieldsOf,
-  filedNameOf,
-  readFiled,
-  releaseOthers,
-  withoutPause,
-} from '../../engine/io/definitions/filed-definitions.ts';
+import { filedNameOf, readFiled, releaseOthers } from '../../engine/io/definitions/filed-definitions.ts';
 import type { Actor } from '../../engine/io/definitions/pauses.ts';
 import { readUnspread } from '../../engine/io/definitions/read-unspread.ts';
 import { readAllStored, readDefinitions, readStored } from '../../engine/io/definitions/stored-definitions.ts';
-import { asRead } from '../../engine/io/definitions/write-definitions.ts';
 import { resumeLanesOfUpstream } from '../../engine/io/jobs/stopped-lanes.ts';
 import { everyName } from '../../engine/model/definitions/access-fields.ts';
-import type { DefinitionKind, Upstream } from '../../engine/model/definitions/definitions.ts';
+import type { DefinitionKind, DefinitionOf, Upstream } from '../../engine/model/definitions/definitions.ts';
 import { type Issue, ProblemError } from '../../system/errors.ts';
 import { membersOf } from '../../system/json/members.ts';
 import { jsonPointer } from '../../system/json/schema-issues.ts';
@@ -41,7 +38,6 @@ import {
   type GrowingReach,
   logTenants,
   namesInLog,
-  parse,
   readCoveredNames,
   warnOfEndedPause,
   warnOfRisks,
@@ -93,14 +89,14 @@ export async function applyConfigFile(deps: DefinitionDependencies, json: unknow
     refuseFile(application.refused);
     await guardPlainText(application, before);
     const accounts = await applyAccounts(application);
-    refuseFile(await findFaultsOfAccounts());
+    refuseFile([...application.refused, ...(await findFaultsOfAccounts())]);
     const limits = await readDefinitions(client, 'rate_limits', Object.keys(application.file.rate_limits ?? {}));
     const unspread = await readUnspread(client, Object.keys(application.file.upstreams ?? {}), [...limits.values()]);
     return { applied: application.applied, accounts, left: await readLeftDefinitions(client), unspread };
   });
   await publishAccounts(deps, accounts);
   const report: FileReport = { created: [], overwritten: [], kept: [] };
-  for (const { kind, path, given, names, fate, changed, difference } of applied) {
+  for (const { kind, path, given, names, fate, changed, replaced, difference } of applied) {
     // Also for a definition that is unchanged, because its risks remain.
     warnOfRisks({ ...deps, unspread: unspread.get(path.join('/')) }, kind, given, names);
     const definition = jsonPointer(path);
@@ -108,6 +104,8 @@ export async function applyConfigFile(deps: DefinitionDependencies, json: unknow
     // The new definition may correct the cause of a stop.
     if (fate === 'overwritten' && changed && path[0] === 'upstreams')
       await resumeLanesOfUpstream(deps.database, path[1]!);
+    if (replaced.length > 0)
+      deps.logger?.warn({ definition, fields: replaced }, 'the config file has replaced values that it had not set');
     if (difference === null) continue;
     deps.logger?.warn(
       {
@@ -159,6 +157,7 @@ async function applyKind(application: Application, reach: GrowingReach, kind: De
   const names = Object.keys(file[kind] ?? {});
   const allStored = new Map((await readAllStored(client, kind, names)).map((each) => [each.name, each]));
   const allFiled = await readFiled(client, kind, names);
+  const options = { secrets: deps.secrets };
   const states = kind === 'upstreams' ? await readCredentialStates(client, names.map(accountRefOfUpstream)) : [];
   for (const [at, name] of names.entries()) {
     const [definition, stored, accountRef] = [file[kind]![name], allStored.get(name), accountRefOfUpstream(name)];
@@ -166,26 +165,24 @@ async function applyKind(application: Application, reach: GrowingReach, kind: De
       deps.logger?.warn({ remedy: unreadableRemedy }, stored.unreadable);
       continue;
     }
-    const given = credentialsIn(definition);
-    const parsed = parse(kind, definition, stored);
     const filed = allFiled.get(name);
-    // A file that drops its own pause means to end it.
-    const hadPause = membersOf(filed?.agreed).paused || membersOf(filed?.wanted).paused;
-    const keepsPause = membersOf(stored?.definition).paused && membersOf(definition).paused === undefined && !hadPause;
-    const place = { path: [kind, name], given: definition, names: namesInLog(kind, name, parsed) };
+    const shown = { ...stored?.definition, ...membersOf(definition) };
+    const place = { path: [kind, name], given: definition, names: namesInLog(kind, name, shown) };
     await apply(application, place, {
       kind,
       name,
-      fields: asRead(kind, parsed),
-      stored: keepsPause ? withoutPause(stored) : stored,
+      stored,
       filed,
-      credentials: kind === 'upstreams' ? { accountRef, given, stored: states[at]! } : undefined,
-      async write(revision) {
-        const edit = { stated: definition, next: parsed, stored: stored?.definition };
-        application.refused.push(...below(place.path, introducedIssues(kind, edit, deps)));
-        const next = keepsPause ? { ...parsed, paused: true } : parsed;
-        const written = await write(client, reach, kind, name, next, stored, revision, actor);
-        await writeCredentials(deps, client, accountRef, given);
+      credentials:
+        kind === 'upstreams' ? { accountRef, given: credentialsIn(definition), stored: states[at]! } : undefined,
+      check: (next, before) => [
+        ...addedIssues((each) => checkDefinition(kind, name, each, namesOfEmptyDatabase, options), next, before),
+        ...introducedIssues(kind, { stated: definition, next, stored: before }, deps),
+      ],
+      async write(next, credentials, revision) {
+        const parsed = next as DefinitionOf[DefinitionKind];
+        const written = await write(client, reach, kind, name, parsed, stored, revision, actor);
+        await writeCredentials(deps, client, accountRef, credentials);
         warnOfEndedPause(deps, kind, stored, written, actor);
         logTenants(deps, stored, written, actor);
       },
@@ -199,12 +196,15 @@ async function applyAccounts(application: Application): Promise<AccountChange[]>
   const { deps, client, file } = application;
   const changes: AccountChange[] = [];
   const allNames: string[][] = [];
+  const options = { secrets: deps.secrets };
   for (const [upstream, accounts] of Object.entries(file.accounts ?? {})) {
     const accountRefs = Object.keys(accounts).map((partitionKey) => ({ upstream, partitionKey }));
     const names = accountRefs.map(filedNameOf);
     allNames.push(names);
     // The warning about an upstream that stays deleted covers its accounts.
-    if ((await readStored(client, 'upstreams', upstream)) === undefined) continue;
+    const owner = await readStored(client, 'upstreams', upstream);
+    if (owner === undefined) continue;
+    const context = { upstreamName: upstream, upstream: owner.definition, rateLimits: new Map() };
     const found = await readAccounts(client, upstream, Object.keys(accounts));
     const allStored = new Map(found.map((each) => [each.partitionKey, each]));
     const allFiled = await readFiled(client, 'accounts', names);
@@ -213,35 +213,45 @@ async function applyAccounts(application: Application): Promise<AccountChange[]>
       const definition = accounts[accountRef.partitionKey];
       let written: AccountChange | undefined;
       const place = { path: ['accounts', upstream, accountRef.partitionKey], given: definition, names: { upstream } };
-      const { changed } = await apply(application, place, {
+      const result = await apply(application, place, {
         kind: 'accounts',
         name: names[at]!,
-        fields: fieldsOf('accounts', definition),
         stored: allStored.get(accountRef.partitionKey),
         filed: allFiled.get(names[at]!),
         credentials: { accountRef, given: credentialsIn(definition), stored: states[at]! },
-        async write(revision) {
-          written = await writeAccount(deps, client, accountRef, { definition, revision, author: 'file' });
+        check: (next, before) =>
+          addedIssues((each) => checkAccount(accountRef.partitionKey, each, context, options), next, before),
+        async write(next, credentials, revision) {
+          const account = { ...next, credentials };
+          written = await writeAccount(deps, client, accountRef, { definition: account, revision, author: 'file' });
         },
       });
-      if (changed) changes.push(written!);
+      if (result?.changed) changes.push(written!);
     }
   }
   await releaseOthers(client, 'accounts', allNames.flat());
   return changes;
 }
 
+/** The errors that only the merge has. Each name in it stands in the file, which is checked, or is stored already. */
+function addedIssues(check: (definition: object) => Issue[], next: object, before: object | undefined): Issue[] {
+  const earlier = before === undefined ? [] : check(before);
+  return check(next).filter((issue) => !isAboutName(issue) && !earlier.some((each) => isDeepStrictEqual(each, issue)));
+}
+
+/** undefined: the entry is refused. */
 async function apply(
-  { deps, client, file, applied }: Application,
+  { deps, client, file, applied, refused }: Application,
   place: Place,
-  entry: FileEntry,
-): Promise<AppliedEntry> {
-  const result = await applyEntry(client, deps.vault, file.revision, entry).catch((error: unknown) => {
-    // The pointers of a write count from its definition.
-    if (error instanceof ProblemError && error.code === 'invalid_definition')
-      refuseFile(below(place.path, error.errors));
-    throw error;
-  });
-  applied.push({ ...result, ...place, kind: entry.kind });
-  return result;
+  entry: Omit<FileEntry, 'given'>,
+): Promise<AppliedEntry | undefined> {
+  try {
+    const result = await applyEntry(client, deps.vault, file.revision, { ...entry, given: place.given });
+    applied.push({ ...result, ...place, kind: entry.kind });
+    return result;
+  } catch (error) {
+    if (!(error instanceof ProblemError) || error.errors.length === 0) throw error;
+    refused.push(...below(place.path, error.errors));
+    return undefined;
+  }
 }

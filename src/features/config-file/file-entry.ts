@@ -1,12 +1,18 @@
 /**
- * Decides what the config file does to one definition or account, and records it. The file never undoes a change by an operator
- * unless it has a higher revision. A definition counts as changed if it is not what it was when it last agreed with the file.
+ * Decides what the config file does to one definition or account, and records it. A higher revision overwrites the definition, and
+ * any other revision leaves it alone. A file without a revision applies its edits (`merge-edits.ts`).
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { TransactionClient } from '../../db/transaction.ts';
 import type { AccountRef, Vault } from '../../engine/decisions/credentials/vault.ts';
-import { compareDefinitions, type Difference, type FiledKind } from '../../engine/decisions/definitions/difference.ts';
-import type { GivenCredentials } from '../../engine/decisions/definitions/given-credentials.ts';
+import {
+  compareDefinitions,
+  type Difference,
+  describeFields,
+  type FieldDifference,
+  type FiledKind,
+} from '../../engine/decisions/definitions/difference.ts';
+import { type GivenCredentials, withoutCredentials } from '../../engine/decisions/definitions/given-credentials.ts';
 import { openCredentials } from '../../engine/io/credentials/store-credentials.ts';
 import { type CredentialState, readCredentialStates } from '../../engine/io/definitions/credential-states.ts';
 import {
@@ -19,54 +25,85 @@ import {
   withMark,
   writeFiled,
 } from '../../engine/io/definitions/filed-definitions.ts';
+import { admits } from '../../engine/model/definitions/access-fields.ts';
+import { isIsolated, type Written } from '../../engine/model/definitions/written-by.ts';
+import { defaultTenant } from '../../system/access.ts';
+import { type Issue, ProblemError } from '../../system/errors.ts';
+import { membersOf } from '../../system/json/members.ts';
+import { type Merge, mergeEdits } from './merge-edits.ts';
 
 export type Fate = 'created' | 'overwritten' | 'kept';
 
 export interface FileEntry {
   readonly kind: FiledKind;
   readonly name: string;
-  /** The fields in the file, as a read would return them. */
-  readonly fields: object;
-  readonly stored: Omit<Compared, 'credentials'> | undefined;
+  /** As the file has it. */
+  readonly given: unknown;
+  readonly stored: (Omit<Compared, 'credentials'> & Written) | undefined;
   readonly filed: Filed | undefined;
   /** undefined: this kind has none. */
   readonly credentials?:
     | { readonly accountRef: AccountRef; readonly given: GivenCredentials; readonly stored: CredentialState | null }
     | undefined;
-  write(revision: number): Promise<unknown>;
+  /** The errors that this definition has in the place of `before`. Pointers count from the definition. */
+  check(definition: object, before: object | undefined): Issue[];
+  write(definition: object, credentials: GivenCredentials, revision: number): Promise<unknown>;
 }
 
 export interface AppliedEntry {
   readonly fate: Fate;
   /** Whether it was written with other values than it had. */
   readonly changed: boolean;
-  /** How the definition that is kept differs from the file. */
+  /** The values of the API that an edit has replaced. */
+  readonly replaced: readonly FieldDifference[];
+  /** How the definition that is now stored differs from the file. */
   readonly difference: Difference | null;
 }
 
-/** @param fileRevision undefined: the file has none */
+/** The definition that a start leads to. */
+interface Plan extends Pick<Merge, 'definition' | 'replaced'> {
+  readonly takesCredentials: boolean;
+}
+
+/**
+ * Throws ProblemError `invalid_definition` with pointers from the definition.
+ * @param fileRevision undefined: the file has none
+ */
 export async function applyEntry(
   client: TransactionClient,
   vault: Vault | undefined,
   fileRevision: number | undefined,
   entry: FileEntry,
 ): Promise<AppliedEntry> {
-  const { kind, name, fields, filed, credentials } = entry;
-  const stored = entry.stored && { ...entry.stored, credentials: credentials?.stored?.version ?? null };
-  const revision = Math.max(fileRevision ?? 0, (stored ?? filed)?.revision ?? 0);
-  let mark = markOf(entry, vault);
-  const found = differenceOf(kind, { name, wanted: withMark(fields, mark), revision }, stored);
-  const fate = fateOf(entry, fileRevision, stored, found !== null);
-  if (fate !== 'kept') {
-    await entry.write(revision);
-    if (mark === 'other') mark = (await readCredentialStates(client, [credentials!.accountRef]))[0]!.version;
+  const { kind, name, filed, credentials } = entry;
+  const revision = Math.max(fileRevision ?? 0, (entry.stored ?? filed)?.revision ?? 0);
+  const stated = membersOf(withoutCredentials(entry.given));
+  const mark = markOf(entry, vault);
+  const before = entry.stored && { ...entry.stored, credentials: credentials?.stored?.version ?? null };
+  const plan = planOf(entry, stated, fileRevision);
+  const changed =
+    plan !== undefined &&
+    (!areEqual(plan.definition, before?.definition) || (plan.takesCredentials && mark !== before?.credentials));
+  const writes = plan !== undefined && (changed || before?.revision !== revision);
+  let after = before;
+  if (writes) {
+    refuseErrors(entry, stated, plan.definition, revision);
+    await entry.write(plan.definition, plan.takesCredentials ? credentials?.given : undefined, revision);
+    const [state] = await readCredentialStates(client, credentials ? [credentials.accountRef] : []);
+    after = { definition: plan.definition, revision, credentials: state?.version ?? null };
   }
-  const difference = fate === 'kept' ? found : null;
-  const agreed =
-    difference === null ? withMark(fields, mark === undefined ? markIn(filed?.agreed) : mark) : (filed?.agreed ?? null);
-  const row = { kind, name, agreed, wanted: withMark(fields, mark), revision, difference };
+  const newMark = plan?.takesCredentials ? after!.credentials : mark;
+  const wanted = withMark(plan ? stated : { ...stated, ...closedLines(entry, stated) }, newMark);
+  const difference = differenceOf(kind, { name, wanted, revision }, after);
+  const isApplied = plan !== undefined || difference === null;
+  const agreedMark = newMark === after?.credentials ? newMark : markIn(filed?.agreed);
+  const record = isApplied
+    ? { applied: stated, agreed: withMark(withDefaults(entry, stated), agreedMark) }
+    : { applied: filed?.applied ?? null, agreed: filed?.agreed ?? null };
+  const row = { kind, name, ...record, wanted, revision, difference };
   if (!areEqual(row, filed)) await writeFiled(client, row);
-  return { fate, changed: fate !== 'kept' && found !== null, difference };
+  const fate = !writes ? 'kept' : before === undefined ? 'created' : 'overwritten';
+  return { fate, changed, replaced: plan?.replaced ?? [], difference };
 }
 
 /** Compares the credentials in memory, so that nothing that is derived from them is stored. */
@@ -77,23 +114,88 @@ function markOf({ credentials }: FileEntry, vault: Vault | undefined): Credentia
   return isDeepStrictEqual(openCredentials(vault, stored.sealed, accountRef), given) ? stored.version : 'other';
 }
 
-function fateOf(
-  { kind, filed, credentials }: FileEntry,
-  revision: number | undefined,
-  stored: Compared | undefined,
-  differs: boolean,
-): Fate {
+/** undefined: the file does not apply to this definition. */
+function planOf(entry: FileEntry, stated: Record<string, unknown>, revision: number | undefined): Plan | undefined {
+  const { stored, filed, credentials } = entry;
+  const statesCredentials = credentials?.given !== undefined;
+  const target = targetOf(entry, stated);
+  const whole = { definition: target, replaced: [], takesCredentials: statesCredentials };
   if (stored === undefined) {
     const staysDeleted = filed?.wanted != null && (revision ?? 0) <= filed.revision;
-    return staysDeleted ? 'kept' : 'created';
+    return staysDeleted ? undefined : whole;
   }
   // The queue `default` of a new database has the revision -1, so every file overwrites it.
-  if (stored.revision < (revision ?? 0)) return 'overwritten';
-  const isUntouched =
-    filed?.agreed != null &&
-    areEqual(fieldsOf(kind, filed.agreed), stored.definition) &&
-    (credentials?.given === undefined || (markIn(filed.agreed) ?? null) === stored.credentials);
-  return revision === undefined && differs && isUntouched ? 'overwritten' : 'kept';
+  if (stored.revision < (revision ?? 0)) return whole;
+  // A merge would let the texts of an application name secrets.
+  if (revision !== undefined || isIsolated(stored)) return undefined;
+  const { definition, moves, replaced } = mergeEdits({
+    stated,
+    value: withDefaults(entry, stated),
+    lastStated: filed?.applied,
+    lastValue: filed?.applied && withDefaults(entry, filed.applied),
+    agreed: filed?.agreed && fieldsOf(entry.kind, filed.agreed),
+    target,
+    stored: stored.definition,
+  });
+  const hasOwnCredentials = (markIn(filed?.agreed) ?? null) === (credentials?.stored?.version ?? null);
+  return {
+    definition: fieldsOf(entry.kind, { ...definition, ...closedLines(entry, stated) }),
+    replaced,
+    takesCredentials: statesCredentials && (hasOwnCredentials || moves),
+  };
+}
+
+/** The definition that a higher revision stores. */
+function targetOf(entry: FileEntry, stated: Record<string, unknown>): object {
+  const { kind, stored } = entry;
+  // If the file and the API disagree about an omitted period, only the longer one cannot exceed the quota.
+  const periods = [periodOf(entry), membersOf(stored?.definition).per].filter((per) => typeof per === 'number');
+  const period = periods.length > 0 && { per: Math.max(...periods) };
+  return fieldsOf(kind, { ...period, ...stated, ...closedLines(entry, stated) }, stored?.definition);
+}
+
+function withDefaults(entry: FileEntry, stated: object): object {
+  const per = periodOf(entry);
+  return fieldsOf(entry.kind, per === undefined ? stated : { per, ...stated });
+}
+
+/** The period of a rate limit whose entry omits it. */
+function periodOf({ filed, stored }: FileEntry): unknown {
+  return membersOf(filed?.applied).per ?? membersOf(filed?.agreed).per ?? membersOf(stored?.definition).per;
+}
+
+/** These fields keep their values while the file omits them. But a line that it has just lost takes back what that line had set. */
+function closedLines({ filed, stored }: FileEntry, stated: Record<string, unknown>): object {
+  if (stored === undefined) return {};
+  const lost = (field: string) => (stated[field] === undefined ? membersOf(filed?.applied)[field] : undefined);
+  const tenants = membersOf(stored.definition).tenants as string[];
+  return {
+    ...(lost('tenants') !== undefined && { tenants: admits(tenants, defaultTenant) ? [defaultTenant] : [] }),
+    ...(lost('account_secrets') !== undefined && { account_secrets: [] }),
+    ...(lost('paused') === true && { paused: false }),
+  };
+}
+
+/** A fault is not new if it is stored, or if the entry had it when it was last applied. */
+function refuseErrors(entry: FileEntry, stated: Record<string, unknown>, definition: object, revision: number): void {
+  const { kind, filed, stored } = entry;
+  const newIn = (next: object) => {
+    const [issues, sinceApplied] = [stored?.definition, filed?.agreed && fieldsOf(kind, filed.agreed)].map((before) =>
+      entry.check(next, before ?? undefined),
+    );
+    return issues!.filter((issue) => sinceApplied!.some((each) => isDeepStrictEqual(each, issue)));
+  };
+  const issues = newIn(definition);
+  if (issues.length === 0) return;
+  const target = targetOf(entry, stated);
+  const ofFile = newIn(target);
+  const origin = `The API has changed this definition: ${describeFields(compareDefinitions(target, definition))}. To overwrite that, set "revision": ${revision + 1} in the file`;
+  const errors = issues.map((issue) =>
+    ofFile.some((each) => isDeepStrictEqual(each, issue))
+      ? issue
+      : { ...issue, message: `${issue.message}. ${origin}` },
+  );
+  throw new ProblemError('invalid_definition', 'the definition has faults', { errors });
 }
 
 function areEqual(a: unknown, b: unknown): boolean {

@@ -53,7 +53,7 @@ export interface KnownNames {
 }
 
 export const maxRevision = 2_147_483_647;
-const namesOfEmptyDatabase: KnownNames = { upstreams: new Set(), queues: new Set(['default']) };
+export const namesOfEmptyDatabase: KnownNames = { upstreams: new Set(), queues: new Set(['default']) };
 /** No value is safe for every API. */
 const unstatedHeader: Issue = {
   pointer: '/idempotency_header',
@@ -151,11 +151,13 @@ function faultsOfAccounts(json: unknown): Issue[] {
 
 /** The issues of a config file that no stored definition can cure. The file may use names that only the database has. */
 export function checkWithoutDatabase(json: unknown, options: CheckOptions): Issue[] {
-  const isAboutName = ({ code, pointer = '' }: Issue) =>
-    code === 'unknown_upstream' ||
-    code === 'unknown_queue' ||
-    /^\/accounts\/[^/]+\/[^/]+\/limits\/[^/]+$/.test(pointer);
   return checkDefinitions(json, namesOfEmptyDatabase, options).filter((issue) => !isAboutName(issue));
+}
+
+/** Whether the issue concerns another definition that is named. Its pointer counts from the file, or from an account. */
+export function isAboutName({ code, pointer = '' }: Issue): boolean {
+  const isSize = /^(?:\/accounts\/[^/]+\/[^/]+)?\/limits\/[^/]+$/.test(pointer);
+  return isSize || code === 'unknown_upstream' || code === 'unknown_queue';
 }
 
 /** A definition in the input takes the place of the stored one. */

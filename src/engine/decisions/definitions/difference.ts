@@ -55,11 +55,15 @@ export function compareDefinitions(file: unknown, stored: unknown, path: readonl
 export function describeDifference({ kind, name, fields }: Difference): string {
   const subject = `The ${kind === 'accounts' ? 'account' : kindWords[kind]} ${name}`;
   if (fields === null) return `${subject} is in the config file, but it was deleted through the API and stays deleted.`;
+  return `${subject} differs from the config file: ${describeFields(fields)}.`;
+}
+
+export function describeFields(fields: readonly FieldDifference[]): string {
   const parts = fields
     .slice(0, maxFieldsInSentence)
     .map(({ field, file, stored }) => `${field} is ${file} in the file and ${stored} in use`);
   const more = fields.length > parts.length ? `; and ${fields.length - parts.length} more` : '';
-  return `${subject} differs from the config file: ${parts.join('; ')}${more}.`;
+  return parts.join('; ') + more;
 }
 
 export function remedyOf({ kind, name, fields, revision }: Difference): string {

@@ -18,6 +18,7 @@ import {
   type FiledKind,
 } from '../../decisions/definitions/difference.ts';
 import { withoutCredentials } from '../../decisions/definitions/given-credentials.ts';
+import { withKeptFields } from '../../decisions/definitions/introduced-issues.ts';
 import { accountSchema } from '../../model/definitions/account.ts';
 import { readCredentialStates } from './credential-states.ts';
 import { asRead } from './write-definitions.ts';
@@ -58,7 +59,7 @@ export async function writeFiled(client: TransactionClient, row: Filed): Promise
     .onConflictDoUpdate({ target: [filed.kind, filed.name], set: row });
 }
 
-/** Notes that the file has only these names of a kind. The others keep `agreed`, in case they return to the file. */
+/** Notes that the file has only these names of a kind. The others keep their record, in case they return to the file. */
 export async function releaseOthers(
   client: TransactionClient,
   kind: FiledKind,
@@ -89,10 +90,14 @@ export function filedNameOf({ upstream, partitionKey }: AccountRef): string {
   return `${upstream}/${partitionKey}`;
 }
 
-/** The fields of a definition as a read would return them, without `credentials`. */
-export function fieldsOf(kind: FiledKind, definition: unknown): object {
+/**
+ * The fields of a definition as a read would return them, without `credentials`.
+ * @param stored has the values of the fields that stay if they are omitted
+ */
+export function fieldsOf(kind: FiledKind, definition: unknown, stored?: object): object {
   const fields = withoutCredentials(definition);
-  return kind === 'accounts' ? withoutChecks(accountSchema).parse(fields) : asRead(kind, fields);
+  if (kind === 'accounts') return withoutChecks(accountSchema).parse(fields);
+  return asRead(kind, withKeptFields(kind, fields, stored));
 }
 
 export function withMark(fields: object, credentials: CredentialsMark): object {
@@ -101,12 +106,6 @@ export function withMark(fields: object, credentials: CredentialsMark): object {
 
 export function markIn(definition: unknown): CredentialsMark {
   return membersOf(definition).credentials as CredentialsMark;
-}
-
-/** For a comparison in which a pause through the API does not count. */
-export function withoutPause<S extends Pick<Compared, 'definition'>>(stored: S | undefined): S | undefined {
-  if (stored === undefined || !membersOf(stored.definition).paused) return stored;
-  return { ...stored, definition: { ...stored.definition, paused: false } };
 }
 
 /** null: the file and the stored definition agree. @param stored undefined: deleted */
@@ -118,7 +117,7 @@ export function differenceOf(
   if (stored === undefined) return { kind, name, fields: null, revision: revision + 1 };
   const mark = markIn(wanted);
   const fields = compareDefinitions(
-    withMark(fieldsOf(kind, wanted), mark),
+    withMark(fieldsOf(kind, wanted, stored.definition), mark),
     withMark(stored.definition, mark === undefined ? undefined : stored.credentials),
   );
   return fields.length === 0 ? null : { kind, name, fields, revision: stored.revision + 1 };
@@ -145,18 +144,14 @@ export async function reviewDifferences(
     return;
   }
   if (row?.difference == null) return;
-  const wanted = membersOf(body).credentials == null ? row.wanted : fieldsOf(kind, row.wanted);
+  const wanted = membersOf(body).credentials == null ? row.wanted : withoutCredentials(row.wanted);
   const [state] = markIn(wanted) === undefined ? [] : await readCredentialStates(client, [accountRefOfFiled(name)]);
-  const { fields } = row.difference as Difference;
-  // Only a start knows whether the file states `"paused": false` or omits it.
-  const countsPause = membersOf(wanted).paused || fields?.some(({ field }) => field === 'paused');
-  const compared = countsPause ? stored : withoutPause(stored);
   const difference = differenceOf(
     kind,
     { ...row, wanted },
-    compared && { ...compared, credentials: state?.version ?? null },
+    stored && { ...stored, credentials: state?.version ?? null },
   );
-  await writeFiled(client, { ...row, wanted, difference, agreed: difference === null ? wanted : row.agreed });
+  await writeFiled(client, { ...row, wanted, difference });
 }
 
 /** Versions start again after a DELETE, so an agreed one would stand for other credentials. An upstream includes its accounts. */

@@ -1,47 +1,23 @@
 /** A start applies the edits of the config file, keeps the changes of operators, and says where the two differ. */
-import { randomBytes } from 'node:crypto';
 import t, { type Test } from 'tap';
-import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import { compareDefinitions } from '../../../../src/engine/decisions/definitions/difference.ts';
 import { forgetDifferences } from '../../../../src/engine/io/definitions/filed-definitions.ts';
-import type { DefinitionKind } from '../../../../src/engine/model/definitions/definitions.ts';
 import { putAccount } from '../../../../src/features/accounts/manage-accounts.ts';
-import { applyConfigFile } from '../../../../src/features/config-file/apply-config-file.ts';
-import {
-  deleteDefinition,
-  getDefinition,
-  putDefinition,
-  setPaused,
-} from '../../../../src/features/definitions/manage-definitions.ts';
+import { deleteDefinition, putDefinition, setPaused } from '../../../../src/features/definitions/manage-definitions.ts';
 import { listPresets } from '../../../../src/features/definitions/presets.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { createTestDatabase } from '../../../support/database.ts';
-import { definitionDependencies } from '../../../support/definitions.ts';
-import { testLogger } from '../../../support/log.ts';
+import { fileStarts } from '../../../support/file-starts.ts';
 import { strictly } from '../../../support/patterns.ts';
 
-const api = { base_url: 'https://api.example.test', idempotency_header: 'Idempotency-Key' };
+const api = { base_url: 'https://api.example.test', idempotency_header: null };
 const rate = (limit: number) => ({ limit, per: 1, upstreams: ['api'] });
 const file = (limit: number, upstream: object = {}) => ({
   upstreams: { api: { ...api, ...upstream } },
   rate_limits: { api: rate(limit) },
 });
 
-async function setup(t: Test) {
-  const { database } = await createTestDatabase(t);
-  const deps = { ...definitionDependencies(database), vault: new Vault([randomBytes(32)]) };
-  return {
-    database,
-    deps,
-    /** Returns the report and the warnings. */
-    async start(json: object, secrets = deps.secrets) {
-      const warnings: Array<Record<string, unknown>> = [];
-      const logger = testLogger('warn', { write: (line) => void warnings.push(JSON.parse(line)) });
-      return { ...(await applyConfigFile({ ...deps, secrets, logger }, json)), warnings };
-    },
-    stored: async (kind: DefinitionKind, name = 'api') => (await getDefinition(deps, kind, name)).definition,
-  };
-}
+const setup = async (t: Test) => fileStarts((await createTestDatabase(t)).database);
 
 t.test('a lower limit in a file without a revision is in force after a restart', async (t) => {
   const { start, stored } = await setup(t);
@@ -89,21 +65,23 @@ t.test('a PUT or a return to the file ends the warning of a removed definition, 
   t.strictSame(await warned({ upstreams: { api } }), []);
 });
 
-t.test('a change through the API outlasts restarts and edits, until the file agrees with it', async (t) => {
+t.test('a change through the API outlasts restarts and edits of other fields, until its line is edited', async (t) => {
   const { deps, start, stored } = await setup(t);
   await start(file(100));
   await putDefinition(deps, 'rate_limits', 'api', rate(50));
-  for (const limit of [100, 10, 10]) {
-    const { warnings } = await start(file(limit, { timeout_ms: limit }));
+  for (const timeout_ms of [100, 10, 10]) {
+    const { warnings } = await start(file(100, { timeout_ms }));
     t.equal(warnings.length, 1);
     t.match(
       warnings[0],
-      strictly({ fields: [{ field: 'limit', file: `${limit}`, stored: '50' }], remedy: /"revision": 1 / }),
+      strictly({ fields: [{ field: 'limit', file: '100', stored: '50' }], remedy: /"revision": 1 / }),
     );
-    t.match([await stored('rate_limits'), await stored('upstreams')], strictly([{ limit: 50 }, { timeout_ms: limit }]));
+    t.match([await stored('rate_limits'), await stored('upstreams')], strictly([{ limit: 50 }, { timeout_ms }]));
   }
-  t.same((await start(file(50))).warnings, []);
-  await start(file(20));
+  t.match(
+    (await start(file(20))).warnings,
+    strictly([{ msg: /has replaced/, fields: [{ field: 'limit', file: '20', stored: '50' }] }]),
+  );
   t.match(await stored('rate_limits'), strictly({ limit: 20 }));
 });
 
@@ -141,16 +119,10 @@ for (const [kind, base, field] of [
       t.same((await start(fileWith({ [field]: value }, revision))).warnings, []);
       t.hasStrict(await stored(kind), { paused: true, [field]: value });
     }
-    const records = () =>
-      database.query(`select agreed -> 'paused' as paused, difference from sluice.filed_definitions`);
-    t.same(
-      await records(),
-      [{ paused: false, difference: null }],
-      "1.7.0 would end a pause that is recorded as the file's",
-    );
     await start(fileWith({ [field]: 5 }, 2));
     await putDefinition(deps, kind, 'api', { ...base, [field]: 5, paused: true });
-    t.same(await records(), [{ paused: false, difference: null }], 'a PUT ends a difference during the pause');
+    const records = await database.query('select difference from sluice.filed_definitions');
+    t.same(records, [{ difference: null }], 'a PUT ends a difference during the pause');
   });
 
   t.test(`${kind}: a file ends its own pause by dropping it`, async (t) => {
@@ -178,14 +150,11 @@ t.test('a file with a revision applies no edit without a higher one, and says so
   );
 });
 
-t.test('a definition of an earlier release is kept if it differs, and follows the file if it agrees', async (t) => {
-  const { database, start, stored } = await setup(t);
-  await start(file(100));
-  await database.query('delete from sluice.filed_definitions');
-  await database.query('update sluice.upstreams set definition = $1', [api]);
-  t.match((await start(file(10))).warnings, strictly({ length: 1, 0: { definition: '/rate_limits/api' } }));
-  await start(file(10, { timeout_ms: 5 }));
-  t.match([await stored('rate_limits'), await stored('upstreams')], strictly([{ limit: 100 }, { timeout_ms: 5 }]));
+t.test('a definition of the API takes the fields that a new entry states, and keeps the others', async (t) => {
+  const { deps, start, stored } = await setup(t);
+  await putDefinition(deps, 'upstreams', 'api', { ...api, timeout_ms: 1, connect_timeout_ms: 1 });
+  await start(file(10, { timeout_ms: 15_000 }));
+  t.hasStrict(await stored('upstreams'), { timeout_ms: 15_000, connect_timeout_ms: 1 });
 });
 
 t.test('of replicas that start at once with an edited file, one applies the edit and none warns', async (t) => {
@@ -224,6 +193,7 @@ t.test('the overview shows a difference without the values of headers, until it 
     return problems.filter(({ kind }) => kind === 'config_differs');
   };
   const json = file(1, { headers: { 'x-key': 'first-secret' }, retry: { max_attempts: 2 } });
+  await start(json);
   await putDefinition(deps, 'upstreams', 'api', { ...api, headers: { 'x-key': 'second-secret' } });
   const { warnings } = await start(json);
   const problems = await read();

@@ -102,7 +102,7 @@ t.test('a patch has the effects of a PUT', async (t) => {
     applyConfigFile(definitionDependencies(database), { upstreams: { filed: { base_url, timeout_ms } } });
   await start(1);
   await patch({ timeout_ms: 2 }, '/admin/upstreams/filed');
-  await start(3);
+  await start(1);
   t.equal((await call('GET', '/admin/upstreams/filed')).timeout_ms, 2, 'the file does not undo it');
 });
 

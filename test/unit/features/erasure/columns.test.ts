@@ -33,7 +33,7 @@ const kept = {
     accounts: 'base_url headers limits credentials_type credentials written_by former_addresses',
     api_keys: 'name scopes hash',
     cursor_keys: 'key',
-    filed_definitions: 'kind name agreed wanted difference',
+    filed_definitions: 'kind name applied agreed wanted difference',
     pauses: 'kind name by reason',
     queues: 'name definition',
     rate_limits: 'name algorithm calendar timezone scope cost_from settle_from upstreams queues',

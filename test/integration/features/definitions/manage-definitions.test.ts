@@ -18,7 +18,7 @@ import { definitionDependencies } from '../../../support/definitions.ts';
 import { createJob, createLane, jobRowsAlone, type LiveState } from '../../../support/job-rows.ts';
 import { strictly } from '../../../support/patterns.ts';
 
-const mail = { base_url: 'https://mail.example.test' };
+const mail = { base_url: 'https://mail.example.test', idempotency_header: 'Idempotency-Key', key_ttl_s: 86_400 };
 
 async function setup(t: Test) {
   const { database } = await createTestDatabase(t, { breaks: jobRowsAlone });
@@ -313,7 +313,10 @@ t.test('a file may refer to what is stored; one with a fault changes nothing and
 t.test('a file that changes a target holds jobs like a put does', async (t) => {
   const { deps, database } = await setup(t);
   const job = await createJob(database, await createLane(database, 'default', 'mail'), 'ready', { sent: true });
-  await applyConfigFile(deps, { revision: 1, upstreams: { mail: { base_url: 'https://other.example.test' } } });
+  await applyConfigFile(deps, {
+    revision: 1,
+    upstreams: { mail: { ...mail, base_url: 'https://other.example.test' } },
+  });
   t.equal(await stateOf(database, job), 'held upstream_changed');
 });
 

@@ -99,7 +99,9 @@ t.test('a patch has the effects of a PUT', async (t) => {
   t.hasStrict(await job('a1'), { state: 'held', reason: 'upstream_changed' });
 
   const start = (timeout_ms: number) =>
-    applyConfigFile(definitionDependencies(database), { upstreams: { filed: { base_url, timeout_ms } } });
+    applyConfigFile(definitionDependencies(database), {
+      upstreams: { filed: { base_url, idempotency_header: null, timeout_ms } },
+    });
   await start(1);
   await patch({ timeout_ms: 2 }, '/admin/upstreams/filed');
   await start(1);

@@ -16,19 +16,21 @@ const open = (t: Test, name: string, content: string | Buffer) =>
 
 const expected = {
   $schema: './schéma.json',
-  upstreams: { api: { base_url: 'https://api.example.test//v1', headers: { 'x-name': 'a # 1' } } },
+  upstreams: {
+    api: { base_url: 'https://api.example.test//v1', idempotency_header: null, headers: { 'x-name': 'a # 1' } },
+  },
   rate_limits: { api: { limit: -1, per: 1, upstreams: ['api', 'gone'] } },
   queues: { a: { weight: 2 }, b: { weight: 2 } },
 };
 const json = `{ "$schema": "./schéma.json", // for editors
-  "upstreams": { "api": { "base_url": "https://api.example.test//v1", "headers": { "x-name": "a # 1" } } },
+  "upstreams": { "api": { "base_url": "https://api.example.test//v1", "idempotency_header": null, "headers": { "x-name": "a # 1" } } },
   /* the quota */ "rate_limits": { "api": {
     "limit": -1, "per": 1, "upstreams": ["api",
       "gone",], } },
   "queues": { "a": { "weight": 2 }, "b": { "weight": 2 } },
 }`;
 const yaml = `$schema: ./schéma.json # for editors
-upstreams: { api: { base_url: https://api.example.test//v1, headers: { x-name: "a # 1" } } }
+upstreams: { api: { base_url: https://api.example.test//v1, idempotency_header: null, headers: { x-name: "a # 1" } } }
 rate_limits: { api: {
     limit: -1, per: 1, upstreams: [api,
       gone] } }
@@ -99,7 +101,11 @@ t.test('a name in YAML is text, also if it looks like a number', async (t) => {
 });
 
 t.test('a missing field has the line of its definition, and a repeated name gets a warning', async (t) => {
-  const { definitions, issueLines, warnings } = await open(t, 'a.json', '{ "upstreams": {\n"a": {},\n"a":\n{} } }');
+  const { definitions, issueLines, warnings } = await open(
+    t,
+    'a.json',
+    '{ "upstreams": {\n"a": {},\n"a":\n{ "idempotency_header": null } } }',
+  );
   t.match(
     issueLines(checkConfigFile(definitions, { secrets: new Set() })),
     strictly([/\/a\/base_url required: .*\(line 3\)$/]),

@@ -1,4 +1,4 @@
-# Reads every process of Sluice. The key needs only the scope `read`.
+# Reads every process of Sluice. The key must be of the tenant `default`, and needs only the scope `read`.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

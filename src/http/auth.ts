@@ -10,7 +10,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { defaultTenant, type Principal, type Scope, scopes } from '../system/access.ts';
 import { hashOfKey, idOfApiKey, isSameHash } from '../system/api-key.ts';
 import { ProblemError } from '../system/errors.ts';
-import { guardOpenService, type OpenServiceOptions } from './open-service.ts';
+import { guardOpenService } from './open-service.ts';
 import { allKeysOf, type KeyPlace, keysAt, type SentKey, usualPlaces } from './sdk-keys.ts';
 import { requestedTenant } from './tenant-header.ts';
 
@@ -35,7 +35,7 @@ const anonymous: Principal = { tenant: defaultTenant, scopes: new Set(), key: nu
 const anybody: Principal = { tenant: defaultTenant, scopes: new Set(scopes), key: null, name: null };
 const bootstrap: Principal = { ...anybody, key: 'bootstrap', name: 'SLUICE_ADMIN_KEY' };
 
-export interface AuthOptions extends OpenServiceOptions {
+export interface AuthOptions {
   /** The bootstrap key, with all scopes; it works without the database. Without one, requests need no key. */
   readonly adminKey: string | undefined;
   /** The owner of a stored key. null: the key is not known. */
@@ -51,9 +51,7 @@ export function isIdentified({ principal }: FastifyRequest): boolean {
 }
 
 /** Adds the check to all routes. */
-export function addAuth(app: FastifyInstance, options: AuthOptions): void {
-  const { adminKey, identify, readPlaces } = options;
-  const guard = adminKey === undefined ? guardOpenService(options) : undefined;
+export function addAuth(app: FastifyInstance, { adminKey, identify, readPlaces }: AuthOptions): void {
   app.addHook('onRoute', ({ method, url, config }) => {
     if (config?.scope === undefined) throw new Error(`${method} ${url} names no scope`);
   });
@@ -97,7 +95,7 @@ export function addAuth(app: FastifyInstance, options: AuthOptions): void {
     // A path that does not exist has no scope: it needs a key all the same, so that paths cannot be tried out.
     const { scope, orScope } = request.routeOptions.config;
     if (scope === 'open') return;
-    guard?.(request);
+    if (adminKey === undefined) guardOpenService(request);
     const principal = await principalOf(request, reply);
     Object.defineProperty(request, 'principal', { value: principal, writable: true });
     if (principal.key !== null) request.facts.key_id = principal.key;
@@ -110,7 +108,8 @@ export function addAuth(app: FastifyInstance, options: AuthOptions): void {
   });
 }
 
-function requireScope(reply: FastifyReply, scope: Scope, action: string, orScope?: Scope): void {
+/** Throws ProblemError `forbidden`. */
+export function requireScope(reply: FastifyReply, scope: Scope, action: string, orScope?: Scope): void {
   const given = reply.request.principal.scopes;
   if (given.has(scope) || (orScope !== undefined && given.has(orScope))) return;
   challenge(reply, 'error="insufficient_scope"', `scope="${scope}"`);

@@ -4,37 +4,16 @@
  */
 import { BlockList, isIPv6 } from 'node:net';
 import type { FastifyRequest } from 'fastify';
-import type { Clock } from '../system/clock.ts';
 import { ProblemError } from '../system/errors.ts';
-import type { Logger } from '../system/logger.ts';
 
-export interface OpenServiceOptions {
-  readonly logger: Logger;
-  readonly clock: Clock;
-  readonly strict?: boolean;
-}
-
-const warnEveryMs = 60_000;
-
-/** Returns the check of a request. The check throws ProblemError `forbidden`. */
-export function guardOpenService({ logger, clock, strict }: OpenServiceOptions): (request: FastifyRequest) => void {
-  let warnedAtMs = Number.NEGATIVE_INFINITY;
-  return (request) => {
-    refuseOtherSites(request);
-    if (forwardedClients(request).every(isLoopbackClient)) return;
-    if (clock.monotonicMs() - warnedAtMs >= warnEveryMs) {
-      warnedAtMs = clock.monotonicMs();
-      logger.warn(
-        { refused: strict === true },
-        'a proxy forwards requests from other machines to a service without an API key; set SLUICE_ADMIN_KEY',
-      );
-    }
-    if (!strict) return;
-    throw new ProblemError(
-      'forbidden',
-      'a proxy has forwarded this request from another machine, and the service has no API key; start it with SLUICE_ADMIN_KEY',
-    );
-  };
+/** Throws ProblemError `forbidden`. */
+export function guardOpenService(request: FastifyRequest): void {
+  refuseOtherSites(request);
+  if (forwardedClients(request).every(isLoopbackClient)) return;
+  throw new ProblemError(
+    'forbidden',
+    'a proxy has forwarded this request from another machine, and the service has no API key; start it with SLUICE_ADMIN_KEY',
+  );
 }
 
 /** Every client that a proxy names (RFC 7239, and the two older headers). A visitor can add names, but cannot remove the proxy's. */

@@ -21,8 +21,8 @@ export interface SubmitLinesOptions extends CallOptions, PatienceOptions {
   /** Where the service reports on the batch, as `callback` of `submitBatch`. */
   readonly callback?: BatchInput['callback'] | undefined;
   /**
-   * Asks the service to respond only after the last line, so that no proxy loses a line. The source must then not wait for a
-   * verdict. Default: true for a list, otherwise false.
+   * Asks the service to respond only after the last line, as it does anyway if it notices a proxy. The source must then not wait
+   * for a verdict. Default: true for a list, otherwise false.
    */
   readonly respondAfterRequest?: boolean | undefined;
   /** Called with the number of lines that are sent so far. After a break, the number begins again. */

@@ -20,7 +20,7 @@ export const ignoredSchema = z
   .optional()
   .describe(
     'The fields in which a duplicate differed from its job, which keeps its own values. ' +
-      'If the job had ended, only `partition_key` counts. Absent if there are none',
+      'Absent if there are none, or if the job had ended. Only items that 1.x has stored have `partition_key`',
   );
 
 export const countsSchema = z

@@ -3,6 +3,8 @@ import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import type { WorkJournal } from '../../engine/io/journal/work-journal.ts';
+import { requireScope } from '../../http/auth.ts';
+import { defaultTenant } from '../../system/access.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { Metrics } from '../../system/metrics.ts';
 import { levelsOf } from '../overview/levels.ts';
@@ -67,13 +69,14 @@ export async function healthPlugin(app: FastifyInstance, deps: ReadinessOptions 
         operationId: 'getMetrics',
         summary: 'Read the metrics',
         description:
-          "In Prometheus' text format. docs/reference/operations.md describes each metric. The figures of the whole service come from a snapshot, so they cost nothing to read. This also answers while PostgreSQL is unavailable.",
+          "In Prometheus' text format. docs/reference/operations.md describes each metric. The metrics cover all tenants, so the key must be of the tenant `default`, or also have the scope `admin`. The figures of the whole service come from a snapshot, so they cost nothing to read. This also answers while PostgreSQL is unavailable.",
         tags: ['health'],
         produces: ['text/plain'],
         response: { 200: z.string().describe('The metrics of this process and of the service') },
       },
     },
-    async (_request, reply) => {
+    async ({ principal }, reply) => {
+      if (principal.tenant !== defaultTenant) requireScope(reply, 'admin', 'outside the tenant default, /metrics');
       const { metrics, journal, processLevels } = deps;
       const { snapshot, problems } = await readProblems(deps);
       for (const upstream of snapshot?.names.upstreams ?? []) journal.knowUpstream(upstream);

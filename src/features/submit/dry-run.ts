@@ -6,14 +6,14 @@
 import type { Database } from '../../db/database.ts';
 import { readClock } from '../../db/read-clock.ts';
 import type { ItemVerdict, SubmittedItem } from '../../engine/decisions/items/submission.ts';
-import { keyVerdicts, wentElsewhere } from '../../engine/decisions/items/verdicts.ts';
+import { keyVerdicts, toKeyedItem, wentElsewhere } from '../../engine/decisions/items/verdicts.ts';
 import { groupName, withLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
 import { countPackedCalls, estimateSubmission } from '../batches/estimates/estimate.ts';
 import { showEta } from '../batches/show-batch.ts';
 import { checkCallback } from './check-callback.ts';
 import type { DryRunAnswer } from './response-schemas.ts';
 import { hasUnfinishedJob, showVerdicts } from './show-verdicts.ts';
-import { checkItems, markQuotedTexts } from './store/check-items.ts';
+import { checkItems } from './store/check-items.ts';
 import { findConflictsInDoubt, reusedKey } from './store/conflicts.ts';
 import { withEarlierKeys } from './store/earlier-keys.ts';
 import { examineAhead } from './store/examine-ahead.ts';
@@ -43,7 +43,7 @@ export async function dryRunBatch(deps: SubmitDependencies, sent: BatchToInsert)
     return { found, checked: (await lockReplaced(client, tenant, found.items, indexes)).items };
   });
   const nowUs = await readClock(database);
-  const verdicts = markQuotedTexts(await predictVerdicts(database, tenant, checked, nowUs), found);
+  const verdicts = await predictVerdicts(database, tenant, checked, nowUs);
   const { groups } = found;
   const planned = {
     jobs: verdicts.flatMap(({ verdict }, index) => (verdict === 'accepted' ? [checked[index]!.job!] : [])),
@@ -68,9 +68,7 @@ export async function dryRunBatch(deps: SubmitDependencies, sent: BatchToInsert)
 
 /** `jobId` is null if the batch itself would create the job. */
 async function predictVerdicts(database: Database, tenant: string, checked: readonly SubmittedItem[], nowUs: number) {
-  const keyed = checked.map(({ job, issues }) =>
-    job === null ? null : { key: job.key, fingerprint: job.fingerprint, acceptable: issues.length === 0 },
-  );
+  const keyed = checked.map(toKeyedItem);
   const keys = [...new Set(keyed.flatMap((item) => (item === null ? [] : [item.key])))];
   const known = await readKnownKeys(
     database,
@@ -89,7 +87,8 @@ async function predictVerdicts(database: Database, tenant: string, checked: read
     const first = 'first' in each ? each.first : index;
     const known = 'known' in each ? each.known : null;
     const jobId = known?.jobId ?? null;
-    if (verdict === 'conflict') return { ...base, jobId, issues: [reusedKey(index, each, inDoubt)] };
+    if (verdict === 'conflict')
+      return { ...base, jobId, issues: [reusedKey(checked[index]!.job!, index, each, inDoubt)] };
     const jobState = known === null ? (isScheduled(checked[first]!) ? 'scheduled' : 'ready') : known.jobState;
     return { ...base, jobId, jobState, ignored: ignored.get(index) ?? null, wentElsewhere: wentElsewhere(each) };
   });

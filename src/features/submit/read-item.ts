@@ -9,17 +9,21 @@ import {
   type FingerprintedRequest,
   fingerprint,
   keyIssue,
+  withDerivedAdvice,
 } from '../../engine/decisions/items/idempotency.ts';
 import type { JobTerms, SubmittedItem } from '../../engine/decisions/items/submission.ts';
 import { checkItemHeaders, checkPath } from '../../engine/decisions/requests/check-item.ts';
 import { base64Rule, isBase64 } from '../../engine/decisions/requests/request-body/base64.ts';
 import type { KeySource } from '../../engine/model/jobs/job.ts';
-import type { Issue } from '../../system/errors.ts';
+import { type Issue, quoted } from '../../system/errors.ts';
 import type { WrittenJson } from '../../system/json/json-reader.ts';
+import { isObject } from '../../system/json/members.ts';
 import { checkShape, jsonPointer } from '../../system/json/schema-issues.ts';
 import { usualItem } from '../../system/request/absent-members.ts';
+import { findMissingHeader, missingHeaderMark } from '../../system/request/default-headers.ts';
 import { hasLabel } from '../../system/request/item-label.ts';
 import { crowdedItem } from './crowded-members.ts';
+import { findFlattenedValue } from './flattened-value.ts';
 import { withMetadata } from './item-metadata.ts';
 import { itemSchema, type SentDefaults, type SentItem } from './schemas.ts';
 
@@ -168,16 +172,17 @@ function isPlain(sent: unknown): sent is SentItem {
 
 /** An item whose shape is wrong somewhere; one wrong field does not hide what is wrong with the others. */
 function misshapen(sent: unknown, pointer: string, context: ItemContext, shapeIssues: readonly Issue[]): SubmittedItem {
-  const issues = shapeIssues.map((issue) =>
-    issue.pointer === `${pointer}/idempotency_key` ? { ...issue, code: 'invalid_key' } : issue,
-  );
+  const missingHeader = isObject(sent) ? sent[missingHeaderMark] : undefined;
+  const issues = shapeIssues
+    .filter((issue) => typeof missingHeader !== 'string' || issue.pointer !== `${pointer}/${missingHeaderMark}`)
+    .map((issue) => (issue.pointer === `${pointer}/idempotency_key` ? { ...issue, code: 'invalid_key' } : issue));
   const key = legalKeyOf(sent);
   const rejected = { key, keySource: key === null ? null : ('given' as const), job: null, issues };
   if (typeof sent !== 'object' || sent === null || Array.isArray(sent)) return rejected;
   const wrong = new Set(issues.map((issue) => (issue.pointer ?? '').slice(pointer.length + 1).split('/', 1)[0]!));
   const sound = Object.fromEntries(Object.entries(sent).filter(([field]) => !wrong.has(field))) as SentItem;
   if (wrong.has('headers')) sound.headers = textsIn((sent as { headers: unknown }).headers);
-  checkContent(sound, pointer, context, issues, wrong);
+  checkContent(sound, pointer, context, issues, wrong, typeof missingHeader === 'string' ? missingHeader : undefined);
   const judged = ['upstream', 'queue', 'cost', 'costs', 'priority'].every((field) => !wrong.has(field));
   return judged ? { ...rejected, terms: termsOf(sound, pointer, context, issues) } : rejected;
 }
@@ -188,6 +193,7 @@ const requiredFields = ['upstream', 'path'] as const;
 /**
  * Adds errors in the content of valid fields to `issues`.
  * @param wrong fields that are not in `item` because their type is wrong. Their errors are reported already.
+ * @param markedHeader the default header that the item lacks, if a client has applied the defaults
  */
 function checkContent(
   item: SentItem,
@@ -195,6 +201,7 @@ function checkContent(
   context: ItemContext,
   issues: Issue[],
   wrong: ReadonlySet<string>,
+  markedHeader?: string,
 ): { readonly body: Body; readonly keyIsWrong: boolean } {
   const { defaults } = context;
   const blame = (field: string, code: string, message: string) =>
@@ -218,7 +225,31 @@ function checkContent(
   if (given === null && !context.deriveKeys && !wrong.has('idempotency_key')) {
     blame('idempotency_key', 'missing_idempotency_key', 'is required, unless the batch has derive_keys: true');
   }
+
+  const isDerived = given === null && context.deriveKeys !== false && !wrong.has('idempotency_key');
+  const refuse = (at: string, message: string) =>
+    issues.push({ pointer: at, code: 'invalid', message: withDerivedAdvice(message, isDerived ? 'derived' : null) });
+  const missingHeader = markedHeader ?? (wrong.has('headers') ? undefined : missingHeaderOf(item, defaults));
+  if (missingHeader !== undefined) {
+    const message = `lacks ${quoted(missingHeader)} of defaults.headers. The headers of an item replace the default ones, so repeat that header here`;
+    refuse(`${pointer}/headers`, message);
+  }
+  if (isDerived && (item.supersede ?? defaults.supersede)) {
+    const message =
+      'needs an idempotency_key, such as "lamp-3:v17", because a derived key would drop a value that returns';
+    refuse(`${pointer}/supersede`, message);
+  }
+  const flattened = body !== null && 'json' in body ? findFlattenedValue(body.json) : null;
+  if (flattened !== null) {
+    const message =
+      'is what PowerShell writes in place of nested data. Use ConvertTo-Json -Depth 100. If the value is meant, send the body as body_text';
+    refuse(jsonPointer(['body', ...flattened], 'body' in item ? pointer : '/defaults'), message);
+  }
   return { body, keyIsWrong: wrongKey !== null };
+}
+
+function missingHeaderOf({ headers }: SentItem, defaults: SentDefaults): string | undefined {
+  return headers && defaults.headers && findMissingHeader(Object.keys(defaults.headers), Object.keys(headers));
 }
 
 /** Returns the fields of a rejected item to check against the definitions. Omits headers that already have an error. */

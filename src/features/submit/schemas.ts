@@ -74,7 +74,7 @@ export const itemSchema = z.strictObject({
     .record(z.string(), z.string().max(maxFieldLength))
     .optional()
     .describe(
-      'Headers of the call. They replace all headers of `defaults`. ' +
+      'Headers of the call. They replace all headers of `defaults`, so they must have each name of those. ' +
         "Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header",
     ),
   body: z
@@ -83,7 +83,7 @@ export const itemSchema = z.strictObject({
     .describe(
       'Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of ' +
         'the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as ' +
-        'such a form. No body and `null` differ',
+        'such a form. Under another type than JSON or a form, a string is rejected: use `body_text`. No body and `null` differ',
     ),
   body_text: z
     .string()
@@ -115,7 +115,7 @@ export const itemSchema = z.strictObject({
     .describe(
       'true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, ' +
         'if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its ' +
-        'own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at`',
+        'own `run_at`, so it can move a scheduled call. Needs `ordering_key` and its own `idempotency_key`, and excludes `expires_at`',
     ),
   priority: z
     .number()
@@ -209,7 +209,7 @@ export const envelopeSchema = z.strictObject({
     .optional()
     .describe(
       'true: an item without a key gets `sluice-` and the hex of its fingerprint. `with_partition`: ' +
-        'the hash also covers its `partition_key`, so the same request for two accounts is two jobs. Default: false',
+        'the hash also covers its `partition_key`, so the same request for two accounts is two jobs, and no `conflict`. Default: false',
     ),
   callback: callbackSchema
     .nullable()

@@ -10,7 +10,6 @@ import type { WorkJournal } from '../../engine/io/journal/work-journal.ts';
 import { endOfTurn } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { checkCallback } from './check-callback.ts';
-import { markQuotedTextsAgain } from './store/check-items.ts';
 import type { GroupCommits } from './store/group-commits.ts';
 import type { BatchToInsert } from './store/insert-batch.ts';
 import { readReplay } from './store/read-replay.ts';
@@ -66,10 +65,8 @@ async function store(
 
 async function replay(
   { database }: SubmitDependencies,
-  { tenant, requestKey, items }: BatchToInsert,
+  { tenant, requestKey }: BatchToInsert,
 ): Promise<Submitted | null> {
   const batch = requestKey === null ? null : await readReplay(database, tenant, requestKey);
-  if (batch === null) return null;
-  const verdicts = await markQuotedTextsAgain(database, tenant, items, batch.items);
-  return { batch: { ...batch, items: verdicts }, replayed: true };
+  return batch === null ? null : { batch, replayed: true };
 }

@@ -27,8 +27,7 @@ export const headersSchema = z.looseObject({
     .optional()
     .describe(
       'For streams: with `respond-after-request`, the response begins only when the request has ended, so that no proxy ' +
-        'drops a line. It has no effect on a request with neither `Content-Length` nor a header of a proxy. Unknown ' +
-        'preferences are ignored',
+        'drops a line. `Content-Length` or a header of a proxy has the same effect. Unknown preferences are ignored',
     ),
 });
 

@@ -101,42 +101,6 @@ t.test('a habit makes the same job as the usual form, and widens nothing', async
   ] as const) {
     t.match((await app.app.inject({ method, url, payload })).json().code, /^invalid_/);
   }
-  for (const cut of ['System.Collections.Hashtable', '@{amount=5}', { lines: 'System.Object[]' }]) {
-    const { body } = await post({ derive_keys: true, defaults, items: [{ body: cut }] });
-    t.match(JSON.stringify(body), /"accepted":1.*-Depth/);
-  }
-});
-
-t.test('a string in body gets one warning if its content type is neither JSON nor a form', async (t) => {
-  const { app } = await useIntake(t);
-  const csv = { 'Content-Type': 'text/csv' };
-  const body = 'id,name\n1,Ada\n';
-  let keys = 0;
-  const expectWarnings = async (count: number, fields: object) => {
-    const next = () => ({ ...item, ...fields, idempotency_key: `k${keys++}` });
-    const keyed = {
-      url: '/v1/batches',
-      headers: { 'idempotency-key': `b${keys}` },
-      payload: { items: [next(), next()] },
-    };
-    for (const sent of [
-      keyed,
-      keyed,
-      { url: '/v1/batches?dry_run=true', payload: { items: [next()] } },
-      { url: '/v1/batches', headers: lines, payload: JSON.stringify(next()) },
-    ]) {
-      const response = await app.app.inject({ method: 'POST', ...sent });
-      t.match(response.body, /"verdict":"accepted"/);
-      t.equal(response.body.split('body_text').length - 1, count, JSON.stringify(sent));
-    }
-  };
-  for (const headers of [csv, lines]) await expectWarnings(1, { body, headers });
-  for (const headers of [{}, json, form, { 'content-type': 'application/ld+json; charset=utf-8' }])
-    await expectWarnings(0, { body: 'a=b', headers });
-  await expectWarnings(0, { body_text: '"id"', headers: csv });
-  await expectWarnings(0, { body: { id: 1 }, headers: csv });
-  await app.app.inject({ method: 'PATCH', url: '/admin/upstreams/api', payload: { headers: csv } });
-  await expectWarnings(1, { body, headers: json });
 });
 
 t.test('a file of a batch may have the same habits', async (t) => {

@@ -7,8 +7,8 @@ import { thisFile } from '../../support/this-file.ts';
 const { database } = await createTestDatabase(thisFile);
 const visitor = { 'x-forwarded-for': '203.0.113.9' };
 
-t.test('strict mode refuses a request for which a proxy names another machine', async (t) => {
-  const { app } = await createTestApp(t, database, { strict: true });
+t.test('a request for which a proxy names another machine is refused', async (t) => {
+  const { app } = await createTestApp(t, database);
   for (const [headers, status] of [
     [{}, 200],
     [visitor, 403],
@@ -24,17 +24,12 @@ t.test('strict mode refuses a request for which a proxy names another machine', 
     t.equal((await app.inject({ url: '/v1/me', headers })).statusCode, status, JSON.stringify(headers));
   }
   t.match((await app.inject({ url: '/gateway/api/x', headers: visitor })).json().detail, /SLUICE_ADMIN_KEY/);
+  const payload = { name: 'visitor', scopes: ['admin'] };
+  t.equal((await app.inject({ method: 'POST', url: '/admin/api-keys', headers: visitor, payload })).statusCode, 403);
   t.equal((await app.inject({ url: '/livez', headers: visitor })).statusCode, 200);
 });
 
-t.test('without strict mode, the log warns once, and without the address', async (t) => {
-  const { app, logText } = await createTestApp(t, database);
-  for (const url of ['/v1/me', '/v1/jobs']) t.equal((await app.inject({ url, headers: visitor })).statusCode, 200);
-  t.equal(logText().match(/set SLUICE_ADMIN_KEY/g)?.length, 1);
-  t.notMatch(logText(), /203\.0/);
-});
-
 t.test('a service with a key takes forwarded requests', async (t) => {
-  const { app } = await createTestApp(t, database, { strict: true, adminKey: 'key' });
+  const { app } = await createTestApp(t, database, { adminKey: 'key' });
   t.equal((await app.inject({ url: '/v1/me', headers: { ...visitor, authorization: 'Bearer key' } })).statusCode, 200);
 });

@@ -65,18 +65,23 @@ export const prefixNginx = nginx(
 export const plainCaddy = caddy('Caddy', `sluice.example.com {\n reverse_proxy ${usualAddress}\n}\n`);
 export const guideCaddy = caddy('Caddy as in the guide', guideBlocks('caddyfile').join(''));
 
-export const haproxy: ReverseProxy = {
-  name: 'HAProxy',
-  async start(t, service) {
-    const server = await startRealServer(t, 'haproxy', ({ port }) => ({
-      args: ['-f', 'haproxy.cfg'],
-      files: {
-        'haproxy.cfg': `listen sluice\n mode http\n option forwardfor\n bind 127.0.0.1:${port}\n server api ${service}\n`,
-      },
-    }));
-    return urlOf(server);
-  },
-};
+function haproxyWith(name: string, options: string): ReverseProxy {
+  return {
+    name,
+    async start(t, service) {
+      const server = await startRealServer(t, 'haproxy', ({ port }) => ({
+        args: ['-f', 'haproxy.cfg'],
+        files: {
+          'haproxy.cfg': `listen sluice\n mode http\n ${options}\n bind 127.0.0.1:${port}\n server api ${service}\n`,
+        },
+      }));
+      return urlOf(server);
+    },
+  };
+}
+
+export const haproxy = haproxyWith('HAProxy', 'option forwardfor');
+export const plainHaproxy = haproxyWith('HAProxy that adds no header', '');
 
 const traefik: ReverseProxy = {
   name: 'Traefik',

@@ -36,8 +36,8 @@ function curl(change: (command: string) => string): Sender {
   return (upload) => execute(upload, 'sh', ['-c', change(guideBlocks('sh').join('').replace('import-1', upload.key))]);
 }
 
-function withoutPrefer(command: string): string {
-  return command.replace(/-H 'Prefer: .*?'/, '');
+function fromPipe(command: string): string {
+  return command.replace('--data-binary @calls.ndjson', '-X POST -T -');
 }
 
 function submitLines({ url, lines }: Upload, as: 'list' | 'generator'): Promise<unknown> {
@@ -54,12 +54,14 @@ export const senders: Readonly<Record<string, Sender>> = {
   'submitLines with a list': (upload) => submitLines(upload, 'list'),
   'submitLines with a generator': (upload) => submitLines(upload, 'generator'),
   'curl as in the guide': curl((command) => command),
-  'curl with a file': curl(withoutPrefer),
-  'curl with a pipe': curl(
-    (command) => `cat calls.ndjson | ${withoutPrefer(command).replace('--data-binary @calls.ndjson', '-X POST -T -')}`,
-  ),
+  'curl with a pipe': curl((command) => `cat calls.ndjson | ${fromPipe(command)}`),
 };
 
+/** Pauses for 4 s after the first five lines. */
+export const pausingCurl: Sender = curl(
+  (command) => `(head -n 5 calls.ndjson; sleep 4; tail -n +6 calls.ndjson) | ${fromPipe(command)}`,
+);
+
 export function slowCurl(bytesPerSecond: number): Sender {
-  return curl((command) => withoutPrefer(command).replace('curl ', `curl --limit-rate ${bytesPerSecond} `));
+  return curl((command) => command.replace('curl ', `curl --limit-rate ${bytesPerSecond} `));
 }

@@ -12,11 +12,12 @@ import {
   haproxy,
   optionalProxies,
   plainCaddy,
+  plainHaproxy,
   plainNginx,
   type ReverseProxy,
   unbufferedNginx,
 } from './proxies.ts';
-import { type Sender, senders, slowCurl, sluice } from './senders.ts';
+import { pausingCurl, type Sender, senders, slowCurl, sluice } from './senders.ts';
 import { apiKey, type Site, startSite } from './site.ts';
 
 interface Size {
@@ -113,6 +114,11 @@ t.test('streams', async (t) => {
     await checkSender(t, site, await unbufferedNginx.start(t, site.address), long, senders['curl with a pipe']!);
   });
 
+  await t.test('a pipe that pauses loses no line in nginx or Caddy', async (t) => {
+    for (const proxy of [unbufferedNginx, plainCaddy])
+      await checkSender(t, site, await proxy.start(t, site.address), short, pausingCurl);
+  });
+
   const seconds = bySize({ small: 3, full: 60 });
   await t.test(`an upload of a file takes ${seconds} s through Caddy`, async (t) => {
     const send = slowCurl(Math.round((long.rows * long.bytes) / seconds));
@@ -121,6 +127,8 @@ t.test('streams', async (t) => {
 
   await t.test('a program that waits for each verdict before it sends its next line', async (t) => {
     await t.test('works directly', (t) => checkTakingTurns(t, `http://${site.address}`));
-    await t.test('works through HAProxy', async (t) => checkTakingTurns(t, await haproxy.start(t, site.address)));
+    await t.test('works through HAProxy without option forwardfor', async (t) =>
+      checkTakingTurns(t, await plainHaproxy.start(t, site.address)),
+    );
   });
 });

@@ -504,7 +504,7 @@ export interface ApiKey {
   name: string;
   /** Whose batches, jobs, keys and receipts it works on; a tenant sees only its own. Same syntax as names of definitions */
   tenant: string;
-  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs, also by receipts; `read`: read batches and jobs, and `/metrics`; `receipts`: only put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs */
+  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs, also by receipts; `read`: read batches and jobs, and in the tenant `default` also `/metrics`; `receipts`: only put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs */
   scopes: ("submit" | "read" | "receipts" | "admin" | "accounts" | "erase")[];
   /**
    * When it was made
@@ -522,7 +522,7 @@ export interface ApiKeyRequestInput {
    */
   name: string;
   /**
-   * The permissions of the key. No scope implies another. `submit`: submit and manage jobs, also by receipts; `read`: read batches and jobs, and `/metrics`; `receipts`: only put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs
+   * The permissions of the key. No scope implies another. `submit`: submit and manage jobs, also by receipts; `read`: read batches and jobs, and in the tenant `default` also `/metrics`; `receipts`: only put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs
    * @maxItems 6
    * @minItems 1
    */
@@ -686,7 +686,7 @@ export interface BatchAnswer {
     in_doubt?: true;
     /** With `needs_retry`: a person has dismissed that job */
     dismissed?: true;
-    /** The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none */
+    /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended. Only items that 1.x has stored have `partition_key` */
     ignored?: (
       | "partition_key"
       | "run_at"
@@ -748,7 +748,7 @@ export interface BatchInput {
   name?: string | null;
   /** Your own id, stored with the batch and its jobs. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
   correlation_id?: string | null;
-  /** true: an item without a key gets `sluice-` and the hex of its fingerprint. `with_partition`: the hash also covers its `partition_key`, so the same request for two accounts is two jobs. Default: false */
+  /** true: an item without a key gets `sluice-` and the hex of its fingerprint. `with_partition`: the hash also covers its `partition_key`, so the same request for two accounts is two jobs, and no `conflict`. Default: false */
   derive_keys?: boolean | "with_partition";
   /** Reports on the batch with a POST for each event, signed as in Standard Webhooks. Needs `SLUICE_CALLBACK_SECRET` */
   callback?: {
@@ -783,9 +783,9 @@ export interface BatchInput {
      * @maxLength 8192
      */
     path?: string;
-    /** Headers of the call. They replace all headers of `defaults`. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
+    /** Headers of the call. They replace all headers of `defaults`, so they must have each name of those. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
     headers?: Partial<Record<string, string>>;
-    /** Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as such a form. No body and `null` differ */
+    /** Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as such a form. Under another type than JSON or a form, a string is rejected: use `body_text`. No body and `null` differ */
     body?: unknown;
     /** Instead of `body`: sent byte for byte as UTF-8, with the `content-type` of `headers` */
     body_text?: string;
@@ -800,7 +800,7 @@ export interface BatchInput {
     partition_key?: string | null;
     /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede`. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
     ordering_key?: string | null;
-    /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at` */
+    /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key` and its own `idempotency_key`, and excludes `expires_at` */
     supersede?: boolean | null;
     /**
      * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue
@@ -871,9 +871,9 @@ export interface BatchInput {
      * @maxLength 8192
      */
     path?: string;
-    /** Headers of the call. They replace all headers of `defaults`. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
+    /** Headers of the call. They replace all headers of `defaults`, so they must have each name of those. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
     headers?: Partial<Record<string, string>>;
-    /** Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as such a form. No body and `null` differ */
+    /** Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as such a form. Under another type than JSON or a form, a string is rejected: use `body_text`. No body and `null` differ */
     body?: unknown;
     /** Instead of `body`: sent byte for byte as UTF-8, with the `content-type` of `headers` */
     body_text?: string;
@@ -888,7 +888,7 @@ export interface BatchInput {
     partition_key?: string | null;
     /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede`. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
     ordering_key?: string | null;
-    /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at` */
+    /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key` and its own `idempotency_key`, and excludes `expires_at` */
     supersede?: boolean | null;
     /**
      * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue
@@ -973,7 +973,7 @@ export interface BatchItem {
   response_status: number | null;
   /** Why the job failed: the upstream's own message, or what went wrong with the last call; null: no message */
   message: string | null;
-  /** The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none */
+  /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended. Only items that 1.x has stored have `partition_key` */
   ignored?: (
     | "partition_key"
     | "run_at"
@@ -2049,7 +2049,7 @@ export interface DryRunAnswer {
     in_doubt?: true;
     /** With `needs_retry`: a person has dismissed that job */
     dismissed?: true;
-    /** The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none */
+    /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended. Only items that 1.x has stored have `partition_key` */
     ignored?: (
       | "partition_key"
       | "run_at"
@@ -3836,7 +3836,7 @@ export interface NewApiKey {
   name: string;
   /** Whose batches, jobs, keys and receipts it works on; a tenant sees only its own. Same syntax as names of definitions */
   tenant: string;
-  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs, also by receipts; `read`: read batches and jobs, and `/metrics`; `receipts`: only put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs */
+  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs, also by receipts; `read`: read batches and jobs, and in the tenant `default` also `/metrics`; `receipts`: only put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs */
   scopes: ("submit" | "read" | "receipts" | "admin" | "accounts" | "erase")[];
   /**
    * When it was made
@@ -5367,7 +5367,7 @@ export type StreamAnswer =
       in_doubt?: true;
       /** With `needs_retry`: a person has dismissed that job */
       dismissed?: true;
-      /** The fields in which a duplicate differed from its job, which keeps its own values. If the job had ended, only `partition_key` counts. Absent if there are none */
+      /** The fields in which a duplicate differed from its job, which keeps its own values. Absent if there are none, or if the job had ended. Only items that 1.x has stored have `partition_key` */
       ignored?: (
         | "partition_key"
         | "run_at"
@@ -5428,9 +5428,9 @@ export interface StreamLineInput {
    * @maxLength 8192
    */
   path?: string;
-  /** Headers of the call. They replace all headers of `defaults`. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
+  /** Headers of the call. They replace all headers of `defaults`, so they must have each name of those. Not allowed: connection headers, `host`, `content-length`, `Sluice-*` and the upstream's idempotency header */
   headers?: Partial<Record<string, string>>;
-  /** Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as such a form. No body and `null` differ */
+  /** Any JSON. It is sent as it was written, without the white space between tokens. If the `content-type` of the item or its upstream is `application/x-www-form-urlencoded` or `multipart/form-data`, it is sent as such a form. Under another type than JSON or a form, a string is rejected: use `body_text`. No body and `null` differ */
   body?: unknown;
   /** Instead of `body`: sent byte for byte as UTF-8, with the `content-type` of `headers` */
   body_text?: string;
@@ -5445,7 +5445,7 @@ export interface StreamLineInput {
   partition_key?: string | null;
   /** The record that the call changes. Jobs with the same upstream, partition key and ordering key run one at a time, in order of acceptance. Not allowed in a fifo queue. With a `run_at` in the future, it needs `supersede`. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
   ordering_key?: string | null;
-  /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key`, and excludes `expires_at` */
+  /** true: the item carries the whole new value, so it is safe to repeat. It cancels the job directly before it, if that job waits and has `supersede` and the same queue, method, path and headers. The item starts at its own `run_at`, so it can move a scheduled call. Needs `ordering_key` and its own `idempotency_key`, and excludes `expires_at` */
   supersede?: boolean | null;
   /**
    * Higher first within a lane, then the order of acceptance. Default: 0. Not allowed in a fifo queue

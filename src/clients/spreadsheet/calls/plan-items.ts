@@ -4,6 +4,7 @@
  * A file that has null for members that are not given is sent and hashed without them.
  */
 import { ownItemFields } from '../../../system/request/absent-members.ts';
+import { findMissingHeader, missingHeaderMark } from '../../../system/request/default-headers.ts';
 import type { Bytes } from '../../../system/text-file/bytes.ts';
 import { FileError } from '../../../system/text-file/file-error.ts';
 import { itemFields, type Members, membersOf, objectText, withoutAbsentMembers } from '../json/json-object.ts';
@@ -93,6 +94,9 @@ function completed(item: Members, fields: Members, headers: Members): string {
     const names = new Set([...own.keys()].map((name) => name.toLowerCase()));
     members.set('headers', objectText([...own, ...[...headers].filter(([name]) => !names.has(name))]));
   }
+  const byDefault = item.has('headers') ? mapOf(fields.get('headers') ?? '{}') : undefined;
+  const missing = own && byDefault && findMissingHeader([...byDefault.keys()], [...own.keys(), ...headers.keys()]);
+  if (missing !== undefined) members.set(missingHeaderMark, JSON.stringify(missing));
   return objectText(members);
 }
 

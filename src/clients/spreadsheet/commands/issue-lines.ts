@@ -55,7 +55,10 @@ export class IssueLines {
     const isEdit = this.#unit === 'row' && errors[0]?.code === 'cannot_replace';
     const planned = plannedEntry(idempotency_key)?.message;
     const refusal = planned ? `is ${planned}` : isEdit ? editedRow : `${verdict}: ${reported.join('; ')}`;
-    const why = ignored === undefined ? refusal : ignoredWords(ignored);
+    const why =
+      ignored === undefined
+        ? refusal
+        : `duplicate, with ignored ${ignored.join(', ')}. The earlier job does not change`;
     const kind = this.#kinds.get(why);
     if (kind !== undefined) {
       kind.more += 1;
@@ -92,13 +95,6 @@ export class IssueLines {
         'To check them again, pass --key NEW (any unused name). Accepted lines then count as duplicates, so nothing is sent twice.',
     );
   }
-}
-
-function ignoredWords(fields: NonNullable<LineVerdict['ignored']>): string {
-  const remedy = fields.includes('partition_key')
-    ? 'It gets no call, and has the answer for another account. Give each account its own keys, or use --derive-keys-with-partition for lines without a key. First remove the lines that were sent, because a new key is a new call'
-    : 'The earlier job does not change';
-  return `duplicate, with ignored ${fields.join(', ')}. ${remedy}`;
 }
 
 /** The field and the message, without the index of the item, because the line number is printed. */

@@ -30,7 +30,10 @@ export function lineOptions(command: Command): Command {
     .option('--derive-keys', 'make the keys of lines without one from their content')
     .option('--derive-keys-with-partition', 'likewise, but from their partition key too: one call for each account')
     .option('--key <key>', 'Idempotency-Key of the submission (default: made from the file and these options)')
-    .option('--respond-after-request', 'for a pipe behind a proxy: get verdicts and answers only after its last line');
+    .option(
+      '--respond-after-request',
+      'for a pipe behind a proxy that adds no header: get verdicts after its last line',
+    );
 }
 
 export function defaultsOf(options: LineOptions): LineDefaults {

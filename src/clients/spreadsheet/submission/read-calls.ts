@@ -50,7 +50,8 @@ export async function withOtherHeaders(
   known: ReadonlyArray<{ readonly text: string; readonly key: string }>,
 ): Promise<number[]> {
   const found: number[] = [];
-  const start = JSON.stringify({ defaults: { upstream: defaults.upstream } }).slice(0, -1);
+  const { upstream, partition_key } = defaults;
+  const start = JSON.stringify({ defaults: { upstream, partition_key } }).slice(0, -1);
   for (let from = 0; from < known.length; ) {
     const items: string[] = [];
     for (let characters = 0; from + items.length < known.length; ) {

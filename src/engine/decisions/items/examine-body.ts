@@ -5,12 +5,13 @@
 import type { Issue } from '../../../system/errors.ts';
 import type { Costs } from '../../model/definitions/costs.ts';
 import type { PackEntry } from '../../model/definitions/pack-entry.ts';
-import type { ClaimedJob } from '../../model/jobs/job.ts';
+import type { ClaimedJob, KeySource } from '../../model/jobs/job.ts';
 import { type WindowRule, windowCapacity } from '../../model/windows/rate-window.ts';
 import { findPackEntry, onlyElementOf, packKeyOf } from '../packs/pack-element.ts';
 import { BodyError } from '../requests/request-body/body-error.ts';
 import { encodeBody, isForm } from '../requests/request-body/encode-body.ts';
 import { costsOf, type PricedJob, type PricingLimit, withEstimates } from './estimate-cost.ts';
+import { withDerivedAdvice } from './idempotency.ts';
 
 export interface BodyRules {
   /** The rate limits that cover the item. */
@@ -29,13 +30,27 @@ export interface ExaminedBody {
 
 interface ExaminedJob extends PricedJob, Pick<ClaimedJob, 'method' | 'path'> {
   readonly headers: Readonly<Record<string, string>> | null;
+  readonly keySource: KeySource;
 }
 
 export function examineBody(job: ExaminedJob, rules: BodyRules): ExaminedBody {
   const type = formTypeOf(job, rules);
   const encoded = type === undefined ? undefined : encodeBody(job.body!, job, type);
   const issue = encoded instanceof BodyError ? { pointer: '/body', code: 'invalid', message: encoded.message } : null;
-  return { costs: costsOf(job, withCapacities(rules.limits)), issue: issue ?? packKeyIssue(job, rules) };
+  return {
+    costs: costsOf(job, withCapacities(rules.limits)),
+    issue: issue ?? quotedTextIssue(job, rules) ?? packKeyIssue(job, rules),
+  };
+}
+
+/** A string in `body` goes out as JSON, with its quotes, which is wrong under another content type. */
+function quotedTextIssue({ body, bodyIsText, headers, keySource }: ExaminedJob, rules: BodyRules): Issue | null {
+  if (bodyIsText || body?.[0] !== '"') return null;
+  const type = rules.contentType ?? headers?.['content-type'];
+  if (type === undefined || /^[^;]*\bjson\b/i.test(type) || isForm(type)) return null;
+  const message =
+    'is a string, which would be sent with the quotes of JSON, but the content type is not JSON. Use body_text';
+  return { pointer: '/body', code: 'invalid', message: withDerivedAdvice(message, keySource) };
 }
 
 function packKeyIssue(job: ExaminedJob, rules: BodyRules): Issue | null {
@@ -66,12 +81,6 @@ export function readsBody(job: ExaminedJob, rules: BodyRules): boolean {
     (formTypeOf(job, rules) ?? keyedEntryOf(job, rules)) !== undefined ||
     rules.limits.some(({ cost_from }) => cost_from)
   );
-}
-
-/** Whether a string in `body` goes out as JSON, with its quotes, under another content type. */
-export function hasQuotedText({ body, bodyIsText, headers }: ExaminedJob, { contentType }: BodyRules): boolean {
-  const type = contentType ?? headers?.['content-type'];
-  return type !== undefined && !bodyIsText && body?.[0] === '"' && !/^[^;]*\bjson\b/i.test(type) && !isForm(type);
 }
 
 /** undefined: the body is sent as it is stored. */

@@ -3,7 +3,7 @@
 import { canonicalJson, exactCanonicalJson } from '../../../system/json/canonical-json.ts';
 import { maxKeyLength } from '../../../system/request/request-rules.ts';
 import { sha256 } from '../../../system/sha256.ts';
-import type { Method } from '../../model/jobs/job.ts';
+import type { KeySource, Method } from '../../model/jobs/job.ts';
 
 /** The error in a key; null: it is legal. Keys are compared code point by code point, without normalisation. */
 export function keyIssue(key: string): string | null {
@@ -86,6 +86,12 @@ export type DeriveKeys = boolean | 'with_partition';
  */
 export function derivedKey(fingerprintHex: string, partitionKey: string | null = null): string {
   return `sluice-${partitionKey === null ? fingerprintHex : sha256(`${fingerprintHex}:${partitionKey}`)}`;
+}
+
+/** Adds to the remedy for a rejected item. A change to an accepted item would change its derived key. */
+export function withDerivedAdvice(message: string, keySource: KeySource | null): string {
+  if (keySource !== 'derived') return message;
+  return `${message}. With derived keys, change only the rejected items, because the others would be sent again`;
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * What a duplicate leaves undone. The fingerprint covers only the call, so a duplicate can ask for another account, time or
+ * What a duplicate leaves undone. The fingerprint covers only the call, so a duplicate can ask for another time or
  * position than its job has. The job does not change, and the verdict names these fields.
  *
  * Invariant: an item that is submitted again unchanged has no such field, whatever has happened to its job since.
@@ -23,16 +23,15 @@ export function placementOf({ partitionKey, runAt, expiresAt, priority, queue, o
 
 /** @param nowMs on the database's clock */
 export function ignoredFields(item: RequestedJob, job: Placement, state: JobState, nowMs: number): IgnoredField[] {
+  if (isEnded(state)) return [];
   const asked = placementOf(item);
-  if (isEnded(state)) return asked.partitionKey === job.partitionKey ? [] : ['partition_key'];
   // All times in the past mean now.
   const startMs = ({ runAtMs }: Placement) => Math.max(runAtMs ?? nowMs, nowMs);
   // A retry removes an expiry that has passed.
   const isExpiryRemoved = job.expiresAtMs === null && (asked.expiresAtMs ?? Infinity) <= (job.retriedAtMs ?? -1);
   // The job has inherited the key of the job that it replaced, which may be deleted by now.
   const isOrderInherited = item.replaces !== null && asked.orderingKey === null;
-  const differs: Record<IgnoredField, boolean> = {
-    partition_key: asked.partitionKey !== job.partitionKey,
+  const differs: Partial<Record<IgnoredField, boolean>> = {
     run_at: startMs(asked) !== startMs(job),
     expires_at: asked.expiresAtMs !== job.expiresAtMs && !isExpiryRemoved,
     priority: asked.priority !== job.priority,

@@ -8,10 +8,12 @@
  *   has a job for another request  | conflict     | rejected
  *
  * Only an accepted item creates a job. The state of the key's job does not matter. Requests are the same if their
- * *fingerprints* are: a hash of upstream, method, path, headers and body (`idempotency.ts`).
+ * *fingerprints* are: a hash of upstream, method, path, headers and body (`idempotency.ts`). They must also be for the
+ * same account (partition key), which is known as long as the job is stored.
  */
 import type { JobState, Verdict } from '../../model/jobs/job.ts';
 import type { Placement } from '../../model/jobs/placement.ts';
+import type { SubmittedItem } from './submission.ts';
 
 /** @param items null: an item without a legal key. @param known the keys that the tenant's earlier batches have stored */
 export function keyVerdicts(
@@ -22,17 +24,36 @@ export function keyVerdicts(
   return items.map((item, position): KeyVerdict => {
     if (item === null) return { verdict: 'rejected' };
     const stored = known.get(item.key);
-    if (stored !== undefined) return compareRequests(item, stored.fingerprint, { known: stored });
+    if (stored !== undefined) return compareRequests(item, stored.fingerprint, stored.placement, { known: stored });
     // An earlier acceptable item of this batch may have taken the key.
     const first = firsts.get(item.key) ?? position;
-    if (first < position) return compareRequests(item, items[first]!.fingerprint, { first });
+    if (first < position) return compareRequests(item, items[first]!.fingerprint, items[first]!, { first });
     return { verdict: item.acceptable ? 'accepted' : 'rejected' };
   });
 }
 
-function compareRequests(item: KeyedItem, ownersFingerprint: string, owner: KeyOwner): KeyVerdict {
-  if (item.fingerprint === ownersFingerprint) return { verdict: 'duplicate', ...owner };
-  return item.acceptable ? { verdict: 'conflict', ...owner } : { verdict: 'rejected' };
+/** @param account of the key's job; null: it is not known any more */
+export function compareRequests(
+  item: KeyedItem,
+  fingerprint: string,
+  account: Pick<Placement, 'partitionKey'> | null,
+  owner: KeyOwner,
+): KeyVerdict {
+  const isOtherAccount = account !== null && account.partitionKey !== item.partitionKey;
+  if (item.fingerprint === fingerprint && !isOtherAccount) return { verdict: 'duplicate', ...owner };
+  if (!item.acceptable) return { verdict: 'rejected' };
+  return { verdict: 'conflict', ...owner, ...(isOtherAccount && { otherAccount: account.partitionKey }) };
+}
+
+/** null: the item has no legal key. */
+export function toKeyedItem({ job, issues }: SubmittedItem): KeyedItem | null {
+  if (job === null) return null;
+  return {
+    key: job.key,
+    fingerprint: job.fingerprint,
+    partitionKey: job.partitionKey,
+    acceptable: issues.length === 0,
+  };
 }
 
 /** A stored job, or the position of the item in this batch that creates the job. */
@@ -43,6 +64,7 @@ export interface KeyedItem {
   readonly key: string;
   /** Hex. */
   readonly fingerprint: string;
+  readonly partitionKey: string | null;
   /** The item has no error. With an error, it can still be a duplicate of a known job. */
   readonly acceptable: boolean;
 }
@@ -61,7 +83,9 @@ export interface KnownKey {
 
 export type KeyVerdict =
   | { readonly verdict: 'accepted' }
-  | ({ readonly verdict: 'duplicate' | 'conflict' } & KeyOwner)
+  | ({ readonly verdict: 'duplicate' } & KeyOwner)
+  /** `otherAccount`: the partition key of the job, if the item has another. */
+  | ({ readonly verdict: 'conflict'; readonly otherAccount?: string | null } & KeyOwner)
   | { readonly verdict: 'rejected' };
 
 /** For each key, the position of the first item without an error. It gets a job, unless the key is known. */

@@ -9,7 +9,6 @@ import type { StreamLine } from '../line-chunks.ts';
 import type { IncomingStream } from '../open-batch.ts';
 import type { SubmissionReader } from '../submission-reader.ts';
 import { type LineContext, readLine, sizeOf } from './read-line.ts';
-import type { ResponseWait } from './response-wait.ts';
 import { LineSplitter, maxLineBytes, type RawLine } from './split-lines.ts';
 
 /** A longer line could take over 25 ms to read. */
@@ -27,13 +26,7 @@ export async function* readLines(
   reader: SubmissionReader,
   request: IncomingMessage,
   body: Readable,
-  {
-    tenant,
-    context,
-    stop,
-    memory,
-    wait,
-  }: IncomingStream & { readonly context: LineContext; readonly wait: ResponseWait },
+  { tenant, context, stop, memory }: IncomingStream & { readonly context: LineContext },
 ): AsyncGenerator<readonly StreamLine[]> {
   let splitter = new LineSplitter();
   const work = new LongWork();
@@ -54,9 +47,7 @@ export async function* readLines(
     reserved = 0;
     return true;
   };
-  wait.beginSilence();
   for await (const piece of body) {
-    wait.endSilence();
     await work.rest();
     if (stop.signal.aborted) {
       // Drops the unfinished line, whose memory is not counted any more.
@@ -84,9 +75,7 @@ export async function* readLines(
       // The line is too long, or was blank.
       tryTake(0);
     }
-    if (splitter.isBetweenLines) wait.beginSilence();
   }
-  wait.end();
   for (const raw of splitter.end()) {
     if (!tryTake(sizeOf(raw))) await take(sizeOf(raw));
     yield [await read(raw)];

@@ -23,7 +23,7 @@ import type { SubmissionReader } from '../submission-reader.ts';
 import { readRequestKey, readTraceparent, type SubmitRequest } from '../submit-request.ts';
 import type { OpenStreams } from './open-streams.ts';
 import { readLines } from './read-lines.ts';
-import { ResponseWait, waitLimits } from './response-wait.ts';
+import { waitsForRequest } from './response-wait.ts';
 import { readParameters } from './stream-parameters.ts';
 
 export interface StreamHandlerDependencies extends StreamDependencies {
@@ -74,9 +74,12 @@ export async function handleStream(deps: StreamHandlerDependencies, request: Sub
     if (!reply.raw.shouldKeepAlive) await waitForEnd(deps, body);
   };
 
-  watchForStall(request.raw, () => stream.stop.abort(stalled));
-  await stream.wait.over();
-  watchForStall(request.raw, undefined);
+  if (body !== undefined && waitsForRequest(request.raw.headers)) {
+    watchForStall(request.raw, () => stream.stop.abort(stalled));
+    // No line is stored after an error, so a proxy can then do no more harm.
+    await finished(body, { writable: false, signal: stream.stop.signal }).catch(() => undefined);
+    watchForStall(request.raw, undefined);
+  }
   reply.code(202).header('location', `/v1/batches/${batchId}`).header('sluice-batch-id', batchId).type(ndjson);
   reply.send(Readable.from(show(), { objectMode: false }));
   reply.raw.flushHeaders();
@@ -96,11 +99,8 @@ function admitStream(deps: StreamHandlerDependencies, request: SubmitRequest, re
   const requestKey = key === null ? null : { key, fingerprint };
   const stop = new AbortController();
   const memory = new MemoryShare(deps.memory, tenant);
-  const wait = new ResponseWait(deps.clock, waitLimits(request.raw.headers));
-  // No line is stored after an error, so a proxy can do no more harm.
-  stop.signal.addEventListener('abort', () => wait.end());
   const apiKeyId = request.principal.key;
-  return { ...parameters, tenant, apiKeyId, requestKey, traceparent: readTraceparent(request), stop, memory, wait };
+  return { ...parameters, tenant, apiKeyId, requestKey, traceparent: readTraceparent(request), stop, memory };
 }
 
 /** @param stored the items below this index were stored by an earlier stream */

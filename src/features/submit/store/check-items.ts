@@ -1,9 +1,9 @@
 /** Checks items against the definitions that they name. */
 
 import type { Queryable } from '../../../db/database.ts';
-import { examineBody, hasQuotedText } from '../../../engine/decisions/items/examine-body.ts';
+import { examineBody } from '../../../engine/decisions/items/examine-body.ts';
 import { createItemCheck } from '../../../engine/decisions/items/item-issues.ts';
-import type { ItemVerdict, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import { withAccountRules } from '../../../engine/io/accounts/rules-of-accounts.ts';
 import {
   findLaneGroups,
@@ -21,8 +21,6 @@ export interface CheckedItems {
   readonly items: readonly SubmittedItem[];
   /** The group of each item. undefined: the item names no upstream. */
   readonly groups: ReadonlyArray<LaneGroup | undefined>;
-  /** The same, with what the item's account changes. */
-  readonly rules: ReadonlyArray<LaneGroup | undefined>;
 }
 
 /** How many unknown names of a batch get a suggestion. */
@@ -67,7 +65,7 @@ export async function checkItems(
     if (rules !== undefined) checking.set(rules, { ...rules, check: createItemCheck(rules, tenant, suggestions) });
   }
   const checked = items.map((item, at) => checkItem(item, indexes[at]!, checking.get(rulesOf[at])));
-  return { items: checked, groups: groupOf, rules: rulesOf };
+  return { items: checked, groups: groupOf };
 }
 
 /** The group of each item, with what the item's account changes. */
@@ -101,31 +99,6 @@ function checkItem(item: SubmittedItem, index: number, group: CheckingGroup | un
   if (issues.length === 0) return job === item.job ? item : { ...item, job };
   const withPointers = issues.map((issue) => ({ ...issue, pointer: `/items/${index}${issue.pointer}` }));
   return { ...item, job, issues: [...item.issues, ...withPointers] };
-}
-
-export function markQuotedTexts(
-  verdicts: readonly ItemVerdict[],
-  { items, rules }: Omit<CheckedItems, 'groups'>,
-): ItemVerdict[] {
-  return verdicts.map((one, at) =>
-    one.verdict === 'accepted' && rules[at] && hasQuotedText(items[at]!.job!, rules[at])
-      ? { ...one, hasQuotedText: true }
-      : one,
-  );
-}
-
-/** For a replay. The mark is not stored, so the present definitions decide. */
-export async function markQuotedTextsAgain(
-  client: Queryable,
-  tenant: string,
-  items: readonly SubmittedItem[],
-  verdicts: readonly ItemVerdict[],
-): Promise<readonly ItemVerdict[]> {
-  const strings = items.filter(({ job }) => job?.body?.[0] === '"');
-  const groups = await findLaneGroups(client, groupKeysOf(strings), { locks: false });
-  const byName = new Map(groups.map((group) => [groupName(group), group]));
-  const groupOf = items.map(({ job }) => (job === null ? undefined : byName.get(groupName(job))));
-  return markQuotedTexts(verdicts, { items, rules: await rulesOfItems(client, tenant, items, groupOf) });
 }
 
 async function suggest(client: Queryable, unknown: readonly LaneGroup[]) {

@@ -1,8 +1,9 @@
-/** The error of a conflict. Its advice depends on whether the first job with the key may have taken effect. */
+/** The error of a conflict. Its advice depends on the account of the first job with the key, and on whether that job may have taken effect. */
 import type { Queryable } from '../../../db/database.ts';
+import type { RequestedJob } from '../../../engine/decisions/items/submission.ts';
 import type { KeyVerdict } from '../../../engine/decisions/items/verdicts.ts';
 import { inDoubtOfRows, jobRows } from '../../../engine/io/jobs/job-state.ts';
-import type { Issue } from '../../../system/errors.ts';
+import { type Issue, quoted } from '../../../system/errors.ts';
 
 /** The ids of the jobs in doubt with which items conflict. Sends no statement for a batch without conflicts. */
 export async function findConflictsInDoubt(
@@ -23,12 +24,27 @@ export async function findConflictsInDoubt(
 }
 
 /** @param index the index of the item */
-export function reusedKey(index: number, conflict: KeyVerdict, inDoubt: ReadonlySet<string>): Issue {
-  return {
-    pointer: `/items/${index}/idempotency_key`,
-    code: 'idempotency_key_reused',
-    message: `the key was already used for a different request; ${describeFirstJob(conflict, inDoubt)}`,
-  };
+export function reusedKey(
+  item: RequestedJob,
+  index: number,
+  conflict: KeyVerdict,
+  inDoubt: ReadonlySet<string>,
+): Issue {
+  const message =
+    'otherAccount' in conflict
+      ? describeAccounts(item, conflict.otherAccount)
+      : `the key was already used for a different request; ${describeFirstJob(conflict, inDoubt)}`;
+  return { pointer: `/items/${index}/idempotency_key`, code: 'idempotency_key_reused', message };
+}
+
+function describeAccounts({ keySource, partitionKey }: RequestedJob, ofJob: string | null): string {
+  const first = ofJob === null ? 'no partition_key' : `the partition_key ${quoted(ofJob)}`;
+  // Without a partition key, "with_partition" derives the same key.
+  const remedy =
+    keySource === 'derived' && partitionKey !== null
+      ? 'Submit only the conflicting items with derive_keys "with_partition" (--derive-keys-with-partition), because the others would be sent again'
+      : 'If the item needs its own call, give it its own key';
+  return `the key's job has ${first}, but this item has ${partitionKey === null ? 'none' : quoted(partitionKey)}. ${remedy}`;
 }
 
 function describeFirstJob(conflict: KeyVerdict, inDoubt: ReadonlySet<string>): string {

@@ -65,7 +65,7 @@ function toRow(
   if (verdict === 'rejected') return base;
   const found = {
     ...base,
-    issues: verdict === 'conflict' ? [reusedKey(index, decided, inDoubt)] : [],
+    issues: verdict === 'conflict' ? [reusedKey(items[at]!.job!, index, decided, inDoubt)] : [],
     ignored: ignored.get(at),
   };
   if ('known' in decided) {

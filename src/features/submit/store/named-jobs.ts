@@ -1,10 +1,10 @@
 /**
  * Items with `duplicate_of`. Such an item has an error from the start, so it never makes a job. If the tenant has the job that it
- * names, it is a duplicate of that job. Uses only primary keys.
+ * names, it is a duplicate of that job, or a conflict if it is for another account. Uses only primary keys.
  */
 import type { Queryable } from '../../../db/database.ts';
 import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
-import type { KeyVerdict } from '../../../engine/decisions/items/verdicts.ts';
+import { compareRequests, type KeyVerdict } from '../../../engine/decisions/items/verdicts.ts';
 import { jobRows, stateOfRows } from '../../../engine/io/jobs/job-state.ts';
 import type { JobState } from '../../../engine/model/jobs/job.ts';
 import type { Placement } from '../../../engine/model/jobs/placement.ts';
@@ -40,6 +40,7 @@ export async function withNamedJobs(
     const found = named.get(job.duplicateOf);
     if (found?.key !== job.key) return { verdict: 'rejected' };
     const { id: jobId, state: jobState, placement, wentElsewhere } = found;
-    return { verdict: 'duplicate', known: { fingerprint: job.fingerprint, jobId, jobState, placement, wentElsewhere } };
+    const known = { fingerprint: job.fingerprint, jobId, jobState, placement, wentElsewhere };
+    return compareRequests({ ...job, acceptable: true }, job.fingerprint, placement, { known });
   });
 }

@@ -20,7 +20,7 @@ import type { LaneKey } from '../../../engine/io/definitions/lanes.ts';
 import type { PartSummary } from './batch-rows.ts';
 import type { Intake } from './begin-intake.ts';
 import { insertCallbacks } from './callback-rows.ts';
-import { type CheckedItems, checkItems, groupKeysOf, markQuotedTexts } from './check-items.ts';
+import { type CheckedItems, checkItems, groupKeysOf } from './check-items.ts';
 import { withEarlierKeys } from './earlier-keys.ts';
 import { eraseLateTexts } from './erased-jobs.ts';
 import { sampleAccepted, withExpiredKeys } from './expired-keys.ts';
@@ -94,7 +94,7 @@ export async function storeItems(
   if (!replaces && !rows.some(hasFailedJob)) client.commitAhead();
   const [[inserted]] = await Promise.all([inserting, ...sent]);
   const { createdAt, scheduled, expiredKeys } = inserted!;
-  let verdicts = markQuotedTexts(toVerdicts(rows, { scheduled: new Set(scheduled), held }), checked);
+  let verdicts = toVerdicts(rows, { scheduled: new Set(scheduled), held });
 
   // Exceptions: warnings about an earlier job that is in doubt, has failed, or has outlived its key.
   if (replaces) verdicts = await markRejectedDoubts(client, verdicts);

@@ -15,6 +15,7 @@ import {
   type KeyVerdict,
   type KnownKey,
   keyVerdicts,
+  toKeyedItem,
 } from '../../../engine/decisions/items/verdicts.ts';
 import { askForLanes, type LaneKey, type LanesRequest } from '../../../engine/io/definitions/lanes.ts';
 import { jobRows, stateOfRows } from '../../../engine/io/jobs/job-state.ts';
@@ -40,9 +41,7 @@ export async function takeKeys(
   items: readonly SubmittedItem[],
   lanes: ReadonlyArray<LaneKey | null>,
 ): Promise<TakenKeys> {
-  const keyed = items.map(({ job, issues }) =>
-    job === null ? null : { key: job.key, fingerprint: job.fingerprint, acceptable: issues.length === 0 },
-  );
+  const keyed = items.map(toKeyedItem);
   const firstOf = firstOfEachKey(keyed);
   const jobIds = newJobIds(items.length, [...firstOf.values()]);
   const keys = [...firstOf.keys()].sort();

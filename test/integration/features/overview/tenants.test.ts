@@ -50,6 +50,27 @@ t.test('the ten tenants with the most waiting jobs are named, but not in the met
   t.notMatch(metrics, /team-/);
 });
 
+t.test('the metrics need a key of the tenant default, or the scope admin', async (t) => {
+  const { database } = await useClaims(t);
+  const { app } = await createTestApp(t, database, { adminKey: 'root' });
+  const bearer = (key: string) => ({ authorization: `Bearer ${key}` });
+  for (const [tenant, scopes, acting, status] of [
+    ['default', ['read'], {}, 200],
+    ['default', ['submit'], {}, 403],
+    ['shop', ['read'], {}, 403],
+    ['shop', ['read'], { 'sluice-tenant': 'default' }, 403],
+    ['shop', ['read', 'admin'], {}, 200],
+    ['default', ['read', 'admin'], { 'sluice-tenant': 'shop' }, 200],
+  ] as const) {
+    const payload = { name: 'reader', tenant, scopes };
+    const { key } = (
+      await app.inject({ method: 'POST', url: '/admin/api-keys', headers: bearer('root'), payload })
+    ).json();
+    const response = await app.inject({ url: '/metrics', headers: { ...bearer(key), ...acting } });
+    t.equal(response.statusCode, status, JSON.stringify([tenant, scopes, acting]));
+  }
+});
+
 t.test('many failed jobs hide no other tenant and no other upstream', async (t) => {
   const { store, problems } = await setup(t);
   await store.addJobs({ count: 3, tenant: 'shop', upstream: 'payments' });

@@ -5,7 +5,6 @@ import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { defaults, formsOf, type Intake, useIntake } from '../../../support/intake.ts';
 import { retain } from '../../../support/old-rows.ts';
-import { containing } from '../../../support/patterns.ts';
 
 const [past, later, latest] = ['2001-01-01T00:00:00Z', '2101-01-01T00:00:00.123Z', '2102-01-01T00:00:00Z'];
 const ignoredOf = (items) => items.map(({ ignored }) => ignored);
@@ -21,7 +20,7 @@ async function succeedOne({ database }: Intake) {
 t.test('each field in which a duplicate differs is named, in every form of a submission and later', async (t) => {
   const intake = await useIntake(t);
   await intake.putQueue('other', {});
-  const changes = { partition_key: 'b', run_at: later, expires_at: latest, priority: 1, queue: 'other' };
+  const changes = { run_at: later, expires_at: latest, priority: 1, queue: 'other' };
   const changed = [...Object.entries(changes).map(([field, value]) => ({ [field]: value })), { ordering_key: 'r' }];
   const fields = [{}, ...changed, changes, { cost: 2 }];
   const expected = [undefined, ...changed.map(Object.keys), Object.keys(changes), undefined];
@@ -37,14 +36,17 @@ t.test('each field in which a duplicate differs is named, in every form of a sub
     t.strictSame(ignoredOf((await forms[form](form)).items), expected, 'a replay after the end');
     const { body } = await intake.get(`/v1/batches/${first.batch_id}/items`);
     t.strictSame(ignoredOf(body.items), expected, 'the items after the end');
-    const ofEnded = expected.map((names) => (names?.includes('partition_key') ? ['partition_key'] : undefined));
-    t.strictSame(ignoredOf((await forms[form]()).items), ofEnded, 'of a job that has ended');
+    t.strictSame(
+      ignoredOf((await forms[form]()).items),
+      Array(fields.length).fill(undefined),
+      'of a job that has ended',
+    );
   }
 });
 
 t.test('an unchanged item has no ignored field, and an omitted field is one', async (t) => {
   const { submit } = await useIntake(t);
-  const item = { partition_key: 'a', run_at: later, expires_at: latest, priority: -3 };
+  const item = { run_at: later, expires_at: latest, priority: -3 };
   await submit(withKey('k', item));
   const again = await submit(withKey('k', item, { ...item, run_at: '2101-01-01T01:00:00.123+01:00' }, {}));
   t.strictSame(ignoredOf(again), [undefined, undefined, Object.keys(item)]);
@@ -61,10 +63,10 @@ t.test('all times in the past mean now', async (t) => {
 t.test('a conflict has no ignored field, and an item with duplicate_of has', async (t) => {
   const { submit } = await useIntake(t);
   const [{ job_id }] = await submit(withKey('k', {}));
-  const other = { body: 1, partition_key: 'b' };
+  const other = { body: 1, priority: 1 };
   const items = await submit(withKey('k', other, { ...other, duplicate_of: job_id }));
   t.strictSame(verdictsOf(items), ['conflict', 'duplicate']);
-  t.strictSame(ignoredOf(items), [undefined, ['partition_key']]);
+  t.strictSame(ignoredOf(items), [undefined, ['priority']]);
 });
 
 t.test('an expiry that a retry has removed is not ignored', async (t) => {
@@ -92,18 +94,6 @@ t.test('an inherited ordering key is not ignored, and a deleted job is not compa
 
 const accounts = ['a', 'b', 'c'].map((partition_key) => ({ method: 'GET', partition_key }));
 
-t.test('one derived key for three accounts is a warning that names the remedy', async (t) => {
-  const forms = formsOf(await useIntake(t), accounts, true);
-  for (const send of [forms.dryRun, forms.batch, forms.stream]) {
-    const key = crypto.randomUUID();
-    for (const { items, warnings } of [await send(key), await send(key)]) {
-      t.strictSame(ignoredOf(items), [undefined, ['partition_key'], ['partition_key']]);
-      t.equal(warnings.length, 1);
-      t.match(warnings[0], containing('"with_partition"'));
-    }
-  }
-});
-
 t.test('with_partition gives each account its own job, and leaves the key of other items as it is', async (t) => {
   const intake = await useIntake(t);
   const items = [...accounts, { method: 'GET' }, { ...accounts[0], idempotency_key: 'own' }];
@@ -117,25 +107,10 @@ t.test('with_partition gives each account its own job, and leaves the key of oth
   t.equal(first.items[3].idempotency_key, 'sluice-12adaa3075c9b63929a88e7daa4631ef5c91fceb1aa1569708a1c5f7572baf10');
   t.equal(first.items[0].idempotency_key, 'sluice-4fcc2be4435ded263873a3ddc61047013058b5d827467808b178dbdbce9ca5f1');
   const [plain] = await intake.submit([accounts[0]], { derive_keys: true });
-  t.equal(plain.job_id, first.items[3].job_id);
+  t.equal(plain.idempotency_key, first.items[3].idempotency_key);
   const [byDefault] = await intake.submit([{}], {
     derive_keys: 'with_partition',
     defaults: { ...defaults, ...accounts[1] },
   });
   t.equal(byDefault.job_id, first.items[1].job_id);
-});
-
-t.test('a derived key with supersede stays a duplicate when a value returns, with a warning', async (t) => {
-  const intake = await useIntake(t);
-  const change = (body: string) => ({ method: 'PUT', ordering_key: 'lamp', supersede: true, body });
-  for (const value of ['on', 'off']) {
-    t.equal((await formsOf(intake, [change(value)], true).batch()).warnings, undefined);
-  }
-  const forms = formsOf(intake, [change('on')], true);
-  for (const { items, warnings } of [await forms.dryRun(), await forms.batch(), await forms.stream()]) {
-    t.strictSame(verdictsOf(items), ['duplicate']);
-    t.match(warnings.join(), /supersede.*its own idempotency_key/);
-  }
-  const own = await formsOf(intake, withKey('v3', change('on'), change('on')), true).batch();
-  t.strictSame([verdictsOf(own.items), own.warnings], [['accepted', 'duplicate'], undefined], 'a given key');
 });

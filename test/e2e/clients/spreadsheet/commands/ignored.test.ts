@@ -1,4 +1,4 @@
-/** `submit`, `run` and the client warn of what a duplicate leaves undone, and can derive a key for each account. */
+/** `submit`, `run` and the client report a call that would miss its account, and can derive a key for each account. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -31,27 +31,52 @@ async function setup(t: Test) {
   return { intake, url, file, run };
 }
 
-t.test('submit warns of accounts that share a derived key, and its remedy works', async (t) => {
+t.test('submit refuses accounts that share a derived key, and its remedy works', async (t) => {
   const { url, file } = await setup(t);
   const submit = (option: string) =>
     startProgram(t, ['submit', option, file, '--upstream', 'api', '--path', '/charges'], { env: { SLUICE_URL: url } })
       .ended;
   const shared = await submit('--derive-keys');
-  t.equal(shared.code, 0);
-  t.match(
-    shared.stderr,
-    /line 2 \S+ duplicate, with ignored partition_key\..*--derive-keys-with-partition.*\n… and 1 more line alike\n/,
+  t.equal(shared.code, 1);
+  t.match(shared.stderr, /line 2 \S+ conflict: .*"a".*"b".*only the conflicting items.*--derive-keys-with-partition/);
+  await writeFile(
+    file,
+    items
+      .slice(1)
+      .map((item) => JSON.stringify(item))
+      .join('\n'),
   );
-  t.match(shared.stderr, /Warning: .*"with_partition"/);
   const apart = await submit('--derive-keys-with-partition');
-  t.match(apart.stdout, /^3 lines: accepted 3,/);
+  t.match(apart.stdout, /^2 lines: accepted 2,/);
   t.notMatch(apart.stderr, /ignored|Warning/);
 });
 
-t.test('run warns too, also in a dry run', async (t) => {
+t.test('run refuses them too', async (t) => {
   const { run } = await setup(t);
-  t.match(await run({ deriveKeys: true, dryRun: true }), /Warning: .*"with_partition"/);
-  t.match(await run({ deriveKeys: true }), /line 2 \S+ duplicate, with ignored partition_key\..*\n.*\nWarning: /);
+  t.match(await run({ deriveKeys: true }), /line 2 \S+ conflict: .*"a".*"b"/);
+});
+
+t.test('an item of a batch file is rejected if its headers lack a default header', async (t) => {
+  const { intake, url, file, run } = await setup(t);
+  const own = [
+    { headers: { 'X-Trace': '1' } },
+    { headers: [], idempotency_key: 'k' },
+    { headers: { 'x-account': 'b' } },
+    {},
+  ];
+  const batch = { derive_keys: true, defaults: { ...defaults, headers: { 'X-Account': 'a' } }, items: own };
+  await writeFile(file, JSON.stringify(batch));
+  const submit = (...more: string[]) => startProgram(t, ['submit', file, ...more], { env: { SLUICE_URL: url } }).ended;
+  t.match((await submit('--dry-run')).stdout, containing('2 lines would be rejected'));
+  const { code, stdout, stderr } = await submit();
+  t.equal(code, 1);
+  t.match(stdout, /accepted 2,.*rejected 2/);
+  t.match(
+    stderr,
+    /rejected: invalid: headers: .*"X-Account".*only the rejected items.*again\n.*\(k\) rejected: .*"X-Account"/,
+  );
+  t.match(await run({}), /rejected: invalid: headers: .*"X-Account"/);
+  t.equal(await intake.count('jobs'), 2);
 });
 
 t.test('run finds the calls of each account again, with the option or the setting in the file', async (t) => {
@@ -71,6 +96,6 @@ t.test('run of the client has process warnings', async (t) => {
     for await (const _answer of client.run(items, { defaults: { ...defaults, derive_keys } }));
     return warnings.args().map(([text]) => String(text));
   };
-  t.match((await run(true)).join('\n'), /^Item 1 is a duplicate, .* partition_key\..*\n.*"with_partition".*$/);
+  t.match((await run(true)).join('\n'), /^Sluice did not accept item 1 \(conflict: .*"with_partition"/);
   t.strictSame(await run('with_partition'), []);
 });

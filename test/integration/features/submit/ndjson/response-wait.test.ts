@@ -13,8 +13,7 @@ import { linesOf, listen, sendStream } from '../../../../support/stream-client.t
 
 type Headers = Record<string, string>;
 
-const proxied = { 'x-forwarded-for': '192.0.2.1' };
-const preferring = { ...proxied, prefer: 'wait=1, Respond-After-Request' };
+const proxied = { 'x-forwarded-for': '127.0.0.1' };
 const lengthOf = (text: string) => ({ 'content-length': String(text.length) });
 /** Fills a chunk, which is then stored although the clock stands still. */
 const chunk = linesOf('k', 1_000);
@@ -63,7 +62,7 @@ t.test('the response waits while the lines are stored, and is then the same as o
   // The last lines are more than the service keeps in memory.
   const odd = '{"idempotency_key":"old","priority":1}\n{"idempotency_key":"old","body":1}\nno json\n';
   const linesFor = (prefix: string) => `${linesOf(prefix, 2_997)}${odd}`;
-  const { client, send, hasBegunAfter } = await open(preferring);
+  const { client, send, hasBegunAfter } = await open(proxied);
   await send(linesFor('a'));
   await stored(3_000);
   t.equal(await hasBegunAfter(600_000), false);
@@ -80,67 +79,36 @@ t.test('the response waits while the lines are stored, and is then the same as o
   t.equal(comparable(waited), comparable(direct));
 });
 
-t.test('without a length or a header of a proxy, the response begins at once', async (t) => {
+t.test('without a length, the preference or a header of a proxy, the response begins at once', async (t) => {
   const { open } = await setup(t);
-  t.equal(await (await open({ prefer: preferring.prefer })).hasBegunAfter(0), true);
+  const { client, hasBegunAfter } = await open({});
+  t.equal(await hasBegunAfter(0), true);
+  client.cut();
 });
 
-t.test('a client that waits for the head or for a verdict gets it after 2 s', async (t) => {
+t.test('no pause of the client begins the response, so a proxy drops no later line', async (t) => {
   const { open, stored } = await setup(t);
-  for (const [key, headers] of Object.entries({ length: lengthOf(chunk + next), proxied })) {
-    const silent = await open(headers, `silent-${key}`);
-    t.same([await silent.hasBegunAfter(1_999), await silent.hasBegunAfter(1)], [false, true], key);
-    silent.client.cut();
-
+  const kinds = { length: lengthOf(chunk + next), proxied, preferring: { prefer: 'respond-after-request' } };
+  for (const [key, headers] of Object.entries(kinds)) {
     const { client, send, hasBegunAfter } = await open(headers, key);
-    await hasBegunAfter(1_500);
+    t.equal(await hasBegunAfter(4_000), false, key);
     await send(chunk);
     await stored(1_000, key);
-    t.same([await hasBegunAfter(1_999), await hasBegunAfter(1)], [false, true], key);
+    t.same([await hasBegunAfter(4_000), await hasBegunAfter(600_000)], [false, false], key);
     t.equal((await sendStream(client, next)).summary?.counts.total, 1_001);
   }
 });
 
-t.test('half a line is no silence, and only a request without a length waits at most 30 s', async (t) => {
-  const { open } = await setup(t);
-  const spaces = ' '.repeat(20_000);
-  for (const [headers, isLimited] of [
-    [proxied, true],
-    [{ ...proxied, ...lengthOf(spaces.repeat(3) + next) }, false],
-  ] as const) {
-    const { client, send, hasBegunAfter } = await open(headers, String(isLimited));
-    for (const ms of [10_000, 10_000, 9_999]) {
-      await send(spaces);
-      t.equal(await hasBegunAfter(ms), false);
-    }
-    t.equal(await hasBegunAfter(1), isLimited);
-    t.equal((await sendStream(client, next)).verdicts[0]?.idempotency_key, 'k-1000');
-  }
-});
-
-t.test('the time in which the service does not read is no silence', async (t) => {
-  const { open, memory, stored } = await setup(t);
-  const { client, send, hasBegunAfter } = await open(lengthOf(chunk + next));
-  memory.add('other', budgetBytes);
-  await send(linesOf('k', 1));
-  t.equal(await hasBegunAfter(5_000), false);
-  memory.give('other', budgetBytes);
-  await send(linesOf('k', 999, 1));
-  await stored(1_000);
-  t.same([await hasBegunAfter(1_999), await hasBegunAfter(1)], [false, true]);
-  client.cut();
-});
-
 t.test('a client that expects 100 Continue gets it, and the response still waits', async (t) => {
   const { stream } = await setup(t);
-  const client = stream({ headers: { ...preferring, ...lengthOf(next), expect: '100-continue' } });
+  const client = stream({ headers: { ...proxied, ...lengthOf(next), expect: '100-continue' } });
   await once(client.request, 'continue');
   t.equal((await sendStream(client, next)).summary?.counts.total, 1);
 });
 
 t.test('an error ends the wait, and no later line is stored', async (t) => {
   const { intake, batch, stored, open } = await setup(t);
-  const { client, send } = await open(preferring);
+  const { client, send } = await open(proxied);
   await send(chunk);
   await stored(1_000);
   await intake.app.app.inject({ method: 'POST', url: `/v1/batches/${(await batch())!.batch_id}/cancel` });
@@ -153,7 +121,7 @@ t.test('an error ends the wait, and no later line is stored', async (t) => {
 
 t.test('a shutdown ends the wait, and frees the batch', async (t) => {
   const { intake, stored, open, isFree } = await setup(t);
-  const { client, send } = await open(preferring);
+  const { client, send } = await open(proxied);
   await send(chunk);
   await stored(1_000);
   const closed = intake.app.app.close();
@@ -166,12 +134,12 @@ t.test('a shutdown ends the wait, and frees the batch', async (t) => {
 
 t.test('a client that leaves during the wait frees its batch, and can resume it', async (t) => {
   const { intake, memory, stream, batch, open, isFree } = await setup(t);
-  const { client, send } = await open(preferring);
+  const { client, send } = await open(proxied);
   await send(`${linesOf('k', 2)}{"idempot`);
   client.cut();
   await eventually('the batch is free', isFree);
   t.match(await batch(), strictly({ status: 'incomplete', counts: { total: 2 } }));
-  const { verdicts, summary } = await sendStream(stream({ key: 'K', headers: preferring }), linesOf('k', 3));
+  const { verdicts, summary } = await sendStream(stream({ key: 'K', headers: proxied }), linesOf('k', 3));
   t.same([verdicts.map(({ replayed }) => replayed), summary?.counts.accepted], [[true, true, undefined], 3]);
   t.equal(memory.freeBytes, budgetBytes);
   const alarming = ({ level, status }: Record<string, unknown>) => Number(level) >= 50 || Number(status) >= 400;
@@ -180,7 +148,7 @@ t.test('a client that leaves during the wait frees its batch, and can resume it'
 
 t.test('a client that stops within a line gets the head and its verdicts before it is cut off', async (t) => {
   const { batch, stored, open, isFree } = await setup(t);
-  const { client, send, hasBegunAfter } = await open(preferring);
+  const { client, send, hasBegunAfter } = await open(proxied);
   await send(`${chunk}{"idempot`);
   await stored(1_000);
   let text = '';

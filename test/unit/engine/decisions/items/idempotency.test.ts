@@ -108,7 +108,12 @@ t.test('a duplicate needs a retry where its job ended without success', async (t
   t.equal(needsRetry('duplicate', null), false);
 });
 
-const item = (key: string, fp: string, acceptable = true): KeyedItem => ({ key, fingerprint: fp, acceptable });
+const item = (key: string, fp: string, acceptable = true): KeyedItem => ({
+  key,
+  fingerprint: fp,
+  partitionKey: null,
+  acceptable,
+});
 const words = (items: Array<KeyedItem | null>, known = new Map<string, KnownKey>()) =>
   keyVerdicts(items, known).map((each) => each.verdict);
 
@@ -119,7 +124,7 @@ t.test('a batch with repeats gets a verdict each, in order; again, all are known
   const known = new Map(
     [['K1', 'p'] as const, ['K2', 'q'] as const, ['K3', 's'] as const].map(([key, fp]) => [
       key,
-      { fingerprint: fp, jobId: key, jobState: 'ready' } satisfies KnownKey,
+      { fingerprint: fp, jobId: key, jobState: 'ready', placement: null } satisfies KnownKey,
     ]),
   );
   t.strictSame(words(items, known), ['duplicate', 'duplicate', 'duplicate', 'conflict', 'duplicate']);
@@ -137,6 +142,7 @@ t.test('property: verdicts are those of taking the items one by one', async () =
     fc.record({
       key: fc.constantFrom('a', 'b', 'c'),
       fingerprint: fc.constantFrom('p', 'q'),
+      partitionKey: fc.constant(null),
       acceptable: fc.boolean(),
     }),
   );
@@ -144,7 +150,10 @@ t.test('property: verdicts are those of taking the items one by one', async () =
   fc.assert(
     fc.property(fc.array(one), stored, (items, before) => {
       const known = new Map(
-        Object.entries(before).map(([key, fp]) => [key, { fingerprint: fp, jobId: `stored ${key}`, jobState: null }]),
+        Object.entries(before).map(([key, fp]) => [
+          key,
+          { fingerprint: fp, jobId: `stored ${key}`, jobState: null, placement: null },
+        ]),
       );
       const model = new Map(Object.entries(before).map(([key, fp]) => [key, { fp, job: `stored ${key}` }]));
       const verdicts = keyVerdicts(items, known);

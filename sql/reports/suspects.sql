@@ -17,7 +17,8 @@ begin
     with grouped as (
       -- An HTML page has its exact rule in `pageRule`.
       select j.upstream, coalesce(d.suspect -> 'pageRule', d.suspect -> 'rule') as rule, j.tenant, a.pack_list,
-             d.evidence = 'reconciled' as is_record,
+             -- No rule applies to a record that a lookup has found, or to a response that was too long for the rules.
+             d.evidence = 'reconciled' or d.suspect ? 'isUnread' as is_beyond_rules,
              (select p.entry_hash from sluice.packs p where p.id = a.pack_id),  -- one group for each entry of `packs`
              count(*)::int as jobs, min(d.ended_at) as first_at, max(d.ended_at) as last_at,
              (min(array[d.job_id]))[1] as job_id, jsonb_agg(distinct j.method) as methods
@@ -41,7 +42,8 @@ begin
            g.tenant::text collate "default", '/' || array_to_string(rules.path, '/')
       from grouped g cross join lateral (select * from sluice.done_jobs x where x.job_id = g.job_id offset 0) d
       left join sluice.upstreams u on u.name = g.upstream collate "C"
-      left join lateral fn.path_of_rules(g.job_id, g.pack_list, u.definition) rules (path) on g.is_record is not true
+      left join lateral fn.path_of_rules(g.job_id, g.pack_list, u.definition) rules (path)
+        on g.is_beyond_rules is not true
      order by g.jobs desc, g.last_at desc;
 end $$;
 

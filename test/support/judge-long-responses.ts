@@ -22,7 +22,10 @@ const cases: Record<string, () => unknown> = {
   texts: () => verdicts(26, `€${'x'.repeat(room)}busy`, { rules: [{ contains: 'busy', then: 'fail' }] }),
   deep: () => verdicts(2, `{"code":7,"rows":${nested('[', ']')}}`, onCode),
   wide: () => verdicts(3, list('{}'), { rules: [{ body: { '/*/id': { empty: true } }, then: 'fail' }] }),
-  sparse: () => verdicts(2, `{"code":7,"rows":${nested('{"34":', '}')}}`, onCode),
+  sparse: () => verdicts(2, `{"code":7,"rows":${list('{"34":0}')}}`, onCode),
+  nested: () => verdicts(2, `{"code":7,"rows":${nested('{"34":', '}')}}`, onCode),
+  long: () =>
+    verdicts(1, `[${Array(4).fill(list('{}'))},[{"id":7}]]`, { rules: [{ body: { '/*/*/id': 7 }, then: 'fail' }] }),
   errors: () => verdicts(1, `{"errors":${list('1')}}`, {}),
   lines: () => verdicts(2, `data: {"code":7}\n\n{${'\n1'.repeat(room / 2)}`, onCode, 'text/event-stream'),
   expected: () =>

@@ -6,7 +6,6 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { headersToKeep } from '../../engine/decisions/outcome/answer-headers.ts';
-import { maxParsedBytes } from '../../engine/decisions/outcome/answers/answer-json.ts';
 import { contentTypeOf } from '../../engine/decisions/outcome/answers/answer-text.ts';
 import { isEventStream } from '../../engine/decisions/outcome/answers/event-stream.ts';
 import { excerptBytes, excerptOf } from '../../engine/decisions/outcome/answers/excerpt.ts';
@@ -153,7 +152,7 @@ function withKnownConditions(rule: Rule, answer: UpstreamAnswer, missing: Missin
   const headers = Object.entries(rule.header ?? {});
   const known = headers.filter(([name]) => isKnownHeader(name.toLowerCase(), answer, missing));
   const body = missing === null ? rule.body : undefined;
-  const isSearched = missing === null || answer.body.length >= maxParsedBytes || matchesContains(rule.contains, answer);
+  const isSearched = missing === null || matchesContains(rule.contains, answer);
   if (known.length === headers.length && body === rule.body && isSearched) return rule;
   return { ...rule, header: Object.fromEntries(known), body, contains: isSearched ? rule.contains : undefined };
 }

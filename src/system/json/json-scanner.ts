@@ -20,6 +20,8 @@ const partOfString = /(?:[ !#-[\]-\uffff]+|\\["\\/bfnrt]|\\u[\da-fA-F]{4}){1,100
 const blanks = /[ \t\n\r]+/y;
 
 export class Scanner {
+  /** The scan has failed because the text nests too deeply, so it may be JSON all the same. */
+  isTooDeep = false;
   readonly #text: string;
   readonly #decode: (start: number, end: number) => string;
   #at = 0;
@@ -39,36 +41,58 @@ export class Scanner {
   /** null: the text is not JSON, or has more than `maxSpans` wanted values. */
   document(wanted: Wanted, maxSpans = Infinity): Span | null {
     this.#spansLeft = maxSpans;
-    const span = this.#value(wanted, 0);
-    if (span === null) return null;
-    this.#skipBlanks();
-    return this.#at === this.#text.length ? span : null;
+    const span = this.#find(wanted, 0);
+    return span !== null && this.hasEnded() ? span : null;
   }
 
-  #value(wanted: Wanted | undefined, depth: number): Span | null {
+  /**
+   * Reads the next value. null: it is not valid.
+   * @param readMember gets the name or index of each member, must read its value, and returns whether that is valid
+   */
+  value(depth: number, readMember?: (name: string) => boolean): Span | null {
     this.#skipBlanks();
     const start = this.#at;
     const first = this.#text[start];
-    if (first === '{' || first === '[') return depth < maxLevels ? this.#container(wanted, depth) : null;
-    const valid = first === '"' ? this.#string() : this.#skip(literal);
-    return valid ? { start, end: this.#at, members: undefined } : null;
+    let isValid: boolean;
+    if (first === '{' || first === '[') isValid = this.#container(depth, readMember);
+    else isValid = first === '"' ? this.#string() : this.#skip(literal);
+    return isValid ? { start, end: this.#at, members: undefined } : null;
   }
 
-  #container(wanted: Wanted | undefined, depth: number): Span | null {
-    const start = this.#at++;
-    const isObject = this.#text[start] === '{';
-    const members = wanted?.size ? new Map<string, Span>() : undefined;
+  /** Only white space is left. */
+  hasEnded(): boolean {
+    this.#skipBlanks();
+    return this.#at === this.#text.length;
+  }
+
+  #find(wanted: Wanted | undefined, depth: number): Span | null {
+    if (!wanted?.size) return this.value(depth);
+    const members = new Map<string, Span>();
+    const span = this.value(depth, (name) => {
+      const inside = wanted.get(name) ?? wanted.get(anyName);
+      const member = this.#find(inside, depth + 1);
+      if (member === null || (inside !== undefined && --this.#spansLeft < 0)) return false;
+      if (inside !== undefined) members.set(name, member);
+      return true;
+    });
+    return span && { start: span.start, end: span.end, members };
+  }
+
+  #container(depth: number, readMember: ((name: string) => boolean) | undefined): boolean {
+    this.isTooDeep = depth >= maxLevels;
+    if (this.isTooDeep) return false;
+    const isObject = this.#text[this.#at++] === '{';
     for (let index = 0; !this.#take(isObject ? '}' : ']'); index++) {
-      if (index > 0 && !this.#take(',')) return null;
+      if (index > 0 && !this.#take(',')) return false;
       const nameStart = this.#at;
-      if (isObject && !(this.#string() && this.#take(':'))) return null;
-      const name = members === undefined ? '' : isObject ? this.#name(nameStart, this.#at - 1) : String(index);
-      const inside = wanted?.get(name) ?? wanted?.get(anyName);
-      const member = this.#value(inside, depth + 1);
-      if (member === null || (inside !== undefined && --this.#spansLeft < 0)) return null;
-      if (inside !== undefined) members?.set(name, member);
+      if (isObject && !(this.#string() && this.#take(':'))) return false;
+      const isValid =
+        readMember === undefined
+          ? this.value(depth + 1) !== null
+          : readMember(isObject ? this.#name(nameStart, this.#at - 1) : String(index));
+      if (!isValid) return false;
     }
-    return { start, end: this.#at, members };
+    return true;
   }
 
   #name(start: number, end: number): string {

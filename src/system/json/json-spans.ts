@@ -38,7 +38,7 @@ export function jsonElements(array: Buffer, max: number): Buffer[] | null {
   return array[0] === 0x5b ? jsonMatches(array, '/*', max) : null;
 }
 
-function scannerOf(bytes: Buffer): Scanner {
+export function scannerOf(bytes: Buffer): Scanner {
   return new Scanner(bytes.toString('latin1'), (start, end) => bytes.toString('utf8', start, end));
 }
 

@@ -29,8 +29,8 @@ export function SuspectGroup({ group }: { readonly group: Group }) {
     >
       <div class="proposal">
         <p>
-          {upstream} answered {status}, but {pointer === '' ? 'its HTML page' : <code>{pointer}</code>} looks like an
-          error. <Example of={group} />
+          {upstream} answered {status}, but {pointer === '' ? 'its page' : <code>{pointer}</code>} may show an error.{' '}
+          <Example of={group} />
         </p>
         {answer && (
           <p>

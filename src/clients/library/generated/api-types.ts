@@ -2513,7 +2513,7 @@ export interface FailureGroup {
       >
     >;
     /**
-     * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+     * A text in the body, in the same letter case. The body need not be JSON
      * @minLength 1
      * @maxLength 1000
      */
@@ -2573,7 +2573,7 @@ export interface FailureGroup {
           >
         >;
         /**
-         * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+         * A text in the body, in the same letter case. The body need not be JSON
          * @minLength 1
          * @maxLength 1000
          */
@@ -2662,7 +2662,7 @@ export interface HeldBy {
       >
     >;
     /**
-     * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+     * A text in the body, in the same letter case. The body need not be JSON
      * @minLength 1
      * @maxLength 1000
      */
@@ -2722,7 +2722,7 @@ export interface HeldBy {
           >
         >;
         /**
-         * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+         * A text in the body, in the same letter case. The body need not be JSON
          * @minLength 1
          * @maxLength 1000
          */
@@ -5565,7 +5565,7 @@ export interface SuspectGroup {
       >
     >;
     /**
-     * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+     * A text in the body, in the same letter case. The body need not be JSON
      * @minLength 1
      * @maxLength 1000
      */
@@ -5625,7 +5625,7 @@ export interface SuspectGroup {
           >
         >;
         /**
-         * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+         * A text in the body, in the same letter case. The body need not be JSON
          * @minLength 1
          * @maxLength 1000
          */
@@ -5649,7 +5649,7 @@ export interface SuspectGroup {
   advice: string;
   /** The actions in `advice`, for programs. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
   advised_requests: AdvisedRequest[];
-  /** Where the rule belongs, as a JSON pointer into the upstream's definition: `/rules`, or the `rules` of a list in `packs` if the answers are elements. null: the definition has no such list now, or several; or the answers are records that lookups have found */
+  /** Where the rule belongs, as a JSON pointer into the upstream's definition: `/rules`, or the `rules` of a list in `packs` if the answers are elements. null: the definition has no such list now, or several; the answers are records that lookups have found; or a rule of the upstream could not read them, as `message` says */
   rules_at: string | null;
 }
 
@@ -5817,7 +5817,7 @@ export interface Upstream {
       >
     >;
     /**
-     * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+     * A text in the body, in the same letter case. The body need not be JSON
      * @minLength 1
      * @maxLength 1000
      */
@@ -5877,7 +5877,7 @@ export interface Upstream {
           >
         >;
         /**
-         * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+         * A text in the body, in the same letter case. The body need not be JSON
          * @minLength 1
          * @maxLength 1000
          */
@@ -6172,7 +6172,7 @@ export interface Upstream {
             >
           >;
           /**
-           * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+           * A text in the body, in the same letter case. The body need not be JSON
            * @minLength 1
            * @maxLength 1000
            */
@@ -6205,7 +6205,7 @@ export interface Upstream {
             >
           >;
           /**
-           * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+           * A text in the body, in the same letter case. The body need not be JSON
            * @minLength 1
            * @maxLength 1000
            */
@@ -6241,7 +6241,7 @@ export interface Upstream {
      */
     keep: "full" | "excerpt" | "none";
     /**
-     * A longer response is cut to this many bytes, and the answer has `"complete": false`
+     * A longer response is cut to this many bytes, and the answer has `"complete": false`. Rules read this many bytes, and at least 4 MiB, whatever `keep` says
      * @min 1
      * @max 16777216
      * @default 4194304
@@ -6530,7 +6530,7 @@ export interface UpstreamDefinitionInput {
       >
     >;
     /**
-     * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+     * A text in the body, in the same letter case. The body need not be JSON
      * @minLength 1
      * @maxLength 1000
      */
@@ -6590,7 +6590,7 @@ export interface UpstreamDefinitionInput {
           >
         >;
         /**
-         * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+         * A text in the body, in the same letter case. The body need not be JSON
          * @minLength 1
          * @maxLength 1000
          */
@@ -6885,7 +6885,7 @@ export interface UpstreamDefinitionInput {
             >
           >;
           /**
-           * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+           * A text in the body, in the same letter case. The body need not be JSON
            * @minLength 1
            * @maxLength 1000
            */
@@ -6918,7 +6918,7 @@ export interface UpstreamDefinitionInput {
             >
           >;
           /**
-           * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+           * A text in the body, in the same letter case. The body need not be JSON
            * @minLength 1
            * @maxLength 1000
            */
@@ -6954,7 +6954,7 @@ export interface UpstreamDefinitionInput {
      */
     keep?: "full" | "excerpt" | "none";
     /**
-     * A longer response is cut to this many bytes, and the answer has `"complete": false`
+     * A longer response is cut to this many bytes, and the answer has `"complete": false`. Rules read this many bytes, and at least 4 MiB, whatever `keep` says
      * @min 1
      * @max 16777216
      * @default 4194304
@@ -7177,7 +7177,7 @@ export interface UpstreamPatchInput {
           >
         >;
         /**
-         * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+         * A text in the body, in the same letter case. The body need not be JSON
          * @minLength 1
          * @maxLength 1000
          */
@@ -7237,7 +7237,7 @@ export interface UpstreamPatchInput {
               >
             >;
             /**
-             * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+             * A text in the body, in the same letter case. The body need not be JSON
              * @minLength 1
              * @maxLength 1000
              */
@@ -7528,7 +7528,7 @@ export interface UpstreamPatchInput {
                 >
               >;
               /**
-               * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+               * A text in the body, in the same letter case. The body need not be JSON
                * @minLength 1
                * @maxLength 1000
                */
@@ -7560,7 +7560,7 @@ export interface UpstreamPatchInput {
                 >
               >;
               /**
-               * A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON
+               * A text in the body, in the same letter case. The body need not be JSON
                * @minLength 1
                * @maxLength 1000
                */
@@ -7586,7 +7586,7 @@ export interface UpstreamPatchInput {
     /** `full`: the whole response, and a success whose body breaks off has an unknown outcome. `excerpt`: the first 64 KiB. `none`: only the status */
     keep?: "full" | "excerpt" | "none" | null;
     /**
-     * A longer response is cut to this many bytes, and the answer has `"complete": false`
+     * A longer response is cut to this many bytes, and the answer has `"complete": false`. Rules read this many bytes, and at least 4 MiB, whatever `keep` says
      * @min 1
      * @max 16777216
      */

@@ -2,7 +2,7 @@
 import { valuesAt } from '../../../system/json/json-pointer.ts';
 import type { BodyConditions, Conditions } from '../../model/definitions/conditions.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { searchedText } from './answers/answer-json.ts';
+import { hasText } from './answers/answer-json.ts';
 
 export function matchesStatus(wantedStatus: Conditions['status'], actual: number): boolean {
   if (wantedStatus === undefined) return true;
@@ -20,8 +20,12 @@ export function matchesHeaders(conditions: Conditions['header'], headers: Upstre
 
 /** @param json undefined: the body is not complete JSON, so no value in it is known to be missing */
 export function matchesBody(conditions: BodyConditions, json: unknown): boolean {
-  return Object.entries(conditions).every(
-    ([pointer, value]) => json !== undefined && valuesAt(json, pointer).some((actual) => matchesValue(value, actual)),
+  return matchesValues(conditions, (pointer) => (json === undefined ? [] : valuesAt(json, pointer)));
+}
+
+export function matchesValues(conditions: BodyConditions, at: (pointer: string) => readonly unknown[]): boolean {
+  return Object.entries(conditions).every(([pointer, value]) =>
+    at(pointer).some((actual) => matchesValue(value, actual)),
   );
 }
 
@@ -30,7 +34,7 @@ export function matchesContains(
   text: Conditions['contains'],
   answer: Pick<UpstreamAnswer, 'headers' | 'body' | 'uncut'>,
 ): boolean {
-  return text === undefined || searchedText(answer).includes(text);
+  return text === undefined || hasText(answer, text);
 }
 
 export function isEmpty(value: unknown): boolean {
@@ -39,7 +43,7 @@ export function isEmpty(value: unknown): boolean {
 }
 
 /** Numbers and texts are compared as texts, because APIs are not consistent about which one a code is. */
-function matchesValue(value: BodyConditions[string], actual: unknown): boolean {
+export function matchesValue(value: BodyConditions[string], actual: unknown): boolean {
   if (typeof value === 'object' && value !== null) return value.empty === isEmpty(actual);
   if (actual === undefined || (typeof actual === 'object' && actual !== null)) return false;
   return typeof value === 'string' ? matchesText(value, String(actual)) : String(value) === String(actual);

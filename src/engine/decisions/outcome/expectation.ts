@@ -2,14 +2,11 @@
  * `--expect` of a run: a 2xx must have a value at each pointer. It is no rule, because it also refuses a body that is not JSON,
  * and because a response that meets it can still be suspect.
  */
-import { parseJson } from '../../../system/json/json-pointer.ts';
 import type { Expectation } from '../../model/definitions/run-terms.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { answerJson, maxParsedBytes } from './answers/answer-json.ts';
-import { answerText, contentTypeOf } from './answers/answer-text.ts';
+import { bodyValues } from './answers/body-values.ts';
 import { searchEvents } from './answers/event-stream.ts';
-import { matchesLongBody } from './answers/long-body.ts';
-import { matchesBody } from './conditions.ts';
+import { matchesValues } from './conditions.ts';
 import { messageOfAnswer } from './errors/upstream-message.ts';
 
 /**
@@ -28,17 +25,10 @@ export function unmetExpectation(
 }
 
 function lackOfBody(answer: UpstreamAnswer, pointers: readonly string[]): string | null {
-  const { body } = answer;
-  if (body.length > maxParsedBytes) {
-    const isProven = (pointer: string, empty: boolean) => matchesLongBody({ [pointer]: { empty } }, answer) === true;
-    const open = pointers.find((pointer) => !isProven(pointer, false));
-    if (open === undefined) return null;
-    if (isProven(open, true)) return `${open} is empty`;
-  }
-  // A run has its process to itself, so it can parse a long body for a pointer with a `*`.
-  const json = body.length > maxParsedBytes ? parseJson(answerText(body, contentTypeOf(answer))) : answerJson(answer);
-  if (json === undefined) return `${pointers[0]} is expected, but the answer is not JSON`;
-  const empty = pointers.find((pointer) => matchesBody({ [pointer]: { empty: true } }, json));
+  const lacks = pointers.map((pointer) => ({ body: { [pointer]: { empty: true } } }));
+  const values = bodyValues(answer, lacks);
+  if (typeof values === 'string') return `${pointers[0]} is expected, but the answer is not JSON`;
+  const empty = pointers.find((_, at) => matchesValues(lacks[at]!.body, values));
   return empty === undefined ? null : `${empty} is empty`;
 }
 

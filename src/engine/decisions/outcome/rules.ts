@@ -8,16 +8,14 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { Meaning, Rule } from '../../model/definitions/rule.ts';
 import type { RunTerms } from '../../model/definitions/run-terms.ts';
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
-import { answerJson, parsePart } from './answers/answer-json.ts';
-import { matchesLongBody } from './answers/long-body.ts';
-import { matchesBody, matchesContains, matchesHeaders, matchesStatus } from './conditions.ts';
+import { parsePart } from './answers/answer-json.ts';
+import { type BodyValues, bodyValues, isWait, maxWaits, type ValuesAt } from './answers/body-values.ts';
+import { matchesBody, matchesContains, matchesHeaders, matchesStatus, matchesValues } from './conditions.ts';
 import { durationMs } from './duration.ts';
 import { msAsRetryAfter, plainNumber } from './retry-after.ts';
 
 /** The wait is stored with the cooldown. A date or a useful number has fewer characters. */
 const longestWait = 100;
-/** A pointer with `*` can find any number of waits. */
-const maxWaits = 20;
 
 export interface Ruling {
   /** Index of the rule in the list. */
@@ -27,7 +25,7 @@ export interface Ruling {
   readonly waits: readonly string[];
 }
 
-type Judged = Pick<UpstreamAnswer, 'status' | 'headers' | 'body' | 'uncut' | 'events'>;
+type Judged = Pick<UpstreamAnswer, 'status' | 'headers' | 'body' | 'uncut' | 'overlong' | 'events'>;
 
 type AnyRule = Conditions & { readonly then: string };
 
@@ -35,7 +33,7 @@ export interface Match<R> {
   readonly rule: R;
   /** Its index in the list. */
   readonly at: number;
-  /** false: the body is too long to tell. No later rule decides in place of one that may match. */
+  /** false: the body is too long to tell. */
   readonly isSure: boolean;
 }
 
@@ -43,28 +41,38 @@ interface RuleTerms<R> {
   /** A second status that the rules can name. */
   readonly countsAs?: number;
   readonly skips?: (rule: R) => boolean;
-  /** Such a rule speaks of an operation: without a status, it matches only a 2xx, and it also reads a long body. */
+  /** Such a rule speaks of an operation: without a status, it matches only a 2xx. */
   readonly isOfOperation?: (rule: R) => boolean;
+  /** If the body is too long to tell whether such a rule matches, no later rule decides in its place. */
+  readonly stopsIfUnsure?: (rule: R) => boolean;
 }
 
 /** The first rule that matches; null: none does. */
 export function applyRules<R extends AnyRule>(
   rules: readonly R[],
   answer: Judged,
-  { countsAs = answer.status, skips, isOfOperation }: RuleTerms<R> = {},
+  { countsAs = answer.status, skips, isOfOperation, stopsIfUnsure = isOfOperation }: RuleTerms<R> = {},
 ): Match<R> | null {
   for (const [at, rule] of rules.entries()) {
     if (skips?.(rule)) continue;
-    const ofOperation = isOfOperation?.(rule) === true;
-    const status = rule.status ?? (ofOperation ? '2xx' : undefined);
+    const status = rule.status ?? (isOfOperation?.(rule) ? '2xx' : undefined);
     if (!matchesStatus(status, answer.status) && !matchesStatus(status, countsAs)) continue;
-    if (!matchesHeaders(rule.header, answer.headers) || !matchesContains(rule.contains, answer)) continue;
-    if (rule.body === undefined) return { rule, at, isSure: true };
-    const readsLongBody = ofOperation && !answer.events;
-    const matches = readsLongBody ? matchesLongBody(rule.body, answer) : matchesBody(rule.body, jsonFor(answer, at));
-    if (matches !== false) return { rule, at, isSure: matches === true };
+    if (!matchesHeaders(rule.header, answer.headers)) continue;
+    const verdict = judgeBody(rules, at, answer);
+    if (verdict === 'matches') return { rule, at, isSure: true };
+    if (verdict === 'unsure' && stopsIfUnsure?.(rule)) return { rule, at, isSure: false };
   }
   return null;
+}
+
+function judgeBody(rules: readonly AnyRule[], at: number, answer: Judged): 'matches' | 'differs' | 'unsure' {
+  const { body, contains } = rules[at]!;
+  const hasText = matchesContains(contains, answer);
+  if (!hasText && !answer.overlong) return 'differs';
+  const values = body === undefined ? nothing : valuesFor(rules, at, answer);
+  if (values === 'unread') return 'unsure';
+  if (!matchesValues(body ?? {}, values === 'not_json' ? nothing : values)) return 'differs';
+  return hasText ? 'matches' : 'unsure';
 }
 
 /** A part of a response, for rules that read only a body. */
@@ -74,11 +82,23 @@ export function asJudged(json: Buffer): Judged {
 
 /** The first rule of the upstream that matches and does not say `follow`; null: the built-in rules decide. */
 export function findRuling(rules: readonly Rule[], answer: Judged, countsAs = answer.status): Ruling | null {
-  const match = applyRules(rules, answer, { countsAs, skips: saysFollow });
-  if (match === null) return null;
+  // A later rule could repeat or fail a call that has succeeded.
+  const stopsIfUnsure = ({ then }: Rule): boolean => then === 'success' && matchesStatus('2xx', countsAs);
+  const match = applyRules(rules, answer, { countsAs, skips: saysFollow, stopsIfUnsure });
+  if (match === null || !match.isSure) return null;
   const { rule, at } = match;
-  const waits = waitsOf(rule, pointsToWait(rule) ? jsonFor(answer, at) : undefined);
-  return { rule: at, meaning: rule.then as Meaning, waits };
+  const values = pointsToWait(rule) ? valuesFor(rules, at, answer) : nothing;
+  return {
+    rule: at,
+    meaning: rule.then as Meaning,
+    waits: waitsOf(rule, typeof values === 'string' ? nothing : values),
+  };
+}
+
+/** The first rule that could have decided if it had read the whole body; null: there is none. */
+export function findUnsureRule<R extends AnyRule>(rules: readonly R[], answer: Judged): Match<R> | null {
+  const match = applyRules(rules, answer, { skips: saysFollow, stopsIfUnsure: () => true });
+  return match?.isSure === false ? match : null;
 }
 
 /** The index of the first rule that matches, if it says `follow`. A response that may be an acceptance is no success. */
@@ -88,14 +108,18 @@ export function findFollowRule(rules: readonly Rule[], answer: Judged, countsAs:
   return match?.rule.follow ? match.at : null;
 }
 
-function saysFollow({ then }: Rule): boolean {
+function saysFollow({ then }: AnyRule): boolean {
   return then === 'follow';
 }
 
-function jsonFor(answer: Judged, at: number): unknown {
-  if (answer.events === undefined) return answerJson(answer);
+const nothing: ValuesAt = () => [];
+
+function valuesFor(rules: readonly AnyRule[], at: number, answer: Judged): BodyValues {
+  if (answer.events === undefined) return bodyValues(answer, rules);
   const data = answer.events.dataByRule.get(at);
-  return data === undefined ? undefined : parsePart(data);
+  if (data === undefined) return answer.overlong ? 'unread' : nothing;
+  const json = parsePart(data);
+  return (pointer) => valuesAt(json, pointer);
 }
 
 export function matchesMethod(rule: Rule, method: string): boolean {
@@ -132,25 +156,21 @@ export function readsJson(rule: Rule): boolean {
 /** Whether one event of a stream meets the rule's conditions on the body. A rule without any looks only for its wait. */
 export function findsInEvent({ body, retry_after, retry_after_ms }: Rule, json: unknown): boolean {
   if (body !== undefined) return matchesBody(body, json);
-  return [retry_after, retry_after_ms].some((wait) => typeof wait === 'string' && findWaits(wait, json).length > 0);
+  return [retry_after, retry_after_ms].some((wait) => typeof wait === 'string' && valuesAt(json, wait).some(isWait));
 }
 
 function pointsToWait({ retry_after, retry_after_ms }: Rule): boolean {
   return typeof retry_after === 'string' || typeof retry_after_ms === 'string';
 }
 
-function waitsOf({ retry_after, retry_after_ms }: Rule, json: unknown): string[] {
-  const inMs = findWaits(retry_after_ms, json).flatMap((wait) => millisecondsOf(wait) ?? []);
-  return inMs.length > 0 ? inMs.map(msAsRetryAfter) : findWaits(retry_after, json).map(asRetryAfter);
+function waitsOf({ retry_after, retry_after_ms }: Rule, at: ValuesAt): string[] {
+  const inMs = findWaits(retry_after_ms, at).flatMap((wait) => millisecondsOf(wait) ?? []);
+  return inMs.length > 0 ? inMs.map(msAsRetryAfter) : findWaits(retry_after, at).map(asRetryAfter);
 }
 
-/** @param wait a number, or a pointer into `json` */
-function findWaits(wait: Rule['retry_after'], json: unknown): Array<string | number> {
-  return (typeof wait === 'string' ? valuesAt(json, wait) : [wait]).filter(isWait).slice(0, maxWaits);
-}
-
-function isWait(value: unknown): value is string | number {
-  return typeof value === 'string' || typeof value === 'number';
+/** @param wait a number, or a pointer */
+function findWaits(wait: Rule['retry_after'], at: ValuesAt): Array<string | number> {
+  return (typeof wait === 'string' ? at(wait) : [wait]).filter(isWait).slice(0, maxWaits);
 }
 
 /** null: it is no wait. */

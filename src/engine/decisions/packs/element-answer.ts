@@ -35,6 +35,6 @@ export function sharedAnswer(answer: UpstreamAnswer, jobs: number, upstream: Ups
 }
 
 function cut(bytes: Buffer, limit: number, contentType: string): Omit<UpstreamAnswer, keyof ResponseHead> {
-  const body = new AnswerBody([], limit, true, contentType);
+  const body = new AnswerBody([], limit, bytes.length, contentType);
   return body.finish(body.add(bytes));
 }

@@ -5,7 +5,6 @@
  */
 import { asKey, jsonAt, jsonElements, jsonMatches } from '../../../system/json/json-spans.ts';
 import { isByPosition, type PackEntry, type ResultList } from '../../model/definitions/pack-entry.ts';
-import { maxParsedBytes } from '../outcome/answers/answer-json.ts';
 import { applyRules, asJudged } from '../outcome/rules.ts';
 import { packKeyOf } from './pack-element.ts';
 
@@ -132,8 +131,6 @@ function jobsNamedBy(
 /** An API may report several errors for one element. But of two successes, one may belong to another job. */
 function onlyResultOf([first, ...others]: readonly Element[]): JobResult {
   const isRefused = [first!, ...others].some(({ meaning }) => meaning !== 'success');
-  if (first!.list.rules?.length && first!.bytes.length > maxParsedBytes)
-    return { kind: 'doubt', why: 'the result of this job is too long for the rules of its list', isRefused };
   if (others.length === 0) return first!;
   const { meaning } = first!;
   const agrees = (other: Element) =>

@@ -17,7 +17,7 @@ import { expandSecrets, forHeader, type NotSent, type ReadSecret } from '../cred
 import { fillPathSecrets } from '../credentials/path-secrets.ts';
 import { querySecretForms, withQuerySecrets } from '../credentials/query-secrets.ts';
 import { signWebhook } from '../credentials/types/standard-webhooks.ts';
-import { keptBytesOf } from '../outcome/answers/answer-body.ts';
+import { keptBytesOf, ruleBytesOf } from '../outcome/answers/answer-body.ts';
 import { readsBody } from '../outcome/rules.ts';
 import type { Declared } from './declare-headers.ts';
 import { withoutDot } from './outbound-key.ts';
@@ -68,7 +68,7 @@ export function finishRequest(
     idleTimeoutMs: upstream.idle_timeout_ms,
     connectTimeoutMs: upstream.connect_timeout_ms,
     keepBytes: job.pack ? packResponseBytes : keptBytesOf(upstream),
-    parsesBody: job.settleFrom !== null || upstream.rules.some(readsBody),
+    ruleBytes: job.settleFrom !== null || upstream.rules.some(readsBody) ? ruleBytesOf(upstream) : 0,
     allowPrivateAddresses: upstream.allow_private_addresses,
   };
   return declared.credentials === undefined && !draft.isCallback ? request : withProofs(request, draft, job, sources);

@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { NotSent } from '../credentials/fill-secrets.ts';
+import { ruleBytesOf } from '../outcome/answers/answer-body.ts';
 import { declareHeaders } from './declare-headers.ts';
 import { finishRequest, type RequestSources } from './finish-request.ts';
 import { derivedPrefix } from './outbound-key.ts';
@@ -34,7 +35,8 @@ export function buildQuestion(
   const call = { method: 'GET', path, headers, body: null, declared, timeoutMs: upstream.timeout_ms } as const;
   // Under the job's key, a receiver could take the job's own call for a repeat of this one.
   const request = finishRequest(job, upstream, sources, { ...call, key: () => `${derivedPrefix}${randomUUID()}` });
-  return 'kind' in request ? request : { ...request, parsesBody: true, keepBytes: keepBytes ?? request.keepBytes };
+  if ('kind' in request) return request;
+  return { ...request, ruleBytes: ruleBytesOf(upstream), keepBytes: keepBytes ?? request.keepBytes };
 }
 
 export function invalidPath(error: string): NotSent {

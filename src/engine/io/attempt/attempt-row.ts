@@ -11,7 +11,7 @@ import { ifRefused } from '../../decisions/outcome/quotas/refusal.ts';
 import type { ResponseToStore, SettleRow } from '../../decisions/outcome/settle-row.ts';
 import type { Settlement } from '../../decisions/outcome/settlement.ts';
 import type { ResultOf } from '../../decisions/outcome/step-result.ts';
-import { findSuspect } from '../../decisions/outcome/suspects/suspect.ts';
+import { findSuspect, findUnreadSuspect } from '../../decisions/outcome/suspects/suspect.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
 import type { ClaimedJob, JobAt, Step } from '../../model/jobs/job.ts';
@@ -84,12 +84,14 @@ export function toRow<S extends Step>(
  */
 export function responseToStore(
   answer: UpstreamAnswer,
-  { answers }: Upstream,
+  { answers, rules }: Upstream,
   { next, outcome, rule, unmet, code }: Settlement,
   { job, accept }: { readonly job: ClaimedJob; readonly accept: string | undefined },
 ): ResponseToStore {
   const headers = headersToKeep(answer, answers);
-  if (answers.keep === 'none') return { contentType: null, headers, packed: null, missing: 'none' };
+  const maySuspect = outcome === 'success' && !isCallback(job);
+  const unread = maySuspect ? findUnreadSuspect(answer, rules) : null;
+  if (answers.keep === 'none') return { contentType: null, headers, suspect: unread, packed: null, missing: 'none' };
   const type = contentTypeOf(answer).slice(0, longestContentType);
   // The response that holds a job can be judged again, and a corrected `get` reads an acceptance again.
   const isLast = next.kind === 'done' || next.kind === 'held' || code === 'accepted';
@@ -100,7 +102,7 @@ export function responseToStore(
     headers,
     isConverted,
     message: outcome === 'success' ? null : (unmet ?? messageOfAnswer(answer, rule, outcome)),
-    suspect: outcome === 'success' && rule === null && !isCallback(job) ? findSuspect(answer, accept) : null,
+    suspect: unread ?? (maySuspect && rule === null ? findSuspect(answer, accept) : null),
     packed: null,
     unpacked: fitsExcerpt(body, isConverted) ? undefined : body,
     missing: answer.complete ? null : 'incomplete',

@@ -7,8 +7,13 @@
 import type { TextDecoder } from 'node:util';
 import type { Clock } from '../../../system/clock.ts';
 import { PieceRedactor } from '../../decisions/credentials/redact-pieces.ts';
-import { AnswerBody, type BodyReader, type KeptBody } from '../../decisions/outcome/answers/answer-body.ts';
-import { answerJson, maxParsedBytes } from '../../decisions/outcome/answers/answer-json.ts';
+import {
+  AnswerBody,
+  type BodyReader,
+  type KeptBody,
+  ruleBytesOf,
+} from '../../decisions/outcome/answers/answer-body.ts';
+import { answerJson } from '../../decisions/outcome/answers/answer-json.ts';
 import { contentTypeOf, textDecoderOf } from '../../decisions/outcome/answers/answer-text.ts';
 import { EventSearch, isEventStream } from '../../decisions/outcome/answers/event-stream.ts';
 import { readAnswer } from '../../decisions/outcome/meaning.ts';
@@ -50,7 +55,7 @@ export class Relay implements BodyReader {
   readonly #redactor: PieceRedactor;
   /** Its status or headers say that the call is repeated, so it stays here until its end. */
   readonly #isWithheld: boolean;
-  /** A rule searches the first 4 MiB for a text, so those bytes are kept, whatever their form. */
+  /** A rule searches the body for a text, so its bytes are kept, whatever their form. */
   readonly #isSearched: boolean;
   /** That text can cause a repeat, and can stand anywhere in a body that is no event stream. */
   readonly #awaitsText: boolean;
@@ -75,12 +80,12 @@ export class Relay implements BodyReader {
     this.#awaitsText = this.events === null && searching.some(({ then }) => causesRepeat(then, job, upstream));
     this.#start =
       head.status === 403 || pointers.length > 0 || upstream.rules.some(readsBody)
-        ? new AnswerBody([], maxParsedBytes)
+        ? new AnswerBody([], ruleBytesOf(upstream))
         : null;
     // A 407 may come from Sluice's own proxy. The sender knows that at the end.
     this.#isWithheld = head.status === 407 || causesRepeat(this.#meaningSoFar(), job, upstream);
     // A refusal quotes the message of a throttle.
-    if (this.#isWithheld) this.#start ??= new AnswerBody([], maxParsedBytes);
+    if (this.#isWithheld) this.#start ??= new AnswerBody([], ruleBytesOf(upstream));
     else if (bodyMayCauseRepeat(head, job, upstream)) void this.#passLater();
     else this.#passEarly();
   }
@@ -116,7 +121,7 @@ export class Relay implements BodyReader {
     this.#context.queue.end(ended ? 'whole' : this.#context.whyBroken());
     const kept = this.#start?.finish(ended) ?? emptyBody;
     this.#start = null;
-    return { ...kept, complete: ended };
+    return { ...kept, complete: ended, overlong: false };
   }
 
   /** Gives the response to the caller, unless that has begun. Resolves when the caller has the whole body, or has left. */
@@ -132,9 +137,10 @@ export class Relay implements BodyReader {
       this.#decoder ??= textDecoderOf(piece, contentTypeOf(this.#head));
       this.events.add(this.#decoder.decode(piece, { stream: true }));
     }
-    const isNoJson = this.#bytes > maxParsedBytes || this.events?.findings !== undefined;
+    const ruleBytes = ruleBytesOf(this.#context.upstream);
+    const isNoJson = this.#bytes > ruleBytes || this.events?.findings !== undefined;
     if (isNoJson && !this.#isSearched) this.#start = null;
-    if (this.#bytes - piece.length <= maxParsedBytes) this.#start?.add(piece);
+    if (this.#bytes - piece.length <= ruleBytes) this.#start?.add(piece);
     this.#context.queue.push(piece);
   }
 

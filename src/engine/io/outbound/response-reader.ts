@@ -60,7 +60,7 @@ export class ResponseReader {
     const { request, secrets } = call;
     this.#body =
       options.passOn?.open({ ...shownHead, headers: withoutSecrets(shownHead.headers, secrets) }, secrets) ??
-      new AnswerBody(secrets, request.keepBytes, request.parsesBody ?? false, contentTypeOf(head));
+      new AnswerBody(secrets, request.keepBytes, request.ruleBytes, contentTypeOf(head));
   }
 
   get hasBody(): boolean {
@@ -111,12 +111,12 @@ export class ResponseReader {
   /** Ends the call with the bytes that were read. @param ended whether these are the whole body */
   finish(ended: boolean, issue?: BodyIssue): void {
     if (this.#call.hasEnded) return;
-    const { body, uncut, complete, excerpt, truncated, sha256 } = this.#body.finish(ended);
+    const { body, uncut, overlong, complete, excerpt, truncated, sha256 } = this.#body.finish(ended);
     const { status } = this.head;
     const headers = withoutSecrets(this.head.headers, this.#call.secrets);
     // Written out, since an object that is spread costs as much as all the rest here.
     const kept = { status, headers, body, complete, excerpt, truncated, sha256 };
-    this.#call.endAnswered(complete ? kept : { ...kept, uncut, ended }, issue);
+    this.#call.endAnswered(complete ? kept : { ...kept, uncut, overlong, ended }, issue);
   }
 
   /** Frees the decoder of a call that has ended. */
@@ -138,9 +138,10 @@ export class ResponseReader {
       this.#grow(bytes);
       return this.#room();
     };
+    const { keepBytes, ruleBytes = 0 } = this.#call.request;
     // Compression adds only a few bytes to content that it cannot shrink.
     const limits = {
-      maxCodedBytes: isPassedOn ? Infinity : 2 * (this.#call.request.keepBytes + droppedBytes),
+      maxCodedBytes: isPassedOn ? Infinity : 2 * (Math.max(keepBytes, ruleBytes) + droppedBytes),
       reserve,
     };
     try {

@@ -41,10 +41,7 @@ export const conditionsSchema = z.strictObject({
     .describe(
       'Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder',
     ),
-  contains: wanted
-    .min(1)
-    .optional()
-    .describe('A text in the first 4 MiB of the body, in the same letter case. The body need not be JSON'),
+  contains: wanted.min(1).optional().describe('A text in the body, in the same letter case. The body need not be JSON'),
 });
 
 export type Conditions = z.output<typeof conditionsSchema>;

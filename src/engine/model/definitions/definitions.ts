@@ -46,7 +46,9 @@ const answersSchema = z.strictObject({
     .min(1)
     .max(maxAnswerBytes)
     .default(4_194_304)
-    .describe('A longer response is cut to this many bytes, and the answer has `"complete": false`'),
+    .describe(
+      'A longer response is cut to this many bytes, and the answer has `"complete": false`. Rules read this many bytes, and at least 4 MiB, whatever `keep` says',
+    ),
   headers: z
     .array(headerName)
     .max(32)

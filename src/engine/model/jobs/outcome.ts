@@ -17,6 +17,8 @@ export interface UpstreamAnswer {
   readonly body: Buffer;
   /** More of the body, if `body` is cut and rules or `settle_from` need the rest. It is never stored. */
   readonly uncut?: Buffer;
+  /** The body is longer than the part that rules read. */
+  readonly overlong?: boolean;
   /** false: the body was not read to its end. */
   readonly ended?: boolean;
   /** Set after the call, if the body is an event stream. */

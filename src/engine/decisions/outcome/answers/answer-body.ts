@@ -10,7 +10,7 @@ import { maxParsedBytes } from './answer-json.ts';
 import { isEventStream } from './event-stream.ts';
 import { excerptBytes, excerptOf, upToCharacter } from './excerpt.ts';
 
-/** The bytes to read and discard beyond the stored part before the socket is closed. */
+/** The bytes to read and discard beyond the needed part before the socket is closed. */
 export const droppedBytes = 1024 * 1024;
 
 /** A long body is redacted in steps as it arrives, because 16 MiB at once can block the event loop for 0.8 s. */
@@ -23,11 +23,18 @@ export function keptBytesOf({ answers }: Pick<Upstream, 'answers'>): number {
   return answers.keep === 'full' ? answers.max_bytes : excerptBytes;
 }
 
+/** How many bytes of a response its rules read. */
+export function ruleBytesOf({ answers }: Pick<Upstream, 'answers'>): number {
+  return Math.max(answers.max_bytes, maxParsedBytes);
+}
+
 export interface KeptBody {
   /** The first bytes, upstream secrets redacted. Cut between two characters. */
   readonly body: Buffer;
   /** Like `body`, but with the bytes in memory beyond the limit. */
   readonly uncut: Buffer;
+  /** The body is longer than the part that rules read. */
+  readonly overlong: boolean;
   /** `body` is complete. */
   readonly complete: boolean;
   readonly excerpt: string;
@@ -45,6 +52,7 @@ export class AnswerBody {
   #first: Buffer | null = null;
   #hash: crypto.Hash | null = null;
   #read = 0;
+  #isOverlong = false;
   /** Grows by doubling: a piece may be a single byte, and an object for each would take far more than the answer itself. */
   #kept: Buffer = noBytes;
   #keptBytes = 0;
@@ -53,20 +61,26 @@ export class AnswerBody {
   readonly #longestSecret: number;
   readonly #secrets: readonly string[];
   readonly #limit: number;
+  readonly #needed: number;
+  readonly #maxRead: number;
   readonly #maxKept: number;
   readonly #contentType: string;
 
-  /** @param secrets the result of `longEnough` @param limit how many bytes are kept at the most */
-  constructor(secrets: readonly string[], limit = excerptBytes, parsesBody = false, contentType = '') {
+  /**
+   * @param secrets the result of `longEnough`
+   * @param limit how many bytes are stored at the most
+   * @param ruleBytes how many bytes rules read
+   */
+  constructor(secrets: readonly string[], limit = excerptBytes, ruleBytes = 0, contentType = '') {
     this.#contentType = contentType;
     this.#secrets = secrets;
     this.#limit = limit;
     this.#longestSecret = longestEscape * Buffer.byteLength(secrets[0] ?? '');
-    let needed = parsesBody ? Math.max(limit, maxParsedBytes) : limit;
+    this.#maxRead = Math.max(limit, ruleBytes) + droppedBytes;
     // The last event can be an error.
-    if (isEventStream(contentType)) needed = limit + droppedBytes;
+    this.#needed = isEventStream(contentType) ? this.#maxRead : Math.max(limit, ruleBytes);
     // Keep extra bytes, to detect a secret or a UTF-8 character that crosses the limit.
-    this.#maxKept = needed + Math.max(1, this.#longestSecret);
+    this.#maxKept = this.#needed + Math.max(1, this.#longestSecret);
   }
 
   /** More is kept than the excerpt. */
@@ -81,8 +95,8 @@ export class AnswerBody {
 
   /** Returns false if the body exceeds the read limit. */
   add(chunk: Buffer): boolean {
-    const maxRead = this.#limit + droppedBytes;
-    const taken = this.#read + chunk.length > maxRead ? chunk.subarray(0, maxRead - this.#read) : chunk;
+    this.#isOverlong ||= this.#read + chunk.length > this.#needed;
+    const taken = this.#read + chunk.length > this.#maxRead ? chunk.subarray(0, this.#maxRead - this.#read) : chunk;
     if (this.#first === null) this.#first = taken;
     else {
       this.#hash ??= crypto.createHash('sha256').update(this.#first);
@@ -126,6 +140,7 @@ export class AnswerBody {
     return {
       body: upToCharacter(bytes, this.#limit),
       uncut: bytes,
+      overlong: this.#isOverlong,
       complete: ended && this.#read <= this.#limit,
       excerpt: excerptOf(bytes, this.#contentType, Math.min(this.#limit, excerptBytes)),
       truncated: !ended || this.#read > Math.min(this.#limit, excerptBytes),

@@ -4,7 +4,7 @@
  */
 import { parseJson } from '../../../../system/json/json-pointer.ts';
 import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
-import { answerText, contentTypeOf } from './answer-text.ts';
+import { answerText, answerUtf8, contentTypeOf } from './answer-text.ts';
 
 /** As much as is stored by default. Parsing holds up the event loop, so it needs a limit. */
 export const maxParsedBytes = 4 * 1_048_576;
@@ -27,9 +27,16 @@ export function answerJson(answer: Body): unknown {
   return read.json;
 }
 
-/** The text of the first `maxParsedBytes`. */
-export function searchedText(answer: Body): string {
-  return readBody(answer).text;
+/** The connection ended before the body did, and what came is not complete JSON. */
+export function brokeOff(answer: UpstreamAnswer): boolean {
+  return answer.ended === false && !answer.overlong && answerJson(answer) === undefined;
+}
+
+/** A long body is searched as bytes, because its text would be a copy. */
+export function hasText(answer: Body, text: string): boolean {
+  const bytes = answer.uncut ?? answer.body;
+  if (bytes.length <= maxParsedBytes) return readBody(answer).text.includes(text);
+  return (answerUtf8(bytes, contentTypeOf(answer)) ?? bytes).includes(text);
 }
 
 /** For a part of a body, such as an event. undefined: it is not JSON, or is too long. */
@@ -42,7 +49,7 @@ function readBody(answer: Body): { readonly text: string; json?: unknown } {
   const { body, uncut = body } = answer;
   if (!kept.has(uncut)) {
     makeRoom(uncut.length);
-    kept.set(uncut, { text: answerText(uncut.subarray(0, maxParsedBytes), contentTypeOf(answer)) });
+    kept.set(uncut, { text: answerText(uncut, contentTypeOf(answer)) });
   }
   return kept.get(uncut)!;
 }

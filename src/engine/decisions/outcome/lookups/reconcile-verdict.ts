@@ -6,9 +6,9 @@
 import type { Conditions } from '../../../model/definitions/conditions.ts';
 import type { Reconcile } from '../../../model/definitions/reconcile.ts';
 import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
-import { droppedBytes } from '../answers/answer-body.ts';
-import { answerJson, maxParsedBytes } from '../answers/answer-json.ts';
-import { matchesBody, matchesContains, matchesHeaders, matchesStatus } from '../conditions.ts';
+import { answerJson, brokeOff } from '../answers/answer-json.ts';
+import { bodyValues } from '../answers/body-values.ts';
+import { matchesContains, matchesHeaders, matchesStatus, matchesValues } from '../conditions.ts';
 import { findBotFilter } from '../suspects/bot-filter.ts';
 import { findPage } from '../suspects/suspect-page.ts';
 
@@ -26,6 +26,7 @@ export const notListed: Finding = {
 };
 
 const cutOff: Finding = { verdict: 'unclear', why: ', but its body broke off' };
+const tooLong: Finding = { verdict: 'unclear', why: ', but its body is longer than answers.max_bytes' };
 
 /** Where APIs put the results of a lookup. */
 const listMembers = ['data', 'items', 'results', 'records', 'value', 'hits'];
@@ -36,12 +37,15 @@ const listMembers = ['data', 'items', 'results', 'records', 'value', 'hits'];
  */
 export function findVerdict({ applied_when, absent_when }: Reconcile, answer: UpstreamAnswer, status: number): Finding {
   if (findBotFilter(answer) !== undefined) return { verdict: 'unclear', why: ' from a bot filter or firewall' };
+  const all = [...applied_when, ...absent_when].map(asConditions);
+  const matches = (entry: Conditions): boolean => matchesHead(entry, answer, status) && matchesRest(entry, answer, all);
   for (const bare of [false, true]) {
     const [applied, absent] = [applied_when, absent_when].map((entries) =>
-      entries.map(asConditions).some((entry) => isBareStatus(entry) === bare && matches(entry, answer, status)),
+      entries.map(asConditions).some((entry) => isBareStatus(entry) === bare && matches(entry)),
     );
     if (applied && absent) return { verdict: 'unclear', why: ', which matches both applied_when and absent_when' };
-    if (absent) return bare && mayHideApplied(applied_when, answer, status) ? cutOff : { verdict: 'absent' };
+    if (absent && bare && mayHideApplied(applied_when, answer, status)) return answer.overlong ? tooLong : cutOff;
+    if (absent) return { verdict: 'absent' };
     if (applied) return (bare ? doubtAboutBody(answer) : null) ?? { verdict: 'applied' };
   }
   return notListed;
@@ -55,15 +59,18 @@ export function isBareStatus({ header, body, contains }: Conditions): boolean {
   return contains === undefined && Object.keys({ ...header, ...body }).length === 0;
 }
 
-function matches({ status, header, body, contains }: Conditions, answer: UpstreamAnswer, actual: number): boolean {
+function matchesHead({ status, header, body }: Conditions, answer: UpstreamAnswer, actual: number): boolean {
   // The body of any error is not empty, and lacks the results.
   const asksIfEmpty = Object.values(body ?? {}).some((value) => typeof value === 'object' && value !== null);
-  return (
-    matchesStatus(status ?? (asksIfEmpty ? '2xx' : undefined), actual) &&
-    matchesHeaders(header, answer.headers) &&
-    matchesContains(contains, answer) &&
-    (body === undefined || matchesBody(body, answerJson(answer)))
-  );
+  return matchesStatus(status ?? (asksIfEmpty ? '2xx' : undefined), actual) && matchesHeaders(header, answer.headers);
+}
+
+/** @param all the entries that share a scan of a long body */
+function matchesRest({ body, contains }: Conditions, answer: UpstreamAnswer, all: readonly Conditions[]): boolean {
+  if (!matchesContains(contains, answer)) return false;
+  if (body === undefined) return true;
+  const values = bodyValues(answer, all);
+  return matchesValues(body, typeof values === 'string' ? () => [] : values);
 }
 
 /** A lookup has the same status whether or not it finds anything. */
@@ -83,15 +90,9 @@ function doubtAboutBody(answer: UpstreamAnswer): Finding | null {
 /** Whether the missing part of the body could have met an entry of `applied_when`. */
 function mayHideApplied(entries: Reconcile['applied_when'], answer: UpstreamAnswer, actual: number): boolean {
   return (
-    brokeOff(answer) &&
-    entries.map(asConditions).some(({ status = '2xx', header }) => matches({ status, header }, answer, actual))
+    (answer.overlong === true || brokeOff(answer)) &&
+    entries.map(asConditions).some(({ status = '2xx', header }) => matchesHead({ status, header }, answer, actual))
   );
-}
-
-function brokeOff(answer: UpstreamAnswer): boolean {
-  const { ended, body, uncut = body } = answer;
-  const isTooLong = uncut.length >= Math.min(maxParsedBytes, body.length + droppedBytes);
-  return ended === false && !isTooLong && answerJson(answer) === undefined;
 }
 
 /** An object with an id is a record, such as an order without items, and not a page of results. */

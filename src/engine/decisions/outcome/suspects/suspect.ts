@@ -8,12 +8,14 @@
 import { jsonPointer } from '../../../../system/json/schema-issues.ts';
 import type { Rule } from '../../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
-import { answerJson, maxParsedBytes } from '../answers/answer-json.ts';
+import { answerJson, brokeOff, maxParsedBytes } from '../answers/answer-json.ts';
 import { answerText, contentTypeOf } from '../answers/answer-text.ts';
+import { excerptBytes } from '../answers/excerpt.ts';
 import { filterMessage } from '../errors/bot-challenge.ts';
 import { emptyMessage, findEmptyAnswer, mayEndAtLimit } from '../errors/empty-answer.ts';
 import { hasErrorForm, textOf } from '../errors/suspect-forms.ts';
 import { firstCharacters } from '../errors/upstream-message.ts';
+import { findUnsureRule } from '../rules.ts';
 import { findBotFilter } from './bot-filter.ts';
 import { anyPageRule, asksOnlyForJson, findPage } from './suspect-page.ts';
 import { proposeRule, wordsOfError } from './suspect-rule.ts';
@@ -28,6 +30,8 @@ export interface Suspect {
   readonly rule: Rule;
   /** Only a page has it: the rule for this very page, which takes the place of `rule`. */
   readonly pageRule?: Rule;
+  /** `rule` is a rule of the upstream that could not read the response, so no new rule can help. */
+  readonly isUnread?: true;
 }
 
 type Judged = Pick<UpstreamAnswer, 'status' | 'headers' | 'body' | 'uncut'>;
@@ -52,6 +56,23 @@ export function findSuspect(answer: Judged, accept?: string): Suspect | null {
     pointer: firstCharacters(jsonPointer(sign.path), longestPointer),
     message: firstCharacters(message.trim(), longestMessage),
     rule: proposeRule(signs, answer.status),
+  };
+}
+
+/** For a success that a rule might have decided otherwise. The message has no words of the response. */
+export function findUnreadSuspect(answer: UpstreamAnswer, rules: readonly Rule[]): Suspect | null {
+  const isBroken = rules.length > 0 && brokeOff(answer);
+  // Most responses end here.
+  if (!isBroken && (answer.uncut ?? answer.body).length <= excerptBytes) return null;
+  const match = findUnsureRule(rules, isBroken ? { ...answer, overlong: true } : answer);
+  if (match === null) return null;
+  const { body, contains, then } = match.rule;
+  const why = answer.overlong ? 'is longer than answers.max_bytes' : isBroken ? 'broke off' : 'nests too deeply';
+  return {
+    pointer: Object.keys(body ?? {})[0] ?? '',
+    message: `the response ${why}, so the rule at /rules/${match.at} could not read it`,
+    rule: { ...(body && { body }), ...(contains && { contains }), then },
+    isUnread: true,
   };
 }
 

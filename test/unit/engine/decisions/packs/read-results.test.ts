@@ -119,7 +119,8 @@ t.test('unlisted jobs succeed with an empty body, but not if a list is something
   );
 });
 
-t.test('an element that is too long for the rules of its list leaves its job in doubt', async (t) => {
+t.test('the rules of a list decide an element of any length', async (t) => {
   const lists = { results: [{ list: '', then: 'success', rules: [{ body: { '/ok': false }, then: 'fail' }] }] };
-  t.strictSame(read(lists, ['a', 'b'], `[{"ok":false,"text":"${'x'.repeat(4_194_304)}"},1]`), ['doubt', '1']);
+  const [long, short] = read(lists, ['a', 'b'], `[{"text":"${'x'.repeat(4_194_304)}","ok":false},1]`);
+  t.strictSame([long!.slice(0, 14), short], ['fail {"text":"', '1']);
 });

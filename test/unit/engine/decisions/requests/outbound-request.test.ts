@@ -261,7 +261,7 @@ t.test('buildSearch', async (t) => {
         timeoutMs: 7,
         idleTimeoutMs: null,
         keepBytes: 4_194_304,
-        parsesBody: true,
+        ruleBytes: 4_194_304,
         tls: null,
         proxy: true,
         connectTimeoutMs: 3,
@@ -523,10 +523,10 @@ t.test('checkItemHeaders', async (t) => {
 });
 
 t.test('the body of the response is parsed only if a rule or settle_from reads it', async (t) => {
-  t.notOk(build({}, { rules: [{ status: 403, then: 'fail' }] }).parsesBody);
-  t.ok(build({}, { rules: [{ body: { '/ok': false }, then: 'fail' }] }).parsesBody);
-  t.ok(build({}, { rules: [{ retry_after: '/wait', then: 'retry' }] }).parsesBody);
-  t.ok(build({ settleFrom: { tokens: ['/used'] } }).parsesBody);
+  t.notOk(build({}, { rules: [{ status: 403, then: 'fail' }] }).ruleBytes);
+  t.ok(build({}, { rules: [{ body: { '/ok': false }, then: 'fail' }] }).ruleBytes);
+  t.ok(build({}, { rules: [{ retry_after: '/wait', then: 'retry' }] }).ruleBytes);
+  t.ok(build({ settleFrom: { tokens: ['/used'] } }).ruleBytes);
 });
 
 t.test('neither an item nor an upstream can ask for a compressed response', async (t) => {

@@ -410,18 +410,18 @@ t.test('secrets in the text of an error are blotted out', async (t) => {
   t.same(result, { kind: 'not_sent', code: 'ENOTFOUND', error: 'no ********.test (ENOTFOUND)' });
 });
 
-t.test('rules and settle_from read up to 4 MiB, and at most 1 MiB more than is stored', async (t) => {
+t.test('rules and settle_from read their part of a response, however little is stored', async (t) => {
   const { send } = setupSender(t);
   for (const [bytes, keepBytes, isRead] of [
-    [1_048_596, 20, true],
-    [1_048_597, 20, false],
+    [4_194_304, 20, true],
+    [4_194_305, 20, false],
     [4_194_304, 4_194_304, true],
-    [4_194_305, 8_000_000, false],
+    [4_194_305, 4_194_304, false],
   ] as const) {
     const upstream = await rawUpstream(t, ({ socket }) => {
       socket.write(answer(200, '{"ok":false,"used":7}'.padStart(bytes)));
     });
-    const given = answered(await send({ url: upstream.url(), keepBytes, parsesBody: true })).answer;
+    const given = answered(await send({ url: upstream.url(), keepBytes, ruleBytes: 4_194_304 })).answer;
     t.equal(findRuling([{ body: { '/ok': false }, then: 'fail' }], given) !== null, isRead);
     t.same(costsInAnswer({ tokens: ['/used'] }, given), isRead ? { tokens: 7 } : null);
     t.equal(given.body.length, Math.min(bytes, keepBytes));

@@ -43,9 +43,11 @@ t.test(
     for (const body of ['', 'found', '{}', '[{}]', '{"data":[1]}', '{"id":7,"items":[]}', '{"labels":[]}'])
       t.equal(verdict({}, 200, body), 'applied', body);
     for (const body of ['', '[', '{"data":[']) t.equal(verdict({}, 200, body, { ended: false }), 'unclear', body);
-    t.equal(verdict({}, 200, `[${'1,'.repeat(2_200_000)}`, { ended: false }), 'applied', 'too long to be read');
-    const uncut = Buffer.from('[1,'.padEnd(1_200_000));
-    t.equal(verdict({}, 200, '[1,', { ended: false, uncut }), 'applied', 'too long for what is stored');
+    t.equal(
+      verdict({}, 200, `[${'1,'.repeat(2_200_000)}`, { ended: false, overlong: true }),
+      'applied',
+      'too long to be read',
+    );
   },
 );
 
@@ -87,7 +89,7 @@ t.test('the body of a reconcile call is read, however little of an answer is kep
     const definition = upstream({ reconcile: { path }, answers });
     const asked = { ...definition, reconcile: definition.reconcile! };
     t.has(buildSearch(claimedJob(), asked, { readSecret: () => undefined, clock: { wallMs: () => 0 } }, ''), {
-      parsesBody: true,
+      ruleBytes: 4_194_304,
     });
   }
 });

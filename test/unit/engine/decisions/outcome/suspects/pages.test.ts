@@ -13,13 +13,13 @@ const answer = (body: string | Buffer, type = 'text/html; charset=utf-8', more: 
 const html = (title: string) => `<!-- 1 -->\n<!DOCTYPE html><html><head><title>${title}</title></head></html>`;
 const has = (contains: string, given: UpstreamAnswer) => findRuling([{ contains, then: 'fail' }], given) !== null;
 
-t.test('contains reads the first 4 MiB in its declared charset, whatever is stored', async (t) => {
+t.test('contains reads the whole body in its declared charset, whatever is stored', async (t) => {
   t.ok(has('für €', answer(Buffer.from('f\xfcr \x80', 'latin1'), 'text/plain; charset=windows-1252')));
   t.ok(has('busy', answer(Buffer.from('\ufeffbusy', 'utf16le'))));
   t.notOk(has('Busy', answer('busy')));
   const after = (bytes: number) =>
     answer('', 'text/plain', { uncut: Buffer.from(`${' '.repeat(bytes)}busy and more`) });
-  t.same([has('busy', after(maxParsedBytes - 4)), has('busy', after(maxParsedBytes - 3))], [true, false]);
+  t.same([has('busy', after(maxParsedBytes - 4)), has('busy', after(maxParsedBytes))], [true, true]);
   t.notOk(ruleSchema.safeParse({ contains: '', then: 'fail' }).success);
 });
 
@@ -33,6 +33,10 @@ t.test('contains decides a reconcile call, and neither a page nor a broken body 
   t.equal(verdict([200], none, answer(html('Down for maintenance'))), 'unclear');
   t.equal(verdict([{ contains: '<Id>' }], [200], answer('<Orders/>')), 'absent');
   t.equal(verdict([{ contains: '<Id>' }], [200], answer('<Orders><', 'text/xml', { ended: false })), 'unclear');
+  const found = [{ body: { '/data/*/id': 7 } }];
+  const long = `{"rows":"${'x'.repeat(maxParsedBytes)}","data":[{"id":7}]}`;
+  t.equal(verdict(found, [200], answer(long)), 'applied');
+  t.equal(verdict(found, [200], answer(long.slice(0, -9), undefined, { overlong: true })), 'unclear');
 });
 
 t.test('only a page that announces downtime gets a rule that repeats calls', async (t) => {

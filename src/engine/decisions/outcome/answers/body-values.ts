@@ -1,0 +1,64 @@
+/**
+ * The values that rules ask for in the body of a response. A short body is parsed. A long one is scanned, once for all rules,
+ * because parsing can take thirty times its length, and each scan copies it.
+ */
+import { valuesAt } from '../../../../system/json/json-pointer.ts';
+import { type Search, searchJson } from '../../../../system/json/json-search.ts';
+import type { Rule } from '../../../model/definitions/rule.ts';
+import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
+import { matchesValue } from '../conditions.ts';
+import { answerJson } from './answer-json.ts';
+import { answerText, answerUtf8, contentTypeOf } from './answer-text.ts';
+import { excerptBytes } from './excerpt.ts';
+
+/** Returns at least the values at a pointer that can decide one of the rules. */
+export type ValuesAt = (pointer: string) => readonly unknown[];
+
+/** `unread`: the body may be JSON, but it is too long, or nests too deeply for a scan. */
+export type BodyValues = ValuesAt | 'not_json' | 'unread';
+
+type Asking = Pick<Rule, 'body' | 'retry_after' | 'retry_after_ms'>;
+type Body = Pick<UpstreamAnswer, 'headers' | 'body' | 'uncut' | 'overlong'>;
+
+/** A pointer with `*` can find any number of waits. */
+export const maxWaits = 20;
+/** A picture is not decoded further than this. */
+const leadingBytes = 1024;
+
+const scans = new WeakMap<Buffer, Map<readonly Asking[], BodyValues>>();
+
+export function bodyValues(answer: Body, rules: readonly Asking[]): BodyValues {
+  const bytes = answer.uncut ?? answer.body;
+  if (answer.overlong) return mayBeJson(bytes, contentTypeOf(answer)) ? 'unread' : 'not_json';
+  const json = answerJson(answer);
+  if (json !== undefined) return (pointer) => valuesAt(json, pointer);
+  if (bytes.length <= excerptBytes || !mayBeJson(bytes, contentTypeOf(answer))) return 'not_json';
+  const byRules = scans.get(bytes) ?? new Map<readonly Asking[], BodyValues>();
+  if (!byRules.has(rules)) byRules.set(rules, scan(answerUtf8(bytes, contentTypeOf(answer)) ?? bytes, rules));
+  scans.set(bytes, byRules);
+  return byRules.get(rules)!;
+}
+
+export function isWait(value: unknown): value is string | number {
+  return typeof value === 'string' || typeof value === 'number';
+}
+
+function mayBeJson(bytes: Buffer, contentType: string): boolean {
+  return /^\s*(?:[[{"]|$)/.test(answerText(bytes.subarray(0, leadingBytes), contentType));
+}
+
+function scan(json: Buffer, rules: readonly Asking[]): BodyValues {
+  const searches = rules.flatMap(searchesOf);
+  const found = searchJson(json, searches);
+  if (found === 'too_deep') return 'unread';
+  if (found === 'not_json') return found;
+  return (pointer) => searches.flatMap((search) => (search.pointer === pointer ? found.get(search)! : []));
+}
+
+function searchesOf({ body = {}, retry_after, retry_after_ms }: Asking): Search[] {
+  const conditions = Object.entries(body).map(
+    ([pointer, wanted]): Search => ({ pointer, accepts: (value) => matchesValue(wanted, value), max: 1 }),
+  );
+  const waits = [retry_after, retry_after_ms].filter((wait) => typeof wait === 'string');
+  return [...waits.map((pointer) => ({ pointer, accepts: isWait, max: maxWaits })), ...conditions];
+}

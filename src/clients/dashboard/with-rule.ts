@@ -10,11 +10,21 @@ export type Insertion =
   | { readonly is: 'added' | 'replaced'; readonly rules: readonly Rule[] }
   | { readonly is: 'present' | 'full' };
 
-/** A new rule goes last, because no rule has decided its responses. It replaces one with the same conditions. */
+/** A new rule goes last, or before a more general `success` rule that has let its responses pass. It replaces one with the same conditions. */
 export function withRule(rules: readonly Rule[], rule: Rule): Insertion {
   const at = rules.findIndex((each) => conditionsOf(each) === conditionsOf(rule));
-  if (at === -1) return rules.length < maxRules ? { is: 'added', rules: [...rules, rule] } : { is: 'full' };
-  return rules[at]!.then === rule.then ? { is: 'present' } : { is: 'replaced', rules: rules.with(at, rule) };
+  if (at !== -1)
+    return rules[at]!.then === rule.then ? { is: 'present' } : { is: 'replaced', rules: rules.with(at, rule) };
+  if (rules.length >= maxRules) return { is: 'full' };
+  const general = rules.findIndex((each) => letsPass(each, rule));
+  return { is: 'added', rules: rules.toSpliced(general === -1 ? rules.length : general, 0, rule) };
+}
+
+function letsPass({ body, then }: Rule, specific: Rule): boolean {
+  const conditions = Object.entries(body ?? {});
+  return (
+    then === 'success' && conditions.length > 0 && conditions.every(([at, value]) => specific.body?.[at] === value)
+  );
 }
 
 function conditionsOf({ method, status, header = {}, body = {}, contains = '' }: Rule): string {

@@ -16,7 +16,7 @@ import { type Reading, readAnswer } from '../../engine/decisions/outcome/meaning
 import { isAboutRedirect } from '../../engine/decisions/outcome/redirect.ts';
 import { findFollowRule } from '../../engine/decisions/outcome/rules.ts';
 import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
-import { findSuspect, type Suspect } from '../../engine/decisions/outcome/suspects/suspect.ts';
+import { findExemptedSuspect, findSuspect, type Suspect } from '../../engine/decisions/outcome/suspects/suspect.ts';
 import { withEvents } from '../../engine/io/attempt/with-events.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import type { Rule } from '../../engine/model/definitions/rule.ts';
@@ -97,7 +97,7 @@ export async function judgeAnswer(
   }
   const isExplained = rule !== null && rule < explainingRules;
   const suspect = isExplained
-    ? null
+    ? findExemptedSuspect(answer, rules, rule)
     : missing === null
       ? findSuspect(answer, acceptOf(stored, upstream))
       : stored.suspect;

@@ -11,7 +11,7 @@ import { ifRefused } from '../../decisions/outcome/quotas/refusal.ts';
 import type { ResponseToStore, SettleRow } from '../../decisions/outcome/settle-row.ts';
 import type { Settlement } from '../../decisions/outcome/settlement.ts';
 import type { ResultOf } from '../../decisions/outcome/step-result.ts';
-import { findSuspect, findUnreadSuspect } from '../../decisions/outcome/suspects/suspect.ts';
+import { findExemptedSuspect, findSuspect, findUnreadSuspect } from '../../decisions/outcome/suspects/suspect.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
 import type { ClaimedJob, JobAt, Step } from '../../model/jobs/job.ts';
@@ -102,7 +102,9 @@ export function responseToStore(
     headers,
     isConverted,
     message: outcome === 'success' ? null : (unmet ?? messageOfAnswer(answer, rule, outcome)),
-    suspect: unread ?? (maySuspect && rule === null ? findSuspect(answer, accept) : null),
+    suspect: maySuspect
+      ? (unread ?? (rule === null ? findSuspect(answer, accept) : findExemptedSuspect(answer, rules, rule)))
+      : null,
     packed: null,
     unpacked: fitsExcerpt(body, isConverted) ? undefined : body,
     missing: answer.complete ? null : 'incomplete',

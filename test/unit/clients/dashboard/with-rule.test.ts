@@ -9,6 +9,12 @@ t.test('a new rule goes last', async (t) => {
   t.strictSame(withRule([other], rule), { is: 'added', rules: [other, rule] });
 });
 
+t.test('a new rule goes before a success rule that would keep it from deciding', async (t) => {
+  const general = { body: { '/a': 1 }, then: 'success' } as const;
+  const unrelated = { body: { '/a': 2 }, then: 'success' } as const;
+  t.strictSame(withRule([unrelated, general], rule), { is: 'added', rules: [unrelated, rule, general] });
+});
+
 t.test('the same conditions are never listed twice, in whatever order they are written', async (t) => {
   const stored = { ...rule, body: { '/b': { empty: false }, '/a': 1 } };
   t.strictSame(withRule([stored], rule), { is: 'present' });

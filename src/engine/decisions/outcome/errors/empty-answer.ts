@@ -1,6 +1,6 @@
 /**
- * Recognises the answer of a language model that has ended at its limit of tokens without any text or tool call, as when reasoning
- * has used them all. A rule cannot say "no part has text", so the proposed one describes each part, and where each list ends.
+ * Recognises the answer of a language model that has ended without any text, tool call, picture or sound: it has only reasoning or
+ * a refusal, or nothing at all. A rule cannot say "no part has text", so the proposed one describes each part, and where each list ends.
  */
 // cspell:ignore Ollama
 import { valueAt } from '../../../../system/json/json-pointer.ts';
@@ -9,81 +9,135 @@ import type { Rule } from '../../../model/definitions/rule.ts';
 import { isEmpty } from '../conditions.ts';
 import { textOf } from './suspect-forms.ts';
 
+export interface EmptyAnswer {
+  readonly pointer: string;
+  readonly message: string;
+  readonly rule: Rule;
+}
+
 interface Form {
-  /** The list of alternative answers, to whose elements the other pointers refer. Absent: the body is the only answer. */
+  /** The list of alternative answers, to whose elements `ending` and `outputs` refer. Absent: the body is the only answer. */
   readonly list?: string;
-  readonly ending: string;
+  /** Where the model says why it has ended. Absent: the marks show that it has ended. */
+  readonly ending?: string;
+  /** Default: any word. */
+  readonly endings?: RegExp;
   readonly outputs: readonly string[];
-  /** A member that tells the form from other data, and from the last event of a stream that has had text. */
-  readonly needs?: string;
-  /** Only the content type tells it from such an event. */
+  /** Members that tell the form from other data, and from an unfinished answer. */
+  readonly marks?: Readonly<Record<string, RegExp | 'present'>>;
+  /** Other responses have the same marks, and no such list. */
+  readonly needsList?: true;
+  /** Only the content type tells it from the last event of a stream that has had text. */
   readonly isLikeEvent?: true;
 }
 
 type Condition = readonly [pointer: string, value: BodyConditions[string]];
 
-const chatOutputs = ['/message/content', '/message/tool_calls', '/message/function_call', '/message/audio'];
+const chat = ['content', 'tool_calls', 'function_call', 'audio', 'images'].map((name) => `/message/${name}`);
+const anyChoice = { list: '/choices', outputs: [...chat, '/text', '/delta'], isLikeEvent: true } as const;
+const candidates = { list: '/candidates', outputs: ['/content/parts'], isLikeEvent: true } as const;
+const responseOutputs = ['/output', '/output_text', '/content'];
 
 const forms: readonly Form[] = [
   // OpenAI's chat completions, completions and responses, which many other providers copy.
-  { list: '/choices', ending: '/finish_reason', outputs: chatOutputs, needs: '/message' },
+  { list: '/choices', ending: '/finish_reason', outputs: chat, marks: { '/choices/0/message': 'present' } },
   { list: '/choices', ending: '/finish_reason', outputs: ['/text', '/message', '/delta'], isLikeEvent: true },
-  { ending: '/incomplete_details/reason', outputs: ['/output', '/content'] },
+  { ...anyChoice, marks: { '/object': /^(?:chat\.completion|text_completion)$/ } },
+  { ...anyChoice, marks: { '/usage/prompt_tokens': 'present' }, needsList: true },
+  {
+    ending: '/incomplete_details/reason',
+    endings: /^(?:max_(?:output_)?tokens|content_filter)$/,
+    outputs: responseOutputs,
+  },
+  { outputs: responseOutputs, marks: { '/object': /^response$/, '/status': /^(?:completed|incomplete)$/ } },
   // Anthropic
-  { ending: '/stop_reason', outputs: ['/content', '/completion'], needs: '/type' },
+  { ending: '/stop_reason', outputs: ['/content', '/completion'], marks: { '/type': /^(?:message|completion)$/ } },
   // Gemini's generateContent and interactions
-  { list: '/candidates', ending: '/finishReason', outputs: ['/content/parts'], isLikeEvent: true },
-  { ending: '/status', outputs: ['/steps', '/outputs'], needs: '/usage/total_input_tokens' },
-  // Ollama
-  { ending: '/done_reason', outputs: ['/response', '/message/content', '/message/tool_calls'] },
+  { ...candidates, ending: '/finishReason' },
+  { ending: '/promptFeedback/blockReason', outputs: ['/candidates'] },
+  { ...candidates, marks: { '/usageMetadata': 'present', '/modelVersion': 'present' } },
+  {
+    ending: '/status',
+    endings: /^(?:completed|incomplete)$/,
+    outputs: ['/steps', '/outputs'],
+    marks: { '/usage/total_input_tokens': 'present' },
+  },
+  // Ollama, which also reports that it has loaded or unloaded a model.
+  {
+    ending: '/done_reason',
+    endings: /^(?:stop|length)$/,
+    outputs: ['/response', '/image', '/message/content', '/message/tool_calls', '/message/images'],
+  },
 ];
 
-const limits = 'length|max_tokens|MAX_TOKENS|max_output_tokens|model_context_window_exceeded|incomplete';
-const limit = new RegExp(`^(?:${limits})$`);
-const limitInText = new RegExp(`(?:reason|Reason|"status)"\\s*:\\s*"(?:${limits})"`);
-const silentType = /^(?:(?:redacted_)?thinking|reasoning|thought|user_input)$/;
+const formInText =
+  /"(?:choices|incomplete_details|stop_reason|finishReason|blockReason|modelVersion|total_input_tokens|done_reason)"|"object"\s*:\s*"(?:response|chat\.completion|text_completion)"/;
+/** The word is stored in the message and the rule. */
+const anyWord = /^[\w-]{1,64}$/;
+const limit = /^(?:length|max_tokens|MAX_TOKENS|max_output_tokens|model_context_window_exceeded|incomplete)$/;
+const silentType = /^(?:(?:redacted_)?thinking|reasoning|thought|user_input|refusal)$/;
+/** What a part of Gemini can have beside its signature. */
+const kindsOfPart = ['/text', '/functionCall', '/inlineData', '/fileData', '/executableCode'];
 /** A model can fill its whole limit with white space. */
 const longestBlank = 200;
 /** Bounds the work for one list. */
 const maxParts = 128;
 const missing = { empty: true };
 
-export const emptyMessage = 'the model has reached its limit of tokens without any text or tool call';
-
 /** The scan that spares most responses the parser. */
-export function mayEndAtLimit(text: string): boolean {
-  return limitInText.test(text);
+export function mayBeOfModel(text: string): boolean {
+  return formInText.test(text);
 }
 
 /** null: the body is no such answer. Of several alternatives, none may have text. */
-export function findEmptyAnswer(json: unknown): { pointer: string; rule: Rule } | null {
-  for (const { list, ending, outputs, needs, isLikeEvent } of forms) {
-    const answers = list === undefined ? [json] : valueAt(json, list);
-    if (!Array.isArray(answers) || answers.length > maxParts) continue;
-    const places = answers.map((_, at) => (list === undefined ? '' : `${list}/${at}`));
-    const cut = places.find((place) => limit.test(textOf(valueAt(json, place + ending))));
-    if (cut === undefined || (needs !== undefined && isEmpty(valueAt(json, cut + needs)))) continue;
-    const pointer = cut + ending;
-    const conditions = allOf([
-      [[pointer, textOf(valueAt(json, pointer))]],
-      needs === undefined ? [] : [[cut + needs, { empty: false }]],
-      list === undefined ? [] : [[`${list}/${answers.length}`, missing]],
-      ...places.flatMap((place) => outputs.map((output) => blankAt(place + output, valueAt(json, place + output)))),
-    ]);
-    if (conditions !== null) return { pointer, rule: ruleOf(conditions, isLikeEvent) };
+export function findEmptyAnswer(json: unknown): EmptyAnswer | null {
+  for (const form of forms) {
+    const empty = emptyInForm(json, form);
+    if (empty !== null) return empty;
   }
   return null;
 }
 
+function emptyInForm(json: unknown, form: Form): EmptyAnswer | null {
+  const { list, ending, endings = anyWord, outputs, marks = {}, needsList } = form;
+  const answers = list === undefined ? [json] : (valueAt(json, list) ?? (needsList ? null : []));
+  if (!Array.isArray(answers) || answers.length > maxParts) return null;
+  const places = answers.map((_, at) => (list === undefined ? '' : `${list}/${at}`));
+  const ended = places.find((place) => ending !== undefined && endings.test(textOf(valueAt(json, place + ending))));
+  if (ending !== undefined && ended === undefined) return null;
+  const pointer = ending === undefined ? (list ?? outputs[0]!) : ended + ending;
+  const reason = ending === undefined ? null : textOf(valueAt(json, pointer));
+  const conditions = allOf([
+    reason === null ? [] : [[pointer, reason]],
+    ...Object.entries(marks).map(([at, mark]) => markAt(at, valueAt(json, at), mark)),
+    list === undefined ? [] : [[`${list}/${answers.length}`, missing]],
+    ...places.flatMap((place) => outputs.map((output) => blankAt(place + output, valueAt(json, place + output)))),
+  ]);
+  return conditions && { pointer, message: messageOf(reason), rule: ruleOf(conditions, form) };
+}
+
+function messageOf(reason: string | null): string {
+  if (reason === null) return 'the model has ended without any text or tool call';
+  if (limit.test(reason)) return 'the model has reached its limit of tokens without any text or tool call';
+  return `the model has ended with "${reason}", without any text or tool call`;
+}
+
 /** A rule that lacks a part of the description could match an answer with text, so it leaves the decision to a person. */
-function ruleOf(conditions: readonly Condition[], isLikeEvent = false): Rule {
+function ruleOf(conditions: readonly Condition[], { list, needsList, isLikeEvent }: Form): Rule {
   const isExact = conditions.length <= maxConditions && !conditions.some(([, value]) => textOf(value).endsWith('*'));
   return {
     status: '2xx',
     ...(isLikeEvent && { header: { 'content-type': 'application/json*' } }),
     body: Object.fromEntries(conditions.slice(0, maxConditions)),
+    // A condition on the body cannot tell an empty list from a missing one.
+    ...(needsList && { contains: `"${list!.slice(1)}"` }),
     then: isExact ? 'fail' : 'hold',
   };
+}
+
+function markAt(pointer: string, value: unknown, mark: RegExp | 'present'): Condition[] | null {
+  if (mark === 'present') return isEmpty(value) ? null : [[pointer, { empty: false }]];
+  return mark.test(textOf(value)) ? [[pointer, textOf(value)]] : null;
 }
 
 /** The conditions which show that this output has nothing. null: it has text, or a part of another kind, such as a tool call. */
@@ -97,9 +151,15 @@ function blankAt(pointer: string, value: unknown, levels = 2): Condition[] | nul
 
 function blankPart(pointer: string, part: unknown, levels: number): Condition[] | null {
   const [type, text] = [textOf(valueAt(part, '/type')), valueAt(part, '/text')];
+  if (isEmpty(part)) return [[pointer, missing]];
   if (silentType.test(type)) return [[`${pointer}/type`, type]];
   if (valueAt(part, '/thought') === true) return [[`${pointer}/thought`, true]];
   if (typeof text === 'string') return blankText(`${pointer}/text`, text);
+  if (Object.keys(part as object).join() === 'thoughtSignature')
+    return [
+      [`${pointer}/thoughtSignature`, { empty: false }],
+      ...kindsOfPart.map((kind): Condition => [pointer + kind, missing]),
+    ];
   if (type !== 'message' && type !== 'model_output') return null;
   return allOf([[[`${pointer}/type`, type]], blankAt(`${pointer}/content`, valueAt(part, '/content'), levels - 1)]);
 }

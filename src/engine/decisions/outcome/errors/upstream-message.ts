@@ -1,11 +1,12 @@
 /** What an upstream says about a call, in its own words: for people, next to the status. */
-import { parseJson } from '../../../../system/json/json-pointer.ts';
+import { parseJson, valueAt } from '../../../../system/json/json-pointer.ts';
 import type { OutcomeClass, UpstreamAnswer } from '../../../model/jobs/outcome.ts';
 import { answerJson } from '../answers/answer-json.ts';
 import { excerptBytes } from '../answers/excerpt.ts';
+import { isEmpty } from '../conditions.ts';
 import { locationOf, mayFollowEffect, unknownRedirectMessage } from '../redirect.ts';
 import { filterMessage, findChallenge } from './bot-challenge.ts';
-import { emptyMessage, findEmptyAnswer } from './empty-answer.ts';
+import { findEmptyAnswer } from './empty-answer.ts';
 import { explained, jsonMessage } from './json-message.ts';
 
 /** The length of the message if the response has no known shape. */
@@ -25,7 +26,10 @@ export function messageOfAnswer(
   }
   const filter = findChallenge(answer);
   if (filter !== undefined) return filterMessage(filter);
-  if (status <= 299 && events === undefined && findEmptyAnswer(answerJson(answer)) !== null) return emptyMessage;
+  const json = status <= 299 && events === undefined ? answerJson(answer) : undefined;
+  const empty = findEmptyAnswer(json);
+  // The API's own words say more.
+  if (empty !== null && isEmpty(valueAt(json, '/error'))) return empty.message;
   const location = locationOf(answer);
   if (location !== null) return firstCharacters(`Redirected to ${location}`, longestMessage);
   const data = (rule === null ? undefined : events?.dataByRule.get(rule)) ?? events?.errorData ?? null;

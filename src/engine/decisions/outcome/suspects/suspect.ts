@@ -5,6 +5,7 @@
  * `suspect-page.ts` does all three for pages. Only `bot-filter.ts` and `empty-answer.ts` know products.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { jsonPointer } from '../../../../system/json/schema-issues.ts';
 import type { Rule } from '../../../model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
@@ -12,7 +13,7 @@ import { answerJson, brokeOff, maxParsedBytes } from '../answers/answer-json.ts'
 import { answerText, contentTypeOf } from '../answers/answer-text.ts';
 import { excerptBytes } from '../answers/excerpt.ts';
 import { filterMessage } from '../errors/bot-challenge.ts';
-import { emptyMessage, findEmptyAnswer, mayEndAtLimit } from '../errors/empty-answer.ts';
+import { findEmptyAnswer, mayBeOfModel } from '../errors/empty-answer.ts';
 import { hasErrorForm, textOf } from '../errors/suspect-forms.ts';
 import { firstCharacters } from '../errors/upstream-message.ts';
 import { findUnsureRule } from '../rules.ts';
@@ -47,16 +48,26 @@ export function findSuspect(answer: Judged, accept?: string): Suspect | null {
   if (!mayBeSuspect(answer)) return findSuspectPage(answer, accept);
   const signs = findSigns(answerJson(answer));
   const [sign] = signs;
-  if (sign === undefined) {
-    const empty = findEmptyAnswer(answerJson(answer));
-    return empty === null ? findSuspectPage(answer, accept) : { ...empty, message: emptyMessage };
-  }
+  if (sign === undefined) return findEmptyAnswer(answerJson(answer)) ?? findSuspectPage(answer, accept);
   const message = wordsOfError(signs) ?? `${sign.path.at(-1)} is ${textOf(sign.value) || 'not empty'}`;
   return {
     pointer: firstCharacters(jsonPointer(sign.path), longestPointer),
     message: firstCharacters(message.trim(), longestMessage),
     rule: proposeRule(signs, answer.status),
   };
+}
+
+/**
+ * For a success that a rule has decided. A rule cannot say "any other ending", so a definition first exempts the good endings,
+ * and then fails all. Such an exemption does not declare an empty answer harmless.
+ */
+export function findExemptedSuspect(answer: UpstreamAnswer, rules: readonly Rule[], at: number): Suspect | null {
+  const [pointer, ...others] = Object.keys(rules[at]?.body ?? {});
+  if (pointer === undefined || others.length > 0 || answer.events !== undefined) return null;
+  if (!rules.slice(at + 1).some(({ body }) => isDeepStrictEqual(body, { [pointer]: { empty: false } }))) return null;
+  const empty = findEmptyAnswer(answerJson(answer));
+  if (empty?.pointer !== pointer) return null;
+  return { ...empty, message: `${empty.message}; a rule for such answers belongs before /rules/${at}` };
 }
 
 /** For a success that a rule might have decided otherwise. The message has no words of the response. */
@@ -98,5 +109,5 @@ export function mayBeSuspect(answer: Judged): boolean {
 }
 
 function hasForm(text: string): boolean {
-  return hasErrorForm(text) || mayEndAtLimit(text);
+  return hasErrorForm(text) || mayBeOfModel(text);
 }

@@ -3,12 +3,14 @@ import t from 'tap';
 import { readResults } from '../../../../../src/engine/decisions/packs/read-results.ts';
 import { packEntrySchema } from '../../../../../src/engine/model/definitions/pack-entry.ts';
 
-function read(fields: object, keys: readonly string[], body: string) {
+function resultsOf(fields: object, keys: readonly string[], body: string) {
   const entry = packEntrySchema.parse({ method: 'POST', path: '/', items: '', max_items: 99, key: '/id', ...fields });
   const sent = keys.map((id) => Buffer.from(JSON.stringify({ id })));
-  return readResults(entry, sent, Buffer.from(body)).jobs.map((each) =>
-    each.kind === 'element' ? each.bytes.toString() : each.kind,
-  );
+  return readResults(entry, sent, Buffer.from(body)).jobs;
+}
+
+function read(fields: object, keys: readonly string[], body: string) {
+  return resultsOf(fields, keys, body).map((each) => (each.kind === 'element' ? each.bytes.toString() : each.kind));
 }
 
 const byKey = {
@@ -121,6 +123,9 @@ t.test('unlisted jobs succeed with an empty body, but not if a list is something
 
 t.test('the rules of a list decide an element of any length', async (t) => {
   const lists = { results: [{ list: '', then: 'success', rules: [{ body: { '/ok': false }, then: 'fail' }] }] };
-  const [long, short] = read(lists, ['a', 'b'], `[{"text":"${'x'.repeat(4_194_304)}","ok":false},1]`);
-  t.strictSame([long!.slice(0, 14), short], ['fail {"text":"', '1']);
+  const results = resultsOf(lists, ['a', 'b'], `[{"text":"${'x'.repeat(4_194_304)}","ok":false},1]`);
+  t.strictSame(
+    results.map((each) => each.kind === 'element' && each.meaning),
+    ['fail', 'success'],
+  );
 });

@@ -216,11 +216,6 @@ t.test('typical successes are not parsed', async (t) => {
   const bodies = [
     { ok: true, id: 1 },
     { status: 'ok', code: 200, error: null, errors: [], message: 'Sent' },
-    {
-      id: 'c1',
-      object: 'chat.completion',
-      choices: [{ message: { role: 'assistant', content }, finish_reason: 'stop' }],
-    },
     { id: 'm1', type: 'message', content: [{ type: 'text', text: content }] },
     'data: {"error":"in a stream"}\n\n',
   ];

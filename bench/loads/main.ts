@@ -42,7 +42,7 @@ const loads: Record<string, [measure: (scene: Scene, options: Options) => Promis
   'beside-backlog': [besideBacklog, 'table: calls a second of two replicas, alone and beside 50,000 waiting jobs'],
   disk: [disk, 'bytes of tables and indexes for each ended job'],
   'long-calls': [longCalls, 'use of 1,024 slots, and memory, with calls of 20 s'],
-  'long-responses': [longResponses, 'table: jobs a second with long responses, and live calls beside them'],
+  'long-responses': [longResponses, 'table: jobs a second and memory with long responses, and live calls beside them'],
   'large-submissions': [largeSubmissions, 'table: memory of a replica to which 40 tenants each submit 12 MiB at once'],
   'live-latency': [liveLatency, 'the time that the gateway adds to a call'],
   sync: [sync, 'calls, time and memory of a sync of 100 changed rows, beside submit --dry-run'],

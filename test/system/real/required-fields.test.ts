@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually, hangMs } from '../../support/eventually.ts';
+import { expectError } from '../../support/log.ts';
 import { startProgram } from '../../support/program.ts';
 import { bySize } from '../../support/size.ts';
 import { Stage } from '../../support/stage.ts';
@@ -35,6 +36,7 @@ async function setup(t: Test, upstream: object, replicas: number): Promise<Stage
 
 /** Returns the jobs, once none of them goes on by itself. */
 async function meetFaults(t: Test, stage: Stage, api: Awaited<ReturnType<typeof startUnsteadyApi>>) {
+  expectError(t, /their lane stops/);
   const names = Array.from({ length: count }, (_, nth) => `record-${nth}`);
   const items = names.map((name, nth) => ({ idempotency_key: name, path: `/calls/${nth}`, body: { name } }));
   const { batch_id } = await stage.client.submit('api', items);

@@ -65,7 +65,9 @@ t.test('a call times out and its repeats get 409 while it runs: the job succeeds
 });
 
 t.test('20 keys keep a 500 while other jobs succeed: they end', async (t) => {
-  const api = await setup(t, {}, ({ headers }) => (String(headers['idempotency-key']).startsWith('bad') ? 500 : 200));
+  const api = await setup(t, { retry: { base_ms: 10, for_s: 0 } }, ({ headers }) =>
+    String(headers['idempotency-key']).startsWith('bad') ? 500 : 200,
+  );
   // Bad jobs that fail after the last success look like an outage, so good jobs keep coming.
   const batchId = await api.submit(itemsOf('bad', 20));
   let round = 0;

@@ -138,7 +138,7 @@ t.test('one that never says: the job is held for a person after max_throttles qu
         { path: `${lookupPath}*`, answer: { status: 500 } },
       ],
     },
-    { retry: { base_ms: 5, cap_ms: 10, max_throttles: 3 } },
+    { retry: { base_ms: 5, cap_ms: 10, max_throttles: 3, for_s: 0 } },
   );
   await store.addJobs({ count: 1 });
   await startWorker(t, { connectionString: store.connectionString });

@@ -29,3 +29,16 @@ t.test('`gives_up_at` is the last millisecond in which the worker allows a call'
   const examples = [null, 0, 1].map((for_s) => [for_s, new Date(0)]);
   await t.resolves(fc.assert(property, { seed, numRuns: 15, examples }));
 });
+
+t.test('a PATCH of another field changes the time that an omitted `for_s` stands for', async (t) => {
+  const { app, database, putUpstream } = await useIntake(t);
+  await putUpstream('api', { idempotency_header: null });
+  const secondsAfter = async (payload: object) => {
+    await app.inject({ method: 'PATCH', url: '/admin/upstreams/api', payload });
+    return (await database.query(`select retry_for_s from sluice.upstreams where name = 'api'`))[0]!.retry_for_s;
+  };
+  t.equal(await secondsAfter({ on_unknown: 'resend' }), 0);
+  t.equal(await secondsAfter({ on_unknown: null }), 86_400);
+  t.equal(await secondsAfter({ retry: { for_s: 60 } }), 60);
+  t.equal(await secondsAfter({ retry: { for_s: null } }), 86_400);
+});

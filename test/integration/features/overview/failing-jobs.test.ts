@@ -47,7 +47,7 @@ async function setup(t: Test) {
 
 t.test('a job has a time to give up only if for_s applies to it, and it is still tried', async (t) => {
   const { store, get, submit, failAll } = await setup(t);
-  await store.putUpstream('brief');
+  await store.putUpstream('brief', { retry: { for_s: 0 } });
   const held = await submit();
   await store.settle(await store.claimAll(1), heldUnknown);
   const jobs = [await submit(), await submit({ max_attempts: 3 }), await submit({ upstream: 'brief' }), held];

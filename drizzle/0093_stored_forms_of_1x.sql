@@ -74,11 +74,12 @@ END $$;--> statement-breakpoint
 DROP RULE "batch_items_insert" ON "sluice"."batch_items";--> statement-breakpoint
 DROP RULE "batch_items_delete" ON "sluice"."batch_items";--> statement-breakpoint
 
-DROP TABLE "sluice"."batch_callbacks" CASCADE;--> statement-breakpoint
-DROP TABLE "sluice"."cooldowns" CASCADE;--> statement-breakpoint
-DROP TABLE "sluice"."paces" CASCADE;--> statement-breakpoint
-DROP TABLE "sluice"."recent_failures" CASCADE;--> statement-breakpoint
-DROP TABLE "sluice"."stored_functions" CASCADE;--> statement-breakpoint
+-- Without CASCADE, so that an administrator's view refuses the migration instead of vanishing.
+DROP TABLE "sluice"."batch_callbacks";--> statement-breakpoint
+DROP TABLE "sluice"."cooldowns";--> statement-breakpoint
+DROP TABLE "sluice"."paces";--> statement-breakpoint
+DROP TABLE "sluice"."recent_failures";--> statement-breakpoint
+DROP TABLE "sluice"."stored_functions";--> statement-breakpoint
 ALTER TABLE "sluice"."running_jobs" ALTER COLUMN "step" SET NOT NULL;--> statement-breakpoint
 ALTER TABLE "sluice"."workers" ALTER COLUMN "version" DROP DEFAULT;--> statement-breakpoint
 ALTER TABLE "sluice"."workers" ALTER COLUMN "release" DROP DEFAULT;--> statement-breakpoint

@@ -22,7 +22,7 @@ import { createFunctions, fn, markFunctionsUsed } from './functions.ts';
 import { grantsFor, selectServiceRoles } from './grants.ts';
 import { type LockHolder, lockHolders } from './lock-holders.ts';
 import { definitionsLock, lockTables, shortTryMs } from './lock-tables.ts';
-import { dropOldFunctions, dropSpareFunctions } from './old-functions.ts';
+import { dropOldFunctions, dropSpareFunctions, findDependents, refusalFor } from './old-functions.ts';
 import { withOwnClient } from './own-client.ts';
 import { type OldestVersion, OutdatedError, programVersion, selectOldestVersion } from './program-version.ts';
 import { allowLongStatements } from './settings.ts';
@@ -104,11 +104,7 @@ export async function migrate(
 /** SQLSTATE dependent_objects_still_exist: an administrator's own view, for example, uses a column that a migration drops. */
 function asDependentObjects(error: unknown): UnfitDatabaseError | undefined {
   if (!(error instanceof pg.DatabaseError) || error.code !== '2BP01') return undefined;
-  const objects = (error.detail ?? error.message).replaceAll('\n', '; ');
-  return new UnfitDatabaseError(
-    `this upgrade drops something that objects of your own still use (${objects}). Drop these objects, and try again`,
-    { cause: error },
-  );
+  return refusalFor((error.detail ?? error.message).split('\n'), { cause: error });
 }
 
 /** Whether `migrate` would change the tables, after which an earlier release may refuse the database. Changes nothing. */
@@ -277,7 +273,11 @@ export async function dropUnusedFunctions(client: pg.Client): Promise<void> {
     client,
     `DELETE FROM sluice.function_schemas WHERE used_at < clock_timestamp() - make_interval(days => ${unusedDays}) RETURNING name`,
   );
-  for (const { name } of unused) await client.query(`DROP SCHEMA IF EXISTS ${pg.escapeIdentifier(name)} CASCADE`);
+  for (const schema of unused.map(({ name }) => pg.escapeIdentifier(name))) {
+    // A schema that an administrator's view uses stays.
+    if ((await findDependents(client, schema)).length === 0)
+      await client.query(`DROP SCHEMA IF EXISTS ${schema} CASCADE`);
+  }
 }
 
 /**

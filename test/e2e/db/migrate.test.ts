@@ -386,3 +386,15 @@ t.test(
     t.same(await rows(`SELECT nspname FROM pg_namespace WHERE nspname LIKE 'sluice_fn%'`), [{ nspname: fn }]);
   },
 );
+
+t.test("unused functions stay while an administrator's view calls one", async (t) => {
+  const { connectionString, client, rows } = await setup(t);
+  await migrate(connectionString, initialQueue, logger);
+  await client.query(`
+    CREATE SCHEMA sluice_fn_unused;
+    CREATE FUNCTION sluice_fn_unused.one() RETURNS int LANGUAGE sql AS 'SELECT 1';
+    CREATE VIEW public.report AS SELECT sluice_fn_unused.one();
+    INSERT INTO sluice.function_schemas VALUES ('sluice_fn_unused', now() - interval '8 days')`);
+  await dropUnusedFunctions(client);
+  t.same(await rows('SELECT * FROM public.report'), [{ one: 1 }]);
+});

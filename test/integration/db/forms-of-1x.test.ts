@@ -249,16 +249,22 @@ t.test('functions that another role owns refuse the upgrade with a remedy, and n
   t.strictSame(await schemas(), [fn]);
 });
 
-t.test(
-  "an administrator's view of a dropped column refuses the upgrade by its name, and nothing changes",
-  async (t) => {
+const droppedTables = ['batch_callbacks', 'cooldowns', 'paces', 'recent_failures', 'stored_functions'];
+for (const [what, source] of [
+  ['column', 'sluice.parked_jobs'],
+  ['function', 'sluice_fn_1.one()'],
+  ...droppedTables.map((table) => ['table', `sluice.${table}`]),
+]) {
+  t.test(`an administrator's view of ${source} refuses the upgrade by its name, and nothing changes`, async (t) => {
     const { rows, upgrade, schemas } = await setup(t);
-    await rows('create schema sluice_fn_1; create view public.report as select * from sluice.parked_jobs');
+    await rows(`create schema sluice_fn_1; create function sluice_fn_1.one() returns int language sql as 'select 1'`);
+    await rows(`create view public.report as select * from ${source}`);
 
-    await t.rejects(upgrade(), { name: 'UnfitDatabaseError', message: /view (public\.)?report depends on column/ });
+    const message = new RegExp(`view (public\\.)?report depends on ${what}`);
+    await t.rejects(upgrade(), { name: 'UnfitDatabaseError', message });
     t.strictSame(await schemas(), ['sluice_fn_1']);
     await rows('drop view public.report');
     await upgrade();
     t.strictSame(await schemas(), [fn]);
-  },
-);
+  });
+}

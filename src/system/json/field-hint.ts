@@ -17,7 +17,7 @@ export function fieldHint(name: string, given: object, schema: z.ZodType, path: 
   const meant = fields.find((field) => otherWords[field]?.includes(word) && !Object.hasOwn(given, field));
   if (meant !== undefined) return ` (did you mean "${meant}"${valueNotes[meant] ? `, ${valueNotes[meant]}` : ''}?)`;
   const isOfParent = path.length > 0 && fieldsAt(schema, path.slice(0, -1)).includes(name);
-  const cure = isOfParent ? undefined : cureFor(word, fields);
+  const cure = isOfParent ? undefined : cureFor(word, fields, given);
   if (cure !== undefined) return ` (${cure})`;
   const holders = fields
     .filter((field) => groups.has(field) || Object.hasOwn(given, field))

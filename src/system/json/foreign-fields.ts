@@ -48,10 +48,6 @@ const cures: Readonly<Record<keyof typeof kinds, ReadonlyArray<readonly [name: R
     [quota, limitCure],
     [/^((max_)?retries|attempts|retry_limit)$/, 'write "retry": {"max_attempts": 5}, which also counts the first call'],
     [/^(backoff|retry_delay)(_ms)?$/, 'write "retry": {"base_ms": 1000}'],
-    [
-      /^fuse$/,
-      'delete it; to stop a lane at a status other than 401, add a rule such as {"status": 403, "then": "stop"}',
-    ],
     [login, 'use "credentials", such as {"type": "bearer", "token": "…"}'],
     [
       /^(idempotent|idempotency(_keys?)?)$/,
@@ -87,9 +83,22 @@ const cures: Readonly<Record<keyof typeof kinds, ReadonlyArray<readonly [name: R
   ],
 };
 
-/** @param fields the fields of the object that has the unknown name */
-export function cureFor(name: string, fields: readonly string[]): string | undefined {
+/** Names the rules that stand for the `fuse` of an upstream, as drizzle/0092_definitions_of_1x.sql writes them. */
+function cureForFuse({ fuse, success_statuses: successes, retry_statuses: retried }: Record<string, unknown>): string {
+  const given = (fuse as { statuses?: unknown } | null)?.statuses;
+  const statuses: number[] = Array.isArray(given) ? given.filter(Number.isInteger) : [401];
+  const isSuccess = (status: number) =>
+    Array.isArray(successes) ? successes.includes(status) : status >= 200 && status < 300;
+  const stopping = statuses.filter((status) => status !== 401 && status !== 429 && !isSuccess(status));
+  const rules = stopping.length > 0 ? [`{"status": [${stopping.join(', ')}], "then": "stop"}`] : [];
+  if (![statuses, successes, retried].flat().includes(401)) rules.push('{"status": 401, "then": "fail"}');
+  return `delete it${rules.length > 0 ? `, and add ${rules.join(', ')} at the end of "rules"` : '; it needs no rule in its place'}`;
+}
+
+/** @param fields the fields that `given`, the object with the unknown name, may have */
+export function cureFor(name: string, fields: readonly string[], given: object): string | undefined {
   const kind = kindOf(fields);
+  if (kind === 'upstream' && name === 'fuse') return cureForFuse({ ...given });
   return kind && cures[kind].find(([pattern]) => pattern.test(name))?.[1];
 }
 

@@ -45,6 +45,17 @@ const mistakes = [
   ['PUT /admin/upstreams/b', { base_url, retries: 5 }, '"retry": {"max_attempts": 5}'],
   ['PUT /admin/upstreams/b', { base_url, retry: { maxRetries: 5 } }, '"max_attempts", which also counts the first'],
   ['PUT /admin/upstreams/b', { base_url, apiKey: 'k' }, 'use "credentials"'],
+  ['PUT /admin/upstreams/b', { base_url, fuse: { statuses: [401] } }, '(delete it; it needs no rule in its place)'],
+  [
+    'PUT /admin/upstreams/b',
+    { base_url, fuse: { statuses: [402, 403] } },
+    'add {"status": [402, 403], "then": "stop"}, {"status": 401, "then": "fail"} at the end of "rules"',
+  ],
+  [
+    'PUT /admin/upstreams/b',
+    { base_url, fuse: { statuses: [200, 403, 404, 429] }, success_statuses: [200, 404], retry_statuses: [401] },
+    'add {"status": [403], "then": "stop"} at the end of "rules"',
+  ],
   ['PUT /admin/upstreams/b', { base_url, timeout: 5 }, 'did you mean "timeout_ms"?'],
   ['PUT /admin/rate-limits/b', { max: 5, duration: 1000, upstreams: ['api'] }, '"max" (did you mean "limit"?)'],
   ['PUT /admin/rate-limits/b', { per_minute: 5, upstreams: ['api'] }, '"limit": 100, "per": 60'],

@@ -89,12 +89,12 @@ t.test('a row without a limit, an expired limit and "pace": "off" show nothing',
   const id = await s.submit();
   const shown = async () => [(await s.poll(id)).condition.cause, (await s.get('/admin/upstreams/api')).overloads];
   await s.overload({ calls: null });
-  t.strictSame(await shown(), [null, undefined]);
+  t.strictSame(await shown(), [null, []]);
   await s.overload({ lasts: '-1 second' });
-  t.strictSame(await shown(), [null, undefined]);
+  t.strictSame(await shown(), [null, []]);
   await s.overload();
   await s.putUpstream('api', { pace: 'off' });
-  t.strictSame(await shown(), [null, undefined]);
+  t.strictSame(await shown(), [null, []]);
 });
 
 t.test("an account's limit is shown for that account only", async (t) => {

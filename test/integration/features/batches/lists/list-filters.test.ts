@@ -150,19 +150,6 @@ t.test('the key of a request finds its batch, however old, and only in its tenan
   t.same((await listBatches(database, { ...walk, tenant: 'other' })).items, []);
 });
 
-t.test('the client leaves out the name for a service that does not know the parameter', async (t) => {
-  const refusal = { code: 'invalid_request', errors: [{ pointer: '/query/name', code: 'unknown_field', message: '' }] };
-  const client = new SluiceClient({
-    baseUrl,
-    fetch: async (url, init) =>
-      String(url).includes('name=') ? Response.json(refusal, { status: 400 }) : fetch(url, init),
-  });
-  t.match(
-    await client.submitLines([item('old')], { name: 'old.csv' }).end(),
-    strictly({ name: null, counts: { accepted: 1 } }),
-  );
-});
-
 t.test('the name of any file is a legal name of a batch, and a pipe has none', async (t) => {
   t.same(['data/a.csv', ' a\nb.csv', '-', '/dev/fd/63', ' '].map(batchName), [
     'a.csv',

@@ -45,11 +45,10 @@ interface ReadAnswer extends StoredAnswer {
 /** Returns one line, including its line feed. */
 function answerLine(answer: ReadAnswer, { cursor, members }: LineForm): Buffer[] {
   const plain = JSON.stringify(Object.assign(plainFields(answer), members));
-  // Released commands expect the body right after `headers`.
-  const head = answer.metadata ? plain.replace(',"state":', (next) => `,"metadata":${answer.metadata}${next}`) : plain;
+  const metadata = answer.metadata ? `,"metadata":${answer.metadata}` : '';
   const [name, value] = bodyMember(answer);
   const tail = cursor === undefined ? '}\n' : `,"cursor":${JSON.stringify(cursor)}}\n`;
-  return [Buffer.from(`${head.slice(0, -1)},"${name}":`), value, Buffer.from(tail)];
+  return [Buffer.from(`${plain.slice(0, -1)}${metadata},"${name}":`), value, Buffer.from(tail)];
 }
 
 function plainFields(answer: ReadAnswer) {

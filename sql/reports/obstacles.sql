@@ -19,6 +19,7 @@ begin
       union all select * from fn.find_overloads(p_lanes, p_now)
       union all select * from fn.find_standstills(p_lanes, p_now)
       union all select * from fn.find_unsent(p_lanes, p_now)
+      union all select * from fn.find_unreadable(p_lanes)
       union all select * from fn.find_in_windows(p_lanes, p_now)),
     -- One finding for each account. The lowest `rank` gives the details, and different `variant`s stay apart.
     once as (
@@ -271,6 +272,20 @@ create function fn.find_unsent(p_lanes fn.lane_ref[], p_now timestamptz) returns
    where exists (select from unnest(p_lanes) l
                   where l.upstream = j.upstream collate "C" and coalesce(l.partition_key = account.partition_key collate "C", true))
    order by j.upstream, a.ended_at desc
+$$;
+
+-- Only a worker can tell that it cannot read a definition. It then puts the jobs off for some seconds. The job that was
+-- asked about may be scheduled for another reason, so the jobs that are due next count too.
+create function fn.find_unreadable(p_lanes fn.lane_ref[]) returns setof fn.finding language sql stable as $$
+  select f.* from unnest(p_lanes) l
+   cross join lateral fn.new_finding('unreadable', 'upstream', l.upstream, null,
+                                     jsonb_build_object('queue', l.queue), variant => l.queue) f
+   where l.job_id is not null
+     and ((select p.reason from sluice.parked_jobs p where p.job_id = l.job_id) = 'unreadable_definition'
+          or l.id in (select soon.lane_id
+                        from (select * from sluice.parked_jobs p
+                               where p.due_at is not null order by p.due_at limit 100) soon
+                       where soon.reason = 'unreadable_definition'))
 $$;
 
 -- Windows that are paused, have no room for the next job of any of these lanes, have enough calls in flight, or save

@@ -30,6 +30,7 @@ export const examples: { readonly [Is in Obstacle['is']]: ObstacleOf<Is> } = {
   },
   overload: { ...api, is: 'overload', max_in_flight: 4, call_ms: 7_480, room: 0 },
   missed_permits: { ...api, is: 'missed_permits', queue: 'default', misses: 12 },
+  unreadable: { ...api, is: 'unreadable', queue: 'default' },
   process_limit: { ...limit, is: 'process_limit', limit: 10, per: 1 },
   paused: { ...api, is: 'paused', by: null, reason: null, is_zero: false },
   stop: { ...refusal, is: 'stop', refused: false, of_account: false, jobs: 5, has_untried: true },

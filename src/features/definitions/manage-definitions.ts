@@ -208,11 +208,12 @@ export async function deleteDefinition(
         `the queue "${defaultQueue}" stays: every item that names no queue goes there; pause it to stop its jobs`,
       );
     }
-    const { definition } = found(await readStored(client, kind, name), kind);
+    const { definition, unreadable } = found(await readStored(client, kind, name), kind);
     if (kind !== 'rate_limits' && (await isInUse(client, kind, name))) {
+      const orPause = unreadable === null ? 'pause it to stop them, or ' : '';
       throw new ProblemError(
         'in_use',
-        `unfinished jobs depend on the ${words[kind]} "${name}"; pause it to stop them, or cancel them to delete it`,
+        `unfinished jobs depend on the ${words[kind]} "${name}"; ${orPause}cancel them to delete it`,
       );
     }
     if (kind === 'upstreams') await noteDeletedAccounts(client, name, null);

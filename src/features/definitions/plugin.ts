@@ -7,6 +7,7 @@ import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
 import { z } from 'zod';
 import { upstreamCondition } from '../../engine/decisions/reports/condition.ts';
+import { unreadableObstacle } from '../../engine/decisions/reports/obstacle.ts';
 import type { Stored } from '../../engine/io/definitions/stored-definitions.ts';
 import { readUpstreamObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { readUpstreamOverloads } from '../../engine/io/windows/read-paces.ts';
@@ -359,6 +360,9 @@ async function show(
   const paces = await listPaces(deps, names);
   const overloads = await readUpstreamOverloads(deps.database, names);
   const { obstacles, now } = await readUpstreamObstacles(deps.database, names);
+  const unread = items.flatMap(({ name, unreadable }) =>
+    unreadable ? unreadableObstacle('upstream', name, unreadable) : [],
+  );
   const credentials = await showCredentials(deps.database, names.map(accountRefOfUpstream));
   const hideId = await hideForeignIds(
     deps,
@@ -368,7 +372,7 @@ async function show(
   return pausable.map((upstream, index) => ({
     ...upstream,
     credentials: credentials[index],
-    condition: upstreamCondition(obstacles, upstream.name, now),
+    condition: upstreamCondition([...unread, ...obstacles], upstream.name, now),
     cooldowns: cooldowns
       .filter((cooldown) => cooldown.upstream === upstream.name)
       .map(({ partitionKey, state, until, reason, status, header, jobId, at }) => ({

@@ -293,6 +293,7 @@ function waitOf(obstacle: Obstacle, facts: WaitFacts): Wait | null {
         detail: 'the database was restored from a backup, so all calls are paused; POST /admin/resume',
       });
     case 'commits_hang':
+    case 'unreadable':
       return is('slot');
     case 'no_workers':
       return is('slot', 'no process with the role worker is running');

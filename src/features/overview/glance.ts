@@ -38,7 +38,8 @@ export function glanceAtQueues({ waiting, obstacles, takenAt }: Snapshot) {
 }
 
 /** Upstreams with work or an obstacle. Those in trouble come first, then the busiest. */
-export function glanceAtUpstreams({ obstacles, waiting, running, failures }: Snapshot, now: Date) {
+export function glanceAtUpstreams({ waiting, running, failures, unreadable = [], ...snapshot }: Snapshot, now: Date) {
+  const obstacles = [...snapshot.obstacles, ...unreadable];
   const [waitingOf, runningOf, failedOf] = [waiting, running, failures].map((rows) =>
     grouped<Pick<JobGroup, 'upstream' | 'jobs'>>(rows, 'upstream'),
   );

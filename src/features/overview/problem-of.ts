@@ -1,6 +1,7 @@
 /** The problem that each obstacle is for an operator, with its cure. Pure. */
 
 import { credentialsRequest } from '../../engine/decisions/credentials/credentials-request.ts';
+import { unreadableRemedy } from '../../engine/decisions/definitions/read-stored.ts';
 import { accountsOf, because, causeOf, giveUpOf, nextTryOf, timeOfDay } from '../../engine/decisions/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
 import { endpointRemedy } from '../../engine/decisions/reports/remedies.ts';
@@ -82,6 +83,8 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
         'A permit lasts at most half the period of a rate limit. Give the limit a longer period if the API allows it, or move the workers closer to PostgreSQL.';
       return { kind: 'not_starting', needs_action: true, advice, queue: obstacle.queue, cure: seeWorkers };
     }
+    case 'unreadable':
+      return { kind: 'unreadable_definition', needs_action: true, advice: unreadableRemedy };
     case 'paused': {
       const needsForm = obstacle.is_zero || obstacle.partitions > 1;
       return {

@@ -1,7 +1,6 @@
 /** What the person on call reads first: the problems of the service, the most urgent first, and a summary. Pure. */
 
 import { type Difference, describeDifference, remedyOf } from '../../engine/decisions/definitions/difference.ts';
-import { unreadableRemedy } from '../../engine/decisions/definitions/read-stored.ts';
 import { because, causeOf, numberOfJobs, timeOfDay } from '../../engine/decisions/reports/cause.ts';
 import { upstreamCondition } from '../../engine/decisions/reports/condition.ts';
 import { slowUploadAdvice } from '../../engine/model/jobs/slow-upload.ts';
@@ -13,7 +12,6 @@ import type { EndedJobs, LiveRefusals, Snapshot } from './read-snapshot.ts';
 import { refusedQuestions } from './refused-questions.ts';
 import { type Problem, problemKinds } from './schemas.ts';
 import { isStale } from './snapshots.ts';
-import type { Unreadable } from './unreadable-definitions.ts';
 
 /** Eligible jobs that wait for longer than this are a problem. */
 const longWaitMs = 60_000;
@@ -42,7 +40,7 @@ export function findProblems(snapshot: Snapshot, now: Date, error: unknown = nul
     ...outages,
     ...others.flatMap((obstacle) => problemOf(obstacle, now) ?? []),
     ...snapshot.refused_questions.map((each) => refusedQuestions(each, now)),
-    ...(snapshot.unreadable ?? []).map(unreadable),
+    ...(snapshot.unreadable ?? []).flatMap((obstacle) => problemOf(obstacle, now) ?? []),
     ...notStarting(snapshot),
     ...snapshot.live_refusals.map(liveRefused),
     ...snapshot.blocking.map(orderBlocked),
@@ -198,11 +196,6 @@ function notStarting(snapshot: Snapshot): Problem[] {
       cure: seeWorkers,
     });
   });
-}
-
-function unreadable({ kind, name, why: title }: Unreadable): Problem {
-  const subject = { upstreams: { upstream: name }, rate_limits: { limit: name }, queues: { queue: name } }[kind];
-  return problem({ kind: 'unreadable_definition', needs_action: true, title, advice: unreadableRemedy, ...subject });
 }
 
 function liveRefused({ upstream, calls, result, reason, first_at: since }: LiveRefusals): Problem {

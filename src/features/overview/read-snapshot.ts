@@ -7,7 +7,6 @@ import { fn } from '../../db/functions.ts';
 import type { Difference } from '../../engine/decisions/definitions/difference.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
 import type { EndedState } from '../../engine/model/jobs/job.ts';
-import type { Unreadable } from './unreadable-definitions.ts';
 
 interface Jobs {
   readonly upstream: string;
@@ -115,7 +114,7 @@ export interface Snapshot {
   /** The first 100 definitions that differ from the config file. */
   readonly differences: readonly Difference[];
   /** Each process finds them itself, because only TypeScript knows the fields. */
-  readonly unreadable?: readonly Unreadable[];
+  readonly unreadable?: readonly Obstacle[];
 }
 
 /** The latest snapshot of this version; undefined: there is none yet. */

@@ -2,17 +2,18 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { readDefinition, unreadableRemedy } from '../../engine/decisions/definitions/read-stored.ts';
+import { unreadableObstacle } from '../../engine/decisions/reports/obstacle.ts';
 import { rateLimitJson } from '../../engine/io/definitions/stored-definitions.ts';
 import type { DefinitionKind } from '../../engine/model/definitions/definitions.ts';
 import type { Logger } from '../../system/logger.ts';
 
-export interface Unreadable {
+type Unreadable = ReturnType<typeof unreadableObstacle>;
+
+const subjects = { upstreams: 'upstream', queues: 'queue', rate_limits: 'limit' } as const;
+
+interface Row {
   readonly kind: DefinitionKind;
   readonly name: string;
-  readonly why: string;
-}
-
-interface Row extends Pick<Unreadable, 'kind' | 'name'> {
   readonly definition: unknown;
   /** As a text, because a Date has no microseconds. */
   readonly updatedAt: string;
@@ -44,7 +45,7 @@ export class UnreadableDefinitions {
     this.#readUntil = rows.at(-1)?.updatedAt ?? this.#readUntil;
     this.#found = rows.flatMap(({ kind, name, definition }) => {
       const why = readDefinition(kind, name, definition).unreadable;
-      return why === null ? [] : [{ kind, name, why }];
+      return why === null ? [] : [unreadableObstacle(subjects[kind], name, why)];
     });
     for (const { why } of this.#found) if (!logged.has(why)) logger?.warn({ remedy: unreadableRemedy }, why);
     return this.#found;

@@ -38,6 +38,10 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
       return `Calls wait for the rate limit ${name}, which allows each process ${obstacle.limit} per ${obstacle.per} s.`;
     case 'missed_permits':
       return `Calls to ${name}${words} do not leave: they have missed ${obstacle.misses.toLocaleString('en-US')} permits in a row.`;
+    case 'unreadable':
+      return 'why' in obstacle
+        ? obstacle.why
+        : `A worker cannot read the stored definition of the upstream ${name} or of the queue ${obstacle.queue}. The overview names the field.`;
     case 'paused':
       return `The ${obstacle.kind === 'limit' ? 'rate limit' : obstacle.kind} ${name} is paused${words}.`;
     case 'stop':

@@ -66,6 +66,7 @@ function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
     case 'disk_full':
     case 'outcomes_unwritten':
     case 'missed_permits':
+    case 'unreadable':
     case 'no_workers':
       return is('waiting');
     case 'no_token':

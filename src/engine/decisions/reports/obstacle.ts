@@ -91,6 +91,8 @@ interface Details {
   process_limit: { readonly limit: number; readonly per: number };
   /** No call of a lane in `queue` leaves, because each permit runs out first (sql/reports/standstills.sql). */
   missed_permits: { readonly queue: string; readonly misses: number };
+  /** A worker has put off jobs in `queue`, because it cannot read their upstream or that queue. With `why`, this process has found it. */
+  unreadable: { readonly queue: string } | { readonly why: string };
   /** `is_zero`: it is a limit of 0. */
   paused: { readonly by: string | null; readonly reason: string | null; readonly is_zero: boolean };
   stop: Refusal & {
@@ -177,6 +179,7 @@ export function traitsOf(obstacle: Obstacle): Traits {
     case 'restored':
     case 'no_workers':
     case 'paused':
+    case 'unreadable':
       return { blocks: true, ends: 'person' };
     case 'stop':
       return { blocks: obstacle.room < 1, ends: 'person' };
@@ -238,3 +241,8 @@ export const ofService = {
   until: null,
   job_id: null,
 } as const satisfies Common;
+
+/** A stored definition that this process cannot read. */
+export function unreadableObstacle(kind: Obstacle['kind'], name: string, why: string) {
+  return { ...ofService, is: 'unreadable', kind, name, why } as const satisfies Obstacle;
+}

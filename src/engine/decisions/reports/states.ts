@@ -106,6 +106,7 @@ function stateOf(obstacle: Obstacle, now: Date): UpstreamState | WindowState {
     case 'disk_full':
     case 'outcomes_unwritten':
     case 'missed_permits':
+    case 'unreadable':
     case 'no_workers':
     case 'no_slots':
     case 'process_limit':

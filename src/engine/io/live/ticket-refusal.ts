@@ -78,6 +78,7 @@ function reasonToRefuse(obstacle: Obstacle): 'stopped' | 'paused' | 'unreachable
     case 'disk_full':
     case 'outcomes_unwritten':
     case 'missed_permits':
+    case 'unreadable':
     case 'no_workers':
     case 'no_slots':
     case 'process_limit':

@@ -169,6 +169,7 @@ function delaysStart({ is }: Obstacle): boolean {
     case 'paused':
     case 'restored':
     case 'missed_permits':
+    case 'unreadable':
     case 'no_workers':
     case 'commits_hang':
     case 'disk_full':

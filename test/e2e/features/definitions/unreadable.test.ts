@@ -48,6 +48,16 @@ for (const [what, table, name, pointer, addition] of [
     const [problem] = await waitFor(problems, (found) => found.length === 1, hangMs);
     t.match(problem, strictly({ needs_action: true, title: containing(words), [table.slice(0, -1)]: name }));
 
+    const poll = await client.waitForBatch(waiting.batch_id, hangMs, ({ jobs }) => jobs.scheduled === 40);
+    const cause = containing('cannot read the stored definition of the upstream api or of the queue own');
+    t.match(poll, strictly({ condition: { state: 'waiting', cause, until: null }, eta: null }));
+    if (table === 'upstreams') {
+      const { upstreams } = await client.call('GET', '/admin/overview');
+      const glance = upstreams.find(({ upstream }) => upstream === 'api');
+      for (const { condition } of [glance, await client.call('GET', '/admin/upstreams/api')])
+        t.match(condition, strictly({ state: 'waiting', cause: containing(words) }));
+    }
+
     const path = `/admin/${table}/${name}`;
     const { items } = await client.call('GET', `/admin/${table}`);
     t.match(items.find((each) => each.name === name).warnings, strictly([containing(words)]), 'the list has it');
@@ -55,6 +65,7 @@ for (const [what, table, name, pointer, addition] of [
     await t.rejects(client.call('PUT', path, { body: readable }), refusal);
     await t.rejects(client.call('PATCH', path, { body: { paused: true } }), refusal);
     await t.rejects(client.call('POST', `${path}/pause`), refusal);
+    await t.rejects(client.call('DELETE', path), { status: 409, message: `"${name}"; cancel them to delete it` });
     await client.putUpstream('third', api.url, { headers: { 'x-plain': 'text' } });
     t.strictSame(await stored(table, name), { ...readable, ...addition });
     if (table === 'upstreams') t.equal((await fetch(`${client.baseUrl}/gateway/api/orders`)).status, 503);

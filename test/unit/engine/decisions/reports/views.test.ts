@@ -39,6 +39,7 @@ const members: Record<Obstacle['is'], Row> = {
   no_workers: ['waiting', 'slot', 'no_workers', 'open', 'open', false],
   no_slots: ['processing', 'slot', null, 'open', 'open', true],
   overload: ['processing', 'pace', null, 'open', 'open', true],
+  unreadable: ['waiting', 'slot', 'unreadable_definition', 'open', 'open', false],
   missed_permits: ['waiting', 'window', 'not_starting', 'open', 'open', false],
   process_limit: ['processing', 'window', null, 'open', 'open', true],
   paused: ['paused', 'upstream_paused', 'paused', 'paused', 'open', false],

@@ -32,7 +32,7 @@ create function fn.last_responses(p_tenant text, p_jobs uuid[], p_max_bytes int)
 returns table ("jobId" uuid, upstream text, method text, "keySource" text, "idempotencyKey" text, state text, epoch int, calls int,
                missing text, suspect jsonb, status smallint, headers json, "contentType" text, excerpt text, truncated boolean,
                sha256 text, error text, "isPacked" boolean, packed bytea, accept text,
-               "inPack" json)
+               "inPack" json, "isUnsafeCall" boolean)
 language plpgsql stable set sluice.plan = 'lookups' as $$
 #variable_conflict use_column
 begin
@@ -42,7 +42,8 @@ begin
            encode(a.sha256, 'hex'), a.error, b.job_id is not null, case when octet_length(b.body) <= p_max_bytes then b.body end,
            j.headers::json ->> 'accept',
            case when a.pack_id is not null
-                then json_build_object('path', j.path, 'list', a.pack_list, 'size', a.pack_size) end
+                then json_build_object('path', j.path, 'list', a.pack_list, 'size', a.pack_size) end,
+           fn.is_unsafe_call(j)
       from unnest(p_jobs) asked (id)
      cross join lateral (select * from fn.judged_by_response() x where x.job_id = asked.id offset 0) s
      cross join lateral (select * from sluice.jobs x where x.id = asked.id and x.tenant = p_tenant offset 0) j

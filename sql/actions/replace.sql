@@ -67,15 +67,3 @@ begin
   perform fn.wake_lanes(p_lanes);
   return held;
 end $$;
-
--- Picks the jobs that replace one which the API has rejected after a call in doubt. Their submission gets a warning.
-create function fn.replacing_rejected_doubts(p_jobs uuid[]) returns setof uuid language plpgsql stable
-set sluice.plan = 'lookups' as $$
-begin
-  return query
-    select u.id
-      from unnest(p_jobs) u (id)
-     cross join lateral (select * from sluice.done_jobs x
-                          where x.replaced_by = u.id and x.reason <> 'superseded' offset 0) d
-     where d.reason = 'rejected_by_upstream' and fn.own_doubt(d.job_id, d.outcome_unknown) is not null;
-end $$;

@@ -11,11 +11,11 @@
 --   ---------------------------+------------------------+----------------------------+------------------------------
 --   `in_doubt`, receipts       | fn.own_doubt           | in doubt                   | the same
 --   a retry's lookup           | fn.own_doubt           | comes first                | the same
---   `replaces`, a changed row  | fn.holds_replacement   | held, unless rejected      | the same for an unsafe call
+--   `replaces`, a changed row  | fn.holds_replacement   | held; rejected: if unsafe  | held if the call is unsafe
 --   a retry's `key_ttl_s`      | fn.keeps_key_age       | goes on                    | goes on while the key is young
 --   `fresh_key`                | fn.has_unknown_outcome | only after a stored error  | allowed
 --   a retry's seal and flag    | fn.has_unknown_outcome | are set again              | are not set
---   a retry of many jobs       | fn.has_unknown_outcome | counts an unsafe repeat    | unless it is declared safe
+--   a retry of many jobs       | fn.has_unknown_outcome | skips an unsafe repeat     | unless it is declared safe
 --   expiry, a batch's cancel   | fn.has_unknown_outcome | last lookup; expiry holds  | the job ends, in doubt
 --   explain, cancelled groups  | fn.has_unknown_outcome | warn of an unsafe retry    | do not warn
 --
@@ -26,14 +26,14 @@ create function fn.undecided_calls(p_job uuid) returns setof sluice.attempts lan
   select a.* from fn.calls_without_evidence(p_job) a where fn.leaves_doubt(a)
 $$;
 
--- Whether a call got no usable response, a 5xx other than 503, or a 409 that reports a running call.
+-- Whether a call got no usable response, a 5xx other than a plain 503, or a 409 that reports a running call.
 -- A `retry` rule declares that its 5xx had no effect. With idempotency keys, it only declares the same key safe.
 create function fn.leaves_doubt(a sluice.attempts) returns boolean language sql stable as $$
   select case fn.effect_of(a)
     when 'in_doubt' then a.outcome <> 'error' or a.code = 'still_running'
       or a.status >= 500 and (a.rule is null or fn.may_have_sent_key(a.job_id, a.started_at))
     -- A 5xx that `retry_statuses` omits. Without keys or in a pack, the worker itself notes an unsafe one.
-    when 'refused' then a.status >= 500 and a.status <> 503 and a.rule is null
+    when 'refused' then a.status >= 500 and not fn.is_plain_503(a) and a.rule is null
       and a.pack_id is null and a.accepted_status is null and fn.may_have_sent_key(a.job_id, a.started_at)
   end is true
 $$;
@@ -71,7 +71,7 @@ end $$;
 create function fn.own_doubt(p_job uuid, p_is_noted boolean) returns text language plpgsql stable as $$
 begin
   if p_is_noted then return 'unknown'; end if;
-  return (select case bool_and(a.outcome = 'error' and a.code is distinct from 'unconfirmed'
+  return (select case bool_and(a.outcome in ('error', 'throttled') and a.code is distinct from 'unconfirmed'
                                or fn.effect_of(a) = 'refused')
                    when true then 'error' when false then 'unknown' end
             from fn.undecided_calls(p_job) a);
@@ -87,19 +87,31 @@ create function fn.holds_replacement(p_job uuid, p_is_noted boolean, p_reason te
 language plpgsql stable as $$
 declare
   doubt text := fn.own_doubt(p_job, p_is_noted);
-  job sluice.jobs;
-  v_upstream jsonb;
 begin
-  if doubt is null or p_reason = 'rejected_by_upstream' then return false; end if;
-  if doubt = 'unknown' then return true; end if;
-  select * into job from sluice.jobs j where j.id = p_job;
-  if not fn.is_unsafe_method(job.method) or job.supersede or fn.has_repeatable_entry(p_job) then return false; end if;
-  v_upstream := fn.upstream_of_job(p_job);
+  if doubt is null then return false; end if;
+  if doubt = 'unknown' and p_reason is distinct from 'rejected_by_upstream' then return true; end if;
+  return not fn.is_safe_under_new_key(p_job, doubt);
+end $$;
+
+-- As `allowsRepeat` with a fresh key. p_doubt: that of fn.own_doubt.
+create function fn.is_safe_under_new_key(p_job uuid, p_doubt text) returns boolean language plpgsql stable as $$
+declare
+  job sluice.jobs := (select j from sluice.jobs j where j.id = p_job);
+  v_upstream jsonb := fn.upstream_of_job(p_job);
+  is_repeatable boolean := fn.has_repeatable_entry(p_job) is true;
+begin
+  if p_doubt = 'unknown' and (v_upstream ->> 'on_unknown' = 'hold' or exists (
+    select from fn.undecided_calls(p_job) a
+     where a.outcome = 'unknown' and a.rule is not null  -- a `hold` rule
+        or a.code = 'accepted' or a.pack_id is not null and not is_repeatable)) then
+    return false;
+  end if;
+  if not fn.is_unsafe_call(job) or job.supersede or is_repeatable then return true; end if;
   -- With keys, the definition can only declare a repeat under the same key safe.
-  if v_upstream ->> 'idempotency_header' is not null then return true; end if;
-  if v_upstream ->> 'on_unknown' = 'resend' then return false; end if;
-  return exists (select from fn.undecided_calls(p_job) a
-                  where (v_upstream -> 'retry_statuses' @> to_jsonb(a.status)) is not true);
+  if v_upstream ->> 'idempotency_header' is not null then return false; end if;
+  if v_upstream ->> 'on_unknown' = 'resend' then return true; end if;
+  return p_doubt = 'error' and not exists (select from fn.undecided_calls(p_job) a
+                                            where (v_upstream -> 'retry_statuses' @> to_jsonb(a.status)) is not true);
 end $$;
 
 -- Whether `key_ttl_s` goes on counting when a person retries this ended job under the same key. If the key of an
@@ -110,7 +122,7 @@ declare
   doubt text := fn.own_doubt(j.id, p_is_noted);
 begin
   if doubt = 'unknown' then return true; end if;
-  if doubt is null or not fn.is_unsafe_method(j.method) then return false; end if;
+  if doubt is null or not fn.is_unsafe_call(j) then return false; end if;
   return exists (
     select from sluice.upstreams u
      where u.name = j.upstream collate "C" and u.definition ->> 'idempotency_header' is not null

@@ -6,6 +6,7 @@
 create function fn.effect_of(a sluice.attempts) returns text language sql immutable as $$
   select case
     when a.code = 'unconfirmed' then 'in_doubt'  -- the error may come from a gateway in front of the API
+    when a.code = 'of_gateway' and a.outcome in ('error', 'throttled') then 'in_doubt'
     when a.outcome in ('throttled', 'not_sent') or a.outcome = 'rejected' and a.charged = 'none'
       or a.outcome = 'error' and a.code in ('unavailable', 'not_applied') then 'none'  -- the response says so
     when a.outcome = 'error' and a.status = 503 then 'turned_away'
@@ -15,10 +16,22 @@ create function fn.effect_of(a sluice.attempts) returns text language sql immuta
   end
 $$;
 
--- Whether a method is not idempotent, as in `isUnsafeMethod`.
-create function fn.is_unsafe_method(p_method text) returns boolean language sql immutable as $$
-  select p_method in ('POST', 'PATCH')
+-- Whether a response is a 503 other than a gateway's page for a failed server.
+create function fn.is_plain_503(a sluice.attempts) returns boolean language sql immutable as $$
+  select a.status = 503 and a.code is distinct from 'of_gateway'
 $$;
+
+-- As `isUnsafeCall`, but a PUT needs only the path of an entry of `lookups`, because SQL cannot test its `body`.
+create function fn.is_unsafe_call(j sluice.jobs) returns boolean language plpgsql stable as $$
+declare
+  as_json sluice.jobs := j;
+begin
+  if j.method <> 'PUT' or j.supersede then return j.method in ('POST', 'PATCH'); end if;
+  as_json.body_is_text := false;
+  return exists (select from sluice.upstreams u
+                  where u.name = j.upstream collate "C"
+                    and fn.pack_entry_of(as_json, u.definition -> 'lookups') is not null);
+end $$;
 
 -- Whether the API may know the idempotency key of this call.
 create function fn.may_be_handled(a sluice.attempts) returns boolean language sql immutable as $$

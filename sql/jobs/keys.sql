@@ -54,7 +54,7 @@ begin
       from sluice.attempts a
       join sluice.jobs j on j.id = p_job
      where a.job_id = p_job and a.status >= 500 and a.code is distinct from 'replayed'
-       and case fn.effect_of(a) when 'none' then a.code = 'of_gateway' when 'refused' then a.rule is null else true end
+       and case fn.effect_of(a) when 'none' then false when 'refused' then a.rule is null else true end
        -- Each pack has its own key, and a retry with a fresh key forgets p_first_sent.
        and a.pack_id is not distinct from j.sealed_pack
        and (j.fresh_keys = 0 or a.ended_at >= least(p_first_sent, j.retried_at))

@@ -16,7 +16,7 @@ begin
     return a.status < 500 or fn.effect_of(a) = 'refused' or fn.is_still_declared(a);
   end if;
   -- After an unsafe 5xx to a pack, the worker notes a doubt.
-  if a.status >= 500 then return a.status = 503 or a.pack_id is not null; end if;
+  if a.status >= 500 then return fn.is_plain_503(a) or a.pack_id is not null; end if;
   -- Many servers redirect after they have applied a call, as in `mayFollowEffect`.
   return (a.status >= 300 and a.status not in (302, 303)) is true;
 end $$;

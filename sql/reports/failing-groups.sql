@@ -49,7 +49,7 @@ create function fn.risky_status(j sluice.jobs, p_status int) returns int languag
 declare
   statuses int[];
 begin
-  if not fn.is_unsafe_method(j.method) or j.supersede then return null; end if;
+  if not fn.is_unsafe_call(j) or j.supersede then return null; end if;
   if fn.is_gateway_timeout(p_status)
      and (select count(*) from sluice.attempts a where a.job_id = j.id and fn.is_gateway_timeout(a.status)) > 1 then
     return p_status;

@@ -28,7 +28,7 @@ begin
   repeated as (  -- jobs whose effect may have happened twice
     insert into sluice.repeated_jobs (job_id)
     select j.job_id from job j
-     where j.is_repeat and (select fn.is_unsafe_method(x.method) from sluice.jobs x where x.id = j.job_id)
+     where j.is_repeat and (select fn.is_unsafe_call(x) from sluice.jobs x where x.id = j.job_id)
         on conflict do nothing),
   attempt as (
     insert into sluice.attempts (

@@ -27,7 +27,7 @@ export function isUnsafeToRepeat(
     firstSentAgeMs: job.firstSentAgeMs ?? 0,
   };
   return (
-    mayActTwice(upstream, job.method) ||
+    mayActTwice(upstream, job) ||
     givesUp(job, upstream, { spent: 1, nextInMs: repeatInMs + pauseMs, mayHaveActed: true }) ||
     repeatRisk(call, upstream, repeatInMs) !== null
   );

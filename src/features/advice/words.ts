@@ -180,10 +180,8 @@ function describeLookup(job: JobFacts, { jobs, inDoubt }: Scope, { act, isActUnl
       `This step is for the ${inDoubt} in doubt, and the next poll advises on the others.`,
     `A call may have taken effect. ${lead} Sluice look for ${act?.idempotency_key === undefined ? 'each record' : `the record of ${JSON.stringify(job.key)}`}, and send a call${act?.body.fresh_key ? ' under a new key' : ''} only if its record is surely absent:`,
     act,
-    // The replacement of a rejected job would be sent without a search.
     act?.when === 'cause_fixed' &&
       job.hasFailedAgain &&
-      job.reason !== 'rejected_by_upstream' &&
       `If the item itself is wrong and has no record after ${job.searchAfter}, ${newItem(job, 'a corrected one')}`,
   );
 }

@@ -1,10 +1,8 @@
 /** Finds the settings of an upstream under which a call can take effect twice (`warnings.ts`). */
 
 import { matchesStatus } from '../../engine/decisions/outcome/conditions.ts';
-import { isNeverRepeated } from '../../engine/decisions/outcome/doubts/effect.ts';
 import { matchesMethod } from '../../engine/decisions/outcome/rules.ts';
 import { type Upstream, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
-import { matchPath } from '../../engine/model/definitions/path-pattern.ts';
 import { soundFields } from '../../engine/model/definitions/sound-fields.ts';
 import type { Issue } from '../../system/errors.ts';
 import { gatewayTimeouts } from '../../system/job-values.ts';
@@ -18,7 +16,6 @@ export function repeatWarnings(definition: unknown): Issue[] {
   return [
     ...(upstream.reconcile ? [reconcileWarning(upstream)] : []),
     ...(upstream.idempotency_header === null ? keylessWarnings(upstream) : []),
-    ...repeatedPutWarnings(upstream),
   ];
 }
 
@@ -26,21 +23,6 @@ function reconcileWarning({ lookups = [] }: Partial<Upstream>): Issue {
   const calls = `every call of the upstream${lookups.length > 0 ? ' that has no lookup' : ''}`;
   const message = `"reconcile" judges ${calls} by one search. A call for another kind of record can then take effect twice. Use "lookups" instead`;
   return { pointer: '/reconcile', code: 'one_search', message };
-}
-
-/** A lookup only takes the place of a hold, and a PUT counts as safe to repeat. */
-function repeatedPutWarnings(upstream: Partial<Upstream>): Issue[] {
-  const { lookups = [], packs = [], reconcile, idempotency_header = null, on_unknown = null } = upstream;
-  // With `reconcile`, Sluice asks before each repeat.
-  if (reconcile) return [];
-  return lookups.flatMap(({ method, path }, at) => {
-    const pack = packs.find((entry) => entry.method === method && matchPath(entry.path, path) !== null);
-    // A pack is as unsafe as a POST, unless it is repeatable.
-    const call = { method: pack?.repeatable === false ? 'POST' : method } as const;
-    if (method !== 'PUT' || isNeverRepeated(call, { idempotency_header, on_unknown, key_ttl_s: Infinity })) return [];
-    const message = `a PUT can create a record twice, because Sluice repeats PUT ${path} after a lost response, and does not use its entry of "lookups". To search for the record first, set "on_unknown": "hold". Sluice then also holds each other call in doubt that has no lookup`;
-    return [{ pointer: `/lookups/${at}`, code: 'unused_lookup', message }];
-  });
 }
 
 function keylessWarnings({ base_url, on_unknown, reconcile, retry_statuses, rules = [] }: Partial<Upstream>): Issue[] {

@@ -10,7 +10,6 @@ import { contentTypeOf } from '../../engine/decisions/outcome/answers/answer-tex
 import { isEventStream } from '../../engine/decisions/outcome/answers/event-stream.ts';
 import { excerptBytes, excerptOf } from '../../engine/decisions/outcome/answers/excerpt.ts';
 import { matchesContains } from '../../engine/decisions/outcome/conditions.ts';
-import { isUnsafeMethod } from '../../engine/decisions/outcome/doubts/effect.ts';
 import { messageOfAnswer } from '../../engine/decisions/outcome/errors/upstream-message.ts';
 import { type Reading, readAnswer } from '../../engine/decisions/outcome/meaning.ts';
 import { isAboutRedirect } from '../../engine/decisions/outcome/redirect.ts';
@@ -33,6 +32,8 @@ type Missing = 'incomplete' | 'none' | null;
 export interface StoredResponse
   extends Pick<ClaimedJob, 'jobId' | 'upstream' | 'method' | 'keySource' | 'idempotencyKey' | 'epoch' | 'calls'> {
   readonly state: JudgedState;
+  /** `fn.is_unsafe_call`. */
+  readonly isUnsafeCall: boolean;
   /** Recorded only for a job that has ended. */
   readonly missing: Missing;
   readonly suspect: Suspect | null;
@@ -73,7 +74,7 @@ export async function judgeAnswer(
   explainingRules = upstream.rules.length,
   forJob = (reading: Reading): Reading => reading,
 ): Promise<Judgement> {
-  const { jobId, epoch, calls, status, state: from, method } = stored;
+  const { jobId, epoch, calls, status, state: from, isUnsafeCall } = stored;
   const missing = missingOf(stored, body);
   const whole = answerOf(stored, body, missing);
   const rules = upstream.rules.map((rule) => withKnownConditions(rule, whole, missing));
@@ -84,7 +85,7 @@ export async function judgeAnswer(
   const judged = { jobId, epoch, calls, status, from, rule, missing };
   if (meaning !== 'success') {
     if (from !== 'succeeded' || (rule === null && unmet === undefined)) return 'unchanged';
-    const to = meaning === 'hold' || isUnsafeMethod(method) ? 'held' : 'failed';
+    const to = meaning === 'hold' || isUnsafeCall ? 'held' : 'failed';
     const code = to === 'held' && meaning !== 'hold' && unmet === undefined ? 'judged_refusal' : undefined;
     return { ...judged, to, message: unmet ?? messageOfAnswer(answer, rule), suspect: null, ...(code && { code }) };
   }

@@ -27,7 +27,7 @@ export async function judgeInPack(
   const entry = findPackEntry(upstream.packs, { method: stored.method, path });
   if (entry === undefined) return 'unclear';
   // No method makes an element safe to repeat, so a success that is refused now is held.
-  const member = { ...stored, method: 'POST' } as const;
+  const member = { ...stored, isUnsafeCall: true };
   if (list === null) return judgeWhole(member, body, upstream, entry);
   const lists = entry.results.filter((each) => each.list === list);
   return lists.length === 1 ? judgeElement(member, body, upstream, lists[0]!) : 'unclear';

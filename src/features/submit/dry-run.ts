@@ -54,7 +54,7 @@ export async function dryRunBatch(deps: SubmitDependencies, sent: BatchToInsert)
   const canEstimate = unfinished.length > 0 && unfinished.every(({ jobState }) => jobState !== 'held');
   const jobIds = [...new Set(unfinished.flatMap(({ jobId }) => jobId ?? []))];
   const createdAt = new Date(Math.floor(nowUs / 1_000));
-  const shown = showVerdicts({ createdAt, correlationId, items: verdicts }, sent, false);
+  const shown = showVerdicts({ createdAt, correlationId, items: verdicts }, false);
   return {
     ...shown,
     dry_run: true,

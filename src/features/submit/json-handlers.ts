@@ -18,7 +18,7 @@ export function handleBatch(deps: JsonHandlerDependencies, request: SubmitReques
   return withBatch(deps.reader, request, async (sent) => {
     const { batch, replayed } = await submitBatch(deps, sent);
     reply.code(202).header('location', `/v1/batches/${batch.batchId}`);
-    return { batch_id: batch.batchId, ...showVerdicts(batch, sent, replayed) };
+    return { batch_id: batch.batchId, ...showVerdicts(batch, replayed) };
   });
 }
 

@@ -2,11 +2,7 @@
  * The `warnings` of a response: a key has made a duplicate of an item that its sender probably meant as a new call, or
  * an accepted item can apply a call twice. They follow from the request and from stored rows, so a replay has them too.
  */
-import type { ItemVerdict, SubmittedItem } from '../../engine/decisions/items/submission.ts';
-
-const rejectedDoubt =
-  'An item replaces a job that the API has rejected, so it is sent. But that job is in doubt: an earlier call may have taken effect. ' +
-  'Check at the API whether both calls have taken effect, for example as a second record. GET /v1/jobs?state=failed&in_doubt=true lists such jobs.';
+import type { ItemVerdict } from '../../engine/decisions/items/submission.ts';
 
 const expiredKey =
   'Some accepted items have the expired key of an earlier job, so their calls are sent again. ' +
@@ -21,18 +17,8 @@ export function addressWarnings(elsewhere: number): string[] {
   return elsewhere === 0 ? [] : [otherAddress];
 }
 
-/** Each warning once. @param items in the order of `verdicts` */
-export function keyWarnings(items: readonly SubmittedItem[], verdicts: readonly ItemVerdict[]): string[] {
-  const warnings = new Set<string>();
-  verdicts.forEach((verdict, at) => {
-    if (verdict.replacesRejectedDoubt && items[at]!.job?.replaces != null) warnings.add(rejectedDoubt);
-    if (verdict.hasExpiredKey) warnings.add(expiredKey);
-  });
-  return [...warnings];
-}
-
-export function mayWarn(verdict: ItemVerdict): boolean {
-  return verdict.replacesRejectedDoubt === true || verdict.hasExpiredKey === true;
+export function keyWarnings(verdicts: readonly ItemVerdict[]): string[] {
+  return verdicts.some(({ hasExpiredKey }) => hasExpiredKey) ? [expiredKey] : [];
 }
 
 /** The member of a response, which is absent if there are none. */

@@ -1,6 +1,6 @@
 /** Turns the verdicts on a submission into the fields of the API. Pure. */
 
-import type { BatchVerdict, ItemVerdict, Submission } from '../../engine/decisions/items/submission.ts';
+import type { BatchVerdict, ItemVerdict } from '../../engine/decisions/items/submission.ts';
 import { needsRetry } from '../../engine/decisions/items/verdicts.ts';
 import { isEnded } from '../../engine/model/jobs/state-machine.ts';
 import { addressWarnings, keyWarnings, showWarnings } from './key-warnings.ts';
@@ -9,7 +9,6 @@ import type { BatchAnswer } from './response-schemas.ts';
 /** The fields that a stored batch and a dry run share. */
 export function showVerdicts(
   { createdAt, correlationId, items, elsewhere }: Omit<BatchVerdict, 'batchId'>,
-  sent: Submission,
   replayed: boolean,
 ): Omit<BatchAnswer, 'batch_id'> {
   const ofAddress = addressWarnings(elsewhere ?? items.filter((item) => item.wentElsewhere).length);
@@ -19,7 +18,7 @@ export function showVerdicts(
     correlation_id: correlationId,
     replayed,
     counts: countVerdicts(items),
-    ...showWarnings([...keyWarnings(sent.items, items), ...ofAddress]),
+    ...showWarnings([...keyWarnings(items), ...ofAddress]),
     items: items.map(showVerdict),
   };
 }

@@ -13,7 +13,7 @@ import { LongWork } from '../../system/clock.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import { type BatchProgress, getBatch } from '../batches/get-batch.ts';
-import { addressWarnings, keyWarnings, mayWarn } from './key-warnings.ts';
+import { addressWarnings, keyWarnings } from './key-warnings.ts';
 import { chunkLines, type StreamLine } from './line-chunks.ts';
 import { holdSeconds, type IncomingStream, type OpenBatch, type StreamDependencies } from './open-batch.ts';
 import { appendToBatch } from './store/append-to-batch.ts';
@@ -143,7 +143,7 @@ export class StreamIntake {
     this.#give(differs === -1 ? verdicts : verdicts.slice(0, differs));
     if (differs !== -1) throw mismatch(`line ${first + differs} (from 0) is not the one that is stored`);
     const marked = await markExpiredKeys(database, this.#stream.tenant, verdicts);
-    if (marked.some(mayWarn)) this.#warn(await itemsOf(lines), marked);
+    this.#warn(marked);
   }
 
   async #store(lines: readonly StreamLine[]): Promise<void> {
@@ -167,12 +167,12 @@ export class StreamIntake {
     this.#deps.journal.itemsDecided(appended.items);
     this.#deps.notifyWorkers?.();
     this.#storedMs = this.#deps.clock.monotonicMs();
-    this.#warn(items, appended.items);
+    this.#warn(appended.items);
     this.#give(appended.items);
   }
 
-  #warn(items: readonly SubmittedItem[], verdicts: readonly ItemVerdict[]): void {
-    for (const warning of keyWarnings(items, verdicts)) this.#warnings.add(warning);
+  #warn(verdicts: readonly ItemVerdict[]): void {
+    for (const warning of keyWarnings(verdicts)) this.#warnings.add(warning);
   }
 
   #give(items: readonly ItemVerdict[]): void {

@@ -114,8 +114,6 @@ export interface ItemVerdict {
   readonly wentElsewhere?: boolean;
   /** The item is accepted, although a kept job had its key. Only a sample is checked. */
   readonly hasExpiredKey?: boolean;
-  /** The job replaces one that the API has rejected after a call in doubt. */
-  readonly replacesRejectedDoubt?: boolean;
   /** The fields in which a duplicate differs from its job; null: none. */
   readonly ignored: readonly IgnoredField[] | null;
   readonly issues: readonly Issue[];

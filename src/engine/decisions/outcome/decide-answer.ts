@@ -6,7 +6,7 @@ import type { Upstream } from '../../model/definitions/definitions.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
 import type { CallResult, OutcomeClass } from '../../model/jobs/outcome.ts';
 import { waitAfterServerError, waitAfterUnknown } from './doubts/earlier-call.ts';
-import { effectOfError, isNeverRepeated, isUnsafeMethod, keyMayBeForgotten } from './doubts/effect.ts';
+import { effectOfError, isNeverRepeated, isUnsafeCall, keyMayBeForgotten } from './doubts/effect.ts';
 import { decideStoredError, isStoredError } from './doubts/stored-error.ts';
 import { outcomeUnknown } from './doubts/unknown-outcome.ts';
 import { outlastsThrottle } from './give-up.ts';
@@ -16,6 +16,7 @@ import { isGatewayFailure } from './outages/gateway-failure.ts';
 import { mayFollowEffect, redirectError, unknownRedirectMessage } from './redirect.ts';
 import type { RetryAfter } from './retry-after.ts';
 import {
+  exhausted,
   heldUnknown,
   type Next,
   type SettleContext,
@@ -33,7 +34,9 @@ export function decideAnswer(
   context: SettleContext,
 ): Settlement {
   const reading = readAnswer(result.answer, upstream, context.nowWallMs);
-  const decide = (judged: SettledJob): Settlement => decideReading({ job: judged, upstream, result, reading, context });
+  const isOfGateway = isGatewayFailure(result.answer);
+  const decide = (judged: SettledJob): Settlement =>
+    decideReading({ job: judged, upstream, result, reading, context, isOfGateway });
   return isStoredError(result.answer) && reliesOnKey(job, upstream)
     ? decideStoredError(job, upstream, reading, decide)
     : decide(job);
@@ -42,12 +45,12 @@ export function decideAnswer(
 function decideReading(call: AnsweredCall): Settlement {
   const { meaning, rule, unmet } = call.reading;
   // The response fails `--expect`, but the API has accepted the call.
-  if (unmet !== undefined && isUnsafeMethod(call.job.method)) return held(call);
+  if (unmet !== undefined && isUnsafeCall(call.job, call.upstream)) return held(call);
   switch (meaning) {
     case 'success':
       return brokenOff(call) ?? succeeded(rule, call.result.bodyError ?? null);
     case 'throttle':
-      return markGatewayPage(call, throttled(call));
+      return call.isOfGateway && rule === null ? throttledInDoubt(call) : throttled(call);
     case 'retry':
       return refusedInDoubt(call) ?? markGatewayError(call, retried(call));
     case 'fail':
@@ -69,6 +72,8 @@ interface AnsweredCall {
   readonly result: Answered;
   readonly reading: Reading;
   readonly context: SettleContext;
+  /** The response is a gateway's 503 for a failed server. */
+  readonly isOfGateway: boolean;
 }
 
 /** The job is ready again, and spends no attempt. The cooldown of its target makes it wait (../targets/cooldown.ts). */
@@ -95,8 +100,21 @@ function throttled({ job, upstream, reading: { rule, retryAfter, status } }: Ans
   };
 }
 
+/** Varnish adds Retry-After to its page for a failed server. So the page closes the target and spends a throttle, but leaves a doubt. */
+function throttledInDoubt(call: AnsweredCall): Settlement {
+  const { job, upstream, context } = call;
+  const usual = throttled({ ...call, job: { ...job, firstSentAgeMs: job.firstSentAgeMs ?? 0 } });
+  const seen = { ...usual, effect: 'in_doubt', code: 'of_gateway', serverError: true } as const;
+  // One attempt means at most one call that may take effect.
+  const isOver = usual.next.kind === 'done' || (job.maxAttempts ?? upstream.retry.max_attempts) === 1;
+  const charge = isOver ? 'attempt' : 'throttle';
+  if (hidesEffect(call))
+    return outcomeUnknown(job, upstream, context, pauseMs(call), { ...seen, outcome: 'unknown', charge });
+  return markGatewayError(call, isOver && usual.next.kind !== 'done' ? { ...seen, next: exhausted, charge } : seen);
+}
+
 function retried(call: AnsweredCall): Settlement {
-  const effect = effectOfError(call.reading.status);
+  const effect = effectOfError(call.reading.status, call.isOfGateway);
   const next = retryOrEnd(call.job, call.upstream, call.context, effect, pauseMs(call));
   return { ...attempt(call, 'error'), next, effect };
 }
@@ -137,7 +155,7 @@ function refusedInDoubt(call: AnsweredCall): Settlement | null {
   const askedMs = requestedDelayMs(reading.retryAfter);
   const isConflict = reading.status === 409;
   if (isConflict && job.outcomeUnknown) return waiting(call, waitAfterUnknown(job, upstream, askedMs, context));
-  if (hidesEffect(job, upstream, reading)) {
+  if (hidesEffect(call)) {
     const error = result.bodyError ?? (mayFollowEffect(reading.status) ? unknownRedirectMessage(result.answer) : null);
     return outcomeUnknown(job, upstream, context, pauseMs(call), { ...attempt(call, 'unknown'), error });
   }
@@ -156,14 +174,8 @@ function markGatewayError({ job, upstream, reading }: AnsweredCall, decided: Set
   return mayBeLost ? { ...decided, mayBeLost } : decided;
 }
 
-/** The error page of a gateway can look like a throttle. */
-function markGatewayPage(call: AnsweredCall, decided: Settlement): Settlement {
-  if (call.reading.rule !== null || !isGatewayFailure(call.result.answer)) return decided;
-  return { ...markGatewayError(call, decided), code: 'of_gateway' };
-}
-
 /** What each response records that is neither a success nor a throttle. It spends an attempt. */
-function attempt({ job, result, reading }: AnsweredCall, outcome: OutcomeClass): Omit<Settlement, 'next'> {
+function attempt({ job, result, reading, isOfGateway }: AnsweredCall, outcome: OutcomeClass): Omit<Settlement, 'next'> {
   const { rule, retryAfter, status, unmet } = reading;
   const { retryAfterMs, retryAfterCapped } = waitAsked(retryAfter);
   return {
@@ -173,6 +185,7 @@ function attempt({ job, result, reading }: AnsweredCall, outcome: OutcomeClass):
     retryAfterMs,
     retryAfterCapped,
     ...(status >= 500 && { serverError: true }),
+    ...(isOfGateway && { code: 'of_gateway' }),
     ...(unmet !== undefined && { unmet }),
   };
 }
@@ -201,12 +214,12 @@ export function stoppedBy({ rules }: Upstream, rule: number | null): Next {
 }
 
 /** Whether a call may have had its effect although the response is an error, and must not simply be repeated. */
-function hidesEffect(job: SettledJob, upstream: Upstream, { status, declared }: Reading): boolean {
+function hidesEffect({ job, upstream, reading: { status, declared }, isOfGateway }: AnsweredCall): boolean {
   // The reconcile call may have missed an earlier call that is still running.
   if (status === 409) return upstream.reconcile !== null && job.attemptsUsed > 0;
   if (declared || !isNeverRepeated(job, upstream)) return false;
-  if (mayFollowEffect(status)) return isUnsafeMethod(job.method) && !isCallback(job);
-  return status >= 500 && effectOfError(status) === 'in_doubt';
+  if (mayFollowEffect(status)) return isUnsafeCall(job, upstream) && !isCallback(job);
+  return status >= 500 && effectOfError(status, isOfGateway) === 'in_doubt';
 }
 
 /** For the record of the attempt. */

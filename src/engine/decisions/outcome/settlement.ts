@@ -55,7 +55,7 @@ export interface Throttle {
  * `listed`: a list has refused a job that went alone, so the stored response does not decide by itself.
  * `accepted`: a `follow` rule has matched, so the response does not say what became of the work.
  * `unconfirmed`: the error may come from a gateway, so the call is in doubt until a lookup lets the job go on.
- * `of_gateway`: this throttle is the error page of a gateway, so the API may be working on the call.
+ * `of_gateway`: this 503 is a gateway's page for a failed server, so the API may have handled the call.
  * `still_running`: a 409 after a 5xx, at which the job waits for that earlier call.
  * `replayed`: the API has replayed an error that it stored for the key.
  */

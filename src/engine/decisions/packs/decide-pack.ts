@@ -15,7 +15,6 @@ import { decideDoubt } from '../outcome/doubts/unknown-outcome.ts';
 import { attemptsSpent } from '../outcome/give-up.ts';
 import { findLookup } from '../outcome/lookups/lookup.ts';
 import { readAnswer } from '../outcome/meaning.ts';
-import { isGatewayFailure } from '../outcome/outages/gateway-failure.ts';
 import { backoffMs } from '../outcome/retry-policy.ts';
 import { decideSettlement, lookFirst } from '../outcome/settle.ts';
 import type { InPack } from '../outcome/settle-row.ts';
@@ -114,7 +113,7 @@ function forPack(upstream: Upstream, { isRepeatable }: Pack): Upstream {
   return {
     ...upstream,
     answers: { ...upstream.answers, keep: 'full' },
-    on_unknown: !isRepeatable && mayActTwice(upstream, 'POST') ? 'hold' : upstream.on_unknown,
+    on_unknown: !isRepeatable && mayActTwice(upstream, { method: 'POST' }) ? 'hold' : upstream.on_unknown,
     reconcile: upstream.idempotency_header === null ? upstream.reconcile : null,
     // A lookup matches the job as it was submitted, and not as a member.
     lookups: undefined,
@@ -212,12 +211,11 @@ function decideAsCall(job: SettledJob, terms: Terms): Decided {
   const usual = decideSettlement(hasOnlyConflicts ? { ...job, outcomeUnknown: false } : job, upstream, result, context);
   if (usual.outcome === 'success') return { ...usual, isSettled: true };
   // No seal keeps the key of this pack, so its jobs would go again under a new one.
-  const isOfGateway = usual.throttle !== null && result.kind === 'answered' && isGatewayFailure(result.answer);
-  const isTurnedAway = (usual.effect === 'turned_away' || isOfGateway) && usual.rule === null;
+  const isTurnedAway = usual.effect === 'turned_away' && usual.rule === null;
   if (isTurnedAway && !pack.isRepeatable && !pack.isSealed) return { ...usual, mayBeLost: true };
-  const isUnsafe = !pack.isRepeatable && mayActTwice(upstream, 'POST');
+  const isUnsafe = !pack.isRepeatable && mayActTwice(upstream, { method: 'POST' });
   return isUnsafe && usual.serverError && !usual.outcomeUnknown && effectOfPack(usual, result) === 'in_doubt'
-    ? { ...inDoubt(job, usual.error, terms), rule: usual.rule, serverError: true }
+    ? { ...inDoubt(job, usual.error, terms), rule: usual.rule, throttle: usual.throttle, serverError: true }
     : usual;
 }
 
@@ -230,9 +228,9 @@ function decideUnlisted(job: SettledJob, why: string, terms: Terms): Decided {
 }
 
 /** A rule can fail a job at a 5xx, but the API may have applied a part of its pack. */
-function effectOfPack({ effect, serverError }: Settlement, result: SettledCall): Effect {
+function effectOfPack({ effect, serverError, code }: Settlement, result: SettledCall): Effect {
   return effect === 'refused' && serverError && result.kind === 'answered'
-    ? effectOfError(result.answer.status)
+    ? effectOfError(result.answer.status, code === 'of_gateway')
     : effect;
 }
 

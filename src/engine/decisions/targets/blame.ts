@@ -104,7 +104,8 @@ export function findsApiDown({ status, wasSent }: Pick<Refusal, 'status' | 'wasS
 /** null: the call was not refused. */
 export function refusalKindOf(row: SettleRow): RefusalKind | null {
   const { throttle, outage, next, outcome, charge } = row;
-  if (throttle !== null) return 'throttle';
+  // A gateway's page with Retry-After that holds its job counts towards an outage. As a throttle, it would hold one job after each wait.
+  if (throttle !== null) return next.kind === 'held' && outage !== null ? 'failure' : 'throttle';
   if (next.kind === 'stopped' || (outcome === 'rejected' && charge === 'none')) return 'stop';
   if (questionOf(row)?.reception === 'refused') return 'stop';
   return outage === null ? null : 'failure';

@@ -7,7 +7,7 @@ import { groupBy } from '../../../system/group-by.ts';
 import type { SettleRow } from '../outcome/settle-row.ts';
 import { countsAsQuestion } from '../outcome/step-result.ts';
 import { isSuccess, noteSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
-import { grow, throttle } from './cooldown.ts';
+import { close, grow, throttle } from './cooldown.ts';
 import { haveCallsFailed } from './outages/evidence.ts';
 import { excuse, spendsInOutage } from './outages/excuse.ts';
 import { fail, notePathProbe, succeed } from './outages/stored-outage.ts';
@@ -82,8 +82,7 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     const [target, host] = [targets.ofLane(lane), targets.hostOf(lane)];
     const kind = refusalKindOf(row);
     if (kind === 'throttle') {
-      const sharing = lane.limits.flatMap((limit) => (limit.sharesCooldown ? targets.get(limit) : []));
-      throttle(target, sharing, call);
+      throttle(target, targets.sharingCooldown(lane), call);
       continue;
     }
     if (row.answeredWithoutThrottle) forgetBlame(target, call);
@@ -95,6 +94,11 @@ function reactAtTargets(state: State, calls: readonly Call[]): Pick<Reaction, 't
     }
     const inOutage =
       kind === 'failure' ? fail(target, lane.scope === '' ? null : host, call, isFollowed(calls, nth)) : null;
+    // The Retry-After of a failure. It comes second, so that a longer pause of the outage stays.
+    if (row.throttle !== null) {
+      for (const level of [target, ...targets.sharingCooldown(lane)])
+        close(level, call, { ...row.throttle, reason: 'throttled' });
+    }
     if (inOutage !== null) down.add(target);
     for (const each of inOutage ?? []) if (excused.get(each.jobId)?.firstCall == null) excused.set(each.jobId, each);
     if (inOutage === null) for (const level of targets.over(lane)) if (widensRamp(row, level)) grow(level, call);
@@ -170,6 +174,11 @@ class Drafts {
 
   hostOf({ upstream, host }: Lane): Target {
     return this.get({ kind: 'host', name: upstream, partition_key: host });
+  }
+
+  /** The rate limits that close with the lane's target. */
+  sharingCooldown({ limits }: Lane): Target[] {
+    return limits.flatMap((limit) => (limit.sharesCooldown ? this.get(limit) : []));
   }
 
   /** All that the lane obeys. */

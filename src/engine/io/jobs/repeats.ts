@@ -22,7 +22,7 @@ export async function proveRepeats(database: Database, jobIds: readonly string[]
   return proofs;
 }
 
-/** The jobs in doubt that a person's retry counts, and that strict mode skips. @param freshKey the retry sends new keys */
+/** The jobs in doubt whose unsafe call a retry could repeat. @param freshKey the retry sends new keys */
 export async function findUnsafeRepeats(
   database: Database,
   jobIds: readonly string[],
@@ -64,6 +64,7 @@ const undecidedText = selectEarlierCalls('undecided_calls', 'own.is_in_doubt');
 function selectEarlierCalls(calls: string, condition: string): Statement {
   const text = `
     select job.id as "jobId", job.upstream, job.method, job.supersede, job.max_attempts as "maxAttempts",
+           job.path, case when job.method = 'PUT' then job.body end as body, job.body_is_text as "bodyIsText",
            own.is_in_doubt as "isInDoubt", call.count > 0 as "hasCalls", ${retryPollsOfRows} as "retryPolls",
            call.first_at as "firstSentAt", ${fn}.age_ms(call.first_at, ${fn}.at_us(${fn}.clock_us())) as "firstSentAgeMs",
            case when parked.state = 'held' then coalesce(parked.reason, '') end as "heldFor",

@@ -13,7 +13,6 @@ import { ProblemError } from '../../../system/errors.ts';
 import { withExactNumbers } from './earlier-keys.ts';
 import { markExpiredKeys } from './expired-keys.ts';
 import { markUnretryable } from './mark-unretryable.ts';
-import { markRejectedDoubts } from './replace-jobs.ts';
 
 /** null: the tenant has no batch with this key. Throws a ProblemError if the key belongs to another request. */
 export async function readReplay(
@@ -68,5 +67,5 @@ export async function readVerdicts(
     .orderBy(index)
     .limit(sql.placeholder('max'))
     .execute({ max });
-  return markUnretryable(database, await markRejectedDoubts(database, verdicts));
+  return markUnretryable(database, verdicts);
 }

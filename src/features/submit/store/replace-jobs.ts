@@ -8,7 +8,7 @@
 import type { Queryable } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
-import type { ItemVerdict, SubmittedItem } from '../../../engine/decisions/items/submission.ts';
+import type { SubmittedItem } from '../../../engine/decisions/items/submission.ts';
 import { inDoubtOfRows, jobRows, stateOfRows } from '../../../engine/io/jobs/job-state.ts';
 import type { JobState } from '../../../engine/model/jobs/job.ts';
 import { askForEffect } from '../../../system/effect-question.ts';
@@ -150,13 +150,4 @@ export async function replaceJobs(
     'replace-jobs',
   );
   return new Set(row!.held);
-}
-
-/** Marks the verdicts whose job is sent although the job that it replaces is in doubt. */
-export async function markRejectedDoubts<T extends ItemVerdict>(client: Queryable, verdicts: T[]): Promise<T[]> {
-  const rows = await client.query<{ id: string | null }>(`select ${fn}.replacing_rejected_doubts($1::uuid[]) as id`, [
-    verdicts.flatMap(({ jobId }) => jobId ?? []),
-  ]);
-  const marked = new Set(rows.map(({ id }) => id));
-  return verdicts.map((verdict) => (marked.has(verdict.jobId) ? { ...verdict, replacesRejectedDoubt: true } : verdict));
 }

@@ -29,7 +29,7 @@ import { type BatchPart, placesOf, splitByBatch, summarize, toRows, toVerdicts }
 import { describeKnownKeys } from './known-keys.ts';
 import { hasFailedJob, markUnretryable } from './mark-unretryable.ts';
 import { joinOrders, lockOrders } from './order-jobs.ts';
-import { lockReplaced, markRejectedDoubts, replaceJobs } from './replace-jobs.ts';
+import { lockReplaced, replaceJobs } from './replace-jobs.ts';
 import { takeKeys } from './take-keys.ts';
 
 export interface ItemsToStore extends RowsPosition {
@@ -91,13 +91,12 @@ export async function storeItems(
   sent.push(eraseLateTexts(client, toStore, rows));
 
   // 4. Commit, and build the verdicts. If a warning below needs a query, `inIntake` commits afterwards.
-  if (!replaces && !rows.some(hasFailedJob)) client.commitAhead();
+  if (!rows.some(hasFailedJob)) client.commitAhead();
   const [[inserted]] = await Promise.all([inserting, ...sent]);
   const { createdAt, scheduled, expiredKeys } = inserted!;
   let verdicts = toVerdicts(rows, { scheduled: new Set(scheduled), held });
 
-  // Exceptions: warnings about an earlier job that is in doubt, has failed, or has outlived its key.
-  if (replaces) verdicts = await markRejectedDoubts(client, verdicts);
+  // Exceptions: warnings about an earlier job that has failed, or has outlived its key.
   verdicts = await markUnretryable(client, verdicts);
   verdicts = withExpiredKeys(verdicts, expiredKeys);
 

@@ -6,11 +6,13 @@ import { decidePack } from '../../../../src/engine/decisions/packs/decide-pack.t
 import { meanings } from '../../../../src/engine/model/definitions/rule.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { createTestDatabase } from '../../../support/database.ts';
+import { failedServer, notPassedOn } from '../../../support/gateway-pages.ts';
 import { entry, lost, response } from '../../../support/packed-jobs.ts';
 
 const context = { random01: 0.5, nowWallMs: 0 };
 const results = [
   ...[200, 303, 400, 401, 408, 409, 413, 429, 500, 502, 503].map((status) => response(status)),
+  ...Object.values({ ...failedServer, ...notPassedOn }),
   response(200, { errors: [{ id: 'a', message: 'locked' }, { id: 'b' }] }),
   { ...response(200), bodyError: 'timeout', bodyTimedOut: true },
   { kind: 'not_sent', code: 'ECONNREFUSED', error: 'refused' },
@@ -18,10 +20,14 @@ const results = [
   lost,
 ];
 
+const keysAndStatuses = [null, 'Idempotency-Key'].flatMap((idempotency_header) =>
+  [null, [], [503]].map((retry_statuses) => ({ idempotency_header, retry_statuses })),
+);
+
 function* attempts() {
   for (const rules of [[], ...meanings.map((then) => [{ then }])]) {
-    for (const idempotency_header of [null, 'Idempotency-Key']) {
-      const api = upstream({ rules, idempotency_header, packs: [entry] });
+    for (const terms of keysAndStatuses) {
+      const api = upstream({ rules, ...terms, packs: [entry] });
       for (const [result, flag] of results.flatMap((each) => [
         [each, false],
         [each, true],

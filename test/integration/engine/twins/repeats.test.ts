@@ -6,7 +6,7 @@
 import fc from 'fast-check';
 import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { isUnsafeMethod, keyMayBeForgotten } from '../../../../src/engine/decisions/outcome/doubts/effect.ts';
+import { isUnsafeCall, keyMayBeForgotten } from '../../../../src/engine/decisions/outcome/doubts/effect.ts';
 import { holdsAlone } from '../../../../src/engine/decisions/outcome/doubts/repeat-proof.ts';
 import { findFollowRule, findRuling, forMethod } from '../../../../src/engine/decisions/outcome/rules.ts';
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
@@ -16,6 +16,8 @@ import { methods } from '../../../../src/system/job-values.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { createTestDatabase } from '../../../support/database.ts';
+import { failedServer } from '../../../support/gateway-pages.ts';
+import { lookup } from '../../../support/looked-up-jobs.ts';
 import { element, entry, lost, response, usePackedJobs } from '../../../support/packed-jobs.ts';
 import { seed } from '../../../support/seed.ts';
 
@@ -23,8 +25,13 @@ const oneOf = fc.constantFrom;
 const dayMs = 86_400_000;
 
 const unsent = { kind: 'not_sent', code: 'ECONNREFUSED', error: 'refused' };
-const toResult = (call) => ({ lost, unsent })[call] ?? response(call);
-const calls = fc.oneof(oneOf('lost', 500, 502), oneOf('unsent', 302, 303, 307, 408, 409, 422, 429, 503));
+const toResult = (call) => ({ lost, unsent, ...failedServer })[call] ?? response(call);
+const calls = fc.oneof(
+  oneOf('lost', 500, 502, 'Varnish', 'Envoy'),
+  oneOf('unsent', 302, 303, 307, 408, 409, 422, 422, 429, 503),
+);
+// These PUTs have no reference, so no search takes the place of a hold.
+const lookups = [{ ...lookup, method: 'PUT' }];
 const terms = {
   idempotency_header: oneOf(null, 'Idempotency-Key'),
   on_unknown: oneOf(null, null, 'hold', 'resend'),
@@ -36,7 +43,10 @@ const cases = fc.record({
   definition: fc.record(terms),
   change: fc.record(terms, { requiredKeys: [] }),
   jobs: fc.array(
-    fc.record({ kind: oneOf(...methods, 'POST', 'POST', 'supersede', 'packed'), calls: fc.tuple(calls, calls) }),
+    fc.record({
+      kind: oneOf(...methods, 'POST', 'POST', 'creating PUT', 'supersede', 'packed'),
+      calls: fc.tuple(calls, calls),
+    }),
     { minLength: 10, maxLength: 10 },
   ),
 });
@@ -55,7 +65,7 @@ const laws: Record<string, [given: Claim, follows: Claim]> = {
     (a) => a.moment === 'after a call' && a.state === 'scheduled' && a.kind !== 'packed',
     (a) => holdsAlone(a.proof),
   ],
-  'strict mode allows each retry that has a proof': [(a) => holdsAlone(a.proof), (a) => a.isAllowed],
+  'a retry of many jobs skips no job that has a proof': [(a) => holdsAlone(a.proof), (a) => a.isAllowed],
   'calls without an effect would pass the most careful worker': [
     (a) => a.proof?.is === 'no_effect',
     (a) => !a.wouldBeHeld && !a.holdsReplacement,
@@ -72,12 +82,21 @@ const laws: Record<string, [given: Claim, follows: Claim]> = {
     (a) => a.moment === 'after a call' && a.doubt !== null && !a.holdsReplacement,
     (a) => a.isAllowedWithFreshKey,
   ],
-  'SQL knows each method that is unsafe to repeat': [(a) => isUnsafeMethod(a.method), (a) => a.isUnsafeMethod],
-  'SQL knows no other such method': [(a) => a.isUnsafeMethod, (a) => isUnsafeMethod(a.method)],
+  'a rejection frees no replacement that is unsafe under a new key': [
+    (a) => a.moment === 'after a call' && a.doubt !== null && !a.isAllowedWithFreshKey,
+    (a) => a.holdsReplacementIfRejected,
+  ],
+  "a gateway's page for a failed server leaves a doubt by default": [
+    (a) => a.definition.retry_statuses === null && a.got.some((call) => call in failedServer),
+    (a) => a.doubt !== null,
+  ],
+  'SQL knows each call that is unsafe to repeat': [(a) => isUnsafeCall(a, { lookups }), (a) => a.isUnsafeCall],
+  'SQL knows no other such call': [(a) => a.isUnsafeCall, (a) => isUnsafeCall(a, { lookups })],
+  'a PUT with an entry of lookups is such a call': [(a) => a.kind === 'creating PUT', (a) => a.isUnsafeCall],
 };
 
 t.test('all who decide about a repeat agree', async (t) => {
-  const store = await usePackedJobs(t, { outage: null, key_ttl_s: dayMs / 1000 });
+  const store = await usePackedJobs(t, { outage: null, lookups, key_ttl_s: dayMs / 1000 });
   const all: Answers[] = [];
   for (const drawn of fc.sample(cases, { seed, numRuns: 16 })) all.push(...(await play(store, drawn)));
   for (const [law, [given, follows]] of Object.entries(laws)) {
@@ -112,22 +131,23 @@ async function play(store: Store, { definition, change, jobs: drawn }): Promise<
 
 function toItem({ key, kind }) {
   if (kind === 'packed') return element(key);
+  if (kind === 'creating PUT') return { idempotency_key: key, method: 'PUT', path: lookup.path, body: {} };
   return {
     idempotency_key: key,
     ...(kind === 'supersede' ? { supersede: true, ordering_key: key } : { method: kind }),
   };
 }
 
-/** It gives `fn.holds_replacement` no reason, because a rejection frees the replacement with only a warning. */
 async function askAll({ database, ids: byKey }: Store, jobs, moment: string, change = {}) {
   const ids = jobs.map(({ key }) => byKey.get(key));
   const proofs = await proveRepeats(database, ids);
   const unsafe = await findUnsafeRepeats(database, ids, false);
   const unsafeWithFreshKey = await findUnsafeRepeats(database, ids, true);
   const rows = await database.query(
-    `select j.id, j.method, j.supersede, x.state, ${fn}.is_unsafe_method(j.method) as "isUnsafeMethod",
+    `select j.id, j.method, j.path, j.supersede, x.state, ${fn}.is_unsafe_call(j) as "isUnsafeCall",
             ${fn}.own_doubt(j.id, x.outcome_unknown) as doubt, ${fn}.has_unrefused_call(j.id) as "hasUnrefusedCall",
             ${fn}.holds_replacement(j.id, x.outcome_unknown, null) as "holdsReplacement",
+            ${fn}.holds_replacement(j.id, x.outcome_unknown, 'rejected_by_upstream') as "holdsReplacementIfRejected",
             ${fn}.keeps_key_age(j, x.outcome_unknown, x.first_sent_at, now()) as "keepsKeyAge",
             ${fn}.age_ms(x.first_sent_at, now()) as "firstSentAgeMs"
        from sluice.jobs j

@@ -8,29 +8,33 @@
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import type { ClaimedJob, Method } from '../../../model/jobs/job.ts';
 import { tryForMs } from '../give-up.ts';
+import { type JobRequest, mayCreateRecord } from '../lookups/lookup.ts';
 
 export type Effect =
   | 'applied'
   | 'in_doubt'
   /** Not applied. The API has handled the call, so it may know the key. */
   | 'refused'
-  /** Not applied: a 503. The call counts as sent, so a change of the address holds its job. */
+  /** Not applied: a plain 503. The call counts as sent, so a change of the address holds its job. */
   | 'turned_away'
   /** Not applied: the call never left, or the API has said that it did not handle it. */
   | 'none';
 
-/** Of a response that is no success and no refusal. A 503 says that the server did not handle the request (RFC 9110, 15.6.4). */
-export function effectOfError(status: number): Effect {
-  return status === 503 ? 'turned_away' : 'in_doubt';
+/** Of a response that is no success and no refusal. @param isOfGateway as `isGatewayFailure` says */
+export function effectOfError(status: number, isOfGateway = false): Effect {
+  return status === 503 && !isOfGateway ? 'turned_away' : 'in_doubt';
 }
 
 /** Why a call that is in doubt must not be sent again. `declared`: `on_unknown` says so. */
 export type RepeatRisk = 'declared' | 'no_key' | 'key_expired';
 
-export type RepeatedCall = Pick<ClaimedJob, 'method' | 'supersede' | 'firstSentAgeMs'> &
+/** Without `path`, it stands for any call of its method that has no entry of `lookups`. */
+export type Call = Pick<ClaimedJob, 'method' | 'supersede'> & Partial<JobRequest>;
+export type RepeatedCall = Call &
+  Pick<ClaimedJob, 'firstSentAgeMs'> &
   Partial<Pick<ClaimedJob, 'maxAttempts' | 'lastCall'>>;
 export type RepeatTerms = Pick<Upstream, 'idempotency_header' | 'on_unknown' | 'key_ttl_s'> &
-  Partial<Pick<Upstream, 'retry' | 'retry_statuses'>> & {
+  Partial<Pick<Upstream, 'retry' | 'retry_statuses' | 'lookups'>> & {
     /** A run sends keys without knowing whether the API honours them. */
     readonly mayIgnoreKeys?: boolean;
   };
@@ -38,18 +42,23 @@ export type RepeatTerms = Pick<Upstream, 'idempotency_header' | 'on_unknown' | '
 /** null: the call may be sent again in `inMs` milliseconds, although an earlier one is in doubt. */
 export function repeatRisk(call: RepeatedCall, terms: RepeatTerms, inMs = 0): RepeatRisk | null {
   if (terms.on_unknown === 'hold') return 'declared';
-  if (terms.on_unknown === null && !call.supersede && mayActTwice(terms, call.method)) return 'no_key';
+  if (terms.on_unknown === null && !call.supersede && mayActTwice(terms, call)) return 'no_key';
   return keyMayBeForgotten(call, terms, inMs) ? 'key_expired' : null;
 }
 
 /** Whether even a repeat with a young key has a risk. */
-export function isNeverRepeated(call: Omit<RepeatedCall, 'firstSentAgeMs'>, terms: RepeatTerms): boolean {
-  return repeatRisk({ method: call.method, supersede: call.supersede === true, firstSentAgeMs: null }, terms) !== null;
+export function isNeverRepeated(call: Call, terms: RepeatTerms): boolean {
+  return repeatRisk({ ...call, firstSentAgeMs: null }, terms) !== null;
 }
 
 /** Whether a repeat of a call may have its effect again, whatever the user has declared. */
-export function mayActTwice(terms: RepeatTerms, method: Method): boolean {
-  return (terms.idempotency_header === null || terms.mayIgnoreKeys === true) && isUnsafeMethod(method);
+export function mayActTwice(terms: RepeatTerms, call: Call): boolean {
+  return (terms.idempotency_header === null || terms.mayIgnoreKeys === true) && isUnsafeCall(call, terms);
+}
+
+/** Whether only a key makes a repeat safe. Some APIs create with a PUT, and its entry of `lookups` says so. */
+export function isUnsafeCall(call: Call, terms: Pick<RepeatTerms, 'lookups'>): boolean {
+  return isUnsafeMethod(call.method) || (call.supersede !== true && mayCreateRecord(call, terms));
 }
 
 /** Unsafe to repeat: not idempotent (RFC 9110, 9.2.2). The RFC's own word "unsafe" would include PUT and DELETE. */
@@ -71,9 +80,10 @@ export function keyLeftMs(call: RepeatedCall, terms: KeyTerms): number {
 }
 
 /** Its method makes the repeat safe. If only its attempts count, `key_ttl_s` binds such a call too. */
-function needsNoKey({ method, maxAttempts = null, lastCall }: RepeatedCall, terms: KeyTerms): boolean {
+function needsNoKey(call: RepeatedCall, terms: KeyTerms): boolean {
+  const { method, maxAttempts = null, lastCall } = call;
   const { retry, idempotency_header } = terms;
   if (retry === undefined || tryForMs({ maxAttempts }, { ...terms, retry }) === 0) return false;
   const wasPacked = lastCall?.isRepeatable != null;
-  return method === 'GET' || (idempotency_header === null && !isUnsafeMethod(method) && !wasPacked);
+  return method === 'GET' || (idempotency_header === null && !isUnsafeCall(call, terms) && !wasPacked);
 }

@@ -7,7 +7,7 @@ import { holdsBeforeCall } from '../../../../system/job-values.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../../model/jobs/job.ts';
 import { mayFollowEffect } from '../redirect.ts';
-import { isUnsafeMethod, repeatRisk } from './effect.ts';
+import { type Call, isUnsafeCall, repeatRisk } from './effect.ts';
 
 export type Proof =
   /** The API has refused or never got each call. */
@@ -21,7 +21,7 @@ export type Proof =
   | { readonly is: 'same_pack'; readonly untilMs: number; readonly packId: string };
 
 /** A job, and its calls that may have taken effect. */
-export interface EarlierCalls extends Pick<ClaimedJob, 'method' | 'supersede' | 'maxAttempts' | 'firstSentAgeMs'> {
+export interface EarlierCalls extends Call, Pick<ClaimedJob, 'maxAttempts' | 'firstSentAgeMs'> {
   readonly isInDoubt: boolean;
   readonly hasCalls: boolean;
   readonly firstSentAt: Date | null;
@@ -56,7 +56,7 @@ export function proveRepeat(job: EarlierCalls, upstream: Upstream | undefined): 
   if (needsDecision) return proveSamePack(job, upstream);
   if (job.unexplained.some(mayFollowEffect) || !allowsRepeat(job, upstream, false)) return null;
   if (job.isPackRepeatable && !job.supersede && !job.isEntryRepeatable) return null;
-  if (!isUnsafeMethod(job.method) || job.supersede || job.isPackRepeatable) return { is: 'repeatable' };
+  if (!isUnsafeCall(job, upstream) || job.supersede || job.isPackRepeatable) return { is: 'repeatable' };
   if (!job.isUnchanged || job.unexplained.length > 0) return null;
   if (upstream.idempotency_header === null) return { is: 'repeatable' };
   return job.firstSentAt && { is: 'same_key', untilMs: keyKnownUntil(job.firstSentAt, upstream) };

@@ -48,6 +48,17 @@ export function findLookup(
   return null;
 }
 
+/** Whether an entry matches, even if no lookup can use the job's reference. A body that is no JSON meets each condition. */
+export function mayCreateRecord(
+  { method, path, body = null, bodyIsText }: Partial<JobRequest>,
+  { lookups = [] }: Pick<Upstream, 'lookups'>,
+): boolean {
+  return lookups.some((entry) => {
+    if (path === undefined || entry.method !== method || matchPath(entry.path, path) === null) return false;
+    return entry.body === undefined || body === null || bodyIsText || matchesBody(entry.body, parseJson(body));
+  });
+}
+
 /** null: the job's query lacks a parameter. */
 function fillPath(
   get: string,

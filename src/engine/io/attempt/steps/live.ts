@@ -4,7 +4,9 @@
  */
 
 import { refuseAccess } from '../../../decisions/outcome/accounts/refuse-access.ts';
+import { isUnsafeMethod } from '../../../decisions/outcome/doubts/effect.ts';
 import { decideSettlement } from '../../../decisions/outcome/settle.ts';
+import { exhausted } from '../../../decisions/outcome/settlement.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../../model/jobs/job.ts';
 import { toRow } from '../attempt-row.ts';
@@ -28,7 +30,11 @@ export function openLive(job: ClaimedJob, upstream: Upstream, caller: LiveCaller
     ...caller,
     job,
     refuse: () => refuseAccess(job, upstream),
-    read: (ended, context) =>
-      toRow(job, terms, decideSettlement(job, terms, ended.result, context), { ...ended, response: null }),
+    read(ended, context) {
+      const decided = decideSettlement(job, terms, ended.result, context);
+      // A gateway's page can be a throttle, although the call may have taken effect.
+      const isUnsafe = decided.code === 'of_gateway' && isUnsafeMethod(job.method);
+      return toRow(job, terms, isUnsafe ? { ...decided, next: exhausted } : decided, { ...ended, response: null });
+    },
   };
 }

@@ -67,10 +67,10 @@ for (const [name, upstream] of Object.entries({ with: {}, without: withoutAbsenc
 }
 
 t.test('such pages do not repeat a call for ever', async (t) => {
-  const { add, repeat, states } = await useLookedUpJobs(t, { retry: { max_throttles: 1, max_attempts: 1 } });
+  const { add, repeat, states } = await useLookedUpJobs(t, { retry: { max_throttles: 1, max_attempts: 2 } });
   await add(order('a'));
-  const requests = await repeat(6, ({ method }) => (method === 'GET' ? listing() : ofVarnish));
-  t.same(requests, [...create, ...search, ...create, ...search]);
+  const requests = await repeat(8, ({ method }) => (method === 'GET' ? listing() : ofVarnish));
+  t.same(requests, [...create, ...search, ...create, ...search, ...create, ...search]);
   t.same(await states(), { failed: 'a' });
 });
 
@@ -128,7 +128,7 @@ const keyed = { idempotency_header: 'Idempotency-Key' };
 for (const [name, status, upstream, meanwhile] of [
   ['a 503', 503, {}],
   ['a 503, which seals no pack', 503, keyed],
-  ["a gateway's error page, which seals no pack", ofVarnish, keyed],
+  ["a gateway's error page", ofVarnish, {}],
   ['its last attempt under a seal', 502, { ...keyed, outage: null, retry: { max_attempts: 1 } }],
   ['the end of its key', 502, { ...keyed, key_ttl_s: 60 }],
   ['a cancel has broken its seal', 502, keyed, ({ act }) => act('c', 'cancel')],

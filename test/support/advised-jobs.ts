@@ -1,10 +1,10 @@
-/** Jobs whose advice a test reads and follows, in strict mode. A test writes the API's responses. */
+/** Jobs whose advice a test reads and follows. A test writes the API's responses. */
 import type { Test } from 'tap';
 import { useLookedUpJobs } from './looked-up-jobs.ts';
 
 export async function useAdvisedJobs(t: Test, upstream = {}, options = {}) {
   const definition = { packs: [], lookups: [], outage: null, retry: { max_attempts: 1 }, ...upstream };
-  const store = await useLookedUpJobs(t, definition, {}, { app: { strict: true }, ...options });
+  const store = await useLookedUpJobs(t, definition, {}, options);
   const inject = (method, url, payload?, headers = {}) => store.app.app.inject({ method, url, payload, headers });
   /** Reads the batch of the job with this name. */
   const poll = async (name: string, path = '') =>

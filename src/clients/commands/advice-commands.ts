@@ -51,13 +51,14 @@ function toCommand(request: AdvisedRequest, caller: Caller): string {
 
 function toArguments({ path, body, idempotency_key: key }: AdvisedRequest): string[] | undefined {
   const { filter = {}, fresh_key, look_only, ...otherMembers } = body;
-  const { like_job, in_doubt, ...otherFilters } = filter as Record<string, unknown>;
+  const { like_job, state, in_doubt, ...otherFilters } = filter as Record<string, unknown>;
   if (Object.keys({ ...otherMembers, ...otherFilters }).length > 0) return undefined;
   if (path.startsWith(receiptPath)) return isArgument(key) ? ['job', 'receipt', key] : undefined;
   const [, , collection, id = '', action] = path.split('/');
   if (action !== 'retry' && action !== 'dismiss') return undefined;
   const flags = [
     ...(like_job === undefined ? [] : ['--like', String(like_job)]),
+    ...(state === undefined ? [] : ['--state', String(state)]),
     ...(in_doubt === undefined ? [] : ['--in-doubt', String(in_doubt)]),
     ...(fresh_key ? ['--fresh-key'] : []),
     ...(look_only ? ['--look-only'] : []),

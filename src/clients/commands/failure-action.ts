@@ -3,7 +3,7 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { print } from '../../system/terminal.ts';
 import { doubtNotes } from '../library/held-jobs.ts';
-import type { BatchRetried, FailureOptions } from '../library/index.ts';
+import type { FailureOptions } from '../library/index.ts';
 import { batchArguments } from './batch-arguments.ts';
 import { batchCommand } from './batch-command.ts';
 import { overtakenAdvice } from './failure-lines.ts';
@@ -16,9 +16,9 @@ import { fullJobId } from './short-ids.ts';
 const actions = {
   retry: {
     done: 'retried',
-    about: `Retries failed, held, expired and cancelled jobs, including jobs of duplicates. Succeeded and unfinished jobs do not change.
-A held job may already have taken effect. Check "sluice failures BATCH" first. --state failed retries only failed jobs.
-A service in strict mode skips jobs in doubt, unless --state held, --pack or --in-doubt names them.`,
+    about: `Retries failed and held jobs, including jobs of duplicates. Succeeded and unfinished jobs do not change.
+It skips a job whose call may have taken effect, unless --state held, --pack or --in-doubt names it. Check "sluice failures BATCH" first.
+It skips a cancelled or expired job, unless --state or --pack names it.`,
   },
   dismiss: {
     done: 'dismissed',
@@ -34,7 +34,7 @@ ${actions[action].about}
 
 Exit codes:
   ${exitCodes.ok}    done
-  ${exitCodes.notAll}    some jobs could not be ${actions[action].done}; "sluice explain KEY" says more about one of them
+  ${exitCodes.notAll}    some jobs were skipped; "sluice explain KEY" says more about one of them
   ${exitCodes.usage}    wrong arguments or environment
   ${exitCodes.unreachable}    the service could not be reached or is not ready
   ${exitCodes.refused}    refused: the batch does not exist, the job of --like is not a failure, or the API key has no access`;
@@ -80,25 +80,15 @@ export function failureActionCommand(action: Action): Command {
     const filter = like === undefined ? others : { ...others, like_job: await fullJobId(client, like, signal) };
     if (action === 'retry' && !lookOnly) print(await beforeRetry(client, batchId, { filter, signal }), 'stderr');
     const result = await client[`${action}Batch`](batchId, { filter, dryRun, signal, ...(lookOnly && { lookOnly }) });
-    if ('retried' in result && filter.state === undefined && !lookOnly) print(unnamedStates(result), 'stderr');
     const { skipped } = result;
     const jobs = 'retried' in result ? result.retried : result.dismissed;
-    const left = skipped === 0 ? '' : `, ${skipped} cannot be ${done}`;
+    const left = skipped === 0 ? '' : `, ${skipped} skipped`;
     print(`${jobs} ${jobs === 1 ? 'job' : 'jobs'} ${dryRun ? `to ${action}` : done}${left}`);
     if ('retried' in result && result.overtaken) print(`Overtaken: ${result.overtaken}. ${overtakenAdvice}`);
     if ('retried' in result) print(doubtNotes(result), 'stderr');
     if (action === 'retry' && jobs > 0 && !dryRun) print(`To follow: sluice watch ${batchArguments(batchId, client)}`);
     return skipped === 0 ? exitCodes.ok : exitCodes.notAll;
   });
-}
-
-/** The warning for a retry without `--state`. */
-function unnamedStates({ by_state }: BatchRetried): string[] {
-  const others = Object.entries(by_state)
-    .filter(([state]) => state !== 'failed')
-    .map(([state, jobs]) => `${jobs} ${state}`);
-  if (others.length === 0) return [];
-  return [`This retry includes jobs that have not failed: ${others.join(', ')}. --state failed leaves them out.`];
 }
 
 function httpStatus(text: string): number {

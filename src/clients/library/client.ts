@@ -310,7 +310,7 @@ export class SluiceClient {
     return (await this.call<FailureGroups>('GET', `${batchPath(batchId)}/failures`, options)).suspects;
   }
 
-  /** Retries failed, held, expired and cancelled jobs of the batch, unless `filter.state` names one state. */
+  /** Retries the failures of the batch. It skips cancelled and expired jobs, and jobs in doubt, unless the filter names them. */
   retryBatch(batchId: string, options: FailureOptions & RetryOptions = {}): Promise<BatchRetried> {
     return this.#actOnFailures(batchId, 'retry', options);
   }

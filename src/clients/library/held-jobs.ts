@@ -30,19 +30,19 @@ interface Selection {
   readonly state?: string;
   readonly reason?: string;
   readonly in_doubt?: boolean | string;
+  readonly pack_id?: string;
 }
 
 /** The warning before a retry of all jobs that a filter selects; undefined: it needs none. */
-export function repeatWarning({ state, reason, in_doubt }: Selection): string | undefined {
+export function repeatWarning({ state, reason, in_doubt, pack_id }: Selection): string | undefined {
   if (String(in_doubt) === 'false') return undefined;
-  if (state === 'cancelled') return cancelledInDoubtNote;
-  if (state !== 'held') return in_doubt === undefined ? undefined : inDoubtNote;
+  if (state !== 'held') return (in_doubt ?? pack_id) === undefined ? undefined : inDoubtNote;
   if (!mayHaveTakenEffect({ reason })) return inDoubtNote;
   return `Held calls may have taken effect, so a retry can apply them twice. ${checkFirst}`;
 }
 
 /**
- * How many of the jobs that a filter selects are held, and may have taken effect.
+ * How many of the jobs that a retry with this filter sends are held, and may have taken effect.
  * @param count the dry run of a retry
  */
 export async function countInDoubt<F extends Selection>(
@@ -50,6 +50,8 @@ export async function countInDoubt<F extends Selection>(
   count: (filter: F) => Promise<number>,
 ): Promise<number> {
   if ((filter.state ?? 'held') !== 'held' || filter.in_doubt === false) return 0;
+  // The retry skips them unless the filter names them.
+  if ((filter.state ?? filter.in_doubt ?? filter.pack_id) === undefined) return 0;
   let jobs = await count({ ...filter, state: 'held' });
   for (const reason of filter.in_doubt === undefined ? holdsBeforeCall : []) {
     const isSelected = (filter.reason ?? reason) === reason;

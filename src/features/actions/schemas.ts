@@ -101,7 +101,7 @@ export const retryNotes = {
     .int()
     .optional()
     .describe(
-      'Selected jobs in doubt whose call a retry could apply twice. Strict mode skips them. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true`',
+      'How many of the skipped jobs are in doubt, so that a retry could apply their calls twice. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true`',
     ),
   warnings: z
     .array(z.string())

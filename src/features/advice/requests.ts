@@ -141,9 +141,10 @@ function onJobs(action: 'retry' | 'dismiss', job: JobFacts, scope: Scope, when: 
   return post(`/v1/batches/${scope.batchId}/${action}`, when, body);
 }
 
-/** `like_job` selects exactly the group whose jobs were checked. */
-function filterOf({ jobId }: JobFacts, { inDoubt }: Scope): object {
-  return { like_job: jobId, ...(inDoubt === 0 && { in_doubt: false }) };
+/** `like_job` selects exactly the group whose jobs were checked. A retry takes a cancelled or expired job only by its state. */
+function filterOf({ jobId, state }: JobFacts, { inDoubt }: Scope): object {
+  const needsState = state === 'cancelled' || state === 'expired';
+  return { like_job: jobId, ...(needsState && { state }), ...(inDoubt === 0 && { in_doubt: false }) };
 }
 
 function onJob(action: 'retry' | 'dismiss' | 'cancel', { jobId, key }: JobFacts, when: When): AdvisedRequest {

@@ -24,14 +24,14 @@ import {
 } from './dead-letter-schemas.ts';
 import { dismissAction } from './dismiss-action.ts';
 import { actOnFailures, type FailureFilter, groupFailures } from './failures.ts';
-import { type RetryDependencies, retryAction } from './retry-action.ts';
+import { retryAction } from './retry-action.ts';
 import { dismissedSchema, failureGroupsSchema, showGroups } from './schemas.ts';
 
 const path = '/admin/dead-letter';
 const tags = ['dead letters'];
 const access = { scope: 'admin' } as const;
 
-export function adminDeadLetterRoutes(app: FastifyInstance, deps: RetryDependencies & LogDependencies): void {
+export function adminDeadLetterRoutes(app: FastifyInstance, deps: JobDependencies & LogDependencies): void {
   const typed = app.withTypeProvider<ZodTypeProvider>();
 
   typed.get(
@@ -92,7 +92,7 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: RetryDependenc
         operationId: 'redriveDeadLetters',
         summary: 'Redrive dead letters',
         description:
-          'Retries each as `POST /v1/jobs/{job_id}/retry` does: with new budgets, and with its key or (`fresh_key`) a new one. Dismissed jobs are never included. If the request breaks off, repeat it: it continues with the rest.',
+          'Retries each as `POST /v1/jobs/{job_id}/retry` does: with new budgets, and with its key or (`fresh_key`) a new one. Dismissed jobs are never included. Unless the request names them, it skips the jobs whose calls it could apply twice, which `in_doubt` counts. If the request breaks off, repeat it: it continues with the rest.',
         tags,
         body: redriveRequestSchema,
         errors: ['not_found', 'empty_filter'],
@@ -101,7 +101,6 @@ export function adminDeadLetterRoutes(app: FastifyInstance, deps: RetryDependenc
     },
     async (request) => {
       const action = retryAction({
-        strict: deps.strict,
         freshKey: request.body.fresh_key,
         lookOnly: request.body.look_only,
         isProven: request.body.filter?.safe_to_retry,

@@ -6,12 +6,13 @@ import { forTenant } from '../../db/database.ts';
 import { batchParameter } from '../../http/schemas.ts';
 import { type ActionResult, type JobAction, showCounts } from '../actions/act-on-jobs.ts';
 import { type LogDependencies, withLogLine } from '../actions/action-log.ts';
+import type { JobDependencies } from '../jobs/jobs.ts';
 import { adminDeadLetterRoutes } from './dead-letter-routes.ts';
 import { toFailureFilter } from './dead-letter-schemas.ts';
 import { dismissAction } from './dismiss-action.ts';
 import { actOnFailures, groupFailures } from './failures.ts';
 import { judgeRoute } from './judge-route.ts';
-import { type RetryDependencies, retryAction } from './retry-action.ts';
+import { retryAction } from './retry-action.ts';
 import {
   batchFailureRequestSchema,
   batchRetriedSchema,
@@ -24,7 +25,7 @@ import {
 const path = '/v1/batches/:batch_id';
 const tags = ['batches'];
 
-export async function failuresPlugin(app: FastifyInstance, deps: RetryDependencies & LogDependencies): Promise<void> {
+export async function failuresPlugin(app: FastifyInstance, deps: JobDependencies & LogDependencies): Promise<void> {
   adminDeadLetterRoutes(app, deps);
 
   const typed = app.withTypeProvider<ZodTypeProvider>();
@@ -54,7 +55,7 @@ export async function failuresPlugin(app: FastifyInstance, deps: RetryDependenci
         operationId: 'retryBatch',
         summary: 'Retry the failures of a batch',
         description:
-          'Retries the failed, held, expired and cancelled jobs behind the items of the batch, as `POST /v1/jobs/{job_id}/retry` does. Jobs of duplicates are included. Dismissed jobs are not retried. `in_doubt` counts the jobs whose calls it could apply twice; strict mode skips them. If the request breaks off, repeat it: it continues with the rest.',
+          'Retries the failed and held jobs behind the items of the batch, as `POST /v1/jobs/{job_id}/retry` does. Jobs of duplicates are included. Dismissed jobs are not retried. Unless the filter names them, it skips cancelled and expired jobs, and the jobs whose calls it could apply twice, which `in_doubt` counts. If the request breaks off, repeat it: it continues with the rest.',
         tags,
         params: batchParameter,
         body: batchRetryRequestSchema,
@@ -62,7 +63,7 @@ export async function failuresPlugin(app: FastifyInstance, deps: RetryDependenci
       },
     },
     async (request) => {
-      const action = retryAction({ strict: deps.strict, lookOnly: request.body?.look_only });
+      const action = retryAction({ lookOnly: request.body?.look_only });
       const done = await actOnBatch(deps, request, 'retry', action);
       return { retried: done.changed, ...showCounts(done) };
     },
@@ -92,7 +93,7 @@ export async function failuresPlugin(app: FastifyInstance, deps: RetryDependenci
 }
 
 function actOnBatch(
-  deps: RetryDependencies & LogDependencies,
+  deps: JobDependencies & LogDependencies,
   request: FastifyRequest<{ Params: { batch_id: string }; Body: z.output<typeof batchFailureRequestSchema> }>,
   name: string,
   action: JobAction,

@@ -6,21 +6,14 @@
 import { findJobsAfter, findLastDoubts, findUnsafeRepeats } from '../../engine/io/jobs/repeats.ts';
 import { idsOf, type JobAction, type Run } from '../actions/act-on-jobs.ts';
 import type { JobFilter } from '../jobs/job-filter.ts';
-import type { JobDependencies } from '../jobs/jobs.ts';
 import { type SelectedJob, selectJobs } from '../jobs/lists.ts';
 import { blockLaterHeads, blockLaterJobs, releaseLaterJobs } from './keep-order.ts';
 import { readHeldInPacks } from './queries.ts';
 import { retryable, retryableIn } from './retry.ts';
 import { type RetryOutcome, retryJobs } from './retry-jobs.ts';
-import { warnOfDoubts, warnOfSkips } from './retry-warnings.ts';
-
-export interface RetryDependencies extends JobDependencies {
-  /** A retry skips the jobs in doubt that the request does not name, and the later jobs of their ordering keys. */
-  readonly strict?: boolean;
-}
+import { warnOfDoubts, warnOfSkips, warnOfUnwanted } from './retry-warnings.ts';
 
 interface RetryOptions {
-  readonly strict?: boolean | undefined;
   readonly freshKey?: boolean;
   readonly lookOnly?: boolean | undefined;
   readonly isProven?: boolean | undefined;
@@ -30,7 +23,7 @@ interface RetryOptions {
 
 interface Choice {
   readonly jobs: readonly SelectedJob[];
-  /** The selected jobs that could apply a call twice, although the request does not name them. */
+  /** The selected jobs that are skipped, because they could apply a call twice. */
   readonly doubts: readonly string[];
   readonly partialPacks: readonly string[];
 }
@@ -50,12 +43,13 @@ export function retryAction(options: RetryOptions): JobAction {
     async step(run, selected) {
       const retry = { ...run, ...options };
       const { jobs, doubts, partialPacks } = await chooseJobs(retry, selected);
+      const unwanted = selected.filter((job) => isUnwanted(job, run.filter));
       const outcomes = await retryEach(retry, idsOf(jobs));
       return {
         changed: jobs.filter((_, at) => outcomes[at]!.kind === 'retried'),
         overtaken: outcomes.filter(({ kind }) => kind === 'overtaken').length,
         inDoubt: doubts.length,
-        warnings: { ...warnOfDoubts(retry, doubts), ...warnOfSkips(idsOf(jobs), outcomes) },
+        warnings: { ...warnOfDoubts(doubts), ...warnOfUnwanted(unwanted), ...warnOfSkips(idsOf(jobs), outcomes) },
         partialPacks,
       };
     },
@@ -63,13 +57,19 @@ export function retryAction(options: RetryOptions): JobAction {
 }
 
 async function chooseJobs(retry: Retry, selected: readonly SelectedJob[]): Promise<Choice> {
-  if (retry.lookOnly) return { jobs: selected, doubts: [], partialPacks: [] };
+  const wanted = selected.filter((job) => !isUnwanted(job, retry.filter));
+  if (retry.lookOnly) return { jobs: wanted, doubts: [], partialPacks: [] };
   const { skippedPacks, partialPacks } = await checkPacks(retry, retry.keepsPacks ? selected : []);
-  const jobs = selected.filter(({ sealedPack }) => sealedPack === null || !skippedPacks.includes(sealedPack));
+  const jobs = wanted.filter(({ sealedPack }) => sealedPack === null || !skippedPacks.includes(sealedPack));
   if (namesDoubts(retry.filter)) return { jobs, doubts: [], partialPacks };
   const doubts = await findRepeats(retry, idsOf(selected));
-  const skipped = new Set(retry.strict ? [...doubts, ...(await findJobsBehindDoubts(retry, idsOf(jobs), doubts))] : []);
+  const skipped = new Set([...doubts, ...(await findJobsBehindDoubts(retry, idsOf(jobs), doubts))]);
   return { jobs: jobs.filter(({ id }) => !skipped.has(id)), doubts, partialPacks };
+}
+
+/** A cancel or an expiry says that the call should not be made. Only a request that names the job or its state takes that back. */
+function isUnwanted({ state }: SelectedJob, { jobIds, packId, states }: JobFilter): boolean {
+  return (state === 'cancelled' || state === 'expired') && jobIds == null && packId == null && states?.length !== 1;
 }
 
 /** Such a request is a person's decision about the jobs in doubt that it selects. */

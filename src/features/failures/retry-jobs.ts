@@ -24,10 +24,12 @@ import type { TransactionClient } from '../../db/transaction.ts';
 import { fingerprint } from '../../engine/decisions/items/idempotency.ts';
 import { ensureLaneGroups } from '../../engine/io/definitions/lane-groups.ts';
 import { lockOrMakeLanes } from '../../engine/io/definitions/lanes.ts';
+import { readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
 import { findSearchable } from '../../engine/io/jobs/look-only.ts';
 import { findLostOperations } from '../../engine/io/jobs/operation-addresses.ts';
 import { findOvertaken, lockOrdersOf } from '../../engine/io/jobs/ordering-keys.ts';
 import { inDecision } from '../../engine/io/jobs/person-decision.ts';
+import { whyExcluded } from '../../engine/model/definitions/tenants.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import { holdsBeforeCall } from '../../system/job-values.ts';
 import { JsonReader } from '../../system/json/json-reader.ts';
@@ -45,6 +47,8 @@ export type RetryOutcome =
   | { readonly kind: 'no_lookup' }
   /** Its queue or its upstream is not defined any more. */
   | { readonly kind: 'undefined'; readonly queue: string; readonly upstream: string }
+  /** Its upstream excludes the tenant. The job would only be held, after taking a turn from other tenants. */
+  | { readonly kind: 'excluded'; readonly why: string }
   /** Its key was forgotten, and is another job's now. */
   | { readonly kind: 'key_taken' }
   /** Another job with its key and request may have done its work since (sql/jobs/reused-keys.sql). */
@@ -91,9 +95,11 @@ export async function retryJobs(database: Database, request: RetryRequest): Prom
     const repeated = await findRepeated(client, request.skipsRepeated ? jobs : []);
     const { freshKey, lookOnly = false, isProven = false } = request;
     const searchable = await findSearchable(client, lookOnly ? jobs.map(({ id }) => id) : []);
-    const clear = jobs.filter(({ id, reason, isUnknown, hasStoredError, replacedBy }) => {
+    const exclusions = await findExclusions(client, request.tenant, jobs);
+    const clear = jobs.filter(({ id, upstream, reason, isUnknown, hasStoredError, replacedBy }) => {
       const needsOwnKey =
         (isUnknown || reason === 'outcome_unknown') && !(request.escapesStoredError && hasStoredError);
+      if (exclusions.has(upstream)) outcomes.set(id, { kind: 'excluded', why: exclusions.get(upstream)! });
       if (freshKey && needsOwnKey) outcomes.set(id, { kind: 'outcome_unknown' });
       if (lookOnly && !searchable.has(id)) outcomes.set(id, { kind: 'no_lookup' });
       if (repeated.has(id)) outcomes.set(id, { kind: 'repeated', by: repeated.get(id)! });
@@ -175,6 +181,21 @@ async function findRepeated(
     [jobs.map(({ id }) => id)],
   );
   return new Map(rows.map(({ id, other }) => [id, other]));
+}
+
+/** Maps each upstream of these jobs that excludes the tenant to the reason. */
+async function findExclusions(
+  client: TransactionClient,
+  tenant: string,
+  jobs: readonly { readonly upstream: string }[],
+): Promise<Map<string, string>> {
+  const exclusions = new Map<string, string>();
+  const names = [...new Set(jobs.map(({ upstream }) => upstream))];
+  for (const [name, { tenants }] of await readDefinitions(client, 'upstreams', names)) {
+    const why = whyExcluded(tenant, { name, tenants });
+    if (why !== null) exclusions.set(name, why);
+  }
+  return exclusions;
 }
 
 async function findErased(client: TransactionClient, jobIds: readonly string[]): Promise<string[]> {

@@ -1,4 +1,4 @@
-/** What a retry of many jobs says about the jobs that it skips, or could apply twice. */
+/** What a retry of many jobs says about the jobs that it skips. */
 import type { Warnings } from '../actions/act-on-jobs.ts';
 import type { RetryOutcome } from './retry-jobs.ts';
 
@@ -16,19 +16,18 @@ export function warnOfUnsafe(unproven: string | undefined, outOfOrder: string | 
   return warnings;
 }
 
-export function warnOfDoubts(
-  { strict, dryRun }: { readonly strict?: boolean | undefined; readonly dryRun: boolean },
-  [first]: readonly string[],
-): Warnings {
+export function warnOfDoubts([first]: readonly string[]): Warnings {
   if (first === undefined) return {};
-  const risk = strict
-    ? 'Strict mode skips the jobs that in_doubt counts, and the later jobs of their ordering keys, because a retry could apply their calls twice.'
-    : 'This retry includes the jobs that in_doubt counts. Their calls may have taken effect, so it can apply them twice.';
-  const step =
-    strict || dryRun
-      ? `Decide about each job in doubt before you retry the rest. ${nextStep(first)}`
-      : `When they have ended, look for double records at the API. The first one is the job ${first}.`;
-  return { in_doubt: `${risk} ${step}` };
+  const skips =
+    'This retry skips the jobs that in_doubt counts, and the later jobs of their ordering keys, because it could apply their calls twice.';
+  return { in_doubt: `${skips} Decide about each job in doubt before you retry the rest. ${nextStep(first)}` };
+}
+
+export function warnOfUnwanted([first]: readonly { readonly state: string }[]): Warnings {
+  if (first === undefined) return {};
+  return {
+    unwanted: `This retry skips cancelled or expired jobs. If you still want their calls, retry with their state as a filter, such as "${first.state}".`,
+  };
 }
 
 export function warnOfSkips(jobIds: readonly string[], outcomes: readonly RetryOutcome[]): Warnings {
@@ -44,6 +43,8 @@ function describeSkip(jobId: string, outcome: RetryOutcome): string | null {
   switch (outcome.kind) {
     case 'outcome_unknown':
       return `With fresh_key, this retry skips the jobs whose outcome is unknown. ${nextStep(jobId)}`;
+    case 'excluded':
+      return `This retry skips jobs, because ${outcome.why}.`;
     case 'no_lookup':
       return `${lookOnlyRule}, and skips the others. ${nextStep(jobId)}`;
     case 'repeated':

@@ -22,7 +22,7 @@ export function retryableIn({ states }: JobFilter): RetryableState[] {
  * - The job has succeeded, is still active or was erased.
  * - A fresh key is requested, but the outcome of a call is unknown, and the API has not replayed a stored error.
  * - `lookOnly` is requested, but no lookup can decide the job.
- * - The upstream is deleted.
+ * - The upstream is deleted, or excludes the tenant.
  * - The key was forgotten, and another job has it now.
  *
  * Throws `overtaken` if the call could overwrite a newer one.
@@ -62,6 +62,8 @@ function whyNot(outcome: Exclude<RetryOutcome, { kind: 'retried' | 'overtaken' }
       return `${lookOnlyRule}. The explanation of the job has its next step`;
     case 'undefined':
       return `the queue "${outcome.queue}" or the upstream "${outcome.upstream}" is not defined any more`;
+    case 'excluded':
+      return outcome.why;
     case 'repeated':
     case 'key_taken':
       return 'its key was forgotten after its retention, and has been taken by another job since';

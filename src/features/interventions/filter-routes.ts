@@ -4,9 +4,9 @@ import { type ActionDependencies, actionRoute } from '../actions/action-route.ts
 import { cancelAction } from '../actions/cancel-action.ts';
 import { retryActionSchema } from '../actions/schemas.ts';
 import { dismissAction } from '../failures/dismiss-action.ts';
-import { type RetryDependencies, retryAction } from '../failures/retry-action.ts';
+import { retryAction } from '../failures/retry-action.ts';
 
-export function filterRoutes(app: FastifyInstance, deps: RetryDependencies & ActionDependencies): void {
+export function filterRoutes(app: FastifyInstance, deps: ActionDependencies): void {
   actionRoute(app, deps, cancelAction, {
     name: 'cancel',
     scope: 'submit',
@@ -14,12 +14,12 @@ export function filterRoutes(app: FastifyInstance, deps: RetryDependencies & Act
     description:
       'Cancels the `scheduled`, `ready` and `held` jobs, newest first. A running job counts as skipped: its call finishes, but is not repeated.',
   });
-  actionRoute(app, deps, ({ lookOnly }) => retryAction({ lookOnly, strict: deps.strict, keepsPacks: true }), {
+  actionRoute(app, deps, ({ lookOnly }) => retryAction({ lookOnly, keepsPacks: true }), {
     name: 'retry',
     scope: 'submit',
     summary: 'Retry many jobs',
     description:
-      'Retries each job as `POST /v1/jobs/{job_id}/retry` does, in their old order. It skips dismissed and overtaken jobs. Later jobs of their ordering keys wait for the next request, but for at most 30 s.',
+      'Retries each job as `POST /v1/jobs/{job_id}/retry` does, in their old order. It skips dismissed and overtaken jobs, and the jobs that `in_doubt` counts. Later jobs of their ordering keys wait for the next request, but for at most 30 s.',
     body: retryActionSchema,
   });
   actionRoute(app, deps, dismissAction, {

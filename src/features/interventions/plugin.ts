@@ -2,7 +2,6 @@
 import type { FastifyInstance } from 'fastify';
 import type { ActionDependencies } from '../actions/action-route.ts';
 import type { BatchDependencies } from '../batches/get-batch.ts';
-import type { RetryDependencies } from '../failures/retry-action.ts';
 import { batchRoutes } from './batch-routes.ts';
 import { filterRoutes } from './filter-routes.ts';
 import { jobRoutes } from './job-routes.ts';
@@ -11,10 +10,7 @@ export async function batchInterventionsPlugin(app: FastifyInstance, deps: Batch
   batchRoutes(app, deps);
 }
 
-export async function jobInterventionsPlugin(
-  app: FastifyInstance,
-  deps: RetryDependencies & ActionDependencies,
-): Promise<void> {
+export async function jobInterventionsPlugin(app: FastifyInstance, deps: ActionDependencies): Promise<void> {
   jobRoutes(app, deps);
   filterRoutes(app, deps);
 }

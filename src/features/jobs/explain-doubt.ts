@@ -12,7 +12,7 @@ import { findLookup, type JobRequest } from '../../engine/decisions/outcome/look
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
 import type { Ledger } from '../../engine/model/jobs/job.ts';
 
-export interface SentJob extends JobRequest, RepeatedCall, Pick<Ledger, 'outcomeUnknown'> {
+export interface SentJob extends JobRequest, Omit<RepeatedCall, keyof JobRequest>, Pick<Ledger, 'outcomeUnknown'> {
   /** What takes the place of its next call. */
   readonly question: 'lookup' | 'poll' | null;
   readonly retryPolls?: boolean;

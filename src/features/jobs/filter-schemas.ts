@@ -35,7 +35,7 @@ export const packIdFilter = z
 export const inDoubtFilter = z
   .boolean()
   .optional()
-  .describe('Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode');
+  .describe('Only jobs with this `in_doubt`. A retry with true can apply their calls twice');
 
 export const inDoubtParameter = z
   .enum(['true', 'false'])

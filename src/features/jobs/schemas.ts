@@ -355,7 +355,7 @@ export const lookOnlySchema = z
   .boolean()
   .optional()
   .describe(
-    "Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup, also in strict mode",
+    "Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup",
   );
 
 export const retryRequestSchema = z

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import type { Test } from 'tap';
 import { registerWorker } from '../../../src/engine/io/claim/leases.ts';
-import { createTestApp } from '../../support/app.ts';
 import { databaseNowMs, passTime } from '../../support/counted-clock.ts';
 import { emptyTables } from '../../support/empty-tables.ts';
 import { following } from '../../support/operations.ts';
@@ -18,9 +17,8 @@ const roundMs = 900_000;
 const overviewRoundMs = 180_000;
 
 /** All cases share one database and one connection, whose plans stay warm. */
-export async function useService(t: Test) {
-  const store = await usePackedJobs(t, {}, {}, { fresh: true, max: 1, countsClock: true });
-  return { ...store, strictApp: await createTestApp(t, store.database, { strict: true }) };
+export function useService(t: Test) {
+  return usePackedJobs(t, {}, {}, { fresh: true, max: 1, countsClock: true });
 }
 
 export class Script {
@@ -90,7 +88,7 @@ export class Script {
     refusals: readonly number[] = [],
     headers: Record<string, string> = { 'sluice-tenant': this.case.tenant },
   ) {
-    const { app } = this.case.isStrict ? this.service.strictApp : this.service.app;
+    const { app } = this.service.app;
     const { statusCode, body } = await app.inject({ method, url, payload, headers });
     assert(statusCode < 300 || refusals.includes(statusCode), `Sluice refuses ${method} ${url}: ${body}`);
     return JSON.parse(body || '{}');

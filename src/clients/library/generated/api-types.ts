@@ -1205,7 +1205,7 @@ export interface BatchRetried {
   skipped: number;
   /** How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none */
   overtaken?: number;
-  /** Selected jobs in doubt whose call a retry could apply twice. Strict mode skips them. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
+  /** How many of the skipped jobs are in doubt, so that a retry could apply their calls twice. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
   in_doubt?: number;
   /** For people: what to do about `in_doubt`, and why jobs were skipped */
   warnings?: string[];
@@ -1728,7 +1728,7 @@ export interface DismissDeadLettersInput {
      * @max 999
      */
     status?: number;
-    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice */
     in_doubt?: boolean;
     /**
      * Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now
@@ -3280,7 +3280,7 @@ export interface JobsActionInput {
       | "expired";
     /** Only jobs with this `reason`, such as `attempts_exhausted` */
     reason?: string;
-    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice */
     in_doubt?: boolean;
     /** Only jobs of this queue */
     queue?: string;
@@ -3374,7 +3374,7 @@ export interface JobsChanged {
   };
   /** How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none */
   overtaken?: number;
-  /** Selected jobs in doubt whose call a retry could apply twice. Strict mode skips them. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
+  /** How many of the skipped jobs are in doubt, so that a retry could apply their calls twice. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
   in_doubt?: number;
   /** For people: what to do about `in_doubt`, and why jobs were skipped */
   warnings?: string[];
@@ -3411,7 +3411,7 @@ export interface JobsErasureInput {
       | "expired";
     /** Only jobs with this `reason`, such as `attempts_exhausted` */
     reason?: string;
-    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice */
     in_doubt?: boolean;
     /** Only jobs of this queue */
     queue?: string;
@@ -3491,7 +3491,7 @@ export interface JobsRetryInput {
     state: "failed" | "cancelled" | "expired" | "held";
     /** Only jobs with this `reason`, such as `attempts_exhausted` */
     reason?: string;
-    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice */
     in_doubt?: boolean;
     /** Only jobs of this queue */
     queue?: string;
@@ -3556,7 +3556,7 @@ export interface JobsRetryInput {
   dry_run?: boolean;
   /** `next_cursor` of the response before, for the same `filter` and `dry_run` */
   cursor?: string | null;
-  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup, also in strict mode */
+  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup */
   look_only?: boolean;
 }
 
@@ -4940,7 +4940,7 @@ export interface RedriveInput {
      * @max 999
      */
     status?: number;
-    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice */
     in_doubt?: boolean;
     /**
      * Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now
@@ -4966,7 +4966,7 @@ export interface RedriveInput {
    * @default false
    */
   dry_run?: boolean;
-  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup, also in strict mode */
+  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup */
   look_only?: boolean;
   /**
    * Send a new idempotency key with each; jobs with a call whose outcome is unknown are skipped
@@ -4983,7 +4983,7 @@ export interface Redriven {
   skipped: number;
   /** How many of the skipped jobs a later job of their ordering key has overtaken. Left out if there is none */
   overtaken?: number;
-  /** Selected jobs in doubt whose call a retry could apply twice. Strict mode skips them. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
+  /** How many of the skipped jobs are in doubt, so that a retry could apply their calls twice. Left out if there is none, or if the request names them by `job_ids`, `pack_id`, `"state": "held"` or `"in_doubt": true` */
   in_doubt?: number;
   /** For people: what to do about `in_doubt`, and why jobs were skipped */
   warnings?: string[];
@@ -9006,7 +9006,7 @@ export type RetryBatchPayload = {
      * @format uuid
      */
     pack_id?: string;
-    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice */
     in_doubt?: boolean;
     /**
      * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
@@ -9024,7 +9024,7 @@ export type RetryBatchPayload = {
    * @default false
    */
   dry_run?: boolean;
-  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup, also in strict mode */
+  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup */
   look_only?: boolean;
 } | null;
 
@@ -9063,7 +9063,7 @@ export type DismissBatchPayload = {
      * @format uuid
      */
     pack_id?: string;
-    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice, also in strict mode */
+    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice */
     in_doubt?: boolean;
     /**
      * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
@@ -9304,7 +9304,7 @@ export interface CancelJobParams {
 export type CancelJobData = Job;
 
 export type RetryJobPayload = {
-  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup, also in strict mode */
+  /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup */
   look_only?: boolean;
   /**
    * Send a new idempotency key, for an API that replays the errors it has stored under the old one. Refused while the outcome of a call is not known, unless the latest call got a stored error other than a 409

@@ -9,14 +9,18 @@ export interface Steps {
   readonly retried: Set<'failed' | 'expired' | 'cancelled' | 'held'>;
   /** The indexes of single items that are retried if they are held. The service holds an item that replaces a call in doubt. */
   readonly released: Set<number>;
+  /** The ended jobs that `--retry-held` lists. They are retried even if they are in doubt. */
+  readonly listedJobs: string[];
 }
 
 export function noSteps(): Steps {
-  return { doneKeys: [], retried: new Set(), released: new Set() };
+  return { doneKeys: [], retried: new Set(), released: new Set(), listedJobs: [] };
 }
 
 /** With a body, the row has a complete answer. */
 const evidence = { body: '', note: 'a person has checked that the call took effect' };
+
+const howToSendDoubts = 'If these calls had no effect, --retry together with --retry-held sends them.';
 
 /** Returns what the service has said about jobs in doubt. */
 export async function carryOut(
@@ -27,8 +31,15 @@ export async function carryOut(
 ): Promise<string[]> {
   const notes: string[] = [];
   for (const key of steps.doneKeys) await client.putReceipt(key, evidence, { signal }).catch(unlessMovedOn);
-  for (const state of steps.retried)
-    notes.push(...doubtNotes(await client.retryBatch(batchId, { filter: { state }, signal })));
+  for (const jobId of steps.listedJobs) await client.retryJob(jobId, { signal }).catch(unlessMovedOn);
+  for (const state of steps.retried) {
+    // `--retry-held` also decides about the ended calls in doubt. They go first, because later jobs would overtake them.
+    const decidesDoubts = state !== 'held' && steps.retried.has('held');
+    for (const doubt of decidesDoubts ? [{ in_doubt: true }, { in_doubt: false }] : [{}]) {
+      const retried = await client.retryBatch(batchId, { filter: { state, ...doubt }, signal });
+      notes.push(...doubtNotes(retried), ...(retried.in_doubt ? [howToSendDoubts] : []));
+    }
+  }
   if (steps.released.size === 0 || steps.retried.has('held')) return notes;
   for await (const { index, verdict, job_id } of client.batchItems(batchId, { state: 'held' }, { signal })) {
     if (verdict === 'conflict' || !steps.released.has(index)) continue;

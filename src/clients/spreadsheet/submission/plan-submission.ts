@@ -108,11 +108,14 @@ export async function planSubmission(
   let [knownRows, conflicts] = [0, 0];
   let isPlain = own.changed !== 'some' && !options.again && options.unfinishedAgain === undefined;
   if (options.retryHeld === true) steps.retried.add('held');
+  const listed = numbersIn(listDoubts.length > 0 ? false : options.retryHeld);
   for (let index = 0; index < count; index++) {
     const { call, decision, repeat } = rowAt(index);
     const isFirst = first[index] === index;
     countRow(summary, { index, number: calls.numberOf(index), isFirst, call, decision });
     if (isFirst && call !== undefined) addSteps(steps, index, call, decision);
+    if (decision.action === 'retry' && call?.state === 'failed' && listed.has(calls.numberOf(index)))
+      steps.listedJobs.push(call.name!.jobId!);
     repeats[index] = repeat;
     sent[index] = Number(isSent(decision) && !isOnlyPolled(decision));
     const keepsJob = 'call' in decision;

@@ -9,6 +9,7 @@ import { thisFile } from '../../../support/this-file.ts';
 const { url, client, key, database } = await useComposedService(thisFile);
 const api = await startRecordingApi(thisFile, (response, request) => {
   const status = Number(request.url.slice(1));
+  if (status === 503) return void response.writeHead(503, { server: 'Varnish', 'retry-after': '1' }).end('no backend');
   response.writeHead(status, status === 429 ? { 'retry-after': '600' } : {}).end('{}');
 });
 
@@ -63,6 +64,14 @@ t.test('live calls begin no outage', async (t) => {
   await client.putUpstream('failing', api.url, { gateway: true, rewrite_urls: false, outage: { failures: 2 } });
   for (let nth = 0; nth < 3; nth += 1) t.equal(await call('failing/502'), 502);
   t.strictSame((await client.call<{ cooldowns: unknown }>('GET', '/admin/upstreams/failing')).cooldowns, []);
+});
+
+t.test("a live POST gets a gateway's page for a failed server, and is not repeated", async (t) => {
+  await client.putUpstream('cached', api.url, { gateway: true, rewrite_urls: false });
+  const before = api.requests.length;
+  const response = await fetch(`${url}/gateway/cached/503`, { method: 'POST', headers: { 'x-api-key': key } });
+  t.strictSame([response.status, await response.text()], [503, 'no backend']);
+  t.equal(api.requests.length - before, 1);
 });
 
 t.test("an operator's cooldown holds live calls, even if its reason is the word outage", async (t) => {

@@ -39,7 +39,8 @@ t.test('a replacement is held if a second call is unsafe, and the list of calls 
     ['running-after-503', {}, {}, [503, 409], true],
     ['turned-away', {}, {}, [503], false],
     ['put', {}, { method: 'PUT' }, [504], false],
-    ['rejected', {}, {}, [504, 422], false],
+    ['rejected', {}, {}, [504, 422], true],
+    ['rejected-put', {}, { method: 'PUT' }, [504, 422], false],
     ['supersede', {}, { ordering_key: 'record', supersede: true }, [504], false],
     ['upsert', { packs: [{ ...entry, repeatable: true }] }, upsert, [504], false],
     ['keyless-rule', { ...keyless, ...retryRule }, {}, [504], false],
@@ -56,22 +57,6 @@ t.test('a replacement is held if a second call is unsafe, and the list of calls 
     t.strictSame([(await job(`new-${name}`)).state, call.outcome_unknown], [isHeld ? 'held' : 'ready', isHeld], name);
     await act(`new-${name}`, 'cancel');
   }
-});
-
-t.test('the replacement of a rejected job has a warning only if that job is in doubt, also in a replay', async (t) => {
-  const { add, respond, app } = await setup(t);
-  await add(create('doubt'));
-  await respond(504);
-  await add(create('sure'));
-  await respond(422);
-  const replace = async (name: string) => {
-    const payload = { items: [create(`new-${name}`, { upstream: 'api', method: 'POST', path: '/', replaces: name })] };
-    const headers = { 'idempotency-key': name };
-    return (await app.app.inject({ method: 'POST', url: '/v1/batches', headers, payload })).json();
-  };
-  for (const which of ['first', 'replay']) t.match((await replace('doubt')).warnings?.[0], /second record/, which);
-  const { counts, warnings } = await replace('sure');
-  t.strictSame([counts.accepted, warnings], [1, undefined]);
 });
 
 t.test('a retry rule declares only the repeat under the same key safe', async (t) => {
@@ -177,5 +162,7 @@ t.test('a lost call under an old key forbids another fresh key, and both ways ou
   await store.drain(storedError(502));
   await store.retryFresh('a');
   await store.add(create('c', { replaces: 'b' }));
+  t.equal((await store.job('c')).state, 'held');
+  await store.act('c', 'retry');
   t.strictSame((await store.drain(response(201))).sort(), ['a', 'c']);
 });

@@ -7,7 +7,9 @@ import { runFile } from '../../../../../../src/clients/spreadsheet/commands/run.
 import { claimJobs } from '../../../../../../src/engine/io/claim/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../../../../src/engine/io/settle/settle-jobs.ts';
 import { heldUnknown, newWorker, settleRow } from '../../../../../support/claims.ts';
+import { eventually } from '../../../../../support/eventually.ts';
 import { defaults, useIntake } from '../../../../../support/intake.ts';
+import { exhausted } from '../../../../../support/ordered-jobs.ts';
 import { containing, strictly } from '../../../../../support/patterns.ts';
 import { startProgram } from '../../../../../support/program.ts';
 
@@ -75,19 +77,47 @@ t.test('a retry first says that held calls may have taken effect, unless they we
   });
   const lost = await hold('b', heldUnknown);
   const stderr = /^1 held call may have taken effect.*\n.*PUT \/v1\/receipts\?key=KEY/s;
-  const [dry, failedOnly, neverSent, decided] = await Promise.all([
-    retry(lost, '--dry-run'),
+  const [unnamed, dry, failedOnly, neverSent, decided] = await Promise.all([
+    retry(lost),
+    retry(lost, '--state', 'held', '--dry-run'),
     retry(lost, '--state', 'failed'),
     retry(unsent, '--state', 'held'),
     retry(lost, '--in-doubt', 'false'),
   ]);
   t.match(dry, strictly({ code: 0, stdout: /^1 job to retry\n$/, stderr }));
-  t.match(dry.stderr, /includes jobs that have not failed: 1 held\. --state failed/);
-  t.match(dry.stderr, /^In doubt: 1\. /m);
+  t.match(
+    unnamed,
+    strictly({ code: 1, stdout: /^0 jobs retried, 1 skipped\n$/, stderr: /^In doubt: 1\. This retry skips/ }),
+  );
   t.hasStrict(decided, { code: 0, stdout: '0 jobs retried\n', stderr: '' });
   t.strictSame(await client.retryFailed(lost), { retried: 0, skipped: 0, by_state: {} });
   t.same([failedOnly.stderr, neverSent.stderr], ['', '']);
-  t.match(await retry(lost), strictly({ code: 0, stdout: /^1 job retried\n/, stderr }));
+  t.match(await retry(lost, '--state', 'held'), strictly({ code: 0, stdout: /^1 job retried\n/, stderr }));
+});
+
+t.test('a failed row in doubt is sent again only with both --retry and --retry-held', async (t) => {
+  const { run, hold, intake } = await setup(t, '{"idempotency_key":"a"}\n{"idempotency_key":"b"}\n');
+  await intake.putUpstream('api', { idempotency_header: null });
+  for (const key of 'ab') await hold(key, exhausted);
+  const calls = async () => {
+    const workerId = await newWorker(intake.database);
+    const { jobs } = await claimJobs(intake.database, { workerId, slots: 2 });
+    await settleJobs(
+      intake.database,
+      workerId,
+      jobs.map((job) => settleRow(job)),
+    );
+    return jobs.map((job) => job.idempotencyKey).join('') || false;
+  };
+  t.match((await run({ retry: true })).text, /In doubt: 2\..*\n.*--retry together with --retry-held/);
+  t.equal(await calls(), false);
+  for (const [retryHeld, key] of [
+    [[2], 'b'],
+    [true, 'a'],
+  ] as const) {
+    const [, sent] = await Promise.all([run({ retry: true, retryHeld }), eventually('a call', calls)]);
+    t.equal(sent, key);
+  }
 });
 
 t.test('the progress and the summary of a batch show its rejected and conflicting items', async (t) => {

@@ -1,11 +1,11 @@
-/** A strict retry of more jobs than one request handles. */
+/** A retry of more jobs than one request handles. */
 import t from 'tap';
 import { heldUnknown } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
 
-t.test('strict mode skips the later jobs of the ordering key, also after a cursor', async (t) => {
-  const store = await useOrderedJobs(t, { app: { strict: true } });
+t.test('a retry skips the jobs behind one in doubt in its ordering key, also after a cursor', async (t) => {
+  const store = await useOrderedJobs(t);
   const post = async (url: string, payload: object) =>
     (await store.app.app.inject({ method: 'POST', url, payload })).json();
   await store.putUpstream('api', { idempotency_header: null });

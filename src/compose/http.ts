@@ -41,7 +41,6 @@ export async function startHttp(
     memory,
     secrets: config.secrets,
     readSecret: secretsOfWorker(config),
-    strict: config.strict,
     vault,
     signsCallbacks: config.signsCallbacks,
     keyRetentionDays: config.keyRetentionDays,

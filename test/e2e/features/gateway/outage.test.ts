@@ -68,10 +68,10 @@ t.test('live calls begin no outage', async (t) => {
 
 t.test("a live POST gets a gateway's page for a failed server, and is not repeated", async (t) => {
   await client.putUpstream('cached', api.url, { gateway: true, rewrite_urls: false });
-  const before = api.requests.length;
+  const before = api.seen.length;
   const response = await fetch(`${url}/gateway/cached/503`, { method: 'POST', headers: { 'x-api-key': key } });
   t.strictSame([response.status, await response.text()], [503, 'no backend']);
-  t.equal(api.requests.length - before, 1);
+  t.equal(api.seen.length - before, 1);
 });
 
 t.test("an operator's cooldown holds live calls, even if its reason is the word outage", async (t) => {

@@ -136,7 +136,7 @@ t.test('a cancelled job can return to its sealed pack, which then keeps its key'
   await act(store, 'cancel', { idempotency_key: 'a' });
   await store.later();
   t.strictSame([await store.work(), await store.states()], [[], { cancelled: 'a', held: 'b' }]);
-  t.has(await act(store, 'retry', { state: 'cancelled' }), { changed: 1 });
+  t.has(await act(store, 'retry', { state: 'cancelled', in_doubt: true }), { changed: 1 });
   t.strictSame([await store.work(), await store.states()], [[], { held: 'ab' }]);
   await act(store, 'retry', { state: 'held' });
   t.strictSame(await store.work(), calls);
@@ -174,7 +174,7 @@ t.test('the time of a failure selects the jobs of an old batch, in each list and
   }
   for (const url of ['/admin/dead-letter/redrive', `/v1/batches/${batch_id}/retry`]) {
     const response = await store.app.app.inject({ method: 'POST', url, payload: { filter: period, dry_run: true } });
-    t.strictSame(response.json().by_state, { failed: 1, held: 1 }, url);
+    t.hasStrict(response.json(), { by_state: { failed: 1 }, skipped: 1, in_doubt: 1 }, url);
   }
   t.has(await act(store, 'retry', { state: 'failed', ...period }), { changed: 1 });
   t.strictSame(await statesOf(store, 'early', 'during', 'late'), ['failed', 'ready', 'failed']);

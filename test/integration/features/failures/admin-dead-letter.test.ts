@@ -105,14 +105,14 @@ t.test('a redrive by filter takes what it fits, keeps keys, and says how many', 
   t.match(await send({ filter: {} }), strictly({ status: 422, body: { code: 'empty_filter' } }));
   t.hasStrict((await send({ filter: {}, all: true, dry_run: true })).body, {
     in_doubt: 1,
-    redriven: 2,
-    skipped: 0,
-    by_state: { failed: 1, held: 1 },
+    redriven: 1,
+    skipped: 1,
+    by_state: { failed: 1 },
   });
   t.same(await keys(), ['c', 'b'], 'a dry run only counts');
-  t.match(await send({ filter: {}, all: true }), strictly({ status: 200, body: { redriven: 2, skipped: 0 } }));
-  t.same(await keys(), []);
-  t.equal(await stateOf(c.job), 'ready');
+  t.match(await send({ filter: {}, all: true }), strictly({ status: 200, body: { redriven: 1, skipped: 1 } }));
+  t.same(await keys(), ['c']);
+  t.equal(await stateOf(c.job), 'held');
 });
 
 t.test(
@@ -257,9 +257,9 @@ t.test('a batch retries and dismisses the failures behind its items, also those 
   ]);
   t.hasStrict((await send({ dry_run: true }, `${batch}/retry`)).body, {
     in_doubt: 1,
-    retried: 3,
-    skipped: 0,
-    by_state: { failed: 1, held: 1, cancelled: 1 },
+    retried: 1,
+    skipped: 2,
+    by_state: { failed: 1 },
   });
   t.same((await send({ filter: { status: 422 } }, `${batch}/retry`)).body, {
     retried: 1,
@@ -267,7 +267,11 @@ t.test('a batch retries and dismisses the failures behind its items, also those 
     by_state: { failed: 1 },
   });
   t.same((await send({ filter: { state: 'held' } }, `${batch}/dismiss`)).body, { dismissed: 1, skipped: 0 });
-  t.same((await send({}, `${batch}/retry`)).body, { retried: 1, skipped: 0, by_state: { cancelled: 1 } });
+  t.same((await send({ filter: { state: 'cancelled' } }, `${batch}/retry`)).body, {
+    retried: 1,
+    skipped: 0,
+    by_state: { cancelled: 1 },
+  });
   t.same(await Promise.all([a.job, b.job, c, other.job].map(stateOf)), ['ready', 'held', 'ready', 'failed']);
   t.equal((await send({}, `/v1/batches/${a.job}/retry`)).status, 404);
 });

@@ -72,8 +72,8 @@ t.test('a redrive holds later jobs back also if it takes longer than its lease',
   const query = database.query.bind(database);
   let pages = 0;
   t.capture(database, 'query', async (text: string, ...rest: []) => {
-    // One page is read to block the heads, and one to retry the jobs.
-    if (text.includes('with candidate')) {
+    // One page is read to block the heads, and one to retry the jobs. A later read looks for jobs in doubt.
+    if (text.includes('with candidate') && pages < 2) {
       await clock.pass(20_000);
       if (++pages > 1) sent.push(...(await store.work()));
     }
@@ -138,7 +138,8 @@ for (const method of ['PUT', 'PATCH']) {
       await store.putUpstream('api', failsErrors);
       const batch = `/v1/batches/${(await store.job('a1')).batch_id}`;
       await post(store, `${batch}/judge`);
-      t.equal((await post(store, `${batch}/retry`)).retried, 3);
+      const filter = { state: (await store.job('a1')).state };
+      t.equal((await post(store, `${batch}/retry`, { filter })).retried, 3);
       t.strictSame(await workOff(store), names);
     },
   );

@@ -19,7 +19,7 @@ t.test('held jobs are cancelled by filter, and their retry sends only the missin
   await lose(order('a'), order('b'), order('c'), order('d', { body: {} }));
   await define({ lookups: [lookup] });
   await send('/v1/jobs/cancel', { filter: { upstream: 'api' } });
-  t.has(await send('/v1/jobs/retry', { filter: { state: 'cancelled' } }), { changed: 4, in_doubt: 4 });
+  t.has(await send('/v1/jobs/retry', { filter: { state: 'cancelled', in_doubt: true } }), { changed: 4 });
   const found = { a: listing('a'), b: listing(), c: listing('other') };
   t.same(await after(100, ({ names }) => found[names]), gets('abc'));
   await after(0, created);

@@ -54,13 +54,13 @@ t.test('an operator acts on the jobs of one shop', async (t) => {
     t.match(await sluice('jobs cancel --upstream shops'), strictly({ code: 0, stderr: /--tenant/ }));
   });
 
-  await t.test('a dry run counts, and a retry of cancelled jobs warns and skips a dismissed job', async (t) => {
+  await t.test('a dry run counts, and a retry of cancelled jobs skips a dismissed job', async (t) => {
     t.equal((await sluice(`jobs cancel ${north} --dry-run`)).stdout, '2 jobs to cancel: 2 ready\n');
     t.match(await sluice(`jobs cancel ${north}`), strictly({ code: 0, stdout: '2 jobs cancelled: 2 ready\n' }));
     t.equal((await sluice(`jobs dismiss ${north} --metadata {"buyer":0}`)).stdout, '1 job dismissed: 1 cancelled\n');
     t.match(
       await sluice(`jobs retry ${north} --state cancelled`),
-      strictly({ code: 1, stdout: /^1 job retried.*\nSkipped: 1/, stderr: /apply them twice/ }),
+      strictly({ code: 1, stdout: /^1 job retried.*\nSkipped: 1/ }),
     );
     t.strictSame(await states(), ['cancelled', 'ready', 'ready']);
   });

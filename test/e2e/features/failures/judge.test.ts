@@ -123,7 +123,7 @@ t.test(
     await setRules({ ...refuses, then: 'fail' });
     t.same(await batch.judge(), changed({ held: 2 }));
     await send('/v1/receipts/POST%20over', { status: 200 }, 'PUT');
-    await send(`${batch.path}/retry`);
+    await send(`${batch.path}/retry`, { filter: { state: 'held' } });
     await batch.reach('succeeded failed');
     t.same(await batch.judge(), changed());
   },

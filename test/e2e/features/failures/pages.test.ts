@@ -59,7 +59,7 @@ t.test('a maintenance page is suspect, and with its proposed rule, each call is 
   t.has(await api.judge(id), { held: 0, failed: 0, succeeded: 0 }, 'held jobs wait for a person');
 
   pages = 4;
-  await api.send('POST', `/v1/batches/${id}/retry`, {});
+  await api.send('POST', `/v1/batches/${id}/retry`, { filter: { state: 'held' } });
   t.has(await api.completed(id), { jobs: { succeeded: 3 }, suspects: 0 });
   t.strictSame(applied.sort(), numbered(3));
 });

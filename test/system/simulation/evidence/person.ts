@@ -104,7 +104,8 @@ export class Person {
       selected.filter(({ in_doubt }) => !(isNarrowed && in_doubt)),
       isWarned && !isNarrowed,
     );
-    await post(path, { filter: isNarrowed ? { ...filter, in_doubt: false } : filter });
+    if (isWarned && !isNarrowed) await post(path, { filter: { ...filter, in_doubt: true } });
+    await post(path, { filter: isWarned ? { ...filter, in_doubt: false } : filter });
     return false;
   }
 

@@ -33,12 +33,15 @@ export interface KnownUpstream extends Upstream {
 export const unreadableRemedy =
   'A later version has probably stored it. Upgrade this replica, or remove the field through a replica of that version.';
 
+/** Takes the place of a field that has no default. */
+const standIns: Partial<Record<DefinitionKind, object>> = { upstreams: { base_url: 'https://unknown.invalid' } };
+
 export function readDefinition<K extends DefinitionKind>(kind: K, name: string, stored: unknown): Reading<K> {
   const schema = withoutChecks<z.ZodObject>(schemas[kind]);
   const { value, issues } = checkShape(schema, stored);
   if (issues === undefined) return { definition: value as DefinitionOf[K], unreadable: null };
   return {
-    definition: schema.parse(soundFields(schema, stored)) as DefinitionOf[K],
+    definition: schema.parse({ ...standIns[kind], ...soundFields(schema, stored) }) as DefinitionOf[K],
     unreadable: describe(kind, name, issues),
   };
 }

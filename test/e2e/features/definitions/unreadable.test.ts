@@ -31,6 +31,7 @@ for (const [what, table, name, pointer, addition] of [
   ['a field of an upstream', 'upstreams', 'api', '/later', { later: true }],
   ['a field of its retry', 'upstreams', 'api', '/retry/later', { retry: { later: 1 } }],
   ['a value in a rule', 'upstreams', 'api', '/rules/0/then', { rules: [{ then: 'later' }] }],
+  ['a form of its address', 'upstreams', 'api', '/base_url', { base_url: ['https://api.example.test'] }],
   ['a field of a queue', 'queues', 'own', '/later', { later: true }],
 ]) {
   t.test(`with ${what} that is unknown, only its own jobs wait, and nothing drops it`, async (t) => {

@@ -28,7 +28,7 @@ import { soundFields } from '../../model/definitions/sound-fields.ts';
 import { foreignFieldsOf, periodFieldOf } from '../../model/windows/rate-window.ts';
 import { credentialsSchema } from '../credentials/schema.ts';
 import { findAccountFaults, termsOfAccount, termsOfUpstream } from './account-faults.ts';
-import { checkAccount } from './check-account.ts';
+import { checkAccount, limitsNamedBy } from './check-account.ts';
 import { type CheckOptions, upstreamIssues } from './check-upstream.ts';
 import { headerForms } from './faults.ts';
 import { givenCredentialsIssues, withoutCredentials } from './given-credentials.ts';
@@ -48,7 +48,7 @@ export interface KnownNames {
   /** The stored definitions that the accounts in the input name. */
   readonly ofAccounts?: {
     readonly upstreams: ReadonlyMap<string, Upstream>;
-    readonly rateLimits: ReadonlyMap<string, RateLimit>;
+    readonly rateLimits: ReadonlyMap<string, Partial<RateLimit>>;
   };
 }
 
@@ -151,7 +151,13 @@ function faultsOfAccounts(json: unknown): Issue[] {
 
 /** The issues of a config file that no stored definition can cure. The file may use names that only the database has. */
 export function checkWithoutDatabase(json: unknown, options: CheckOptions): Issue[] {
-  return checkDefinitions(json, namesOfEmptyDatabase, options).filter((issue) => !isAboutName(issue));
+  const accounts = Object.values(membersOf(membersOf(json).accounts)).flatMap((each) => Object.values(membersOf(each)));
+  // A limit without known fields fits every account.
+  const rateLimits = new Map(accounts.flatMap(limitsNamedBy).map((name) => [name, {}]));
+  const known: KnownNames = { ...namesOfEmptyDatabase, ofAccounts: { upstreams: new Map(), rateLimits } };
+  return checkDefinitions(json, known, options).filter(
+    ({ code }) => code !== 'unknown_upstream' && code !== 'unknown_queue',
+  );
 }
 
 /** Whether the issue concerns another definition that is named. Its pointer counts from the file, or from an account. */

@@ -1,10 +1,9 @@
 /**
- * The blocks that one snapshot of the overview touches, with 1,000 tenants of which ten are busy. The functions of this
- * checkout and of the previous release read the same database. Each row adds its jobs to those of the rows before.
+ * The blocks that one snapshot of the overview touches, with 1,000 tenants of which ten are busy. This checkout and the
+ * previous release each have their own database, with the same jobs. Each row adds its jobs to those of the rows before.
  */
 import { join } from 'node:path';
 import type { Database } from '../../src/db/database.ts';
-import { fn } from '../../src/db/functions.ts';
 import { TestClient } from '../../test/support/client.ts';
 import { endReadyJobs } from '../../test/support/end-ready-jobs.ts';
 import { adminKey, type Options, type Scene } from './scene.ts';
@@ -31,22 +30,18 @@ const rows: readonly Row[] = [
   { name: 'ten have 50,000 held jobs', state: 'held', tenants: busyTenants, jobs: 50_000 },
 ];
 
+/** A database, and the schema with the functions of the build that has created it. */
+interface Installed {
+  readonly database: Database;
+  readonly schema: string;
+}
+
 export async function overview(scene: Scene, options: Options): Promise<void> {
-  const { database, previousFn } = await installBoth(scene, options);
-  await database.query(`
-    with made as (insert into sluice.lane_groups (queue, upstream) values ('default', 'api') returning id)
-    insert into sluice.lanes (group_id, tenant, partition_key, closed_by, opens_at)
-    select id, 'team-' || n, '', case when n >= ${busyTenants} then 'empty' end,
-           case when n >= ${busyTenants} then 'infinity' else now() end
-      from made, generate_series(0, ${tenants - 1}) n`);
+  const ofOwn = await install(scene, 'overview', scene.stage.dist);
+  const ofPrevious = await install(scene, 'overview_previous', join(options.previous(), 'dist'));
   for (const row of rows) {
-    for (let added = 0; added < row.jobs; added += piece) {
-      await addReadyJobs(database, row.tenants, Math.min(piece, row.jobs - added));
-      if (row.state !== 'ready') await endReadyJobs(database, row.state);
-    }
-    if (row.isOld) await database.query(`update sluice.done_jobs set ended_at = ended_at - interval '1 day'`);
-    await database.query('vacuum analyze');
-    const [own, previous] = [await countBlocks(database, fn), await countBlocks(database, previousFn)];
+    await Promise.all([addRow(ofOwn, row), addRow(ofPrevious, row)]);
+    const [own, previous] = [await countBlocks(ofOwn), await countBlocks(ofPrevious)];
     scene.check(
       own <= 1.5 * previous,
       `${row.name}: at most 1.5 times the blocks of the previous release`,
@@ -55,18 +50,30 @@ export async function overview(scene: Scene, options: Options): Promise<void> {
   }
 }
 
-/** The previous release creates the database, which then admits both. No service keeps running. */
-async function installBoth({ stage }: Scene, options: Options): Promise<{ database: Database; previousFn: string }> {
-  const target = await stage.createEmptyDatabase('overview');
-  const env = { SLUICE_ADMIN_KEY: adminKey, SLUICE_ROLES: 'api' };
-  const previous = await stage.startService(target, { dist: join(options.previous(), 'dist'), env });
-  await new TestClient(previous.url, adminKey).putUpstream('api', 'http://127.0.0.1:9');
-  const [schema] = await target.database.query<{ name: string }>(
-    `select nspname as name from pg_namespace where nspname like 'sluice\\_fn\\_%'`,
-  );
-  const own = await stage.startService(target, { env });
-  await Promise.all([previous.stop(), own.stop()]);
-  return { database: target.database, previousFn: schema!.name };
+/** Creates a database with a lane for each tenant. No service keeps running. */
+async function install({ stage }: Scene, name: string, dist: string): Promise<Installed> {
+  const target = await stage.createEmptyDatabase(name);
+  const { database } = target;
+  const service = await stage.startService(target, { dist, env: { SLUICE_ADMIN_KEY: adminKey, SLUICE_ROLES: 'api' } });
+  await new TestClient(service.url, adminKey).putUpstream('api', 'http://127.0.0.1:9');
+  await service.stop();
+  await database.query(`
+    with made as (insert into sluice.lane_groups (queue, upstream) values ('default', 'api') returning id)
+    insert into sluice.lanes (group_id, tenant, partition_key, closed_by, opens_at)
+    select id, 'team-' || n, '', case when n >= ${busyTenants} then 'empty' end,
+           case when n >= ${busyTenants} then 'infinity' else now() end
+      from made, generate_series(0, ${tenants - 1}) n`);
+  const [functions] = await database.query<{ name: string }>('select name from sluice.function_schemas');
+  return { database, schema: functions!.name };
+}
+
+async function addRow({ database, schema }: Installed, row: Row): Promise<void> {
+  for (let added = 0; added < row.jobs; added += piece) {
+    await addReadyJobs(database, row.tenants, Math.min(piece, row.jobs - added));
+    if (row.state !== 'ready') await endReadyJobs(database, row.state, schema);
+  }
+  if (row.isOld) await database.query(`update sluice.done_jobs set ended_at = ended_at - interval '1 day'`);
+  await database.query('vacuum analyze');
 }
 
 /** The tenants take turns, so that no page has the jobs of only one. Ids ascend, as those of the intake do. */
@@ -87,7 +94,7 @@ async function addReadyJobs(database: Database, ofTenants: number, jobs: number)
 }
 
 /** Of a second run in the same session, which has its plans already. */
-async function countBlocks(database: Database, schema: string): Promise<number> {
+async function countBlocks({ database, schema }: Installed): Promise<number> {
   const explain = `explain (analyze, buffers, format json) select ${schema}.take_snapshot(now())`;
   await database.query(explain);
   const [row] = await database.query<{ 'QUERY PLAN': [{ Plan: Record<string, number> }] }>(explain);

@@ -46,8 +46,6 @@ export interface Config {
   readonly roles: ReadonlySet<Role>;
   /** undefined: everything is open, on a loopback address only. */
   readonly adminKey: string | undefined;
-  /** Refuses or skips requests that could double a call, exceed a quota or open the service by mistake. */
-  readonly strict: boolean;
   readonly concurrency: number;
   /** Live calls that are open at once, waiting or in flight. */
   readonly liveCalls: number;
@@ -140,7 +138,6 @@ export function loadConfig(given: Environment = process.env): Config {
     signsCallbacks: found[callbackSecretName] !== undefined,
     roles: new Set(found.SLUICE_ROLES),
     adminKey: found.SLUICE_ADMIN_KEY,
-    strict: found.SLUICE_STRICT,
     concurrency: found.SLUICE_CONCURRENCY,
     liveCalls: found.SLUICE_LIVE_CALLS,
     liveBodyBytes: found.SLUICE_LIVE_BODY_MIB * 1_048_576,

@@ -3,7 +3,7 @@
  * The first SIGTERM, SIGINT or SIGHUP drains the process. A further SIGTERM or SIGINT ends it at once.
  */
 import { constants } from 'node:os';
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { type Config, inheritedEnvironment, loadConfig } from '../config.ts';
 import { systemClock } from '../system/clock.ts';
 import { integerOption } from '../system/integer-option.ts';
@@ -28,7 +28,6 @@ Environment:
                              one encrypts (with the embedded PostgreSQL: a key in the data directory)
   SLUICE_ROLES               api, worker or both (api,worker)
   SLUICE_ADMIN_KEY           key with all scopes; required unless HOST is a loopback address
-  SLUICE_STRICT              true: the same as --strict (false)
   SLUICE_CALLBACK_SECRET     signs the callbacks of batches (whsec_…); required for callbacks
   SLUICE_CONCURRENCY         worker slots (32)
   SLUICE_LIVE_CALLS          live calls that are open at once; one tenant gets half of them (2048)
@@ -55,26 +54,17 @@ export function serveCommand(): Command {
     .description('run the service: HTTP API, workers, or both')
     .option('--host <address>', 'address to listen on; overrides HOST')
     .option('--port <number>', 'port to listen on; overrides PORT', integerOption(0, 65_535))
-    .option('--strict', 'refuse definitions, and skip retries, that could double a call or exceed a quota by mistake')
+    .addOption(new Option('--strict').hideHelp())
     .addHelpText('after', environmentHelp)
-    .action(async ({ strict: hasFlag = false, host, port }: { strict?: boolean; host?: string; port?: number }) => {
+    .action(async ({ host, port }: { host?: string; port?: number }) => {
       const env = inheritedEnvironment();
-      const loaded = loadConfig({ ...env, HOST: host ?? env.HOST, PORT: port?.toString() ?? env.PORT });
-      const config = { ...loaded, strict: loaded.strict || hasFlag };
+      const config = loadConfig({ ...env, HOST: host ?? env.HOST, PORT: port?.toString() ?? env.PORT });
       const logger = createLogger(config.logLevel);
-      logger.info(
-        { version, node: process.versions.node, roles: [...config.roles], strict: config.strict },
-        'starting',
-      );
+      logger.info({ version, node: process.versions.node, roles: [...config.roles] }, 'starting');
       for (const warning of config.warnings) logger.warn(warning);
       if (config.adminKey === undefined && config.roles.has('api')) {
         logger.warn(
           'this service has no API key, so everyone who reaches it has all scopes; set SLUICE_ADMIN_KEY before you add a proxy',
-        );
-      }
-      if (!config.strict && config.roles.has('api')) {
-        logger.warn(
-          'strict mode is off, so a retry of many jobs can apply a call twice; start with --strict, or set SLUICE_STRICT=true',
         );
       }
       await serve(config, logger);

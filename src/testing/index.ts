@@ -31,7 +31,7 @@ export interface StartOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** Values for `${NAME}`. */
   readonly secrets?: Readonly<Record<string, string>>;
-  /** Starts the service in strict mode, as `sluice serve --strict` does. */
+  /** @deprecated It has no effect. */
   readonly strict?: boolean;
 }
 
@@ -50,11 +50,7 @@ export interface TestSluice {
 /** Resolves when the service is ready. Rejects with all errors of the definitions. */
 export async function startSluice(options: StartOptions = {}): Promise<TestSluice> {
   checkNames('startSluice', options, { definitions: true, env: true, secrets: true, strict: true });
-  const { definitions = {}, secrets = {}, strict } = options;
-  const env: Record<string, string> = {
-    ...options.env,
-    ...(strict !== undefined && { SLUICE_STRICT: String(strict) }),
-  };
+  const { definitions = {}, secrets = {}, env = {} } = options;
   const setup = { definitions: definitions instanceof URL ? fileURLToPath(definitions) : definitions, env, secrets };
   const { ask, stop } = forkService(env.NODE_OPTIONS);
   try {

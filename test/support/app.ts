@@ -46,7 +46,7 @@ const patientClock: Clock = { ...systemClock, sleep: (_ms, signal) => systemCloc
 const sparesByPool = new WeakMap<Database['pool'], Map<string, BuiltApp>>();
 
 /** An app reads these when it is built, and keeps no state for them. */
-const settingNames = ['strict', 'signsCallbacks'];
+const settingNames = ['signsCallbacks'];
 
 /**
  * Not listening yet: use `inject`, or `listen({ port: 0 })` for real sockets. An earlier test may have used the app, unless

@@ -42,7 +42,6 @@ t.test('an empty environment gives the defaults', async (t) => {
     intakePerMinute: undefined,
     shedDelayMs: 2000,
     restored: false,
-    strict: false,
     cell: 0,
     logLevel: 'info',
     tracing: false,
@@ -115,7 +114,6 @@ t.test('every variable is taken', async (t) => {
     encryptionKeys: [],
     filesWrittenMs: new Map(),
     restored: true,
-    strict: true,
     cell: 255,
     concurrency: 1,
     liveCalls: 2,
@@ -188,7 +186,6 @@ t.test('a variable that is set but empty is a fault and never a zero, a default 
     'SLUICE_INTAKE_PER_MINUTE',
     'SLUICE_SHED_DELAY_MS',
     'SLUICE_RESTORED',
-    'SLUICE_STRICT',
     'SLUICE_CELL',
     'LOG_LEVEL',
   ]) {
@@ -382,7 +379,7 @@ t.test('ssl=true without a root certificate gets a warning, and an sslmode gets 
   }
 });
 
-t.test('a schema that Sluice ignores gets a warning, also in strict mode', async (t) => {
+t.test('a schema that Sluice ignores gets a warning', async (t) => {
   for (const [query, PGOPTIONS, warns] of [
     ['schema=staging', '', true],
     ['options=-csearch_path%3Dstaging', '', true],
@@ -394,7 +391,6 @@ t.test('a schema that Sluice ignores gets a warning, also in strict mode', async
     const { warnings } = loadConfig({
       DATABASE_URL: `postgresql://db/jobs?${query}`,
       PGOPTIONS,
-      SLUICE_STRICT: 'true',
     });
     t.equal(/^DATABASE_URL: .*its own database$/.test(warnings.join()), warns, `${query} ${PGOPTIONS}`);
   }

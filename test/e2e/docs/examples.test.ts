@@ -7,14 +7,11 @@ import { WalkThrough } from '../../support/walk-through.ts';
 
 t.test('the examples', async (t) => {
   const { connectionString } = await createTestDatabase(t);
-  const reader = await WalkThrough.start(
-    t,
-    await startService(t, { databaseUrl: connectionString, env: { SLUICE_STRICT: 'true' } }),
-  );
+  const reader = await WalkThrough.start(t, await startService(t, { databaseUrl: connectionString }));
   // This comes first, because it shows the start of the feed.
   const declare = `node dist/simulator/main.js '{ "port": 4000 }'
 curl -X PUT http://127.0.0.1:3000/admin/upstreams/practice -H 'Content-Type: application/json' \\
-  -d '{ "base_url": "http://127.0.0.1:4000", "idempotency_header": "Idempotency-Key", "allow_private_addresses": true }'`;
+  -d '{ "base_url": "http://127.0.0.1:4000", "idempotency_header": "Idempotency-Key", "key_ttl_s": 86400, "allow_private_addresses": true }'`;
   const plainHttp = fences(section(readDocument('docs/guides/other-languages.md'), '## Use plain HTTP'));
   t.equal(await reader.run([{ language: 'sh', text: declare }, ...plainHttp]), 2, 'plain HTTP');
   for (const [path, heading] of [

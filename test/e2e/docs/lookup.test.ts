@@ -18,7 +18,7 @@ t.test('an order exists once and its result has the id, whether or not the first
   });
   const [shopUrl] = /http\S+/.exec(String(await once(shop.stdout, 'data')));
   const { connectionString } = await createTestDatabase(t);
-  const service = await startService(t, { databaseUrl: connectionString, env: { SLUICE_STRICT: 'true' } });
+  const service = await startService(t, { databaseUrl: connectionString });
   const reader = await WalkThrough.start(t, service);
 
   const [, ...blocks] = fences(guide.replaceAll('http://127.0.0.1:4001', shopUrl));

@@ -16,7 +16,7 @@ const jsonIn = (command) => /'(\{.*\})'/s.exec(command)[1];
 t.test('the commands print what the guide shows, with the API key that it creates', async (t) => {
   const { stdout } = startNode(t, [declaration.split(' ')[1], '0']).child;
   const [catalogUrl] = /http\S+/.exec(String(await once(stdout, 'data')));
-  const { url, client } = await useComposedService(t, {}, { SLUICE_STRICT: 'true' });
+  const { url, client } = await useComposedService(t);
   const upstream = JSON.parse(jsonIn(declaration));
   await client.admin.upstreams.put('catalog', { ...upstream, base_url: catalogUrl });
   t.equal((await fetch(catalogUrl + upstream.outage.probe_path)).status, 200);

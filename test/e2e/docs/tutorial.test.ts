@@ -10,7 +10,7 @@ import { WalkThrough } from '../../support/walk-through.ts';
 t.test('the guides', async (t) => {
   const { connectionString } = await createTestDatabase(t);
   // With the embedded database, as in the guides, Sluice creates this key itself.
-  const env = { SLUICE_STRICT: 'true', SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') };
+  const env = { SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') };
   const service = await startService(t, { databaseUrl: connectionString, env });
 
   await t.test('batches', async (t) => {

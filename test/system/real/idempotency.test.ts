@@ -13,7 +13,7 @@ import { thisFile } from '../../support/this-file.ts';
 import { type Contact, type Fault, moments, startContactsApi } from './contacts-api.ts';
 import { expressIdempotency, type Middleware, nestIdempotency } from './idempotency-middlewares.ts';
 
-const stage = new Stage(thisFile, await createTestDatabase(thisFile), { SLUICE_STRICT: 'true' });
+const stage = new Stage(thisFile, await createTestDatabase(thisFile));
 let upstreams = 0;
 
 const upTo = (length: number) => Array.from({ length }, (_, number) => number);

@@ -40,7 +40,7 @@ t.test('a service migrates through session mode and works through transaction mo
   const { items } = await client.submit('api', [{ idempotency_key: 'one', path: '/charges' }]);
   await eventually('the job to succeed', async () => (await client.job(items[0]!.job_id!)).state === 'succeeded');
   t.same(
-    lines.filter(({ level = 0, msg }) => level >= 40 && !/has no API key|strict mode is off/.test(msg ?? '')),
+    lines.filter(({ level = 0, msg }) => level >= 40 && !/has no API key/.test(msg ?? '')),
     [],
   );
 });

@@ -12,7 +12,7 @@ const secret = `whsec_${randomBytes(32).toString('base64')}`;
 
 t.test('the guide with Python', async (t) => {
   const { connectionString } = await createTestDatabase(t);
-  const env = { SLUICE_CALLBACK_SECRET: secret, SLUICE_STRICT: 'true' };
+  const env = { SLUICE_CALLBACK_SECRET: secret };
   const reader = await WalkThrough.start(t, await startService(t, { databaseUrl: connectionString, env }));
 
   const page = readDocument('docs/guides/other-languages.md');

@@ -34,7 +34,7 @@ async function expire(database: Database, plays: readonly Play[], what: string, 
 }
 
 t.test('many nights double no record, touch no other record, and end with the records of the file', async (t) => {
-  const { url, client, database } = await useComposedService(t, {}, { SLUICE_STRICT: 'true' });
+  const { url, client, database } = await useComposedService(t);
   const { key: syncKey } = await client.admin.apiKeys.create({ name: 'sync', scopes: ['submit', 'read'] });
   const service = { url, client, syncKey, folder: t.testdir() };
   const [seen, seenWithList] = [new Set<string>(), new Set<string>()];

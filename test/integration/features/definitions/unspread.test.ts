@@ -18,7 +18,7 @@ async function setup(t: Test) {
   const claims = await useClaims(t);
   const logged: Array<{ upstream?: string; rate_limit?: string; msg: string }> = [];
   const logger = testLogger('warn', { write: (line) => void logged.push(JSON.parse(line)) });
-  return { ...claims, logged, deps: { ...definitionDependencies(claims.database), logger, strict: true } };
+  return { ...claims, logged, deps: { ...definitionDependencies(claims.database), logger } };
 }
 
 t.test('an upstream with a limit is warned of exactly if its claims spread nothing', async (t) => {
@@ -58,7 +58,7 @@ t.test('an upstream with a limit is warned of exactly if its claims spread nothi
   t.equal(verdicts.size, 2, 'both verdicts occur');
 });
 
-t.test('the upstream and its limits have the warning until its advice is followed, also in strict mode', async (t) => {
+t.test('the upstream and its limits have the warning until its advice is followed', async (t) => {
   const { deps, logged } = await setup(t);
   const put = async (kind: 'upstreams' | 'rate_limits', name: string, body: object) =>
     (await putDefinition(deps, kind, name, body)).warnings;
@@ -107,7 +107,7 @@ t.test('a config file and sluice check judge all definitions together', async (t
   t.match(msg, new RegExp(warning));
 
   const path = join(t.testdir({ 'sluice.json': JSON.stringify(file, null, 1) }), 'sluice.json');
-  const printed = await printedBy(t, () => checkCommand().parseAsync([path, '--strict'], { from: 'user' }));
+  const printed = await printedBy(t, () => checkCommand().parseAsync([path], { from: 'user' }));
   t.same(
     [...printed.matchAll(/(\/\S+) warning: (.*) \(line \d+\)$/gm)].map((found) => found.slice(1)),
     [

@@ -120,7 +120,7 @@ begin
         jsonb_build_object('failures', token.failures, 'error', fn.start_of(token.error, 200)),
         until => case when token.retry_at > p_now then token.retry_at end, variant => (token.failures > 0)::text, rank => - token.failures);
     end if;
-    if ref.queue is not null and (v_found.lane_group).fifo and (fn.judge_order(v_found.lane_group, ref.id, gate, p_now)).opens_at is not null then
+    if ref.queue is not null and (v_found.lane_group).fifo and (fn.judge_order(v_found.lane_group, ref.id, p_now)).opens_at is not null then
       return query select * from fn.new_finding('order', 'queue', ref.queue, ref.partition_key);
     end if;
   end loop;
@@ -139,7 +139,7 @@ language sql stable as $$
                         'status', case when x.refused then t.status else s.status end,
                         'message', case when x.refused then t.error else s.message end,
                         'room', case when x.refused then 0 else p_gate.calls end,
-                        'has_untried', x.refused or fn.has_other_job(l.id, s.refused)),
+                        'has_untried', x.refused or not fn.is_in_fifo_lane(s) and fn.has_other_job(l.id, s.refused)),
      until => case when not x.refused and fn.reported_stop_state(s) = 'stopped' then s.probe_at end,
      since => x.at, job_id => s.job_id, variant => x.refused::text || x.of_account::text,
      rank => coalesce(- fn.ms_of(s.at), 0), lane_id => l.id) f

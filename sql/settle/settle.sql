@@ -66,7 +66,7 @@ begin
 
   -- 2. Record each call, and move its job to the next state (end-leases.sql).
   ended := fn.end_leases(v_worker, outcomes, v_now);
-  if (p_changes -> 'refunds') || (p_changes -> 'failed') || (p_changes -> 'tokens') <> '[]' then
+  if (p_changes -> 'refunds') || (p_changes -> 'tokens') <> '[]' then
     perform fn.store_verdicts(p_changes, v_now);
   end if;
   if p_changes -> 'stops' <> '[]' then perform fn.store_stops(p_changes); end if;

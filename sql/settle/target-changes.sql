@@ -2,7 +2,7 @@
 -- (src/engine/decisions/targets) has decided that from target-state.sql. `p` has its changes (stored-state.ts there):
 -- - `targets`: the cooldown, outage, pace and quota of an upstream, account, host or limit.
 -- - `stops`: lanes whose credentials the API refuses.
--- - `refunds`, `failed`, `tokens`: see fn.store_verdicts.
+-- - `refunds`, `tokens`: see fn.store_verdicts.
 
 -- Takes the locks of a settle, each kind in the order of its keys, so that two settles never wait for each other. A change that
 -- claims must obey waits for the claims in progress, so that none admits a call after its commit. p_shared: more upstreams.
@@ -86,12 +86,10 @@ begin
   end loop;
 end $$;
 
--- Gives back the attempts that an outage has cost, fails the refused jobs that turned out to be at fault themselves,
--- and drops or confirms OAuth tokens.
+-- Gives back the attempts that an outage has cost, and drops or confirms OAuth tokens.
 create function fn.store_verdicts(p jsonb, p_now timestamptz) returns void language plpgsql as $$
 declare
   x record;
-  v_failed uuid[] := array(select jsonb_array_elements_text(p -> 'failed')::uuid);
 begin
   for x in
     select y.job_id, min(y.first_call) as first_call
@@ -102,19 +100,6 @@ begin
   loop
     perform fn.give_back_attempts(x.job_id, x.first_call);
   end loop;
-  if v_failed <> '{}' then
-    -- Two kinds of jobs do not fail. A refused bulk call may be the fault of any of its jobs, and is split if it is
-    -- refused again. A refused lookup or poll says nothing about the job's own call.
-    v_failed := array(
-      select f.id from unnest(v_failed) f (id)
-       where (select a.pack_size > 1 or fn.question_message(a) is not null
-                from sluice.attempts a where a.job_id = f.id order by a.number desc limit 1) is not true);
-    v_failed := fn.end_jobs(fn.take_ready(v_failed), 'failed', 'rejected_by_upstream', p_now);
-    update sluice.done_jobs d
-       set evidence = 'response',
-           (status, message) = (select a.status, a.message from sluice.attempts a where a.job_id = d.job_id order by a.number desc limit 1)
-     where d.job_id = any (v_failed);
-  end if;
   for x in
     select * from jsonb_to_recordset(p -> 'tokens')
                   t (upstream text, partition_key text, version int, "isDropped" boolean, "isUnproven" boolean, "quietUntilMs" float8,
@@ -162,11 +147,15 @@ begin
 end $$;
 
 -- A change without `state` ends the stop. `holds` lists jobs: the stop applies up to the end of their batches.
+-- One without `at` begins now. The caller has waited for the claims in progress, so each later call obeys it.
 create function fn.store_stops(p jsonb) returns void language plpgsql as $$
+declare
+  v_begins jsonb := jsonb_build_object('at', fn.at_us(fn.clock_us()));
 begin
   delete from sluice.stops s where s.lane_id = any (array(select (c ->> 'lane_id')::bigint from jsonb_array_elements(p -> 'stops') c));
   insert into sluice.stops
-  select (jsonb_populate_record(null::sluice.stops, c || case when c ? 'holds' then jsonb_build_object('last_seq', (
+  select (jsonb_populate_record(null::sluice.stops, v_begins || c || case when c ? 'holds' then
+          jsonb_build_object('last_seq', (
             select max((fn.ends_of_batch(j.batch_id)).last_seq) from jsonb_array_elements_text(c -> 'holds') h
               join sluice.jobs j on j.id = any (array[h::uuid]))) else '{}' end)).*
     from jsonb_array_elements(p -> 'stops') c where c ? 'state';

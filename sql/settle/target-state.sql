@@ -44,7 +44,7 @@ begin
         select json_build_object(
                  'jobId', r.job_id, 'epoch', r.epoch, 'laneId', r.lane_id, 'seq', r.seq, 'admittedMs', fn.ms_of(r.admitted_at), 'calls', r.calls,
                  'spent', r.attempts_used + r.throttles, 'throttles', r.throttles, 'bookedMs', fn.ms_of(r.booked_for),
-                 'createdMs', case when r.counted or r.is_refused then (select fn.ms_of(j.created_at) from sluice.jobs j where j.id = r.job_id) end,
+                 'createdMs', case when r.is_refused then (select fn.ms_of(j.created_at) from sluice.jobs j where j.id = r.job_id) end,
                  'passesStop', case when r.counted then (select fn.passes_stop(s, r.job_id) from sluice.stops s where s.lane_id = r.lane_id) end,
                  'maxAttempts', case when r.counted or r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
                  'isOfFile', case when r.is_refused then (  -- the commands name a batch after its file

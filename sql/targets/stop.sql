@@ -3,6 +3,7 @@
 -- src/engine/decisions/targets/stop.ts sets the `state`:
 -- - `asking`: a job outside `refused` may try. The `suspects`, which were refused earlier, go last. If that job is
 --   refused too (`tries` is 1), a second one tries, from the far end of the lane (testing-job.sql).
+--   In a FIFO lane, only the first job tries.
 -- - `stopped`: no try is left. A job tries at `probe_at` (the "probe"). A new job with other headers may try.
 -- - `resumed`: the credentials may be new, so one call goes at a time until one succeeds.
 
@@ -14,22 +15,26 @@ declare
   k_return_time constant interval := '2 seconds';  -- a job that still runs after this time has started
   v_cooled uuid[];  -- the jobs that caused a cooldown from which their target is still recovering
 begin
-  if not g.fifo and (s.state <> 'stopped' or s.probe_at <= p_now) then
+  if g.fifo then
+    if s.state = 'stopped' then return fn.judge_stop_probe(g, s, p_now); end if;
+    return fn.one_try(g, s, gate, p_now);
+  end if;
+  if s.state <> 'stopped' or s.probe_at <= p_now then
     s.suspects := s.suspects || fn.refused_at_front(s);
   end if;
   -- The next job with the ordering key of a refused job is a suspect too.
   s.suspects := s.suspects || array(
     select h from unnest(fn.heads_of(s.refused || s.suspects)) h where h <> all (s.refused || s.suspects));
-  if s.state <> 'stopped' and not g.fifo then
+  if s.state <> 'stopped' then
     v_cooled := fn.heads_of(array(
       select t.job_id from fn.targets_over(array[s.lane_id]) t
        where t.ramp is not null and t.job_id is not null and t.kind <> 'host'));
   end if;
   if s.state = 'stopped' then
-    gate.choice.after_seq := case when not g.fifo then fn.seq_past_stop(s) end;
+    gate.choice.after_seq := fn.seq_past_stop(s);
     if (gate.choice).after_seq is null then return fn.judge_stop_probe(g, s, p_now); end if;
     if s.later_jobs_pass then return gate; end if;  -- a job with other headers has already got through
-  elsif not g.fifo and fn.has_other_job(s.lane_id, s.refused || s.suspects || v_cooled) then
+  elsif fn.has_other_job(s.lane_id, s.refused || s.suspects || v_cooled) then
     gate.choice.avoids := s.refused || s.suspects || v_cooled;
   elsif v_cooled <> '{}' and fn.has_other_job(s.lane_id, s.refused || v_cooled) then
     gate.choice.avoids := s.refused || v_cooled;
@@ -37,13 +42,13 @@ begin
     if not fn.has_other_job(s.lane_id, s.refused) then return fn.judge_stop_probe(g, s, p_now); end if;
     gate.choice.avoids := s.refused;
     -- A suspect is a poor test, and a worker may be returning a better job that it has not started.
-    if not g.fifo and p_now < s.at + k_return_time
+    if p_now < s.at + k_return_time
        and exists (select from sluice.running_jobs r where r.group_id = g.id and r.lane_id = s.lane_id) then
       gate := fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'stopped', g.upstream));
     end if;
   end if;
   gate := fn.one_try(g, s, gate, p_now);
-  if s.state = 'asking' and s.tries = 1 and not g.fifo and gate.opens_at is null then
+  if s.state = 'asking' and s.tries = 1 and gate.opens_at is null then
     gate.choice := fn.second_try(s, gate.choice);
   end if;
   return gate;
@@ -122,9 +127,14 @@ end $$;
 -- Whether this job is later than the stop, and has other headers than the refused job.
 create function fn.passes_stop(s sluice.stops, p_job uuid) returns boolean language plpgsql stable as $$
 begin
-  return exists (select from sluice.jobs j join sluice.lanes l on l.id = s.lane_id join sluice.lane_groups g on g.id = l.group_id
-                  where j.id = p_job and j.seq > s.last_seq and not g.fifo
+  return exists (select from sluice.jobs j
+                  where j.id = p_job and j.seq > s.last_seq and not fn.is_in_fifo_lane(s)
                     and j.headers is distinct from (select x.headers from sluice.jobs x where x.id = s.job_id));
+end $$;
+
+create function fn.is_in_fifo_lane(s sluice.stops) returns boolean language plpgsql stable as $$
+begin
+  return (select g.fifo from sluice.lanes l join sluice.lane_groups g on g.id = l.group_id where l.id = s.lane_id);
 end $$;
 
 -- The seq after which jobs of a stopped lane may run. null: no such job is ready.
@@ -140,7 +150,7 @@ create function fn.reported_stop_state(s sluice.stops) returns text language plp
 declare
   v_next uuid;
 begin
-  if s.state <> 'asking' then return s.state; end if;
+  if s.state <> 'asking' or fn.is_in_fifo_lane(s) then return s.state; end if;
   if exists (select from sluice.running_jobs r where r.job_id = any (s.refused) and r.admitted_at >= s.probe_at) then
     return 'stopped';  -- a refused job is running as the probe
   end if;

@@ -380,7 +380,7 @@ export const stops = sluice.table('stops', {
   lastSeq: bigint('last_seq', { mode: 'number' }),
   /** Such a job got a different response, so the later jobs run as usual. */
   laterJobsPass: boolean('later_jobs_pass').notNull().default(false),
-  /** Jobs that were refused since the stop began. They fail if the job that tries is accepted. */
+  /** Jobs that were refused since the stop began. Each gets one more call if the job that tries is accepted. */
   refused: uuid('refused').array().notNull().default(sql`'{}'`),
   /** Jobs that were refused with earlier credentials. A try avoids them. */
   suspects: uuid('suspects').array().notNull().default(sql`'{}'`),

@@ -97,7 +97,7 @@ declare
 begin
   select * into v_stop from sluice.stops x where x.lane_id = l.id;
   if found then gate := fn.judge_stop(v_group, v_stop, p_now); end if;
-  if v_group.fifo then gate := fn.both(gate, fn.judge_order(v_group, l.id, gate, p_now)); end if;
+  if v_group.fifo then gate := fn.both(gate, fn.judge_order(v_group, l.id, p_now)); end if;
   -- The group may send one call to test its target, but perhaps not from this lane.
   if (m.gate).calls = 1 then gate := fn.both(gate, fn.judge_group(m, p_now, p_is_live, l.id)); end if;
   if not m.has_targets then return gate; end if;
@@ -115,8 +115,8 @@ begin
 end $$;
 
 -- A FIFO lane has one unfinished job at a time. It is closed by a running job, and by a scheduled or held job that is
--- older than the next one. p_stop: the gate of the lane's stop, which can pass over the refused jobs.
-create function fn.judge_order(g sluice.lane_groups, p_lane bigint, p_stop fn.gate, p_now timestamptz) returns fn.gate
+-- older than the next one.
+create function fn.judge_order(g sluice.lane_groups, p_lane bigint, p_now timestamptz) returns fn.gate
 language plpgsql as $$
 declare
   gate fn.gate := fn.open_gate();
@@ -129,11 +129,7 @@ begin
   end if;
   select * into older from sluice.parked_jobs p where p.lane_id = p_lane and p.state <> 'ready' order by p.seq limit 1;
   if not found then return gate; end if;
-  if older.seq < (
-    select x.seq from sluice.ready_jobs x
-     where x.lane_id = p_lane and (not (p_stop.choice).needs_other_job or x.job_id <> all ((p_stop.choice).avoids))
-     order by x.rank, x.seq limit 1)
-  then
+  if older.seq < (select x.seq from sluice.ready_jobs x where x.lane_id = p_lane order by x.rank, x.seq limit 1) then
     gate := fn.both(
       gate, fn.closed_gate(greatest(coalesce(older.due_at, 'infinity'), fn.recheck_at(p_now)), 'fifo', null));
   end if;

@@ -119,7 +119,7 @@ function reportUnsentItems({ batchId, counts, elsewhere }: BatchProgress): Findi
 
 /** A warning opens no step, because Sluice still tries these jobs. */
 function warnOfTries(batch: BatchProgress): Finding | undefined {
-  const { batchId, refusedPoll, failedLookup, refusal, throttledAlone, possiblyBadJob } = batch;
+  const { batchId, refusedPoll, failedLookup, refusal, throttledAlone, possiblyBadJob, condition } = batch;
   return finding(
     'final',
     batch.doublesWarning,
@@ -130,7 +130,7 @@ function warnOfTries(batch: BatchProgress): Finding | undefined {
     throttledAlone &&
       `Job ${throttledAlone} gets only 429s, although other calls have succeeded. See "failing" in GET /v1/batches/${batchId}/failures`,
     possiblyBadJob &&
-      `Job ${possiblyBadJob} keeps failing, and Sluice cannot tell whether the job or the API is at fault. If other calls to that API work, cancel that job.`,
+      `Job ${possiblyBadJob} keeps failing, and Sluice cannot tell whether the job or the API is at fault. If other calls to that API work, cancel that job${condition.state === 'stopped' ? ' before you resume' : ''}.`,
   );
 }
 

@@ -320,7 +320,7 @@ function waitOf(obstacle: Obstacle, facts: WaitFacts): Wait | null {
       return is('stopped', stopDetail(obstacle, facts));
     case 'checking':
       if (obstacle.is_resumed && obstacle.room >= 1) return null;
-      return is('stopped', `${refusalOf(obstacle)}; one other job of the lane is sent to check whether all calls fail`);
+      return is('stopped', `${refusalOf(obstacle)}; one job of the lane is sent to check whether all calls fail`);
     case 'no_token': {
       const { failures, error } = obstacle;
       const requests = failures === 1 ? 'the last request' : `the last ${failures} requests`;

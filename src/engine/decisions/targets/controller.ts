@@ -39,8 +39,6 @@ export interface Reaction {
   readonly tokens: readonly Token[];
   /** Jobs that get back the attempts that they have spent in an outage. */
   readonly refunds: readonly Failure[];
-  /** Refused jobs that fail, because another job of their lane was accepted. */
-  readonly failed: readonly string[];
   /** Targets whose pace a refusal has begun or lowered. */
   readonly slowed: readonly Target[];
 }
@@ -141,23 +139,22 @@ function isFollowed(calls: readonly Call[], nth: number): boolean {
   );
 }
 
-function reactInLanes(calls: readonly Call[]): Pick<Reaction, 'stops' | 'tokens' | 'failed'> {
+function reactInLanes(calls: readonly Call[]): Pick<Reaction, 'stops' | 'tokens'> {
   const stops = new Map(calls.map(({ lane }) => [lane, lane.stop]));
   const tokens = new Map<string, Token>();
-  const failed: string[] = [];
   for (const call of calls) {
     const { lane, row } = call;
     const key = `${lane.token?.upstream}/${lane.token?.partition_key}`;
     const token = row.tokenVersion === undefined ? null : (tokens.get(key) ?? (lane.token && { ...lane.token }));
     const stop = stops.get(lane) ?? null;
     if (countsAsQuestion(row)) stops.set(lane, afterLookup(stop, token, call));
-    else if (refusalKindOf(row) !== 'stop') stops.set(lane, accept(stop, token, call, failed));
+    else if (refusalKindOf(row) !== 'stop') stops.set(lane, accept(stop, token, call));
     else if (row.step !== 'live') stops.set(lane, refuse(stop, token, call));
     else if (token !== null) refuseLiveCall(token, call);
     if (token !== null && !isDeepStrictEqual(token, lane.token)) tokens.set(key, token);
   }
   const changed = [...stops].filter(([lane, stop]) => stop !== lane.stop).map(([lane, stop]) => ({ lane, stop }));
-  return { stops: changed, tokens: [...tokens.values()], failed };
+  return { stops: changed, tokens: [...tokens.values()] };
 }
 
 /** Copies of the targets, which the rules change. */

@@ -245,7 +245,7 @@ export interface Stop {
   last_seq: number | null;
   /** The API has accepted such a later job, so the later jobs run as usual. */
   later_jobs_pass: boolean;
-  /** The jobs that were refused since the stop began. They can fail once the API accepts another job. */
+  /** The jobs that were refused since the stop began. Each gets one more call once the API accepts another job. */
   refused: readonly string[];
   /** The jobs that were refused with earlier credentials. The next try avoids them. */
   suspects: readonly string[];
@@ -343,11 +343,9 @@ export interface Lease {
   readonly admittedMs: number;
   /** The planned start, if the claim has booked the call for a later time. */
   readonly bookedMs?: number | null;
-  /**
-   * When the job was created. This field and the next are read for refused calls, and for calls that may test a stop.
-   */
+  /** When the job was created. It is read only for refused calls. */
   readonly createdMs: number | null;
-  /** The job's own limit. null: `Lane.maxAttempts` applies. */
+  /** The job's own limit. null: `Lane.maxAttempts` applies. It is read for refused calls, and for calls that may test a stop. */
   readonly maxAttempts: number | null;
   /** The job may try despite the lane's stop: it is later than the stopped batches, and has other headers. */
   readonly passesStop: boolean | null;

@@ -2,7 +2,8 @@
  * Stopped lanes. After a 401, or another response that means `stop`, probably no call of the lane can succeed.
  *
  * - `asking`: the next job that was not refused may try, and then one from the far end of the lane, because bad records often
- *   stand together. A FIFO lane has only the first try. If a try succeeds, only the refused jobs fail.
+ *   stand together. In a FIFO lane, only the first job tries, once. If a try succeeds, each refused job gets one more call,
+ *   and fails if that is refused too.
  * - `stopped`: the tries were refused too. The stop applies to the refused batches, and a later job with other headers may try once.
  * - `resumed`: the credentials may be new, so one call goes out at a time until one succeeds. No job fails for the old refusals.
  *   A job in `refused` has its last chance: it fails if the new token is refused too.
@@ -15,7 +16,7 @@
 import { messageOfRow } from '../outcome/settle-row.ts';
 import { questionOf } from '../outcome/step-result.ts';
 import { amend } from '../packs/riders.ts';
-import { isSuccess, isToBlame, refusalKindOf, surelyWorkedMs } from './blame.ts';
+import { isSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { excuse } from './outages/excuse.ts';
 import type { Call, Stop, Token } from './state.ts';
 
@@ -57,14 +58,16 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
     if (stop?.state === 'asking') return { ...stop, suspects: suspectsAfter(stop, call) };
     return resumed(stop, call, stop?.at ?? nowMs);
   }
-  const wasRefusedBefore = isToBlame(call, 'stop', stop === null ? undefined : -Infinity);
+  // A refused job gets its next call in an open lane only after another job has succeeded.
+  const wasLaneOpen = stop === null || (stop.state === 'asking' && call.admittedMs < stop.at);
+  const wasRefusedBefore = wasLaneOpen && call.firstRefusals?.stop !== undefined;
   // A token can end at any time, so only a new one, or one that has just worked, shows that the job is to blame.
   const isTokenGood = token === null || token.isNew || (row.acceptedAgoMs ?? Infinity) < surelyWorkedMs;
   const hadLastChance = stop?.state === 'resumed' && stop.refused.includes(jobId) && token?.isNew === true;
   if ((wasRefusedBefore && isTokenGood) || hadLastChance) {
     amend(call, (each) => ({ ...each, next: rejected }));
     if (token !== null) token.quietUntilMs = nowMs + quietMs;
-    return null;
+    return hadLastChance ? null : stop;
   }
   if (wasRefusedBefore && token !== null && (token.quietUntilMs ?? 0) <= nowMs) {
     Object.assign(token, { isDropped: true, isUnproven: true, quietUntilMs: nowMs + quietMs });
@@ -85,7 +88,7 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
     // Other headers may be refused for another reason.
     ...(call.passesStop && evidenceOf(call)),
     ...firstProbe(call),
-    refused: [...asking.refused, jobId].slice(-maxSuspects),
+    refused: [...new Set([...asking.refused, jobId])].slice(-maxSuspects),
     tries,
   };
   if (token === null || token.isNew) return tries < (lane.isFifo ? 1 : 2) ? next : { ...next, state: 'stopped' };
@@ -144,10 +147,10 @@ export function refuseLiveCall(token: Token, call: Call): void {
   call.row = { ...row, next: { kind: 'ready' } };
 }
 
-/** The stop after a response that is no refusal. Adds to `failed` the refused jobs that it shows to be to blame. */
-export function accept(stop: Stop | null, token: Token | null, call: Call, failed: string[]): Stop | null {
-  const { row, lane, seq } = call;
-  // The API has answered a reconcile call, although without a verdict. That opens a lane, but is too little to fail a job.
+/** The stop after a response that is no refusal. */
+export function accept(stop: Stop | null, token: Token | null, call: Call): Stop | null {
+  const { row, seq } = call;
+  // The API has answered a reconcile call, although without a verdict.
   const isUnclear = questionOf(row)?.verdict === 'unclear';
   // A 5xx, a throttle or a timeout says nothing about the credentials.
   const isAccepted =
@@ -167,19 +170,12 @@ export function accept(stop: Stop | null, token: Token | null, call: Call, faile
     const opens = !stop.later_jobs_pass && seq > (stop.last_seq ?? Infinity);
     return opens ? { ...stop, state: 'stopped', holds: undefined, later_jobs_pass: true, last_seq: seq - 1 } : stop;
   }
-  if (stop === null || call.admittedMs < stop.at) return stop;
-  // The credentials may have been corrected since, by a PUT or, before a later submission, by a restart. The refused jobs then get
-  // one more call, unless that would break their order.
-  const isLater = !lane.isFifo && (call.createdMs ?? 0) > stop.at;
-  const mayBeCorrected = (lane.credentialsMs ?? 0) > stop.at || isLater;
-  const blamed = mayBeCorrected || isUnclear ? [] : stop.refused.filter((jobId) => jobId !== call.jobId);
-  if (token !== null && blamed.length > 0) token.quietUntilMs = call.nowMs + quietMs;
-  failed.push(...blamed);
-  return null;
+  return stop !== null && call.admittedMs < stop.at ? stop : null;
 }
 
-function isProbe({ state, probe_at, refused }: Stop, { admittedMs, passesStop, jobId }: Call): boolean {
-  return admittedMs >= (probe_at ?? Infinity) && (state === 'stopped' ? passesStop === false : refused.includes(jobId));
+function isProbe({ state, probe_at, refused }: Stop, { admittedMs, passesStop, jobId, lane }: Call): boolean {
+  if (admittedMs < (probe_at ?? Infinity)) return false;
+  return state === 'stopped' ? passesStop === false : !lane.isFifo && refused.includes(jobId);
 }
 
 function firstProbe({ row: { next }, nowMs }: Call): Pick<Stop, 'probe_at' | 'probe_s'> {

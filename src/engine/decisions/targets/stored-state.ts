@@ -18,7 +18,7 @@ export function parseState(text: string): State {
 
 /** The argument `p_changes` of `fn.settle`. @param overwrites it is stored even if the state has changed since it was read */
 export function writeChanges(
-  { targets, stops, tokens, refunds, failed }: Reaction,
+  { targets, stops, tokens, refunds }: Reaction,
   nowMs: number,
   overwrites: boolean,
 ): string {
@@ -33,10 +33,15 @@ export function writeChanges(
         (before.pace_in_flight === null && after.pace_in_flight !== null) ||
         (before.overload_in_flight === null && after.overload_in_flight !== null),
     })),
-    stops: stops.map(({ lane, stop }) => ({ ...stop, lane_id: lane.id, version: lane.stopVersion })),
+    stops: stops.map(({ lane, stop }) => ({
+      ...stop,
+      // The database dates a stop that begins now, because other replicas admit calls until it is stored.
+      ...(stop?.at === nowMs && { at: undefined }),
+      lane_id: lane.id,
+      version: lane.stopVersion,
+    })),
     tokens,
     refunds,
-    failed,
   };
   return JSON.stringify(changes, (key, value: unknown) => {
     if (typeof value === 'string') return storable(value);

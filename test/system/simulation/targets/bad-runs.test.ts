@@ -8,8 +8,15 @@ t.test('records 100 to 139 of 300 get a 401', async (t) => {
     const run = { fault: '401', jobs: 300, first: 100, length: 40, isLastBad: false, slots } as const;
     const { goodEndS, calls, failedGood, unfinished } = await playBadRun(t, run, 59);
     t.ok(goodEndS < 59, `before the first probe, with ${slots} slots: ${goodEndS} s`);
-    t.strictSame([calls, failedGood, unfinished], [300, [], 0]);
+    t.strictSame([calls, failedGood, unfinished], [340, [], 0], 'each bad record gets one more call');
   }
+});
+
+t.test('if the last job is bad too, the good ones behind a run of 401s wait for hours, but none fails', async (t) => {
+  const run = { fault: '401', jobs: 60, first: 10, length: 20, isLastBad: true, slots: 1 } as const;
+  const { goodEndS, failedGood, unfinished } = await playBadRun(t, run, 86_400, 60);
+  t.ok(goodEndS > 3_600 && goodEndS < Infinity, `one probe passes one bad record: ${goodEndS} s`);
+  t.strictSame([failedGood, unfinished], [[], 0]);
 });
 
 t.test('after an outage of 500s, the few good jobs remain to prove the blame of 25 bad ones', async (t) => {
@@ -19,7 +26,7 @@ t.test('after an outage of 500s, the few good jobs remain to prove the blame of 
 
 for (const seed of seedsUpTo(bySize({ small: 4, full: 40 }))) {
   for (const fault of Object.keys(faults) as BadRun['fault'][]) {
-    const run = drawBadRun(seed, fault, false);
+    const run = drawBadRun(seed, fault);
     t.test(`seed ${seed}: ${JSON.stringify(run)}`, async (t) => {
       const { goodEndS, idleS, failedGood } = await playBadRun(t, run, 7_200);
       t.ok(

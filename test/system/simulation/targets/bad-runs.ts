@@ -20,11 +20,11 @@ export interface BadRun {
   readonly slots: number;
 }
 
-export function drawBadRun(seed: number, fault: BadRun['fault'], isLastBad: boolean): BadRun {
+export function drawBadRun(seed: number, fault: BadRun['fault']): BadRun {
   const dice = new Dice(seed);
   const [first, length] = [dice.pick([1, dice.int(2, 60), dice.int(2, 60)]), dice.int(2, 40)];
   const jobs = first + length + dice.pick([dice.int(1, 5), dice.int(1, 80)]);
-  return { fault, jobs, first, length, isLastBad, slots: dice.pick([1, 4, 32]) };
+  return { fault, jobs, first, length, isLastBad: false, slots: dice.pick([1, 4, 32]) };
 }
 
 /**

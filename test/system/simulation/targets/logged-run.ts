@@ -1,9 +1,10 @@
-/** One worker sends jobs to a model of an API, through the real SQL and with a stepped clock. Tests judge the API's log. */
+/** Workers send jobs to a model of an API, through the real SQL and with a stepped clock. Tests judge the API's log. */
 import type { Test } from 'tap';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { SeenResponses } from '../../../../src/engine/worker/seen-responses.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { upstream } from '../../../support/claimed-job.ts';
+import { newWorker } from '../../../support/claims.ts';
 import { useSteppedClaims } from '../../../support/stepped-claims.ts';
 import { onRecall, recalled } from '../departures.ts';
 import { Dice } from '../dice.ts';
@@ -22,6 +23,8 @@ export interface LoggedRun {
   readonly jobs: number;
   readonly seconds: number;
   readonly slots?: number;
+  readonly replicas?: number;
+  readonly perMinute?: number;
   readonly definition?: Record<string, unknown>;
   readonly isFifo?: boolean;
   /** Ends the run before `seconds`. */
@@ -31,16 +34,21 @@ export interface LoggedRun {
 
 export async function runLogged(
   t: Test,
-  { jobs, seconds, slots = 32, definition = {}, isFifo, isOver, api }: LoggedRun,
+  { jobs, seconds, slots = 32, replicas = 1, perMinute, definition = {}, isFifo, isOver, api }: LoggedRun,
 ) {
   const store = await useSteppedClaims(t);
   await store.putUpstream('api', definition);
   if (isFifo) await store.putQueue('default', { ordering: 'fifo' });
+  if (perMinute) await store.putLimit('api', { limit: perMinute, per: 60, upstreams: ['api'] });
   await store.addJobs({ count: jobs });
   const beginUs = await store.clockUs();
   let nowUs = beginUs;
-  const [worker, dice, parsed] = [new Worker(store.workerId, slots), new Dice(1), upstream(definition)];
-  const responses = new SeenResponses({ ...systemClock, monotonicMs: () => nowUs / 1000 });
+  const [dice, parsed] = [new Dice(1), upstream(definition)];
+  const workers = [new Worker(store.workerId, slots)];
+  while (workers.length < replicas) workers.push(new Worker(await newWorker(store.database), slots));
+  const clock = { ...systemClock, monotonicMs: () => nowUs / 1000 };
+  const responses = new Map(workers.map((worker) => [worker, new SeenResponses(clock)]));
+  const workerOf = (job: ClaimedJob) => workers.find(({ held }) => held.has(job))!;
   const log: LoggedCall[] = [];
   const running = new Map<ClaimedJob, { call: LoggedCall; sentAfterMs: number; endsUs: number }>();
   const unsent = new Map<ClaimedJob, { claimedUs: number; startsUs: number }>();
@@ -53,15 +61,22 @@ export async function runLogged(
     for (const [job, { call, sentAfterMs, endsUs }] of running) {
       if (endsUs > nowUs) continue;
       const times = { sentAfterMs, endedAfterMs: sentAfterMs + call.takesS * 1000, random01: dice.next() };
-      await store.settle([job], responses.note('api', rowOf(job, parsed, call, times)));
+      const worker = workerOf(job);
+      await store.settle([job], responses.get(worker)!.note('api', rowOf(job, parsed, call, times)), worker.id);
       running.delete(job);
       worker.release(job);
       worker.wake();
     }
-    if (returned.length > 0) await store.settle(returned, recalled);
-    for (const job of returned.splice(0)) worker.release(job);
-    for (const claimed of worker.claimsAtUs <= nowUs ? (await worker.claim(store.database, nowUs)).jobs : []) {
-      unsent.set(claimed, { claimedUs: nowUs, startsUs: Math.round((claimed.startsAtMs ?? 0) * 1000) });
+    for (const worker of workers) {
+      const own = returned.filter((job) => worker.held.has(job));
+      if (own.length > 0) await store.settle(own, recalled, worker.id);
+      for (const job of own) worker.release(job);
+    }
+    returned.length = 0;
+    for (const worker of workers.filter(({ claimsAtUs }) => claimsAtUs <= nowUs)) {
+      for (const claimed of (await worker.claim(store.database, nowUs)).jobs) {
+        unsent.set(claimed, { claimedUs: nowUs, startsUs: Math.round((claimed.startsAtMs ?? 0) * 1000) });
+      }
     }
     for (const [claimed, { claimedUs, startsUs }] of unsent) {
       if (startsUs > nowUs) continue;
@@ -78,7 +93,11 @@ export async function runLogged(
     const startsUs = [...unsent.values()].map((each) => each.startsUs);
     nowUs = Math.max(
       nowUs,
-      Math.min(worker.claimsAtUs, ...startsUs, ...[...running.values()].map(({ endsUs }) => endsUs)),
+      Math.min(
+        ...workers.map(({ claimsAtUs }) => claimsAtUs),
+        ...startsUs,
+        ...[...running.values()].map(({ endsUs }) => endsUs),
+      ),
     );
   }
   const failed = await store.database.query<{ job: number }>(

@@ -161,3 +161,64 @@ t.test('the second try leaves a later batch with other headers its own try', asy
     t.equal(names, calls);
   }
 });
+
+t.test('a call that another replica admits before the stop is stored is no try', async (t) => {
+  const store = await setup(t, 9);
+  const [other, { jobs }] = [await newWorker(store.database), await store.claim(1)];
+  const query = store.database.query.bind(store.database);
+  let early: readonly object[] | undefined;
+  store.database.query = async (text, values) => {
+    const rows = await query(text, values);
+    if (!/read_state/.test(text) || early) return rows;
+    await store.wait(0.01);
+    early = (await store.claim(2, other)).jobs;
+    await store.wait(0.01);
+    return rows;
+  };
+  await store.settle(jobs, refusal);
+  t.strictSame(keysOf(early), ['k2', 'k3']);
+  await store.settle(early, refusal, other);
+  t.strictSame([await store.call(refusal), await store.call()], ['k4', 'k9']);
+  t.strictSame(await store.states(), []);
+});
+
+t.test('a job that is refused again fails, also if another stop has begun during its call', async (t) => {
+  const store = await setup(t, 9);
+  await store.call(refusal);
+  await store.call();
+  const { jobs } = await store.claim(2);
+  t.strictSame(keysOf(jobs), ['k1', 'k3']);
+  await store.wait(0.1);
+  await store.settle(jobs.slice(1), refusal);
+  await store.settle(jobs.slice(0, 1), refusal);
+  const failed = await store.database.query(`select job_id from sluice.done_jobs where state = 'failed'`);
+  t.strictSame(failed, [{ job_id: jobs[0]!.jobId }]);
+  t.strictSame(await store.states(), ['asking']);
+});
+
+async function setupFifo(t: Test) {
+  const store = await setup(t, 0);
+  await store.putQueue('default', { ordering: 'fifo' });
+  await store.addJobs({ count: 3 });
+  return store;
+}
+
+t.test('the first job of a FIFO lane tries again after one 401, and no job overtakes it', async (t) => {
+  const { call, states } = await setupFifo(t);
+  t.strictSame([await call(refusal), await call(), await call(), await call()], ['k1', 'k1', 'k2', 'k3']);
+  t.strictSame(await states(), []);
+});
+
+for (const pauseS of [0, 3_600]) {
+  t.test(`a second 401 after ${pauseS} s stops a FIFO lane, and only its first job probes`, async (t) => {
+    const { call, states, wait, resume, database } = await setupFifo(t);
+    await call(refusal);
+    await wait(pauseS);
+    t.strictSame([await call(refusal), await call(), await states()], ['k1', '', ['stopped']]);
+    await wait(60);
+    t.strictSame([await call(refusal), await call()], ['k1', '']);
+    await resume();
+    t.strictSame([await call(refusal), await call(refusal), await call()], ['k1', 'k1', '']);
+    t.strictSame(await database.query('select from sluice.done_jobs'), []);
+  });
+}

@@ -46,11 +46,12 @@ t.test('after a 401 two other jobs ask in turn; the same answer stops the lane, 
   t.same(left, { n: 5, spent: 0 }, 'all of its jobs wait, with nothing spent');
 });
 
-t.test('another answer for the other job: only the first one fails, and the lane goes on', async (t) => {
+t.test('another answer for the other job: the lane goes on, and the first one fails at its next refusal', async (t) => {
   const store = await setup(t, 4);
   const [first] = (await store.claim(1)).jobs;
   await store.settle([first!], stoppedLane);
   await store.settle((await store.claim(10)).jobs);
+  await store.settle((await store.claim(1)).jobs, stoppedLane);
   t.same(
     await store.database.query('select state, reason, status from sluice.done_jobs where job_id = $1', [first!.jobId]),
     [{ state: 'failed', reason: 'rejected_by_upstream', status: 401 }],
@@ -65,7 +66,7 @@ t.test('the lane goes on if a claim closes it while the other job ends the stop'
   const { jobs } = await store.claim(10);
   await duringClaim(store, () => store.settle(jobs));
   await passTime(store, 100);
-  t.equal((await store.claimAll(10)).length, 2);
+  t.equal((await store.claimAll(10)).length, 3);
 });
 
 t.test('without another job the lane waits for one that comes', async (t) => {
@@ -124,9 +125,7 @@ t.test('calls that were in flight when the lane stopped decide nothing', async (
   );
   await store.settle(trying);
   t.same(await stops(store), []);
-  t.same(await store.database.query(`select count(*)::int from sluice.done_jobs where state = 'failed'`), [
-    { count: 2 },
-  ]);
+  t.same(await keys(store.claim(10)), ['k1', 'k2'], 'the refused jobs get one more call');
 });
 
 t.test('a job that is throttled again while others succeed waits alone, and closes nothing', async (t) => {

@@ -96,7 +96,7 @@ function describeJobs(reactions: readonly Reaction[]) {
   const ended = rows.filter(({ next }) => next.kind === 'done' && next.state === 'failed').map(({ jobId }) => jobId);
   const { charge, next } = rows.at(-1)!;
   return {
-    failed: letters([...ended, ...reactions.flatMap(({ failed }) => failed)]),
+    failed: letters(ended),
     refunded: letters(reactions.flatMap(({ refunds }) => refunds.map(({ jobId }) => jobId))),
     lastCharge: charge,
     lastJob: next.kind,

@@ -2,7 +2,7 @@ import t from 'tap';
 import type { Call, Stop } from '../../../../../src/engine/decisions/targets/state.ts';
 import { accept } from '../../../../../src/engine/decisions/targets/stop.ts';
 
-function afterUnclear(state: Stop['state'], status: number) {
+function opensAfterUnclear(state: Stop['state'], status: number) {
   const stop = { state, at: 0, probe_at: 60_000, probe_s: 60, refused: ['other'], suspects: [] };
   const row = {
     step: 'lookup',
@@ -14,12 +14,11 @@ function afterUnclear(state: Stop['state'], status: number) {
     next: { kind: 'ready' },
   };
   const call = { jobId: 'own', row, lane: {}, admittedMs: 60_000, nowMs: 60_100, passesStop: false };
-  const failed: string[] = [];
-  return { isOpen: accept(stop as Stop, null, call as Call, failed) === null, failed };
+  return accept(stop as Stop, null, call as Call) === null;
 }
 
-t.test('an unclear response to a reconcile call opens the lane and fails no job, unless it is a 5xx', async (t) => {
-  t.strictSame(afterUnclear('stopped', 200), { isOpen: true, failed: [] });
-  t.strictSame(afterUnclear('asking', 200), { isOpen: true, failed: [] });
-  t.equal(afterUnclear('asking', 500).isOpen, false);
+t.test('an unclear response to a reconcile call opens the lane, unless it is a 5xx', async (t) => {
+  t.ok(opensAfterUnclear('stopped', 200));
+  t.ok(opensAfterUnclear('asking', 200));
+  t.notOk(opensAfterUnclear('asking', 500));
 });

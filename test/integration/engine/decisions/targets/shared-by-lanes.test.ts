@@ -165,7 +165,10 @@ t.test('after a refusal, a throttled try is repeated with another job', async (t
     await store.settle((await store.claim(1)).jobs, fields);
     await store.wait(0.5);
   }
-  t.same(await store.database.query('select throttles from sluice.ready_jobs'), [{ throttles: 1 }]);
+  t.same(await store.database.query('select throttles from sluice.ready_jobs order by seq'), [
+    { throttles: 0 },
+    { throttles: 1 },
+  ]);
 });
 
 t.test('jobs that go back unstarted with a refusal can try the same token', async (t) => {

@@ -91,8 +91,7 @@ function drawWork(seed: number) {
     Object.assign(drawn, { items: items.with(-1, last), hasKeys: false, rounds: null, tokenLasts: null });
   }
   if (hardCase === 'replacement') drawn.events.unshift('replace a job in doubt');
-  // After a 401, Sluice tries another job, even in a FIFO lane.
-  if (hardCase === 'token' && drawn.order !== 'fifo')
+  if (hardCase === 'token')
     return { ...drawn, method: 'POST', lookups: 'work', lagS: Math.min(drawn.lagS, 59), tokenEndsAtRead: true };
   if (work === 'create') return drawn;
   // Only a create gets a lookup, and only a POST is packed.
@@ -151,7 +150,7 @@ function drawMishap(seed: number) {
 
 function drawItems(dice: Dice, order: string, isPacked: boolean): Item[] {
   const hasOrder = order !== 'none';
-  const drawFaults = () => dice.several(1, 2, () => drawFault(dice, order, isPacked));
+  const drawFaults = () => dice.several(1, 2, () => drawFault(dice, isPacked));
   const shared = drawFaults();
   const wrongAt = dice.int(0, 14);
   return dice.several(hasOrder || isPacked ? 2 : 1, 3, (nth) => ({
@@ -164,7 +163,7 @@ function drawItems(dice: Dice, order: string, isPacked: boolean): Item[] {
 }
 
 /** It draws no exception to the guarantees, such as an effect behind a 503, or a key that the API forgets early. */
-function drawFault(dice: Dice, order: string, isPacked: boolean): Fault {
+function drawFault(dice: Dice, isPacked: boolean): Fault {
   const acts = dice.next() < 0.5;
   const stores = dice.pick(['marked', 'silent']);
   const operation: Fault = {
@@ -181,8 +180,7 @@ function drawFault(dice: Dice, order: string, isPacked: boolean): Fault {
     { gives: 500, acts, stores },
     { gives: dice.pick([200, 400]), stores },
     { gives: dice.pick([400, 403, 404, 409]) },
-    // After a 401, Sluice tries another job, even in a FIFO lane.
-    { gives: dice.pick([301, order === 'fifo' ? 403 : 401, 429, 503, 503, 'no connection']) },
+    { gives: dice.pick([301, 401, 429, 503, 503, 'no connection']) },
     ...(isPacked ? [] : [operation]),
   ]);
 }

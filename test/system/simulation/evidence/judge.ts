@@ -109,7 +109,7 @@ function mayFail(run: Run, job: number): boolean {
   if (jobs[job]!.flaw === 'invalid' || run.records.some((each) => each.job === job && each.status === 'failed'))
     return true;
   if (calls.some(({ fault }) => fault?.cause === 'stored error')) return true;
-  // Its own 401 fails a job if another job happens to succeed next.
+  // Its own second 401 fails a job if another job has succeeded in between.
   const ownFaults = calls.flatMap((call) => call.jobs.flatMap((each) => jobs[each]!.faults ?? []));
   if (calls.some(({ fault }) => fault && ownFaults.includes(fault) && (fault.reply === 401 || fault.reply === 403)))
     return true;
@@ -130,11 +130,9 @@ function mayFail(run: Run, job: number): boolean {
 function* checkOrder(run: Run, job: number) {
   const { jobs, api, isFifo, follow } = run.scenario;
   const { shop, orderingKey } = jobs[job]!;
-  // In a FIFO lane, a job that has ended loses its place, and the try after a 401 overtakes a job.
+  // In a FIFO lane, a job that has ended loses its place.
   const hasLostPlace =
-    deedsOf(run, job, 'replace').length > 0 ||
-    deedsOf(run, job, 'retry').some(({ seen }) => seen.state !== 'held') ||
-    run.log.some(({ fault }) => fault?.reply === 401);
+    deedsOf(run, job, 'replace').length > 0 || deedsOf(run, job, 'retry').some(({ seen }) => seen.state !== 'held');
   if (isFifo ? hasLostPlace : !orderingKey) return;
   const isLater = (other: number) =>
     other > job && jobs[other]!.shop === shop && jobs[other]!.orderingKey === orderingKey;

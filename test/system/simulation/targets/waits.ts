@@ -62,9 +62,7 @@ export class Waits {
     const isFifo = history.isFifo(job);
     if (job.end !== undefined || job.of.bad !== undefined) return false;
     if ([...history.running].some((call) => call.job === job || (isFifo && call.job.lane === job.lane))) return false;
-    // The job after a refused one tries in its place.
-    const isAhead = (each: Job) => each.end === undefined && history.callsOf(each).at(-1)?.status !== 401;
-    return !isFifo || history.jobs.find((each) => each === job || (each.lane === job.lane && isAhead(each))) === job;
+    return !isFifo || history.jobs.find(({ lane, end }) => lane === job.lane && end === undefined) === job;
   }
 
   #reasonEndsMs(job: Job): number {
@@ -80,7 +78,7 @@ export class Waits {
     return refusals.every(({ cause }) => cause === 'bad job') ? 'a bad job stops no other' : 'calls return';
   }
 
-  /** A 401 may stop a lane of jobs, unless one bad job is the only cause. A token that has ended is simply replaced. */
+  /** A 401 may stop a lane of jobs, unless one bad job outside a FIFO lane is the only cause. A token that has ended is simply replaced. */
   #credentials(job: Job): number {
     const { ended, running, failedFetches } = this.#history;
     if (failedFetches.has(job.credentials)) return open;
@@ -90,7 +88,8 @@ export class Waits {
     const isTrying = [...running].some((call) => call.job.lane === job.lane);
     const isHarmless =
       refusals.every(({ cause }) => cause === 'old token') ||
-      refusals.every((call) => call.cause === 'bad job' && call.job === refusals[0]!.job);
+      (!this.#history.isFifo(job) &&
+        refusals.every((call) => call.cause === 'bad job' && call.job === refusals[0]!.job));
     return isHarmless && !isTrying ? 0 : open;
   }
 

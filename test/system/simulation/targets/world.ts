@@ -233,9 +233,7 @@ export class TargetWorld {
       if (answer.status === 200) call.job.end = { state: 'succeeded', atMs: fleet.nowMs };
       else if (call.job.of.live) call.job.end = { state: 'failed', atMs: fleet.nowMs };
     }
-    // A success can end other jobs only after a 401.
-    const mayEndOthers = this.#history.ended.some(({ status }) => status === 401);
-    if (mayEndOthers || outcomes.some(({ answer }) => answer.status !== 200)) await this.#unfinished();
+    if (outcomes.some(({ answer }) => answer.status !== 200)) await this.#unfinished();
   }
 
   #planVisit(nth: number): void {

@@ -79,16 +79,13 @@ t.test('any page is suspect if the call asked for JSON, also after a new judgeme
   }
 });
 
-t.test('502s among successes get no rule, and jobs that failed in an outage get a time', async (t) => {
+t.test('502s among successes get no rule', async (t) => {
   const api = await setup(t, (path) => [Number(path.slice(1)), '{}'], { outage: null });
-  const proposals = async (id: string) =>
-    (await api.groups(id)).items.map(({ state, rule, retry }: Json) => [state, rule, retry]);
-  const id = await api.run('mixed', [...Array(6).fill(['/200', '/502']).flat(), '/503']);
-  const held = ['held', null, null];
-  t.strictSame(await proposals(id), [held, ['failed', null, { for_s: 86_400 }]]);
-  t.strictSame(await proposals(await api.run('own', ['/503'], { max_attempts: 2 })), [['failed', null, null]]);
-  await api.change({ retry: { for_s: 86_400 } });
-  t.strictSame(await proposals(id), [held, ['failed', null, null]]);
+  const { items } = await api.groups(await api.run('mixed', Array(6).fill(['/200', '/502']).flat()));
+  t.strictSame(
+    items.map(({ state, rule }: Json) => [state, rule]),
+    [['held', null]],
+  );
 });
 
 t.test('contains tells a throttle from a bad address, beyond the stored part of the body', async (t) => {

@@ -34,7 +34,7 @@ t.test('a PATCH of another field changes the time that an omitted `for_s` stands
   const { app, database, putUpstream } = await useIntake(t);
   await putUpstream('api', { idempotency_header: null });
   const secondsAfter = async (payload: object) => {
-    await app.inject({ method: 'PATCH', url: '/admin/upstreams/api', payload });
+    await app.app.inject({ method: 'PATCH', url: '/admin/upstreams/api', payload });
     return (await database.query(`select retry_for_s from sluice.upstreams where name = 'api'`))[0]!.retry_for_s;
   };
   t.equal(await secondsAfter({ on_unknown: 'resend' }), 0);

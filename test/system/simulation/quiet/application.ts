@@ -1,4 +1,5 @@
 /** What the application does: it declares its API and submits events, through the real use cases. */
+
 import type { Database } from '../../../../src/db/database.ts';
 import { putAccount } from '../../../../src/features/accounts/manage-accounts.ts';
 import { putDefinition, setPaused } from '../../../../src/features/definitions/manage-definitions.ts';
@@ -6,6 +7,7 @@ import { readSubmission } from '../../../../src/features/submit/read-submission.
 import { insertBatch } from '../../../../src/features/submit/store/insert-batch.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
+import { withKeys } from '../../../support/with-keys.ts';
 import { vault } from '../service/world.ts';
 import { originOf, tokenUrl } from './api.ts';
 import type { QuietScenario } from './scenario.ts';
@@ -26,6 +28,7 @@ export async function declare(database: Database, scenario: QuietScenario): Prom
   await putDefinition(deps, 'upstreams', 'api', {
     accounts: 'optional',
     base_url: 'https://api.example.test',
+    ...withKeys,
     ...(tokenLifeS !== undefined && { credentials: oauth }),
     ...(packSize !== undefined && { packs: [{ ...upserts, max_items: packSize }] }),
     ...definition,

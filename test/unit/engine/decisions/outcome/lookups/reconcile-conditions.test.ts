@@ -97,9 +97,15 @@ t.test('the body of a reconcile call is read, however little of an answer is kep
 t.test('an entry needs a condition, and can be in only one list', async (t) => {
   const known = { upstreams: new Set<string>(), queues: new Set<string>() };
   const faults = (lists: object) =>
-    checkDefinition('upstreams', 'u', { base_url: 'https://api.example.test', reconcile: { path, ...lists } }, known, {
-      secrets: new Set(),
-    }).map(({ pointer }) => pointer);
+    checkDefinition(
+      'upstreams',
+      'u',
+      { base_url: 'https://api.example.test', idempotency_header: null, reconcile: { path, ...lists } },
+      known,
+      {
+        secrets: new Set(),
+      },
+    ).map(({ pointer }) => pointer);
   t.same(faults({ applied_when: [200], absent_when: [404, none] }), []);
   t.same(faults({ applied_when: [some], absent_when: [some] }), ['/reconcile/absent_when']);
   t.same(faults({ applied_when: [200, {}], absent_when: [{ body: {} }] }), [

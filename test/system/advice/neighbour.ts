@@ -14,6 +14,7 @@ export async function addNeighbour(script: Script): Promise<void> {
     base_url: 'https://other.example.test',
     idempotency_header: null,
     outage: null,
+    tenants: ['default', 'shop'],
   });
   await script.send('PUT', '/admin/queues/other', {});
   const defaults = { upstream: 'other', queue: 'other', method: 'POST', path: '/orders', body: {} };

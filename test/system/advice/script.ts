@@ -63,7 +63,9 @@ export class Script {
   }
 
   get lookups() {
-    const entry = { ...this.#route, key: '/inputs/0/ref', get: '/search/{key}', list: '/orders', record_key: '/ref' };
+    const search = { key: '/inputs/0/ref', get: '/search/{key}', list: '/orders', record_key: '/ref' };
+    // The API lists only the records of finished work.
+    const entry = { ...this.#route, ...search, rules: [{ then: 'success' }] };
     return { lookups: [this.case.lookups === 'prove no absence' ? entry : { ...entry, absent_after_s: 60 }] };
   }
 

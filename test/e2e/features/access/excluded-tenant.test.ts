@@ -135,6 +135,7 @@ t.test('an excluded tenant tries each operation, and the API sees no request', a
     retryBatch: { body: {} },
     dismissBatch: { body: {} },
     judgeBatch: { body: {} },
+    getMetrics: { status: 403 },
     getBatchFile: { status: 404 },
     putBatchFile: { body: 'id\n', type: 'application/octet-stream' },
     retryJob: { body: {} },
@@ -268,7 +269,7 @@ t.test('the retry of a job that was held for its tenant is no decision to risk a
   await untilAtRest();
   api.requests.length = 0;
   api.isWell = true;
-  await allow(null);
+  await allow(['marketing']);
   await tenant.call('POST', `/v1/jobs/${items[1].job_id}/retry`);
   await untilAtRest();
   await operator.call('PATCH', '/admin/upstreams/payroll', { body: { key_ttl_s: 1 } });

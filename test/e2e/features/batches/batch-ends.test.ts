@@ -64,7 +64,8 @@ async function setup(t: Test, options: TestDatabaseOptions = {}) {
     bodies.push(...rows.map(({ body }) => body));
     return rows.map(({ body }) => [body.event, body.batch_id]);
   };
-  const act = (path: string) => intake.app.app.inject({ method: 'POST', url: `/v1/${path}` });
+  const act = (path: string, payload?: object) =>
+    intake.app.app.inject({ method: 'POST', url: `/v1/${path}`, payload });
   return { ...intake, submit, start, run, bodies, round, act };
 }
 
@@ -167,7 +168,7 @@ t.test('each end after a retry is reported to the batches that ask for it, with 
   await act(`batches/${owner.id}/retry`);
   await run(heldUnknown);
   t.strictSame(await round(), [['needs_action', owner.id]]);
-  await act(`batches/${owner.id}/retry`);
+  await act(`batches/${owner.id}/retry`, { filter: { state: 'held' } });
   await run(refused);
   t.strictSame(await round(), [['ended_again', owner.id]]);
   t.strictSame(await round(), []);

@@ -104,8 +104,12 @@ export class Person {
       selected.filter(({ in_doubt }) => !(isNarrowed && in_doubt)),
       isWarned && !isNarrowed,
     );
-    if (isWarned && !isNarrowed) await post(path, { filter: { ...filter, in_doubt: true } });
-    await post(path, { filter: isWarned ? { ...filter, in_doubt: false } : filter });
+    // The retry of a batch takes cancelled and expired jobs only by their state.
+    const states = act.does === 'retry' && act.by === 'batch' ? ['cancelled', 'expired'] : [];
+    for (const each of [filter, ...states.map((state) => ({ state }))]) {
+      if (isWarned && !isNarrowed) await post(path, { filter: { ...each, in_doubt: true } });
+      await post(path, { filter: isWarned ? { ...each, in_doubt: false } : each });
+    }
     return false;
   }
 

@@ -184,7 +184,7 @@ export function upstreamOf(scenario: Scenario, { lacksLookups, baseUrl, wrongGet
     get: api.hasBranches ? `${search}${api.search === 'path' ? '?' : '&'}branch={query:branch}` : search,
     list,
     absent_after_s: lookups.absentAfterS,
-    ...(lookups.hasRules && { rules: rulesAt('/status', { done: 'success', failed: 'fail' }) }),
+    ...((lookups.hasRules || follow) && { rules: rulesAt('/status', { done: 'success', failed: 'fail' }) }),
   };
   const isEmpty = { status: 200, body: { '/data': { empty: true } } };
   const { matchesBy, ...entry } = packs ?? {};

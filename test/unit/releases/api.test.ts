@@ -7,7 +7,8 @@ import { readRecording, releases } from '../../support/releases/recordings.ts';
 const document = readFileSync(new URL('../../../openapi/openapi.json', import.meta.url), 'utf8');
 
 /** Each has a row in the changelog. */
-const removed = /^GET \/v1\/me .* \.features$|^\w+ \/admin\/upstreams.*\.fuse(\.statuses)?$/;
+const removed =
+  /^GET \/v1\/me .* \.features$|^\w+ \/admin\/upstreams.*\.fuse(\.statuses)?$|^GET \S+\/(failures|groups) .*\.retry(\.for_s)?$/;
 
 for (const release of releases) {
   t.test(`no operation, parameter or member of ${release} has disappeared`, async (t) => {

@@ -56,7 +56,7 @@ export const dayS = 86_400;
 export const probePath = '/status';
 export const forADay = { retry: { for_s: dayS } };
 export const withoutKeys = { idempotency_header: null };
-export const byPartition = { limit: 10, by_partition: true };
+export const byPartition = { limit: 10, per: 1, by_partition: true };
 
 export function daily(limit: number, algorithm = 'fixed_window') {
   return { limit, per: dayS, algorithm };

@@ -105,7 +105,6 @@ async function setupClient(t: Test) {
   const provider = await OAuthProvider.start(t);
   provider.script.push({ status: 401, body: { error: 'invalid_client' } });
   const credentials = provider.credentials('a', { client_secret: `\${API_KEY}` });
-  await api.putApi({ account_secrets: ['API_KEY'] });
   await api.putAccount('oauth', { base_url: provider.url, credentials });
   return { ...api, provider };
 }

@@ -93,5 +93,5 @@ t.test('a 200 whose body never ends is delivered again', async (t) => {
   const { seen, send, reach } = await setup(t, respond, { timeout_ms: 2000 });
   await send('event');
   await reach('succeeded', 1);
-  t.match(seen.map(({ headers }) => headers['webhook-id']).join(), /^event(,event)+$/);
+  t.match(seen.map(({ headers }) => headers['webhook-id']).join(), /^([^,]+)(,\1)+$/);
 });

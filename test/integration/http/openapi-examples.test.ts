@@ -45,7 +45,7 @@ t.test('every body has an example, and the service takes it', async (t) => {
   const intake = await useIntake(t);
   await intake.putUpstream('practice');
   await intake.putUpstream('shops', { accounts: 'required', account_origins: ['https://*.example.com'] });
-  await intake.putLimit('per-account', { limit: 5, per: 1, by_partition: true, upstreams: ['practice'] });
+  await intake.putLimit('per-account', { limit: 5, per: 1, by_partition: true, upstreams: ['practice', 'shops'] });
   const batch = await intake.post({ items: [{ upstream: 'practice', path: '/x', idempotency_key: 'ord-0' }] });
   const jobId = batch.body.items[0]?.job_id as string;
   const { batch_id } = batch.body;
@@ -63,6 +63,7 @@ t.test('every body has an example, and the service takes it', async (t) => {
       const value = example ?? (named.examples as unknown[] | undefined)?.[0];
       t.ok(value, `${name}: an example`);
       const url = path
+        .replace('/upstreams/{name}/accounts', '/upstreams/shops/accounts')
         .replace('/v1/upstreams/{name}', '/v1/upstreams/shops')
         .replace(/\{(\w+)\}/g, (_all, parameter: string) => places[parameter] ?? parameter);
       const query = operation.parameters?.some((each) => each.in === 'query' && each.name === 'key')

@@ -52,7 +52,7 @@ t.test('a poll without its account is no attempt, so a failed operation stays fa
   await define({ accounts: 'required' });
   await after(2, lost);
   t.hasStrict(await job('a'), { state: 'held', reason: 'unknown_account' });
-  await define();
+  await define({ accounts: null });
   await act('a', 'retry');
   t.equal(await after(0, task('failed')), 'GET a');
   t.notOk((await send(`/v1/batches/${(await job('a')).batch_id}/judge`)).status);

@@ -185,9 +185,9 @@ async function checkUpgrade(t: Test, release: string, databaseUrl: string) {
       t.equal(callOf('refreshed').headers.authorization, 'Bearer access-token-2');
     });
 
-    await t.test('an edit of the config file applies, unless the API has changed the definition', async (t) => {
+    await t.test('an edit of the config file applies, also to a field that the API has changed', async (t) => {
       t.match(await client.call('GET', '/admin/rate-limits/as-filed'), strictly({ limit: 7 }));
-      t.match(await client.call('GET', '/admin/rate-limits/changed'), strictly({ limit: 99 }));
+      t.match(await client.call('GET', '/admin/rate-limits/changed'), strictly({ limit: 7 }));
     });
   }
 

@@ -17,7 +17,7 @@ const notPassedOn = [
   // Envoy has got no connection or no stream, or its circuit breaker is open.
   /reset reason: (?:local |remote )?(?:connection (?:failure|timeout)|overflow|refused stream reset)/i,
   // Varnish's page begins with the reason that a limiter has given, or that Fastly has found.
-  /Error 503 (?:too many requests|rate[ -]?limit|throttl|backend is unhealthy|backend\.max_conn|connection refused)/i,
+  /Error 503 (?:too many requests|rate[ -]?limit|throttled|throttling|backend is unhealthy|backend\.max_conn|connection refused)/i,
 ];
 
 export function isGatewayFailure({ status, headers, excerpt }: UpstreamAnswer): boolean {

@@ -64,8 +64,6 @@ const askAgainMs = 300_000;
 /** Returns the quota with the fewest remaining calls, or null if the response reports no valid quota. */
 export function readQuota(form: RateHeaderForm, headers: Headers, context: Context): QuotaLeft | null {
   if (form === 'off' || !mentionsQuota(headers)) return null;
-  // A response from a cache reports the quota of an earlier call, perhaps of another client.
-  if (Number.parseInt(listOf(headers, 'age'), 10) > 0) return null;
   const fromMs = parseHttpDate(listOf(headers, 'date'), context.nowMs) ?? context.nowMs;
   const { cost, input = cost, output = 1, capMs, callMs = 0, limits = {} } = context;
   const perCall = { calls: 1, cost, input, output };

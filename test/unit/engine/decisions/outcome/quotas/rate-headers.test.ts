@@ -155,19 +155,21 @@ t.test('draft 12 is read, and its window is not that of the policy', async (t) =
   }
 });
 
-t.test('a response from a cache reports no quota', async (t) => {
-  const reset = '2026-12-01T10:01:00Z';
-  for (const [form, headers] of [
-    ['ietf', { ratelimit: '"default";r=0;t=30' }],
-    ['delta', { 'x-ratelimit-remaining': '0', 'x-ratelimit-reset': '30' }],
-    ['epoch', { 'x-ratelimit-remaining': '0', 'x-ratelimit-reset': reset }],
-    ['openai', { 'x-ratelimit-remaining-requests': '0', 'x-ratelimit-reset-requests': '30s' }],
-    ['anthropic', { 'anthropic-ratelimit-requests-remaining': '0', 'anthropic-ratelimit-requests-reset': reset }],
-  ] as const) {
-    for (const age of ['600', '1', '600, 0', ['600', '600']]) {
-      t.equal(read(form, { ...headers, age }), null, `${form}, Age: ${age}`);
-      t.equal(read('auto', { ...headers, age }), null);
+t.test(
+  'a response with an Age reports its quota, because proxies also put that header on live responses',
+  async (t) => {
+    const reset = '2026-12-01T10:01:00Z';
+    for (const [form, headers] of [
+      ['ietf', { ratelimit: '"default";r=0;t=30' }],
+      ['delta', { 'x-ratelimit-remaining': '0', 'x-ratelimit-reset': '30' }],
+      ['epoch', { 'x-ratelimit-remaining': '0', 'x-ratelimit-reset': reset }],
+      ['openai', { 'x-ratelimit-remaining-requests': '0', 'x-ratelimit-reset-requests': '30s' }],
+      ['anthropic', { 'anthropic-ratelimit-requests-remaining': '0', 'anthropic-ratelimit-requests-reset': reset }],
+    ] as const) {
+      for (const age of ['0', '1', '600']) {
+        t.same(read(form, { ...headers, age }), [0, -1, 30], `${form}, Age: ${age}`);
+        t.same(read('auto', { ...headers, age }), [0, -1, 30]);
+      }
     }
-    for (const age of ['0', '', '-1', 'old']) t.same(read(form, { ...headers, age }), [0, -1, 30], `Age: ${age}`);
-  }
-});
+  },
+);

@@ -84,11 +84,9 @@ begin
 end $$;
 
 -- Records that hang would fill the ramp after an outage, and keep all others waiting. So it takes jobs that were never
--- called. After a status that bad records can cause, such as a 500, it keeps the lane's order: their responses widen
--- the ramp, and the good jobs must remain, to prove the blame of the next bad ones.
+-- called. After an outage with a status, it keeps the lane's order, because responses widen the ramp anyway.
 create function fn.ramps_with_new_jobs(target sluice.targets) returns boolean language sql immutable as $$
-  select target.ramp is not null and fn.was_closed_by_outage(target)
-     and (target.status is null or target.status in (502, 503))
+  select target.ramp is not null and fn.was_closed_by_outage(target) and target.status is null
 $$;
 
 -- What the probe of this target carries.

@@ -177,10 +177,10 @@ t.test('one success of an API that still hangs does not send all its retries at 
   t.ok(Math.max(...hung) <= 2, `calls in each round: ${hung}`);
 });
 
-t.test('the ramp after an outage takes its jobs from the far end, and still fills their packs', async (t) => {
+t.test('the ramp after failed connections takes its jobs from the far end, and still fills their packs', async (t) => {
   const store = await usePackedJobs(t, { outage: { failures: 1 } });
   await store.add(...elements('abcdefghijklm'));
-  await store.work(response(503), 1);
+  await store.work(() => ({ kind: 'not_sent', code: 'ECONNREFUSED', error: 'refused' }), 1);
   const calls: string[] = [];
   for (let round = 0; round < 6; round++) {
     await store.later();
@@ -193,3 +193,20 @@ t.test('the ramp after an outage takes its jobs from the far end, and still fill
   );
   t.equal(calls[1]![0], 'm');
 });
+
+for (const status of [500, 502, 503]) {
+  t.test(`urgent jobs that arrive after an outage of ${status}s come first in its ramp`, async (t) => {
+    const store = await setup(t);
+    for (let round = 0; round < 2; round++) await store.settle(await store.start(), { ...unavailable, status });
+    t.equal((await store.start()).length, 0, 'the outage has begun');
+    await store.wait(60);
+    const probe = await store.start();
+    t.equal(probe.length, 1);
+    await store.settle(probe);
+    await store.addJobs({ count: 3, priority: 10, body: '"urgent"' });
+    t.strictSame(
+      (await store.start()).map(({ body }) => body),
+      ['"urgent"', '"urgent"'],
+    );
+  });
+}

@@ -1,6 +1,7 @@
 /** The rule for a 4xx that has failed a job or stopped a lane, although it states a rate limit, asks for a wait or is a bot filter's. Pure. */
 import type { Rule } from '../../model/definitions/rule.ts';
 import { findChallenge } from '../outcome/errors/bot-challenge.ts';
+import { rateWords } from '../outcome/errors/suspect-forms.ts';
 import { findRateLimit } from '../outcome/quotas/says-rate-limit.ts';
 
 /** A 4xx that no rule has decided, and that was no throttle (`fn.plain_refusal`). */
@@ -21,7 +22,9 @@ export const mayHaveWorked: ReadonlySet<number> = new Set([408, 409, 424, 444, 4
 /** It matches only responses with the same sign, because others with this status blame the request. null: there is no sign. */
 export function statedLimitRule(refusal: PlainRefusal | null | undefined): Rule | null {
   if (refusal == null || mayHaveWorked.has(refusal.status)) return null;
-  const sign = wordsIn(refusal.excerpt ?? '') ?? (refusal.has_retry_after ? { header: { 'retry-after': '*' } } : null);
+  const sign =
+    wordsIn(refusal.excerpt ?? '', refusal.status) ??
+    (refusal.has_retry_after ? { header: { 'retry-after': '*' } } : null);
   return sign && { status: refusal.status, ...sign, then: 'throttle' };
 }
 
@@ -32,8 +35,8 @@ export function challengeRule(refusal: PlainRefusal | null | undefined): Rule | 
 }
 
 /** The text around the words may change with each call. A pointer is safer than `contains`, because a body can repeat the job's data. */
-function wordsIn(excerpt: string): Pick<Rule, 'body' | 'contains'> | null {
-  const found = findRateLimit(excerpt);
+function wordsIn(excerpt: string, status: number): Pick<Rule, 'body' | 'contains'> | null {
+  const found = findRateLimit(excerpt) ?? (status === 403 ? null : findRateLimit(excerpt, rateWords));
   if (found === null) return null;
   const { pointer, text, words } = found;
   if (pointer !== '' && text.startsWith(words)) return { body: { [pointer]: `${words}*` } };

@@ -5,7 +5,8 @@
 import { parseJson } from '../../../../system/json/json-pointer.ts';
 import { upstreamMessage } from '../errors/upstream-message.ts';
 
-const errorMember = /^(?:errors?|(?:error_?)?(?:code|message|msg|description|type)|reason|status|details?|title)$/i;
+const errorMember =
+  /^(?:errors?|(?:error_?)?(?:code|message|msg|description|type)|__type|reason|status|details?|title)$/i;
 const exceeded =
   /\brate ?limit(?:ed|s?(?: \w+){0,4} (?:exceeded|reached))\b|\b(?:exceeded|reached|hit)(?: \w+){0,4} rate ?limit|\btoo many requests\b/i;
 /** Enough for a list of errors within an error. */
@@ -22,10 +23,13 @@ export function saysRateLimit(excerpt: string): boolean {
 }
 
 /** The first text that says so. `words`: the part that says it, as it is written. */
-export function findRateLimit(excerpt: string): (ErrorText & { readonly words: string }) | null {
+export function findRateLimit(
+  excerpt: string,
+  sought: RegExp = exceeded,
+): (ErrorText & { readonly words: string }) | null {
   for (const found of errorTexts(parseJson(excerpt) ?? upstreamMessage(excerpt), '', maxDepth)) {
-    const spaced = exceeded.exec(found.text.replace(/(?<=[a-z])(?=[A-Z])|[_-]/g, ' '));
-    if (spaced !== null) return { ...found, words: found.text.match(spaced[0].replaceAll(' ', '[ _-]?'))![0] };
+    const spaced = sought.exec(found.text.replace(/(?<=[a-z])(?=[A-Z])|[_-]/g, ' '));
+    if (spaced !== null) return { ...found, words: found.text.match(spaced[0].replace(/\W/g, '.?'))![0] };
   }
   return null;
 }

@@ -1,0 +1,29 @@
+/** The rule that Sluice proposes for a refusal that speaks of a rate limit. */
+import t from 'tap';
+import { saysRateLimit } from '../../../../../src/engine/decisions/outcome/quotas/says-rate-limit.ts';
+import { statedLimitRule } from '../../../../../src/engine/decisions/reports/stated-limit.ts';
+
+const ruleFor = (status: number, body: object) =>
+  statedLimitRule({ status, excerpt: JSON.stringify(body), has_retry_after: false });
+
+t.test('the words that make a success suspect also bring a 400 a rule, but not a 403', async (t) => {
+  for (const [body, sign] of [
+    [
+      { error: { message: '(#131056) (Business Account, Consumer Account) pair rate limit hit' } },
+      { contains: 'rate limit' },
+    ],
+    [{ __type: 'ThrottlingException', message: 'Rate exceeded' }, { body: { '/__type': 'Throttl*' } }],
+    [{ code: 'ThrottlingException' }, { body: { '/code': 'Throttl*' } }],
+    [{ status: 'OVER_QUERY_LIMIT' }, { body: { '/status': 'OVER_QUERY_LIMIT*' } }],
+    [{ message: 'Your request limit (5+ each is exceeded' }, { contains: 'request limit (5+ each is exceeded' }],
+  ] as const) {
+    t.strictSame(ruleFor(400, body), { status: 400, ...sign, then: 'throttle' });
+    t.equal(ruleFor(403, body), null);
+    t.notOk(saysRateLimit(JSON.stringify(body)), 'such a 403 is no throttle');
+  }
+});
+
+t.test('the data of a job, and a limit on something else, bring no rule', async (t) => {
+  t.equal(ruleFor(400, { message: 'Unknown part', name: 'Throttle valve' }), null);
+  t.equal(ruleFor(400, { message: 'Storage quota exceeded' }), null);
+});

@@ -47,10 +47,6 @@ begin
                  'createdMs', case when r.is_refused then (select fn.ms_of(j.created_at) from sluice.jobs j where j.id = r.job_id) end,
                  'passesStop', case when r.counted then (select fn.passes_stop(s, r.job_id) from sluice.stops s where s.lane_id = r.lane_id) end,
                  'maxAttempts', case when r.counted or r.is_refused then (select j.max_attempts from sluice.jobs j where j.id = r.job_id) end,
-                 'isOfFile', case when r.is_refused then (  -- the commands name a batch after its file
-                   select b.name is not null
-                     from sluice.jobs j join sluice.batches b on b.id = any (array[j.batch_id])
-                    where j.id = r.job_id) end,
                  'probeBudgets', case when r.is_refused or r.step = 'probe'
                                       then fn.probe_budgets(r.lane_id, r.charged) end,
                  'hasOpenOperations', case when r.is_refused and r.pack_id is not null and r.rides is null

@@ -194,15 +194,7 @@ export type SentDefaults = z.output<typeof defaultsSchema>;
 /** The batch, with its items unchecked. */
 export const envelopeSchema = z.strictObject({
   queue: definitionName.optional().describe('The queue of items that name none. Default: `default`'),
-  name: name
-    .nullable()
-    .optional()
-    .describe(
-      'What people call the batch, such as the name of its file. A name also changes when an outage begins. ' +
-        'Suppose that an API without idempotency keys answers each POST with 502, so Sluice holds each job. ' +
-        'By default, Sluice pauses that API after three held jobs. In a batch with a name, it pauses only after the usual ten failures ' +
-        '(`outage.failures`), because it assumes that a person is waiting for the batch to end',
-    ),
+  name: name.nullable().optional().describe('What people call the batch, such as the name of its file'),
   correlation_id: name.nullable().optional().describe('Your own id, stored with the batch and its jobs'),
   derive_keys: z
     .union([z.boolean(), z.literal('with_partition')], { error: 'must be true, false or "with_partition"' })

@@ -744,7 +744,7 @@ export interface BatchInput {
    * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
    */
   queue?: string;
-  /** What people call the batch, such as the name of its file. A name also changes when an outage begins. Suppose that an API without idempotency keys answers each POST with 502, so Sluice holds each job. By default, Sluice pauses that API after three held jobs. In a batch with a name, it pauses only after the usual ten failures (`outage.failures`), because it assumes that a person is waiting for the batch to end. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
+  /** What people call the batch, such as the name of its file. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
   name?: string | null;
   /** Your own id, stored with the batch and its jobs. 1 to 255 Unicode code points; no control characters, no lone surrogates, no white space at the ends */
   correlation_id?: string | null;

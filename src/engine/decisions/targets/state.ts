@@ -354,8 +354,6 @@ export interface Lease {
   /** The attempts that the job has used, plus its throttles. */
   readonly spent: number;
   readonly throttles: number;
-  /** The job's batch has a name, as a batch from a file does. Read only for refused calls. */
-  readonly isOfFile?: boolean | null;
   /** One budget for each rate limit of the call. Read only in an outage. */
   readonly probeBudgets?: readonly ProbeBudget[] | null;
   /** Identifies the job's ordering key. Absent or null: the job has no ordering key. */

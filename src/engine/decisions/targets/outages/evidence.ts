@@ -32,8 +32,7 @@ export function failureOf(target: Target, call: Call): Failure {
     lastMs: nowMs,
     hasEnded: next.kind === 'done' || (next.kind === 'scheduled' && next.isOvertime === true),
     foundApiDown: findsApiDown(refusalOf(call)),
-    // The held jobs of a named batch begin no early outage, because a person waits for that batch.
-    isHeld: next.kind === 'held' && isOfRun !== true && call.isOfFile !== true,
+    isHeld: next.kind === 'held' && isOfRun !== true,
     blame,
   };
 }

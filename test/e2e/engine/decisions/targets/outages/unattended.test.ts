@@ -91,15 +91,6 @@ t.test('a lane without a target of its own ends the probes of its host', async (
   );
 });
 
-t.test('held rows of a file begin no outage, because a person waits for its run', async (t) => {
-  const api = await useUpstream(t, { rules: [{ answer: { status: 502 } }] });
-  await client.putUpstream('file', api.url, { idempotency_header: null });
-  await client.putRateLimit('file', { limit: null, max_in_flight: 1, upstreams: ['file'] });
-  const { batch_id } = await client.submit('file', numberedItems('row', 4), { name: 'rows.csv' });
-  await client.waitForBatch(batch_id, hangMs, ({ jobs }) => jobs.held === 4);
-  t.strictSame((await client.admin.upstreams.get('file')).cooldowns, []);
-});
-
 t.test('a probe path that could leave the base URL is refused', async (t) => {
   const body = { base_url: 'https://api.example.test', outage: { probe_path: '/../status' } };
   const response = await client.send('PUT', '/admin/upstreams/outside', { body });

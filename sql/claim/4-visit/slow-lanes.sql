@@ -114,28 +114,27 @@ language plpgsql stable as $$
 declare
   max_jobs int := s.for_one_lane - fn.jobs_of_lane(s, l.id);
 begin
-  if max_jobs < p_jobs and fn.has_neighbours(s.upstream, l.partition_key, fn.tenant_of(l.tenant)) then
+  if max_jobs < p_jobs and fn.has_neighbours(s.upstream, l.partition_key) then
     p_jobs := max_jobs;
   end if;
   return least(p_jobs, fn.left_for_speed(s, l.id, l.call_s));
 end $$;
 
--- Whether another partition or tenant may need slots. Before its first job it has no lane, but an account or a key.
--- An operator's key is no sign of a second tenant, and live calls have slots of their own.
-create function fn.has_neighbours(p_upstream text, p_partition text, p_tenant text) returns boolean
+-- Whether another partition or tenant may need slots. Before its first job it has no lane, but an account or a place
+-- in `tenants`.
+create function fn.has_neighbours(p_upstream text, p_partition text) returns boolean
 language plpgsql stable as $$
 begin
   return exists (select
                    from sluice.lane_groups g
                    join sluice.lanes l on l.group_id = g.id
-                  where g.upstream = p_upstream
-                    and (l.partition_key <> p_partition or l.tenant <> p_tenant and not fn.is_live(l.tenant)))
+                  where g.upstream = p_upstream and l.partition_key <> p_partition)
       or exists (select
                    from sluice.accounts a
                   where a.upstream = p_upstream and a.partition_key not in ('', p_partition))
       or exists (select
-                   from sluice.api_keys k
-                  where k.tenant <> p_tenant and 'submit' = any (k.scopes) and 'admin' <> all (k.scopes));
+                   from sluice.upstreams u
+                  where u.name = p_upstream and u.definition @? '$.tenants[*] ? (@ == "*" || @ != $.tenants[0])');
 end $$;
 
 -- The shares after a lane has given these jobs.

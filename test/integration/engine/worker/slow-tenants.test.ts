@@ -11,7 +11,7 @@ const size = 32;
 /** A worker with 32 slots. Its time passes only while the test lets calls end. */
 async function useWorker(t: Test, limit: object = { limit: null, by_partition: true }) {
   const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  await store.putUpstream('api', { tenants: ['*'] });
   await store.putLimit('quota', { per: 3600, upstreams: ['api'], ...limit });
   let nowMs = 0;
   const shares = new SlotShares({ ...systemClock, monotonicMs: () => nowMs }, size);
@@ -103,20 +103,21 @@ t.test('a hundred slow tenants hide no quick one from a claim, and each gets its
   t.equal(served.length, slow.length + 1);
 });
 
-t.test('a tenant that has only a key finds free slots for its first jobs', async (t) => {
-  const worker = await useWorker(t);
-  await worker.addKey('new', ['submit', 'read']);
-  await worker.addJobs({ count: 300, tenant: 'slow' });
-  await worker.fill('slow');
-  await worker.addJobs({ count: 3, tenant: 'new' });
-  t.equal(await worker.fill('new'), 3);
-});
+for (const tenants of [['slow', 'new'], ['*']]) {
+  t.test(`a tenant finds free slots for its first jobs, if the upstream admits ${tenants}`, async (t) => {
+    const worker = await useWorker(t);
+    await worker.putUpstream('api', { tenants });
+    await worker.addJobs({ count: 300, tenant: 'slow' });
+    await worker.fill('slow');
+    await worker.addJobs({ count: 3, tenant: 'new' });
+    t.equal(await worker.fill('new'), 3);
+  });
+}
 
-t.test('the only tenant with jobs uses every slot, beside live calls, operators and readers', async (t) => {
+t.test('the only admitted tenant uses every slot, beside live calls and the key of another tenant', async (t) => {
   const worker = await useWorker(t);
-  await worker.addKey('shop', ['submit']);
-  await worker.addKey('default', ['admin', 'submit']);
-  await worker.addKey('audit', ['read']);
+  await worker.putUpstream('api', { tenants: ['shop'] });
+  await worker.addKey('excluded', ['submit']);
   await worker.addJobs({ count: 100, tenant: 'shop' });
   await worker.database.query(
     `insert into sluice.lanes (group_id, tenant, partition_key, closed_by)
@@ -129,7 +130,6 @@ t.test('the only tenant with jobs uses every slot, beside live calls, operators 
 
 t.test('without `by_partition`, a tenant leaves no slots', async (t) => {
   const worker = await useWorker(t, { limit: 10_000 });
-  await worker.addKey('new', ['submit']);
   await worker.addJobs({ count: 100, tenant: 'slow' });
   t.equal(await worker.fill('slow'), size);
 });

@@ -9,6 +9,7 @@ import type { Clock } from '../../../system/clock.ts';
 import { type FaultPoints, noFaultPoints } from '../../../system/fault-points.ts';
 import type { Logger } from '../../../system/logger.ts';
 import { upstreamOfAccount } from '../../decisions/credentials/upstream-of-account.ts';
+import { refuseAccess } from '../../decisions/outcome/accounts/refuse-access.ts';
 import { contentTypeOf } from '../../decisions/outcome/answers/answer-text.ts';
 import { isEventStream } from '../../decisions/outcome/answers/event-stream.ts';
 import { costsByUnit, readQuota } from '../../decisions/outcome/quotas/rate-headers.ts';
@@ -68,7 +69,7 @@ async function makeAttempt(
   const { job } = step;
   const read = (sent: CallResult, accept?: string) => decide(step, upstream, terms, deps.clock, { sent, accept });
   try {
-    const refused = step.refuse();
+    const refused = refuseAccess(job, upstream) ?? step.refuse?.() ?? null;
     if (refused !== null) return forAllJobs(job, { ...toRow(job, upstream, refused, noCall), permitUnused: true });
     const watched = deps.secretWatch?.watchCall();
     const sources = watched === undefined ? deps : { ...deps, readSecret: watched.readSecret };

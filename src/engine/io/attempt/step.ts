@@ -11,8 +11,8 @@ import type { CallResult } from '../../model/jobs/outcome.ts';
 export interface OpenStep {
   /** Whose costs the request has. For a pack, this is its leader with the body and the costs of all jobs. */
   readonly job: ClaimedJob;
-  /** Ends the lease without a request. null: the request may leave. */
-  refuse(): Settlement | null;
+  /** The step's own reason to end the lease without a request. null: it has none. */
+  refuse?(): Settlement | null;
   /** @param upstream as the job's account sees it */
   build(upstream: Upstream, sources: RequestSources, traceparent: string): OutboundRequest | NotSent;
   /** Adds what the events of a stream say. Default: `withEvents`. */

@@ -1,6 +1,6 @@
 /**
  * Keeps a job from a request that its tenant may not make, or has no account for. The intake rejects such items, but `tenants` and
- * accounts can change after a job was accepted. Each step asks here before its request.
+ * accounts can change after a job was accepted. `run-attempt.ts` asks here before the request of any step.
  */
 
 import type { Upstream } from '../../../model/definitions/definitions.ts';
@@ -34,5 +34,6 @@ function refuseUnknownAccount(job: ClaimedJob, upstream: Upstream): Settlement |
 function hold(job: ClaimedJob, reason: string, error: string): Settlement {
   // The last attempt of a job with an operation must stay the accepted call.
   const outcome = job.operation ? null : 'not_sent';
-  return { ...spendNothing(job, error), outcome, next: { kind: 'held', reason } };
+  const held: Settlement = { ...spendNothing(job, error), outcome, next: { kind: 'held', reason } };
+  return job.step === 'poll' ? { ...held, verdict: 'unclear' } : held;
 }

@@ -4,7 +4,6 @@
  */
 
 import { decideAcceptance } from '../../../decisions/operations/accept.ts';
-import { refuseAccess } from '../../../decisions/outcome/accounts/refuse-access.ts';
 import { maxParsedBytes } from '../../../decisions/outcome/answers/answer-json.ts';
 import { decideSettlement, refuseLateResend } from '../../../decisions/outcome/settle.ts';
 import { decideAlone, findLoneElement } from '../../../decisions/packs/decide-alone.ts';
@@ -19,7 +18,7 @@ export function openCall(job: JobAt<'call'>, upstream: Upstream): OpenStep {
   const element = findLoneElement(job, upstream);
   return {
     job,
-    refuse: () => refuseAccess(job, upstream) ?? refuseLateResend(job, upstream),
+    refuse: () => refuseLateResend(job, upstream),
     build(ofAccount, sources, traceparent) {
       const request = buildOutboundRequest(job, ofAccount, sources, traceparent);
       if (element === null || 'kind' in request) return request;

@@ -3,7 +3,6 @@
  * stored, and `withhold.ts`, `ticket-row.ts` and `tickets.ts` in `live` say whether the call is repeated.
  */
 
-import { refuseAccess } from '../../../decisions/outcome/accounts/refuse-access.ts';
 import { isUnsafeMethod } from '../../../decisions/outcome/doubts/effect.ts';
 import { decideSettlement } from '../../../decisions/outcome/settle.ts';
 import { exhausted } from '../../../decisions/outcome/settlement.ts';
@@ -29,7 +28,6 @@ export function openLive(job: ClaimedJob, upstream: Upstream, caller: LiveCaller
   return {
     ...caller,
     job,
-    refuse: () => refuseAccess(job, upstream),
     read(ended, context) {
       const decided = decideSettlement(job, terms, ended.result, context);
       // A gateway's page can be a throttle, although the call may have taken effect.

@@ -4,7 +4,6 @@
  */
 import { hasParentSegment } from '../../../../system/request/path-segments.ts';
 import { splitQuery } from '../../../../system/request/request-rules.ts';
-import { refuseAccess } from '../../../decisions/outcome/accounts/refuse-access.ts';
 import { keptBytesOf } from '../../../decisions/outcome/answers/answer-body.ts';
 import { maxParsedBytes } from '../../../decisions/outcome/answers/answer-json.ts';
 import { decideLookup, withoutLookup } from '../../../decisions/outcome/lookups/decide-lookup.ts';
@@ -23,7 +22,7 @@ export function openLookup(job: JobAt<'lookup'>, upstream: Upstream): OpenStep {
   let isBlind = false;
   return {
     job,
-    refuse: () => refuseAccess(job, upstream) ?? ((lookup ?? upstream.reconcile) ? null : withoutLookup(job)),
+    refuse: () => ((lookup ?? upstream.reconcile) ? null : withoutLookup(job)),
     build(ofAccount, sources, traceparent) {
       if (lookup !== null) {
         if (hasDotSegment(lookup.path)) return invalidPath('the lookup would lead to another path');

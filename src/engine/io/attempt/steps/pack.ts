@@ -1,6 +1,5 @@
 /** One call for several jobs. A `follow` rule may accept it. Otherwise, `decidePack` says what the response means for each job. */
 import { decideAcceptance } from '../../../decisions/operations/accept.ts';
-import { refuseAccess } from '../../../decisions/outcome/accounts/refuse-access.ts';
 import { acceptPack, decidePack, refuseLateRepeat } from '../../../decisions/packs/decide-pack.ts';
 import { joinBodies } from '../../../decisions/packs/pack-body.ts';
 import { buildOutboundRequest } from '../../../decisions/requests/build-request.ts';
@@ -22,7 +21,7 @@ export function openPack(leader: JobAt<'pack'>, upstream: Upstream): OpenStep {
   const call = { ...leader, body: body?.text ?? null, costs: costsOf(leader) };
   return {
     job: call,
-    refuse: () => refuseAccess(leader, upstream) ?? refuseLateRepeat(pack, upstream),
+    refuse: () => refuseLateRepeat(pack, upstream),
     build(ofAccount, sources, traceparent) {
       if (body !== null) return buildOutboundRequest(call, ofAccount, sources, traceparent);
       return {

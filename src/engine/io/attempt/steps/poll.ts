@@ -4,7 +4,6 @@
  */
 import { decideEnding, decidePackEnding } from '../../../decisions/operations/ending.ts';
 import { decidePoll, findEnding, refusePoll } from '../../../decisions/operations/poll.ts';
-import { refuseAccess } from '../../../decisions/outcome/accounts/refuse-access.ts';
 import { forAllJobs, type SettleRow } from '../../../decisions/outcome/settle-row.ts';
 import { buildQuestion } from '../../../decisions/requests/question.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
@@ -17,10 +16,7 @@ export function openPoll(job: JobAt<'poll'>, upstream: Upstream): OpenStep {
   const { operation, pack } = job;
   return {
     job,
-    refuse() {
-      const held = refuseAccess(job, upstream);
-      return held === null ? refusePoll(job, upstream) : { ...held, verdict: 'unclear' };
-    },
+    refuse: () => refusePoll(job, upstream),
     build: (ofAccount, sources, traceparent) =>
       buildQuestion({ path: operation.path }, job, ofAccount, sources, traceparent),
     // An event named `error` may be about the operation, and not about the poll.

@@ -1,6 +1,5 @@
 /** In an outage, the GET of `outage.probe_path`, for which a job lends its lease. `decidePathProbe` reads the response. */
 
-import { refuseAccess } from '../../../decisions/outcome/accounts/refuse-access.ts';
 import { decidePathProbe } from '../../../decisions/outcome/outages/path-probe.ts';
 import { buildQuestion, invalidPath } from '../../../decisions/requests/question.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
@@ -11,7 +10,6 @@ import type { OpenStep } from '../step.ts';
 export function openProbe(job: JobAt<'probe'>, upstream: Upstream): OpenStep {
   return {
     job,
-    refuse: () => refuseAccess(job, upstream),
     build(ofAccount, sources, traceparent) {
       const path = ofAccount.outage?.probe_path;
       if (path == null) return invalidPath('the upstream has no probe_path any more');

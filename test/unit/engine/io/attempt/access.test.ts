@@ -1,0 +1,37 @@
+/** No step of a job sends a request that its tenant may not make. */
+import t from 'tap';
+import { runAttempt } from '../../../../../src/engine/io/attempt/run-attempt.ts';
+import type { ClaimedJob } from '../../../../../src/engine/model/jobs/job.ts';
+import { systemClock as clock } from '../../../../../src/system/clock.ts';
+import { claimedJob, upstream } from '../../../../support/claimed-job.ts';
+import { testLogger } from '../../../../support/log.ts';
+
+const steps = {
+  call: {},
+  pack: { body: '{"items":[1]}', pack: { entry: { items: '/items' }, riders: [] } },
+  poll: { operation: { path: '/operations/1' } },
+  lookup: {},
+  probe: {},
+  live: {},
+} satisfies Record<ClaimedJob['step'], object>;
+
+for (const [step, fields] of Object.entries(steps)) {
+  t.test(`the step ${step} holds the job of an excluded tenant, and one without its account`, async (t) => {
+    for (const [reason, access] of [
+      ['tenant_not_allowed', { tenants: ['other'] }],
+      ['unknown_account', { accounts: 'required' }],
+    ] as const) {
+      let requests = 0;
+      const send = async () => {
+        requests += 1;
+        return { kind: 'permit_expired' };
+      };
+      const deps = { sender: { send }, clock, logger: testLogger(), readSecret: () => undefined };
+      const api = upstream({ outage: { probe_path: '/status' }, ...access });
+      const row = await runAttempt(claimedJob({ step, ...fields }), api, { startedAtMs: clock.monotonicMs() }, deps);
+      t.hasStrict(row, { next: { kind: 'held', reason }, permitUnused: true });
+      t.equal(row.verdict ?? null, step === 'poll' ? 'unclear' : null);
+      t.equal(requests, 0);
+    }
+  });
+}

@@ -2,6 +2,7 @@
 
 import t, { type Test } from 'tap';
 import type { z } from 'zod';
+import { fn } from '../../../../src/db/functions.ts';
 import type { overviewSchema } from '../../../../src/features/overview/schemas.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { type Claims, heldUnknown, useClaims } from '../../../support/claims.ts';
@@ -96,6 +97,29 @@ t.test('the many causes of one tenant do not push another off the first page', a
   await store.addJobs({ count: 1, tenant: 'shop' });
   await store.settle(await store.claimAll(1), refused);
   t.strictSame((await problems()).slice(0, 2), ['failed flood api 2', 'failed shop api 1']);
+});
+
+t.test('the many upstreams of one tenant do not push another off the first page', async (t) => {
+  const { store, problems } = await setup(t);
+  await store.addJobs({ count: 3, tenant: 'flood' });
+  await store.addJobs({ count: 2, tenant: 'flood', upstream: 'payments' });
+  await store.addJobs({ count: 1, tenant: 'shop' });
+  await store.settle(await store.claimAll(6), refused);
+  t.strictSame(await problems(), ['failed flood api 3', 'failed shop api 1', 'failed flood payments 2']);
+});
+
+t.test('successes that are judged as failures hide no other tenant', async (t) => {
+  const { store, problems } = await setup(t);
+  await store.addJobs({ count: 1, tenant: 'shop' });
+  await store.settle(await store.claimAll(1));
+  await store.addJobs({ count: 1_100, tenant: 'flood' });
+  await store.settle(await store.claimAll(200));
+  await store.database.query(`
+    select ${fn}.end_jobs_again(array_agg(${fn}.new_done_job(
+             job_id => job_id, state => 'failed', reason => 'rejected_by_upstream', evidence => 'response',
+             cause => ${fn}.cause(job_id, 'rejected_by_upstream', status, null))))
+      from sluice.done_jobs`);
+  t.strictSame(await problems(), ['failed flood api 999', 'failed shop api 1']);
 });
 
 t.test('failures count for an hour, also if an older release has stored them', async (t) => {

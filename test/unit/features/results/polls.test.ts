@@ -29,3 +29,27 @@ t.test('a quiet feed is checked every 0.8 s, and every 0.2 s again after new wor
   await clock.pass(60_000);
   t.hasStrict(await waiting, { hasNews: false });
 });
+
+t.test('the end of a feed is known only while the next tick is awaited', async (t) => {
+  const clock = new SteppedClock();
+  let statementMs = 0;
+  const query = async () => {
+    if (statementMs > 0) await clock.sleep(statementMs);
+    return [];
+  };
+  const polls = new Polls({ database: { query } as unknown as Database, clock });
+  const point = { position: 0, mark: 0 };
+  const isEndAfter = async (ms: number) => {
+    await clock.pass(ms, 50);
+    return polls.wasEnd('a', point);
+  };
+  void polls.wait({ tenant: 'a' }, point, 300, new AbortController().signal);
+  t.equal(await isEndAfter(250), true);
+  t.equal(await isEndAfter(100), false, 'no tick follows the last poll');
+
+  void polls.wait({ tenant: 'a' }, point, 1_000, new AbortController().signal);
+  t.equal(await isEndAfter(250), true);
+  statementMs = 500;
+  t.equal(await isEndAfter(250), false, 'a slow tick has not ended');
+  await clock.pass(1_000, 50);
+});

@@ -253,3 +253,19 @@ t.test('an upstream is quiet while it has no ready job, whatever its lanes say',
   await store.fill();
   t.same(await look(), [false, ['api']], 'a job waits for the window');
 });
+
+t.test('a group with a hundred open lanes counts as having jobs, so that the read stays short', async (t) => {
+  const store = await setup(t, { limit: 2, by_partition: true });
+  await store.addJobs({ count: 1 });
+  await store.settle(await store.fill());
+  const withEmptyLanes = async (from: number, to: number) => {
+    await store.database.query(
+      `insert into sluice.lanes (group_id, tenant, partition_key)
+       select g.id, 'default', 'key-' || nth from sluice.lane_groups g, generate_series($1::int, $2) nth`,
+      [from, to],
+    );
+    return findUpstreamsWithJobs(store.database, ['api']);
+  };
+  t.same(await withEmptyLanes(1, 98), []);
+  t.same(await withEmptyLanes(99, 150), ['api']);
+});

@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap';
 import type { ClaimedJob } from '../../../../../src/engine/model/jobs/job.ts';
 import { throttledFor, unavailable } from '../../../../support/claims.ts';
-import { accepting, elements, response, usePackedJobs } from '../../../../support/packed-jobs.ts';
+import { accepting, elements, usePackedJobs } from '../../../../support/packed-jobs.ts';
 import { useSteppedClaims } from '../../../../support/stepped-claims.ts';
 
 const slots = 8;

@@ -30,7 +30,7 @@ const example = { tenant: 'default', base_url: 'https://shop-1.example.com', hea
 export const putAccountSchema = accountSchema.extend({ credentials: putCredentialsSchema }).meta({
   id: 'AccountDefinition',
   description: 'What differs for the jobs with one partition key at an upstream',
-  examples: [{ ...example, credentials: { type: 'header', name: 'x-access-token', value: '${API_KEY}' } }],
+  examples: [{ ...example, credentials: { type: 'header', name: 'x-access-token', value: 'the-token-of-the-shop' } }],
 });
 
 export const patchAccountSchema = z

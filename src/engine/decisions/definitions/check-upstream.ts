@@ -175,7 +175,8 @@ export function secretIssues(template: string, { secrets, readSecret, listed }: 
       issues.push({ code: 'missing_environment_variable', message: `the environment variable ${name} is not set` });
     }
   }
-  if (listed == null && template.replace(secretPattern, '').includes('${')) {
+  const allowsEvery = listed?.includes(everyName) ?? true;
+  if (allowsEvery && template.replace(secretPattern, '').includes('${')) {
     const message = template.includes('${env:')
       ? `has \${env:, which works only in a config file, in an upstream's base_url and token_url; use a secret \${NAME}`
       : `has \${ that does not begin a \${NAME} (letters, digits, underscore)`;

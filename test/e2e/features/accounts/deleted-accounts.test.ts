@@ -29,7 +29,7 @@ const ways: Array<[string, (stage: Stage) => Promise<unknown>, object?]> = [
   ['is deleted', remove],
   [
     'is deleted after accounts have become optional',
-    (stage) => stage.api.putApi().then(() => remove(stage)),
+    (stage) => stage.api.putApi({ accounts: 'optional' }).then(() => remove(stage)),
     { accounts: 'required' },
   ],
   [
@@ -38,7 +38,8 @@ const ways: Array<[string, (stage: Stage) => Promise<unknown>, object?]> = [
   ],
   [
     'goes with its upstream, which is created again',
-    ({ api }) => api.send('DELETE', '/admin/upstreams/api').then(() => api.putApi(operator)),
+    ({ api }) =>
+      api.send('DELETE', '/admin/upstreams/api').then(() => api.putApi({ ...operator, accounts: 'optional' })),
   ],
 ];
 

@@ -78,7 +78,11 @@ async function setup(t: Test) {
   };
   const keyOf = async (tenant: string, ...scopes: string[]) =>
     sender((await must('POST', 'api-keys', { name: tenant, tenant, scopes })).key);
-  await must('PUT', 'upstreams/counted', { base_url: outside, allow_private_addresses: true });
+  await must('PUT', 'upstreams/counted', {
+    base_url: outside,
+    idempotency_header: null,
+    allow_private_addresses: true,
+  });
   await must('PUT', 'upstreams/shops', {
     base_url: `${api}/v1/${secret}?key=canary-query`,
     allow_private_addresses: true,

@@ -99,6 +99,7 @@ t.test('one account of a stream needs consent', async (t) => {
 /** Without a worker, so the callbacks stay stored jobs. */
 async function setUp(t: Test) {
   const intake = await useIntake(t, { app: { signsCallbacks: true } });
+  await intake.putUpstream('api', { tenants: ['default', 'beta'], accounts: 'optional' });
   const { database } = intake;
   const submit = async (keys: readonly string[], events?: readonly string[], more: object = {}) => {
     const items = keys.map((key) => ({ idempotency_key: key, partition_key: key.split('-')[0], ...more }));

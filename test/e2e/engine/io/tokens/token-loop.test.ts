@@ -51,7 +51,12 @@ interface Batch {
 async function setUp(t: Test) {
   const provider = await OAuthProvider.start(t);
   const upstream = `api-${newName()}`;
-  const definition = { accounts: 'optional', base_url: provider.url, allow_private_addresses: true };
+  const definition = {
+    base_url: provider.url,
+    allow_private_addresses: true,
+    idempotency_header: 'Idempotency-Key',
+    accounts: 'optional',
+  };
   await intake.putUpstream(upstream, definition);
   const read = async (id: string) => (await intake.get<Batch>(`/v1/batches/${id}`)).body;
   const stage = {

@@ -30,7 +30,10 @@ export function presetsCommand(): Command {
     .option('--accounts', 'print it for many customers, each with an account that has its credentials')
     .option('--gateway', 'print it for live calls, with a fifth of each limit reserved for them')
     .option('--packs', 'print it with its bulk endpoints, so that waiting jobs share a call')
-    .option('--unattended', 'print it for an application: stops end by themselves, and each failing job is tried for a day')
+    .option(
+      '--unattended',
+      'print it for an application: stops end by themselves, and each failing job is tried for a day',
+    )
     .addHelpText('after', '\nExample:\n  sluice presets stripe --unattended > sluice.json')
     .action((name: string | undefined, options: PresetOptions) =>
       name === undefined ? printList() : printPreset(name, options),

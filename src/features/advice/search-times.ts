@@ -1,10 +1,12 @@
 /** From when a search by hand proves that a record is absent. An API can still store it after its call has timed out. */
+
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { longestWorkMs } from '../../engine/decisions/outcome/lookups/found-record.ts';
-import { findLookup, type JobRequest } from '../../engine/decisions/outcome/lookups/lookup.ts';
+import { findLookup } from '../../engine/decisions/outcome/lookups/lookup.ts';
 import { readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
+import type { JobRequest } from '../../engine/model/jobs/job.ts';
 
 type Row = JobRequest & { readonly jobId: string; readonly upstream: string; readonly calledAt: Date };
 

@@ -2,15 +2,16 @@
  * Says what Sluice does about a job whose call may have taken effect. It asks the functions that the worker asks. Pure.
  * A person's next step comes from src/features/advice.
  */
+
 import {
   isNeverRepeated,
   type RepeatedCall,
   type RepeatRisk,
   repeatRisk,
 } from '../../engine/decisions/outcome/doubts/effect.ts';
-import { findLookup, type JobRequest } from '../../engine/decisions/outcome/lookups/lookup.ts';
+import { findLookup } from '../../engine/decisions/outcome/lookups/lookup.ts';
 import type { Upstream } from '../../engine/model/definitions/definitions.ts';
-import type { Ledger } from '../../engine/model/jobs/job.ts';
+import type { JobRequest, Ledger } from '../../engine/model/jobs/job.ts';
 
 export interface SentJob extends JobRequest, Omit<RepeatedCall, keyof JobRequest>, Pick<Ledger, 'outcomeUnknown'> {
   /** What takes the place of its next call. */

@@ -1,5 +1,5 @@
 /**
- * The `headers` of an item replace those of the defaults, because merging them would change derived keys. A default header can
+ * The `headers` of an item replace the default headers, because merging them would change derived keys. A default header can
  * select the account, so an item that lacks one is rejected.
  */
 

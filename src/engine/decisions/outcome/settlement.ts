@@ -1,8 +1,7 @@
 /** What every step decides about its job: where the job goes, and what it has spent. Also the settlements that all steps share. */
-import type { ClaimedJob, EndedState, Ledger, NewOperation } from '../../model/jobs/job.ts';
+import type { ClaimedJob, EndedState, JobRequest, Ledger, NewOperation } from '../../model/jobs/job.ts';
 import type { CallResult, Charge, OutcomeClass } from '../../model/jobs/outcome.ts';
 import type { Effect } from './doubts/effect.ts';
-import type { JobRequest } from './lookups/lookup.ts';
 
 /** Where the job goes. */
 export type Next =

@@ -1,7 +1,9 @@
 /** Finds the jobs that a retry with `look_only` takes. The retry and the advice both ask here. */
+
 import type { Queryable } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
-import { findLookup, type JobRequest } from '../../decisions/outcome/lookups/lookup.ts';
+import { findLookup } from '../../decisions/outcome/lookups/lookup.ts';
+import type { JobRequest } from '../../model/jobs/job.ts';
 import { readDefinitions } from '../definitions/stored-definitions.ts';
 import { inDoubtOfRows, inheritsDoubtOfRows, jobRows, retryPollsOfRows } from './job-state.ts';
 import { findLostOperations } from './operation-addresses.ts';

@@ -214,3 +214,5 @@ interface LeasedJob extends Ledger, BodyKind, CallOptions {
 export function jobsOfCall<Job extends Pick<ClaimedJob, 'pack'>>(leader: Job): readonly (Job | ClaimedJob)[] {
   return [leader, ...(leader.pack?.riders ?? [])];
 }
+
+export type JobRequest = Pick<ClaimedJob, 'method' | 'path' | 'body' | 'bodyIsText'>;

@@ -202,7 +202,7 @@ t.test('defaults fill what an item leaves out, field by field; null stands for n
         upstream: 'api',
         method: 'DELETE',
         path: '/i',
-        headers: { 'x-b': '2' },
+        headers: { 'x-a': '1', 'x-b': '2' },
         body_text: 'text',
         queue: 'mail',
         partition_key: null,

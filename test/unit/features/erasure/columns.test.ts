@@ -46,7 +46,7 @@ const kept = {
     attempts: 'outcome charged costs late_outcome code pack_list',
     batch_changes: 'kind',
     batch_ends: 'events state last_end',
-    batches: 'upstreams',
+    batches: 'upstreams api_key_id',
     blown_fuses: 'state',
     done_jobs: 'state reason evidence answer_missing',
     function_schemas: 'name',

@@ -198,7 +198,7 @@ t.test('a stopped lane tells which answer stopped it, and what to do', async (t)
   }
   t.match(
     explainWait(facts({ obstacles: [examples.checking] })).waitingOn,
-    strictly([{ kind: 'stopped', detail: /one other job of the lane is sent/ }]),
+    strictly([{ kind: 'stopped', detail: /one job of the lane is sent/ }]),
   );
   t.same(kinds({ state: 'scheduled', dueAtUs: nowUs + second, obstacles: [stop] }), ['scheduled', 'stopped']);
   t.same(

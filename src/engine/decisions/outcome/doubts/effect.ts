@@ -5,10 +5,13 @@
  *
  * Invariant: only evidence about this job ends a doubt. Without it, Sluice reports no success, and repeats no call that has a risk.
  */
+
+import { parseJson } from '../../../../system/json/json-pointer.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
-import type { ClaimedJob, Method } from '../../../model/jobs/job.ts';
+import { matchPath } from '../../../model/definitions/path-pattern.ts';
+import type { ClaimedJob, JobRequest, Method } from '../../../model/jobs/job.ts';
+import { matchesBody } from '../conditions.ts';
 import { tryForMs } from '../give-up.ts';
-import { type JobRequest, mayCreateRecord } from '../lookups/lookup.ts';
 
 export type Effect =
   | 'applied'
@@ -59,6 +62,17 @@ export function mayActTwice(terms: RepeatTerms, call: Call): boolean {
 /** Whether only a key makes a repeat safe. Some APIs create with a PUT, and its entry of `lookups` says so. */
 export function isUnsafeCall(call: Call, terms: Pick<RepeatTerms, 'lookups'>): boolean {
   return isUnsafeMethod(call.method) || (call.supersede !== true && mayCreateRecord(call, terms));
+}
+
+/** Whether an entry of `lookups` matches, even if no lookup can use the job's reference. A body that is no JSON meets each condition. */
+function mayCreateRecord(
+  { method, path, body = null, bodyIsText }: Partial<JobRequest>,
+  { lookups = [] }: Pick<Upstream, 'lookups'>,
+): boolean {
+  return lookups.some((entry) => {
+    if (path === undefined || entry.method !== method || matchPath(entry.path, path) === null) return false;
+    return entry.body === undefined || body === null || bodyIsText || matchesBody(entry.body, parseJson(body));
+  });
 }
 
 /** Unsafe to repeat: not idempotent (RFC 9110, 9.2.2). The RFC's own word "unsafe" would include PUT and DELETE. */

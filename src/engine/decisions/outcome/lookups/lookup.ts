@@ -8,7 +8,7 @@ import { splitQuery } from '../../../../system/request/request-rules.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import { type Lookup, placeholderPattern, queryPrefix } from '../../../model/definitions/lookup.ts';
 import { matchPath } from '../../../model/definitions/path-pattern.ts';
-import type { ClaimedJob } from '../../../model/jobs/job.ts';
+import type { JobRequest } from '../../../model/jobs/job.ts';
 import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
 import { answerUtf8, contentTypeOf } from '../answers/answer-text.ts';
 import { matchesBody } from '../conditions.ts';
@@ -25,8 +25,6 @@ export interface JobLookup {
   /** A value with a slash stands in that path. Many proxies decode it, so the lookup may reach no route. */
   readonly mayMissRoute: boolean;
 }
-
-export type JobRequest = Pick<ClaimedJob, 'method' | 'path' | 'body' | 'bodyIsText'>;
 
 /** Dots would lead to another path, and a quote could end a text in the API's query language. Half a character has no encoding. */
 const unusableReference = /^\.*$|["'\\]|\p{Surrogate}/u;
@@ -46,17 +44,6 @@ export function findLookup(
     return filled && { entry, reference, ...filled };
   }
   return null;
-}
-
-/** Whether an entry matches, even if no lookup can use the job's reference. A body that is no JSON meets each condition. */
-export function mayCreateRecord(
-  { method, path, body = null, bodyIsText }: Partial<JobRequest>,
-  { lookups = [] }: Pick<Upstream, 'lookups'>,
-): boolean {
-  return lookups.some((entry) => {
-    if (path === undefined || entry.method !== method || matchPath(entry.path, path) === null) return false;
-    return entry.body === undefined || body === null || bodyIsText || matchesBody(entry.body, parseJson(body));
-  });
 }
 
 /** null: the job's query lacks a parameter. */

@@ -153,7 +153,7 @@ t.test('a throttle in a 200 does not tell that a call was applied', async (t) =>
 t.test('each fault in a rule has its pointer', async (t) => {
   const none = { upstreams: new Set<string>(), queues: new Set<string>() };
   const faults = (rules: unknown) =>
-    checkDefinition('upstreams', 'u', { base_url: 'https://api.example.test', rules }, none, {
+    checkDefinition('upstreams', 'u', { base_url: 'https://api.example.test', idempotency_header: null, rules }, none, {
       secrets: new Set(),
     }).map(({ pointer, code }) => `${pointer} ${code}`);
   t.same(faults([{ then: 'stop' }, { status: [403, '5xx'], header: {}, body: { '/a': 'x' }, then: 'retry' }]), []);

@@ -84,12 +84,12 @@ export async function applyConfigFile(deps: DefinitionDependencies, json: unknow
     refuseFile(checkDefinitions(json, await readKnown(client, json), { secrets: deps.secrets }));
     const application: Application = { deps, client, file: json as ConfigFile, applied: [], refused: [] };
     const before = await readDefinitions(client, 'upstreams', Object.keys(application.file.upstreams ?? {}));
-    const findFaultsOfAccounts = await watchFile({ client, vault: deps.vault }, application.file);
+    const findHazardsOfAccounts = await watchFile({ client, vault: deps.vault }, application.file);
     for (const kind of definitionKinds) await applyKind(application, reach, kind);
     refuseFile(application.refused);
     await guardPlainText(application, before);
     const accounts = await applyAccounts(application);
-    refuseFile([...application.refused, ...(await findFaultsOfAccounts())]);
+    refuseFile([...application.refused, ...(await findHazardsOfAccounts())]);
     const limits = await readDefinitions(client, 'rate_limits', Object.keys(application.file.rate_limits ?? {}));
     const unspread = await readUnspread(client, Object.keys(application.file.upstreams ?? {}), [...limits.values()]);
     return { applied: application.applied, accounts, left: await readLeftDefinitions(client), unspread };

@@ -8,7 +8,7 @@ import { secretsIn } from '../../engine/decisions/credentials/fill-secrets.ts';
 import { hasPlainReference, pathSecretsIn } from '../../engine/decisions/credentials/path-secrets.ts';
 import { credentialsSchema, textsOf } from '../../engine/decisions/credentials/schema.ts';
 import type { FiledKind } from '../../engine/decisions/definitions/difference.ts';
-import { findFaults } from '../../engine/decisions/definitions/faults.ts';
+import { findHazards } from '../../engine/decisions/definitions/hazards.ts';
 import { packWarnings } from '../../engine/decisions/packs/pack-warnings.ts';
 import { accountSchema } from '../../engine/model/definitions/account.ts';
 import { rateLimitSchema, upstreamSchema } from '../../engine/model/definitions/definitions.ts';
@@ -38,11 +38,11 @@ const checks: Readonly<Record<FiledKind, readonly Check[]>> = {
 
 /** Pointers count from the definition. @param definition as it was given, without defaults */
 export function findWarnings(kind: FiledKind, definition: unknown, options: WarningOptions = {}): Issue[] {
-  // A change has been refused for a fault that it introduces, so these were stored before.
-  const faults = kind === 'accounts' ? [] : findFaults(kind, definition, new Set());
+  // A change has been refused for a hazard that it introduces, so these were stored before.
+  const hazards = kind === 'accounts' ? [] : findHazards(kind, definition, new Set());
   const unset = new Set<string>();
   // One step cures all uses of an unset secret, so only the first one is reported.
-  return [...faults, ...checks[kind].flatMap((check) => check(definition, options))].filter(
+  return [...hazards, ...checks[kind].flatMap((check) => check(definition, options))].filter(
     ({ code, message }) => code !== 'missing_environment_variable' || (!unset.has(message) && unset.add(message)),
   );
 }

@@ -27,11 +27,11 @@ import { definitionNamePattern } from '../../model/definitions/field-forms.ts';
 import { soundFields } from '../../model/definitions/sound-fields.ts';
 import { foreignFieldsOf, periodFieldOf } from '../../model/windows/rate-window.ts';
 import { credentialsSchema } from '../credentials/schema.ts';
-import { findAccountFaults, termsOfAccount, termsOfUpstream } from './account-faults.ts';
+import { findAccountHazards, termsOfAccount, termsOfUpstream } from './account-hazards.ts';
 import { checkAccount, limitsNamedBy } from './check-account.ts';
 import { type CheckOptions, upstreamIssues } from './check-upstream.ts';
-import { headerForms } from './faults.ts';
 import { givenCredentialsIssues, withoutCredentials } from './given-credentials.ts';
+import { headerForms } from './hazards.ts';
 import { introducedIssues } from './introduced-issues.ts';
 
 export const schemas = { upstreams: upstreamSchema, rate_limits: rateLimitSchema, queues: queueSchema } as const;
@@ -126,11 +126,11 @@ export function checkConfigFile(json: unknown, options: CheckOptions): Issue[] {
       below([kind, name], introducedIssues(kind, { stated, next: stated, stored: undefined }, options)),
     ),
   );
-  return [...checkDefinitions(json, namesOfEmptyDatabase, options), ...introduced, ...faultsOfAccounts(json)];
+  return [...checkDefinitions(json, namesOfEmptyDatabase, options), ...introduced, ...hazardsOfAccounts(json)];
 }
 
 /** Skips a definition in which a field that these faults depend on is invalid. */
-function faultsOfAccounts(json: unknown): Issue[] {
+function hazardsOfAccounts(json: unknown): Issue[] {
   const { upstreams, accounts } = membersOf(json);
   const credentialsOf = (entry: unknown) => credentialsSchema.nullish().safeParse(membersOf(entry).credentials);
   return Object.entries(membersOf(accounts)).flatMap(([name, entries]) => {
@@ -143,7 +143,7 @@ function faultsOfAccounts(json: unknown): Issue[] {
       const [{ base_url, headers }, credentials] = [soundFields(accountSchema, entry), credentialsOf(entry)];
       if (!credentials.success || base_url === undefined || headers === undefined) return [];
       const account = termsOfAccount({ base_url, headers }, credentials.data ?? null, { entry });
-      const issues = findAccountFaults(account, upstream).map(({ upstreamPointer: _, ...issue }) => issue);
+      const issues = findAccountHazards(account, upstream).map(({ upstreamPointer: _, ...issue }) => issue);
       return below(['accounts', name, key], issues);
     });
   });

@@ -1,5 +1,5 @@
 /**
- * The errors that depend on what is stored. Sluice refuses only a fault that a change introduces, so a stored definition can always
+ * The errors that depend on what is stored. Sluice refuses only a hazard that a change introduces, so a stored definition can always
  * be changed. A PUT, a PATCH and the config file share these checks; `sluice check` takes each definition as new.
  */
 import type { Issue } from '../../../system/errors.ts';
@@ -7,8 +7,8 @@ import { isObject, membersOf } from '../../../system/json/members.ts';
 import { type DefinitionKind, longestBaseUrl, rateLimitSchema } from '../../model/definitions/definitions.ts';
 import { soundFields } from '../../model/definitions/sound-fields.ts';
 import { periodFieldOf } from '../../model/windows/rate-window.ts';
-import { type AccountFault, type AccountTerms, findAccountFaults, type UpstreamTerms } from './account-faults.ts';
-import { findFaults } from './faults.ts';
+import { type AccountFault, type AccountTerms, findAccountHazards, type UpstreamTerms } from './account-hazards.ts';
+import { findHazards } from './hazards.ts';
 
 export interface DefinitionChange {
   /** What the request, or the entry of the file, says. */
@@ -42,12 +42,12 @@ export function introducedIssues(
   { secrets }: { readonly secrets: ReadonlySet<string> },
 ): Issue[] {
   const { next, stored } = change;
-  const faults = withoutStored(findFaults(kind, next, secrets), findFaults(kind, stored, secrets));
-  if (kind === 'rate_limits') return [...unstatedPeriod(change), ...faults];
-  if (kind === 'queues') return faults;
+  const hazards = withoutStored(findHazards(kind, next, secrets), findHazards(kind, stored, secrets));
+  if (kind === 'rate_limits') return [...unstatedPeriod(change), ...hazards];
+  if (kind === 'queues') return hazards;
   // A word such as "none" is no header, so its message must not ask for a lifetime.
-  const ofKeys = faults.some(({ pointer }) => pointer === '/idempotency_header') ? [] : unstatedKeyLife(change);
-  return [...ofKeys, ...unstatedRewrite(change), ...newAddressIssues(next, stored), ...faults];
+  const ofKeys = hazards.some(({ pointer }) => pointer === '/idempotency_header') ? [] : unstatedKeyLife(change);
+  return [...ofKeys, ...unstatedRewrite(change), ...newAddressIssues(next, stored), ...hazards];
 }
 
 /** An account with its upstream. A change can write either, or both. */
@@ -57,16 +57,16 @@ interface Pair {
 }
 
 /** @param stored a member is undefined if its definition is new */
-export function introducedAccountFaults(
+export function introducedAccountHazards(
   { account, upstream }: Pair,
   stored: { readonly [Member in keyof Pair]?: Pair[Member] | undefined },
 ): AccountFault[] {
-  const faults = findAccountFaults(account, upstream);
-  if (stored.account === undefined || stored.upstream === undefined) return faults;
-  return withoutStored(faults, findAccountFaults(stored.account, withNewValues(stored.upstream, upstream)));
+  const hazards = findAccountHazards(account, upstream);
+  if (stored.account === undefined || stored.upstream === undefined) return hazards;
+  return withoutStored(hazards, findAccountHazards(stored.account, withNewValues(stored.upstream, upstream)));
 }
 
-/** A new value of a stored header or of stored credentials introduces no fault, so a token can always be replaced. */
+/** A new value of a stored header or of stored credentials introduces no hazard, so a token can always be replaced. */
 function withNewValues(stored: UpstreamTerms, next: UpstreamTerms): UpstreamTerms {
   const withNewSecret = next.secretHeaders.filter((header) => stored.headers.includes(header));
   const isRefreshToken = next.credentials?.isRefreshToken ?? false;
@@ -77,9 +77,9 @@ function withNewValues(stored: UpstreamTerms, next: UpstreamTerms): UpstreamTerm
   };
 }
 
-function withoutStored<Fault extends Issue>(faults: readonly Fault[], stored: readonly Fault[]): Fault[] {
+function withoutStored<Hazard extends Issue>(hazards: readonly Hazard[], stored: readonly Hazard[]): Hazard[] {
   const messages = new Set(stored.map(({ message }) => message));
-  return faults.filter(({ message }) => !messages.has(message));
+  return hazards.filter(({ message }) => !messages.has(message));
 }
 
 /** For an upstream or an account. */

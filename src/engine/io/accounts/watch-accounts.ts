@@ -1,5 +1,5 @@
 /**
- * Finds the faults that a change introduces between upstreams and their accounts (`account-faults.ts`), by reading both before and
+ * Finds the faults that a change introduces between upstreams and their accounts (`account-hazards.ts`), by reading both before and
  * after it is written. The caller holds the lock of changes. Only a change of an upstream's terms reads all its accounts.
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -15,9 +15,9 @@ import {
   termsOfAccount,
   termsOfUpstream,
   type UpstreamTerms,
-} from '../../decisions/definitions/account-faults.ts';
+} from '../../decisions/definitions/account-hazards.ts';
 import { below } from '../../decisions/definitions/check-definitions.ts';
-import { introducedAccountFaults } from '../../decisions/definitions/introduced-issues.ts';
+import { introducedAccountHazards } from '../../decisions/definitions/introduced-issues.ts';
 import { openCredentials } from '../credentials/store-credentials.ts';
 import { readCredentialStates } from '../definitions/credential-states.ts';
 import { readDefinitions } from '../definitions/stored-definitions.ts';
@@ -60,7 +60,7 @@ export async function watchAccounts(
       const [account, upstream] = [accountsAfter[at], upstreamsAfter.get(name)];
       if (account === undefined || upstream === undefined) continue;
       const stored = { account: accountsBefore[at], upstream: upstreamsBefore.get(name) };
-      const issues = introducedAccountFaults({ account, upstream }, stored).map(
+      const issues = introducedAccountHazards({ account, upstream }, stored).map(
         ({ upstreamPointer: _, ...issue }) => issue,
       );
       found.push({ path: ['accounts', name, partitionKey], issues });
@@ -103,7 +103,7 @@ async function issuesOfOtherAccounts(
     );
     for (const row of page.filter(({ partitionKey }) => !judged.has(partitionKey))) {
       const account = termsOfRow(scope, row, undefined);
-      const faults = introducedAccountFaults({ account, upstream }, { account, upstream: before });
+      const faults = introducedAccountHazards({ account, upstream }, { account, upstream: before });
       if (faults.length === 0) continue;
       return faults.map(({ upstreamPointer: pointer, code, message }) => ({
         pointer,

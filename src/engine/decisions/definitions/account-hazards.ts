@@ -1,7 +1,7 @@
 /**
- * The faults that an account has together with its upstream: a call could leave with credentials that are not meant for it. Either
+ * The hazards that an account has together with its upstream: a call could leave with credentials that are not meant for it. Either
  * definition can introduce one (`introduced-issues.ts`). Each side is reduced to its *terms*, which have no secret value.
- * A message stays the same as long as its fault does.
+ * A message stays the same as long as its hazard does.
  */
 import type { Issue } from '../../../system/errors.ts';
 import { jsonPointer } from '../../../system/json/schema-issues.ts';
@@ -63,7 +63,7 @@ export function termsOfUpstream(name: string, upstream: Upstream, credentials: K
   };
 }
 
-/** @param entry of the config file. Texts that came through the API may be a customer's, and are no fault */
+/** @param entry of the config file. Texts that came through the API may be a customer's, and are no hazard */
 export function termsOfAccount(
   { base_url, headers }: Pick<Account, 'base_url' | 'headers'>,
   credentials: KnownCredentials,
@@ -85,7 +85,7 @@ function headerOf(credentials: NonNullable<KnownCredentials>): string {
   return 'isClosed' in credentials ? '' : headerNameOf(credentials);
 }
 
-export function findAccountFaults(account: AccountTerms, upstream: UpstreamTerms): AccountFault[] {
+export function findAccountHazards(account: AccountTerms, upstream: UpstreamTerms): AccountFault[] {
   return [...unstatedAccounts(account, upstream), ...lentSecrets(account, upstream), ...unlisted(account, upstream)];
 }
 
@@ -98,7 +98,7 @@ function unstatedAccounts({ ownField }: AccountTerms, { name, statesAccounts }: 
 /** Follows the order in which `declareHeaders` replaces headers and credentials. */
 function lentSecrets({ origin, headers, hasCredentials }: AccountTerms, upstream: UpstreamTerms): AccountFault[] {
   if (origin === null || origin === upstream.origin) return [];
-  const fault = (what: string, path: readonly string[], remedy: string): AccountFault => ({
+  const hazard = (what: string, path: readonly string[], remedy: string): AccountFault => ({
     pointer: '/base_url',
     upstreamPointer: jsonPointer(path),
     code: 'lent_credentials',
@@ -110,13 +110,13 @@ function lentSecrets({ origin, headers, hasCredentials }: AccountTerms, upstream
   const lendsCredentials = credentials !== null && !hasCredentials && !headers.includes(credentials.header);
   const ofHeaders = secretHeaders
     .filter((header) => !headers.includes(header) && !(lendsCredentials && header === credentials.header))
-    .map((header) => fault(`the header ${header}`, ['headers'], move('such headers')));
+    .map((header) => hazard(`the header ${header}`, ['headers'], move('such headers')));
   if (!lendsCredentials) return ofHeaders;
   // Each account would rotate its copy of a refresh token.
   const remedy = credentials.isRefreshToken
     ? 'Accounts cannot share a refresh token, so define a second upstream for that origin'
     : move('the credentials');
-  return [fault('the credentials', ['credentials'], remedy), ...ofHeaders];
+  return [hazard('the credentials', ['credentials'], remedy), ...ofHeaders];
 }
 
 function unlisted({ filedSecrets }: AccountTerms, { name, accountSecrets }: UpstreamTerms): AccountFault[] {

@@ -1,7 +1,7 @@
 /**
- * The faults of a definition: settings that have a valid form, but would double a call, exceed a quota or report a false success.
+ * The hazards of a definition: settings that have a valid form, but would double a call, exceed a quota or report a false success.
  * A change that introduces one is refused (`introduced-issues.ts`). One that is stored already is a warning (`warnings.ts`).
- * A message stays the same as long as its fault does, so it names no index of a list.
+ * A message stays the same as long as its hazard does, so it names no index of a list.
  */
 import type { Issue } from '../../../system/errors.ts';
 import { jsonPointer } from '../../../system/json/schema-issues.ts';
@@ -25,7 +25,7 @@ export const headerForms =
  * Reads only the valid fields. Pointers count from the definition.
  * @param secrets the names in SLUICE_SECRETS
  */
-export function findFaults(kind: DefinitionKind, definition: unknown, secrets: ReadonlySet<string>): Issue[] {
+export function findHazards(kind: DefinitionKind, definition: unknown, secrets: ReadonlySet<string>): Issue[] {
   if (kind === 'queues') return [];
   if (kind === 'rate_limits') return ignoredBurst(soundFields(rateLimitSchema, definition));
   const upstream = soundFields(upstreamSchema, definition);

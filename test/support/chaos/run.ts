@@ -15,7 +15,7 @@ import { Stage } from '../stage.ts';
 import { startTcpProxy } from '../tcp-proxy.ts';
 import { useUpstreamProcess } from '../upstream.ts';
 import { readBooks } from './books.ts';
-import { runFaults } from './hazards.ts';
+import { runFaults } from './faults.ts';
 import { judge, type Terms, type Verdict } from './judge.ts';
 import { planFaults } from './plan.ts';
 import { deathAtPoint, Replicas, shutdownSeconds } from './replicas.ts';

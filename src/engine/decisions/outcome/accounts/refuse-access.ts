@@ -9,6 +9,7 @@ import { isCallback } from '../../../model/jobs/callback.ts';
 import type { ClaimedJob } from '../../../model/jobs/job.ts';
 import { mayReach } from '../../credentials/upstream-of-account.ts';
 import { type Settlement, spendNothing } from '../settlement.ts';
+import type { PollResult } from '../step-result.ts';
 
 /** Holds the job. null: its request may leave. */
 export function refuseAccess(job: ClaimedJob, upstream: Upstream): Settlement | null {
@@ -31,7 +32,7 @@ function refuseUnknownAccount(job: ClaimedJob, upstream: Upstream): Settlement |
   return hold(job, 'unknown_account', error);
 }
 
-function hold(job: ClaimedJob, reason: string, error: string): Settlement {
+function hold(job: ClaimedJob, reason: string, error: string): Settlement & PollResult {
   // The last attempt of a job with an operation must stay the accepted call.
   const outcome = job.operation ? null : 'not_sent';
   const held: Settlement = { ...spendNothing(job, error), outcome, next: { kind: 'held', reason } };

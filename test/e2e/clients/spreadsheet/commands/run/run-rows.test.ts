@@ -393,7 +393,8 @@ t.test('a batch line that an earlier release sent for one partition key is sent 
   const call = { upstream: api.name, path: '/c', body: { say: 'for A' } };
   await intake.submit([{ idempotency_key: `a#${digest}`, partition_key: 'A', ...call }]);
   const file = jsonLines(batchLine('a', 'for A'));
-  for (const account of [{ partitionKey: 'A' }, {}]) t.equal((await run(file, account)).exitCode, 0);
+  t.equal((await run(file, { partitionKey: 'A' })).exitCode, 0);
+  t.equal((await run(file, {})).exitCode, 1, 'without a partition key, the line is a conflict');
   t.equal(api.calls.length, 1);
   t.match(await run(file, { partitionKey: 'B' }), strictly({ exitCode: 0, last: containing('sent 1 call;') }));
 });
@@ -516,6 +517,13 @@ t.test('a corrected header goes out with the rows that are retried, and sends no
   );
   t.same(api.tenants, ['t-2', 't-3']);
   t.equal(api.calls.length, 5);
+});
+
+t.test('an unchanged header of an account does not count as corrected', async (t) => {
+  const { run, said } = await setup(t, { header: ['X-Tenant: t'], partitionKey: 'A' });
+  await run('id,say\n1,a\n');
+  t.match(await run('id,say\n1,a\n'), strictly({ exitCode: 0, last: containing('sent nothing') }));
+  t.notMatch(said.join('\n'), /another --header/);
 });
 
 t.test('rows that still wait are sent once, with the header of the newest run', async (t) => {

@@ -28,7 +28,7 @@ export const notListed: Finding = {
 const cutOff: Finding = { verdict: 'unclear', why: ', but its body broke off' };
 const tooLong: Finding = { verdict: 'unclear', why: ', but its body is longer than answers.max_bytes' };
 
-/** Where APIs put the results of a lookup. */
+/** Where most APIs put the results of a search. Others name the list after its records, such as `orders`. */
 const listMembers = ['data', 'items', 'results', 'records', 'value', 'hits'];
 
 /**
@@ -78,7 +78,7 @@ function doubtAboutBody(answer: UpstreamAnswer): Finding | null {
   const json = answerJson(answer);
   if (isEmptyList(json)) {
     const why =
-      ' with an empty list, which a bare status does not count as applied; add a condition on the body to absent_when';
+      ' with an empty list, which a bare status does not count as applied; add a condition on the body to applied_when or absent_when';
     return { verdict: 'unclear', why };
   }
   if (findPage(answer)?.trouble != null) {
@@ -99,6 +99,7 @@ function mayHideApplied(entries: Reconcile['applied_when'], answer: UpstreamAnsw
 function isEmptyList(json: unknown): boolean {
   if (Array.isArray(json)) return json.length === 0;
   if (typeof json !== 'object' || json === null || 'id' in json) return false;
-  const lists = listMembers.map((name) => (json as Record<string, unknown>)[name]).filter(Array.isArray);
+  const usual = listMembers.map((name) => (json as Record<string, unknown>)[name]).filter(Array.isArray);
+  const lists = usual.length > 0 ? usual : Object.values(json).filter(Array.isArray);
   return lists.length > 0 && lists.every((list) => list.length === 0);
 }

@@ -27,6 +27,9 @@ t.test('a bare status never makes an empty list count as applied', async (t) => 
     '\ufeff [\n]\n',
     '{"object":"list","data":[],"has_more":false}',
     '{"total":0,"items":[]}',
+    '{"data":[],"warnings":["slow"]}',
+    '{"orders":[]}',
+    '{"status":"ok","issues":[],"total_count":0}',
   ]) {
     for (const applied of [200, { status: '2xx' }, { status: 200, body: {} }])
       t.equal(verdict({ applied_when: [applied] }, 200, body), 'unclear', body);
@@ -40,7 +43,7 @@ t.test('a bare status never makes an empty list count as applied', async (t) => 
 t.test(
   'a bare status still means applied with any other body, unless that may be the start of an empty list',
   async (t) => {
-    for (const body of ['', 'found', '{}', '[{}]', '{"data":[1]}', '{"id":7,"items":[]}', '{"labels":[]}'])
+    for (const body of ['', 'found', '{}', '[{}]', '{"data":[1]}', '{"id":7,"items":[]}', '{"orders":[1],"errors":[]}'])
       t.equal(verdict({}, 200, body), 'applied', body);
     for (const body of ['', '[', '{"data":[']) t.equal(verdict({}, 200, body, { ended: false }), 'unclear', body);
     t.equal(

@@ -216,8 +216,11 @@ function completeUrl(name: string, env: Environment, issues: string[], warnings:
         `${name}: ssl=true accepts any certificate; to check it, use sslmode=verify-full, and set sslrootcert to a file or to system`,
       );
     }
-    if (asksForOtherSchema(completed))
-      warnings.push(`${name}: Sluice ignores schema and search_path, so each environment needs its own database`);
+    if (asksForOtherSchema(completed)) {
+      issues.push(
+        `${name}: Sluice always uses the schema sluice, so give each environment its own database, and remove schema and search_path from the URL and from PGOPTIONS`,
+      );
+    }
     return completed;
   } catch (error) {
     issues.push(`${name}: ${(error as Error).message}`);

@@ -379,8 +379,8 @@ t.test('ssl=true without a root certificate gets a warning, and an sslmode gets 
   }
 });
 
-t.test('a schema that Sluice ignores gets a warning', async (t) => {
-  for (const [query, PGOPTIONS, warns] of [
+t.test('a schema that Sluice would ignore prevents the start', async (t) => {
+  for (const [query, PGOPTIONS, isRefused] of [
     ['schema=staging', '', true],
     ['options=-csearch_path%3Dstaging', '', true],
     ['schema=public', '-c search_path=staging,public', true],
@@ -388,11 +388,8 @@ t.test('a schema that Sluice ignores gets a warning', async (t) => {
     ['schema=public', '-c work_mem=8MB', false],
     ['schema=sluice', '-c search_path="$user",\\ "public" -c work_mem=8MB', false],
   ] as const) {
-    const { warnings } = loadConfig({
-      DATABASE_URL: `postgresql://db/jobs?${query}`,
-      PGOPTIONS,
-    });
-    t.equal(/^DATABASE_URL: .*its own database$/.test(warnings.join()), warns, `${query} ${PGOPTIONS}`);
+    const issues = issuesOf({ DATABASE_URL: `postgresql://db/jobs?${query}`, PGOPTIONS });
+    t.equal(/^DATABASE_URL: .*its own database/.test(issues.join()), isRefused, `${query} ${PGOPTIONS}`);
   }
 });
 

@@ -28,11 +28,20 @@ import { useUpstream } from '../../support/upstream.ts';
 const changing =
   /\.(condition|eta|next_eligible_at|resets_at|permit_ms|history|last_used_at|lease_expires_at|(next_)?cursor)$/;
 
+/** The old defaults of an upstream, and what the upgrade makes of them. `access.test.ts` checks which upstream gets which value. */
+const newDefaults = [
+  /^\.items\.\d+\.accounts: "optional" became null$/,
+  /^\.items\.\d+\.account_secrets: null became \[("\*")?\]$/,
+  /^\.items\.\d+\.tenants: null became \[.*"default".*\]$/,
+];
+
 /** The places at which `now` lacks a value of `then`. New members do not count. */
 function differences(then: unknown, now: unknown, at = ''): string[] {
   if (changing.test(at)) return [];
   // An upstream's `fuse` has become rules. The test of the stop at a 403 checks them.
   if (/^\.items\.\d+\.fuse$/.test(at) && now === undefined) return [];
+  // A key is kept for 30 days, and no longer for 7.
+  if (at === '.expires_at' && Date.parse(String(now)) - Date.parse(String(then)) === 23 * 86_400_000) return [];
   // The words of advice are for people, but it must not vanish.
   if (at.endsWith('.advice') && typeof now === 'string') return [];
   // A result that had no message may have gained its cause.
@@ -40,7 +49,12 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
   if (typeof then !== 'object' || then === null || typeof now !== 'object' || now === null) {
     // A fuse is shown as a stopped lane.
     const expected = at === '.held_by.reason' ? 'stopped' : then;
-    return expected === now ? [] : [`${at}: ${JSON.stringify(then)} became ${JSON.stringify(now)}`];
+    const difference = `${at}: ${JSON.stringify(then)} became ${JSON.stringify(now)}`;
+    return expected === now || newDefaults.some((pattern) => pattern.test(difference)) ? [] : [difference];
+  }
+  // The config file brings the new retry period to its upstream.
+  if (Reflect.get(then, 'name') === 'filed' && 'retry' in then && 'retry' in now) {
+    then = { ...then, retry: { ...(then.retry as object), for_s: null }, updated_at: Reflect.get(now, 'updated_at') };
   }
   // A poll that has gained the warning of doubles has gained its receipt too.
   const warns = (poll: object) => /Each repeat after a/.test(Reflect.get(poll, 'advice') ?? '');

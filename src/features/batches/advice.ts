@@ -130,7 +130,11 @@ function warnOfTries(batch: BatchProgress): Finding | undefined {
     throttledAlone &&
       `Job ${throttledAlone} gets only 429s, although other calls have succeeded. See "failing" in GET /v1/batches/${batchId}/failures`,
     possiblyBadJob &&
-      `Job ${possiblyBadJob} keeps failing, and Sluice cannot tell whether the job or the API is at fault. If other calls to that API work, cancel that job${condition.state === 'stopped' ? ' before you resume' : ''}.`,
+      `Job ${possiblyBadJob} keeps failing, and Sluice cannot tell whether the job or the API is at fault. If other calls to that API work, ${
+        condition.state === 'stopped'
+          ? 'resume. If it is refused again, cancel that job, and resume once more'
+          : 'cancel that job'
+      }.`,
   );
 }
 

@@ -2,6 +2,7 @@
  * Programs that use openapi-fetch compile against the types that openapi-typescript makes from the served document, and run.
  * They compile with the TypeScript 5 of tools/, which openapi-typescript needs.
  */
+
 import { execFile } from 'node:child_process';
 import { delimiter } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -13,6 +14,7 @@ import { inherited } from '../../support/program.ts';
 import { startService } from '../../support/service.ts';
 import { thisFile } from '../../support/this-file.ts';
 import { useUpstream } from '../../support/upstream.ts';
+import { withKeys } from '../../support/with-keys.ts';
 
 const tools = fileURLToPath(new URL('../../../tools/node_modules', import.meta.url));
 
@@ -43,7 +45,11 @@ t.test("the manual's example compiles without a cast, and makes the five request
 });
 
 t.test('a program for the types without options compiles, submits a batch and reads its items', async (t) => {
-  await service.client.admin.upstreams.put('api', { base_url: upstream.url, allow_private_addresses: true });
+  await service.client.admin.upstreams.put('api', {
+    ...withKeys,
+    base_url: upstream.url,
+    allow_private_addresses: true,
+  });
   const generate = `openapi-typescript ${service.url}/openapi.json --output api.d.ts`;
   const printed = await compileAndRun(t, generate, readDocument('test/e2e/docs/openapi-fetch.ts'));
   t.same(JSON.parse(printed), ['succeeded', 'succeeded']);

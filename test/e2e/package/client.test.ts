@@ -1,4 +1,5 @@
 /** The package `sluice-client`, installed into an empty project without a registry. */
+
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,6 +10,7 @@ import t from 'tap';
 import * as source from '../../../src/clients/library/index.ts';
 import { adminKey, useComposedService } from '../../support/composed-service.ts';
 import { startRecordingApi } from '../../support/recording-api.ts';
+import { withKeys } from '../../support/with-keys.ts';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
@@ -26,7 +28,7 @@ t.test('the client installs alone, has types, and follows a batch', async (t) =>
 
   const api = await startRecordingApi(t);
   const { url, client } = await useComposedService(t);
-  await client.admin.upstreams.put('api', { base_url: api.url, allow_private_addresses: true });
+  await client.admin.upstreams.put('api', { ...withKeys, base_url: api.url, allow_private_addresses: true });
   writeFileSync(
     join(cwd, 'user.ts'),
     `import * as all from 'sluice-client';

@@ -35,7 +35,12 @@ process.stdout.write(`Node ${process.version}: the package works\n`);
 /** Declares an API and its limit, submits more jobs than the limit admits, polls, inspects the window, and raises the limit. */
 async function sendBatch(sluice: SluiceClient, baseUrl: string): Promise<void> {
   // Sluice calls itself, so that no other server is needed.
-  await sluice.admin.upstreams.put('sluice', { base_url: baseUrl, allow_private_addresses: true });
+  await sluice.admin.upstreams.put('sluice', {
+    idempotency_header: 'Idempotency-Key',
+    key_ttl_s: 86_400,
+    base_url: baseUrl,
+    allow_private_addresses: true,
+  });
   const allow = (limit: number) => sluice.admin.rateLimits.put('hourly', { limit, per: 3600, upstreams: ['sluice'] });
   await allow(2);
   const { batch_id } = await sluice.submitBatch({

@@ -1,4 +1,5 @@
 /** The first run and the forms for definitions in Chromium, at a width of 360 px. `SCREENSHOTS=folder` keeps a picture of each. */
+
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -11,6 +12,7 @@ import { startService } from '../../support/service.ts';
 import { thisFile } from '../../support/this-file.ts';
 import { useUpstream } from '../../support/upstream.ts';
 import { recordingServer } from '../../support/vault-api.ts';
+import { withKeys } from '../../support/with-keys.ts';
 import { openBrowser } from './browser.ts';
 
 expectError(t, /their lanes? stop/);
@@ -276,6 +278,7 @@ t.test('an account gets each kind of credentials, and one new value needs none o
   const path = '/admin/upstreams/shops/accounts/shop';
   await ask('PUT', '/admin/upstreams/shops', {
     accounts: 'optional',
+    ...withKeys,
     base_url: server.url,
     allow_private_addresses: true,
   });

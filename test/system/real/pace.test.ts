@@ -1,7 +1,9 @@
 /** nginx's default limiter refuses calls that arrive close together, with 503. Its own log judges the pace. */
+
 import t from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { startService } from '../../support/service.ts';
+import { withKeys } from '../../support/with-keys.ts';
 import { startNginxLimitReq } from './proxy-limiters.ts';
 
 const numbers = Array.from({ length: 150 }, (_, n) => n);
@@ -12,7 +14,7 @@ t.test(
     const nginx = await startNginxLimitReq(t, 20);
     const { connectionString } = await createTestDatabase(t);
     const { client } = await startService(t, { databaseUrl: connectionString });
-    await client.admin.upstreams.put('api', { base_url: nginx.url, allow_private_addresses: true });
+    await client.admin.upstreams.put('api', { ...withKeys, base_url: nginx.url, allow_private_addresses: true });
     await client.putRateLimit('api', { limit: 20, per: 1, upstreams: ['api'] });
 
     const items = numbers.map((n) => ({ idempotency_key: `k${n}`, path: `/calls/${n}` }));

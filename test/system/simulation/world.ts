@@ -10,6 +10,7 @@ import { setWindowPaused, withLimitLock } from '../../../src/engine/io/windows/s
 import type { ClaimedJob } from '../../../src/engine/model/jobs/job.ts';
 import { putDefinition, setPaused } from '../../../src/features/definitions/manage-definitions.ts';
 import { type Claims, heldUnknown, stoppedLane, throttledFor } from '../../support/claims.ts';
+import { withKeys } from '../../support/with-keys.ts';
 import { recalled } from './departures.ts';
 import { Fleet } from './fleet.ts';
 import { type Call, Invariants, type Job, nameOf, Violation } from './invariants.ts';
@@ -90,7 +91,11 @@ export class World {
     await this.fleet.setUp(workers);
     for (const name of upstreams) {
       const pace = paced?.includes(name) ? 'even' : 'auto';
-      await putDefinition(this.fleet.definitions, 'upstreams', name, { base_url: 'https://api.example.test', pace });
+      await putDefinition(this.fleet.definitions, 'upstreams', name, {
+        ...withKeys,
+        base_url: 'https://api.example.test',
+        pace,
+      });
     }
     for (const [name, queue] of Object.entries(queues))
       await putDefinition(this.fleet.definitions, 'queues', name, queue);

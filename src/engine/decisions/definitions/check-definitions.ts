@@ -226,7 +226,7 @@ function definitionIssues(
   if (kind === 'upstreams') {
     const upstream = soundFields(upstreamSchema, definition);
     return [
-      ...issues.map(withListForm),
+      ...issues.map(withListForm).map(withHeaderForms),
       ...(definition.idempotency_header === undefined ? [unstatedHeader] : []),
       ...upstreamIssues(upstream, options),
       ...givenCredentialsIssues(definition, upstream, options),
@@ -265,6 +265,10 @@ const limitCodes: Readonly<Record<string, string>> = {
   '/max_in_flight': 'invalid_limit',
   '/per': 'invalid_period',
 };
+
+function withHeaderForms(issue: Issue): Issue {
+  return issue.pointer === '/idempotency_header' ? { ...issue, message: `${issue.message}. ${headerForms}` } : issue;
+}
 
 function withLimitCode(issue: Issue): Issue {
   return { ...issue, code: limitCodes[issue.pointer ?? ''] ?? issue.code };

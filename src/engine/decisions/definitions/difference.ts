@@ -69,7 +69,7 @@ export function describeFields(fields: readonly FieldDifference[]): string {
 export function remedyOf({ kind, name, fields, revision }: Difference): string {
   const path = adminPathOf(kind, name);
   const keep = fields === null ? 'remove it from the file' : 'write the stored values into the file';
-  return `To apply the file, set "revision": ${revision} in it and restart, or PUT its definition to ${path}; otherwise ${keep} and restart.`;
+  return `To apply the file, PUT its definition to ${path}; otherwise ${keep} and restart. A start with "revision": ${revision} in the file applies it too, but undoes the changes that the API has made in all its definitions.`;
 }
 
 export function adminPathOf(kind: FiledKind, name: string): string {

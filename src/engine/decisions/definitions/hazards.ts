@@ -16,7 +16,8 @@ import { soundFields } from '../../model/definitions/sound-fields.ts';
 import { matchesMethod } from '../outcome/rules.ts';
 
 /** These are valid names of a header, but their author means that there is none. */
-const wordForNoHeader = /^(?:null|nil|none|false|off|no|undefined|disabled|[~0-])$/i;
+const wordForNoHeader =
+  /^(?:null|nil|none|false|off|no|undefined|disabled|n-?a|empty|nothing|(?:un|not[-_]?)(?:supported|used|available)|[~0-])$/i;
 
 export const headerForms =
   'If the API has no idempotency keys, write "idempotency_header": null. If its documentation names such a header, write that name, as in "idempotency_header": "Idempotency-Key"';

@@ -4,7 +4,12 @@
  */
 import type { Issue } from '../../../system/errors.ts';
 import { isObject, membersOf } from '../../../system/json/members.ts';
-import { type DefinitionKind, longestBaseUrl, rateLimitSchema } from '../../model/definitions/definitions.ts';
+import {
+  type DefinitionKind,
+  longestBaseUrl,
+  rateLimitSchema,
+  upstreamSchema,
+} from '../../model/definitions/definitions.ts';
 import { soundFields } from '../../model/definitions/sound-fields.ts';
 import { periodFieldOf } from '../../model/windows/rate-window.ts';
 import { type AccountFault, type AccountTerms, findAccountHazards, type UpstreamTerms } from './account-hazards.ts';
@@ -91,7 +96,9 @@ export function newAddressIssues(given: unknown, stored: object | undefined): Is
 }
 
 function unstatedKeyLife({ stated, next, stored }: DefinitionChange): Issue[] {
-  const gainsHeader = membersOf(next).idempotency_header != null && membersOf(stored).idempotency_header == null;
+  const isHeader =
+    upstreamSchema.shape.idempotency_header.unwrap().safeParse(membersOf(next).idempotency_header).data != null;
+  const gainsHeader = isHeader && membersOf(stored).idempotency_header == null;
   if (!gainsHeader || membersOf(stated).key_ttl_s != null) return [];
   const message =
     'is required with an idempotency header, because a repeat takes effect twice once the API has forgotten the key. State the seconds that the API documents, as in "key_ttl_s": 86400. If it documents none, write 300. For a receiver of webhooks, write 86400';

@@ -305,8 +305,8 @@ function obstacleOfBatch(obstacles: readonly Obstacle[], now: Date): Condition |
   const nextTry = nextTryOf(first, now);
   const advice =
     nextTry !== null
-      ? `${nextTry} Resume the batch to try at once, or cancel it to end the refused jobs.`
-      : 'No other job is left to try. Correct the cause and resume the batch, or cancel it to end the refused jobs.';
+      ? `${nextTry} Resume the batch to try at once, or cancel the refused jobs if only their requests are wrong.`
+      : 'No other job is left to try. Correct the cause and resume the batch, or cancel the refused jobs if only their requests are wrong.';
   return condition('stopped', `${causeOf(first, now)} ${advice}`);
 }
 

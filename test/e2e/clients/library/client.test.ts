@@ -1,4 +1,5 @@
 /** The client against the service itself, over sockets; and against servers that fail as services and proxies do. */
+
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
@@ -10,6 +11,7 @@ import {
 } from '../../../../src/clients/library/index.ts';
 import { type Intake, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { withKeys } from '../../../support/with-keys.ts';
 
 const item = { upstream: 'api', path: '/charges' } as const;
 
@@ -86,7 +88,7 @@ t.test('run warns once about refused items, unless onRefused gets them', async (
 t.test('definitions and windows', async (t) => {
   const { client } = await useClient(t);
   const { upstreams, rateLimits, queues } = client.admin;
-  await upstreams.put('other', { base_url: 'https://other.example.test' });
+  await upstreams.put('other', { ...withKeys, base_url: 'https://other.example.test' });
   t.equal((await upstreams.pause('other')).paused, true);
   t.equal((await upstreams.resume('other')).paused, false);
   await rateLimits.put('quota', { limit: 5, per: 60, upstreams: ['other'] });

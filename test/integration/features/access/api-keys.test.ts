@@ -181,7 +181,7 @@ t.test('each scope opens its own routes and no other: every route of the documen
   const found = new Set(routes.map(({ scope }) => scope));
   t.same([...found].sort(), ['accounts', 'admin', 'any', 'erase', 'open', 'read', 'receipts', 'submit']);
   for (const scope of scopes) {
-    const its = await tenantClient({ database, app }, 'acme', [scope]);
+    const its = await tenantClient({ database, app }, 'default', [scope]);
     const opening: Scope[] = scope === 'receipts' ? [scope, 'submit'] : [scope];
     const others = await tenantClient(
       { database, app },

@@ -4,7 +4,8 @@ import { fn } from '../../../../src/db/functions.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { jobIds, stoppedLane, unavailable, useClaims } from '../../../support/claims.ts';
 
-const offer = /Job (\S+) keeps failing.*If other calls to that API work, cancel that job\./;
+const offer =
+  /Job (\S+) keeps failing.*If other calls to that API work, (?:resume\. If it is refused again, )?cancel that job/;
 const gatewayTimeout = { ...unavailable, status: 504, outage: { ...unavailable.outage, failures: 1 } };
 
 async function setup(t: Test, jobs: number, fifo: boolean) {

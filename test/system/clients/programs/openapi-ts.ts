@@ -6,7 +6,7 @@ const options = { baseUrl: 'http://127.0.0.1:3000', throwOnError: true } as cons
 await putUpstream({
   ...options,
   path: { name },
-  body: { base_url: 'http://127.0.0.1:4000', allow_private_addresses: true },
+  body: { base_url: 'http://127.0.0.1:4000', idempotency_header: null, allow_private_addresses: true },
 });
 await putRateLimit({ ...options, path: { name }, body: { limit: 100, per: 3600, upstreams: [name] } });
 

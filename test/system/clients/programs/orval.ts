@@ -2,7 +2,7 @@
 import { getBatch, getRateWindow, listBatchItems, putRateLimit, putUpstream, submitBatch } from './api/index.js';
 
 const name = 'orval';
-await putUpstream(name, { base_url: 'http://127.0.0.1:4000', allow_private_addresses: true });
+await putUpstream(name, { base_url: 'http://127.0.0.1:4000', idempotency_header: null, allow_private_addresses: true });
 await putRateLimit(name, { limit: 100, per: 3600, upstreams: [name] });
 
 const submitted = await submitBatch({

@@ -95,7 +95,7 @@ export function drawBriefTroubles(seed: number): TargetScenario {
     upstreams,
     definition: {
       ...dice.maybe(0.2, { pace: dice.pick(['even', 'off']) }),
-      retry: { max_attempts: dice.int(2, 3), max_throttles: 5, base_ms: dice.pick([100, 500]), cap_ms: 1000 },
+      retry: { for_s: 0, max_attempts: dice.int(2, 3), max_throttles: 5, base_ms: dice.pick([100, 500]), cap_ms: 1000 },
       outage: { failures: dice.int(2, 4), max_s: dice.pick([2, 20, 20, 20]) },
     },
     accounts,

@@ -8,7 +8,7 @@ export interface TargetScenario {
   readonly definition: {
     readonly rate_headers?: 'auto' | 'delta';
     readonly pace?: 'even' | 'off';
-    readonly retry: Readonly<Record<'max_attempts' | 'max_throttles' | 'base_ms' | 'cap_ms', number>>;
+    readonly retry: Readonly<Record<'for_s' | 'max_attempts' | 'max_throttles' | 'base_ms' | 'cap_ms', number>>;
     readonly outage: { readonly failures: number; readonly max_s: number };
   };
   /** Of the first upstream, by partition key. The empty key has the upstream's own credentials. */

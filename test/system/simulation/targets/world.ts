@@ -1,4 +1,5 @@
 /** Runs one scenario of troubles on the real claims, settles and token leases, against the model of an API. */
+
 import { fn } from '../../../../src/db/functions.ts';
 import { heldByOf } from '../../../../src/engine/decisions/reports/states.ts';
 import type { Claim } from '../../../../src/engine/io/claim/claim-jobs.ts';
@@ -14,6 +15,7 @@ import { putDefinition } from '../../../../src/features/definitions/manage-defin
 import { systemClock } from '../../../../src/system/clock.ts';
 import { upstream as parseUpstream } from '../../../support/claimed-job.ts';
 import type { Claims } from '../../../support/claims.ts';
+import { withKeys } from '../../../support/with-keys.ts';
 import { type Departure, recalled } from '../departures.ts';
 import { Dice } from '../dice.ts';
 import { Fleet } from '../fleet.ts';
@@ -98,7 +100,7 @@ export class TargetWorld {
     const clock = { ...systemClock, monotonicMs: () => this.fleet.nowMs };
     for (const worker of this.fleet.workers) this.#responses.set(worker, new SeenResponses(clock));
     for (const name of upstreams)
-      await putDefinition(definitions, 'upstreams', name, { base_url: baseUrl, ...definition });
+      await putDefinition(definitions, 'upstreams', name, { ...withKeys, base_url: baseUrl, ...definition });
     for (const [name, queue] of Object.entries(queues)) await putDefinition(definitions, 'queues', name, queue);
     for (const [name, limit] of Object.entries(limits)) await putDefinition(definitions, 'rate_limits', name, limit);
     await this.#putAccounts();

@@ -80,7 +80,9 @@ async function freeze(store, result = accepted) {
   return write;
 }
 
-const lookups = [{ method: 'POST', path: '/documents', key: '/name', get: '/documents/{key}' }];
+const lookups = [
+  { method: 'POST', path: '/documents', key: '/name', get: '/documents/{key}', rules: [{ then: 'success' }] },
+];
 for (const [name, upstream, meanwhile] of [
   ['is held', {}],
   ['waits for its repeat', { idempotency_header: 'Key' }],
@@ -236,7 +238,9 @@ t.test('within retry.for_s, a poll that is refused or fails holds no job', async
 });
 
 t.test('a job whose acceptance had no address makes its lookup first, also after a cancel', async (t) => {
-  const lookups = [{ method: 'POST', path: '/documents', key: '/name', get: '/documents/{key}' }];
+  const lookups = [
+    { method: 'POST', path: '/documents', key: '/name', get: '/documents/{key}', rules: [{ then: 'success' }] },
+  ];
   const { add, after, act } = await useOperations(t, { lookups });
   await add(document('a'));
   await after(0, response(202));

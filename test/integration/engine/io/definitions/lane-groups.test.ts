@@ -22,7 +22,10 @@ async function setup(t: Test) {
   const { database } = await createTestDatabase(t);
   const deps = definitionDependencies(database);
   for (const name of ['mail', 'pay'])
-    await putDefinition(deps, 'upstreams', name, { base_url: `https://${name}.example.test` });
+    await putDefinition(deps, 'upstreams', name, {
+      base_url: `https://${name}.example.test`,
+      idempotency_header: null,
+    });
   for (const name of ['fast', 'slow']) await putDefinition(deps, 'queues', name, {});
   return { database, deps };
 }

@@ -20,6 +20,7 @@ import { eventually } from '../../../../../support/eventually.ts';
 import { listen } from '../../../../../support/listen.ts';
 import { testLogger } from '../../../../../support/log.ts';
 import { strictly } from '../../../../../support/patterns.ts';
+import { withKeys } from '../../../../../support/with-keys.ts';
 
 type Respond = (request: IncomingMessage, response: ServerResponse) => void;
 const never = new AbortController().signal;
@@ -161,7 +162,7 @@ t.test('a run shares its database with no other run and no service', async (t) =
   await t.rejects(startService(config, testLogger(), never), /give the service another database/);
   const ofService = await createTestDatabase(t);
   const deps = { database: ofService.database, clock: systemClock, secrets: new Set<string>() };
-  await putDefinition(deps, 'upstreams', 'api', { base_url: origin, allow_private_addresses: true });
+  await putDefinition(deps, 'upstreams', 'api', { ...withKeys, base_url: origin, allow_private_addresses: true });
   await t.rejects(start({ database: ofService.connectionString }), /a Sluice service uses this database/);
 });
 

@@ -1,4 +1,5 @@
 /** A quiet application's calls through an outage, with a real worker. */
+
 import t from 'tap';
 import { numberedItems } from '../../../../../support/client.ts';
 import { createTestDatabase } from '../../../../../support/database.ts';
@@ -7,6 +8,7 @@ import { strictly } from '../../../../../support/patterns.ts';
 import { startService } from '../../../../../support/service.ts';
 import { thisFile } from '../../../../../support/this-file.ts';
 import { useUpstream } from '../../../../../support/upstream.ts';
+import { withKeys } from '../../../../../support/with-keys.ts';
 
 const { connectionString: databaseUrl, database } = await createTestDatabase(thisFile);
 const { client } = await startService(thisFile, { databaseUrl });
@@ -92,7 +94,7 @@ t.test('a lane without a target of its own ends the probes of its host', async (
 });
 
 t.test('a probe path that could leave the base URL is refused', async (t) => {
-  const body = { base_url: 'https://api.example.test', outage: { probe_path: '/../status' } };
+  const body = { ...withKeys, base_url: 'https://api.example.test', outage: { probe_path: '/../status' } };
   const response = await client.send('PUT', '/admin/upstreams/outside', { body });
   t.match(response, strictly({ status: 422, body: { errors: [{ pointer: '/outage/probe_path' }] } }));
 });

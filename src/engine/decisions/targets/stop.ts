@@ -60,9 +60,12 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   }
   // A refused job gets its next call in an open lane only after another job has succeeded.
   const wasLaneOpen = stop === null || (stop.state === 'asking' && call.admittedMs < stop.at);
-  const wasRefusedBefore = wasLaneOpen && call.firstRefusals?.stop !== undefined;
-  // A token can end at any time, so only a new one, or one that has just worked, shows that the job is to blame.
-  const isTokenGood = token === null || token.isNew || (row.acceptedAgoMs ?? Infinity) < surelyWorkedMs;
+  const earlier = wasLaneOpen ? call.firstRefusals?.stop : undefined;
+  const wasRefusedBefore = earlier !== undefined;
+  // A token can end at any time. It shows that the job is to blame only if it is new, has just worked, or has worked between
+  // two refusals of its own.
+  const isSameToken = wasRefusedBefore && earlier.admittedMs > (lane.credentialsMs ?? Infinity);
+  const isTokenGood = token === null || token.isNew || isSameToken || (row.acceptedAgoMs ?? Infinity) < surelyWorkedMs;
   const hadLastChance = stop?.state === 'resumed' && stop.refused.includes(jobId) && token?.isNew === true;
   if ((wasRefusedBefore && isTokenGood) || hadLastChance) {
     amend(call, (each) => ({ ...each, next: rejected }));
@@ -77,8 +80,8 @@ export function refuse(stop: Stop | null, token: Token | null, call: Call): Stop
   if (stop?.state === 'resumed' && !isTry) return resumed(stop, call, stop.at);
   const asking =
     stop?.state === 'asking' ? stop : { ...resumed(stop, call, nowMs), ...evidenceOf(call), state: 'asking' as const };
-  // A job of a refused record is no second witness.
-  const tries = asking.tries + Number(isTry && asking === stop && !call.isRefusedRecord);
+  // A job of a refused record is no second witness, but a FIFO lane has no other.
+  const tries = asking.tries + Number(isTry && asking === stop && (lane.isFifo || !call.isRefusedRecord));
   // A stop that reached up to the far end would take their own try from the batches with other headers in between.
   const isFromFarEnd = isTry && asking.tries === 1 && !call.passesStop;
   const holds = asking.refused.length > 0 && !isFromFarEnd && { holds: [asking.job_id, jobId] };

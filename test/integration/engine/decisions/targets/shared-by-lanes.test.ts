@@ -121,6 +121,18 @@ for (const [response, failed] of [
   );
 }
 
+t.test('a job that one token refuses before and after a success fails, however slow the lane is', async (t) => {
+  const store = await withToken(t);
+  await store.addJobs({ count: 5 });
+  // After a bad job in any lane, a refusal fetches no token.
+  await store.database.query(`update sluice.tokens set quiet_until = now() + interval '1 hour'`);
+  await store.call(stoppedLane);
+  await store.call();
+  await store.call({ ...stoppedLane, acceptedAgoMs: 500 });
+  t.same(await store.failed(), [{ reason: 'rejected_by_upstream' }]);
+  t.same(await store.database.query('select state from sluice.stops'), []);
+});
+
 t.test('a job that was accepted in between does not fail when a second token ends', async (t) => {
   const store = await withToken(t);
   await store.addJobs({ count: 1 });

@@ -222,3 +222,12 @@ for (const pauseS of [0, 3_600]) {
     t.strictSame(await database.query('select from sluice.done_jobs'), []);
   });
 }
+
+t.test('a queue that has become FIFO stops also if its first job is the next one of a refused record', async (t) => {
+  const store = await usePackedJobs(t);
+  await store.add(...[...'ab'].map((name) => element(name, { path: '/single', ordering_key: 'record' })));
+  await store.putQueue('default', { ordering: 'fifo' });
+  await store.work(response(401), 1);
+  await store.act('a', 'cancel');
+  t.strictSame(await store.drain(response(401)), ['b']);
+});

@@ -392,9 +392,7 @@ function stopDetail(stop: ObstacleOf<'stop'>, { batchId, partitionKey, writtenBy
   if (stop.refused) {
     return `the token endpoint of ${stop.name} gives no token. ${stop.message} (${credentialsRequest(stop.name, stop.of_account ? partitionKey : null, writtenBy)})`;
   }
-  const orCancel = stop.has_untried
-    ? ''
-    : '; no other job is left to try, so cancel the job if only its request is wrong';
+  const orCancel = stop.has_untried ? '' : '; no other job can try, so cancel the job if only its request is wrong';
   const resume = `POST /v1/batches/${batchId}/resume`;
   const advice = stop.of_account
     ? `new credentials continue its jobs (${credentialsRequest(stop.name, partitionKey, writtenBy)}); after any other correction, ${resume}`

@@ -306,7 +306,7 @@ function obstacleOfBatch(obstacles: readonly Obstacle[], now: Date): Condition |
   const advice =
     nextTry !== null
       ? `${nextTry} Resume the batch to try at once, or cancel the refused jobs if only their requests are wrong.`
-      : 'No other job is left to try. Correct the cause and resume the batch, or cancel the refused jobs if only their requests are wrong.';
+      : 'No other job can try. Correct the cause and resume the batch, or cancel the refused jobs if only their requests are wrong.';
   return condition('stopped', `${causeOf(first, now)} ${advice}`);
 }
 

@@ -68,7 +68,7 @@ t.test('a batch whose last job was refused says that cancel ends it', async (t) 
   t.equal(condition.state, 'stopped');
   t.match(
     condition.cause,
-    /No other job is left to try\. Correct .* resume .* or cancel the refused jobs if only their requests are wrong\.$/,
+    /No other job can try\. Correct .* resume .* or cancel the refused jobs if only their requests are wrong\.$/,
   );
   t.match((await s.get(`/v1/jobs/${held_by.job_id}/explain`)).waiting_on[0].detail, /cancel the job/);
 });

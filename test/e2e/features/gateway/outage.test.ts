@@ -74,6 +74,24 @@ t.test("a live POST gets a gateway's page for a failed server, and is not repeat
   t.equal(api.seen.length - before, 1);
 });
 
+t.test('after that page, a live PUT is repeated only if it has no entry of lookups', async (t) => {
+  const lookups = [{ method: 'PUT', path: '/503', key: '/ref', get: '/200?ref={key}' }];
+  for (const [name, fields, calls] of [
+    ['creating', { lookups }, 1],
+    ['replacing', {}, 2],
+  ] as const) {
+    await client.putUpstream(name, api.url, {
+      gateway: true,
+      rewrite_urls: false,
+      retry: { max_throttles: 1 },
+      ...fields,
+    });
+    const before = api.seen.length;
+    const response = await fetch(`${url}/gateway/${name}/503`, { method: 'PUT', headers: { 'x-api-key': key } });
+    t.strictSame([response.status, await response.text(), api.seen.length - before], [503, 'no backend', calls]);
+  }
+});
+
 t.test("an operator's cooldown holds live calls, even if its reason is the word outage", async (t) => {
   await client.putUpstream('closed', api.url, { gateway: true, rewrite_urls: false });
   await client.putRateLimit('closed', { limit: 100, per: 1, upstreams: ['closed'] });

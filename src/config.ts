@@ -86,10 +86,10 @@ export class ConfigError extends Error {
   }
 }
 
-/** Without SLUICE_CONFIG, the first of these that exists is the config file. */
 /** A key must outlast a repeated submission, also where jobs are deleted early to save space. */
 const leastKeyDays = 7;
 
+/** Without SLUICE_CONFIG, the first of these that exists is the config file. */
 const defaultConfigFiles = ['sluice.json', 'sluice.jsonc', 'sluice.yaml', 'sluice.yml'];
 
 /** Checks the environment. Throws a ConfigError with every issue in it. */

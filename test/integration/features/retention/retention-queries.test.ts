@@ -1,6 +1,7 @@
 /** What is past its retention goes, what is not stays: keys, receipts, batches, jobs and attempts. */
 import { randomBytes } from 'node:crypto';
 import t, { type Test } from 'tap';
+import { loadConfig } from '../../../../src/config.ts';
 import { openDatabase } from '../../../../src/db/database.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
@@ -15,7 +16,7 @@ import { testLogger } from '../../../support/log.ts';
 import { ageBatch, ageEnd, endJob, retain } from '../../../support/old-rows.ts';
 import { strictly } from '../../../support/patterns.ts';
 
-/** As they are by default. */
+/** The keys go first. */
 const policy = { retentionDays: 30, keyRetentionDays: 7 };
 /** The rows go first. */
 const rowsFirst = { retentionDays: 7, keyRetentionDays: 30 };
@@ -78,6 +79,16 @@ t.test('batches and all that is theirs go after the retention of their jobs, not
   for (const table of ['batch_items', 'jobs', 'done_jobs', 'attempts', 'reconciliations', 'answers']) {
     t.equal(await count(table), 2, `${table} of the young batch only`);
   }
+});
+
+t.test('by default, a batch that is submitted again on the eighth day is not sent again', async (t) => {
+  const { database, batch, post, count } = await setup(t);
+  const first = await batch('a');
+  await endJob(database, 'a', '8 days');
+  await ageBatch(database, first, '8 days');
+  await retain(database, loadConfig({}));
+  const { body } = await post<BatchAnswer>({ defaults, items: [{ idempotency_key: 'a' }] });
+  t.same([body.items.map(({ verdict }) => verdict), await count('jobs')], [['duplicate'], 1]);
 });
 
 t.test('a batch stays as long as one of its jobs has not ended', async (t) => {

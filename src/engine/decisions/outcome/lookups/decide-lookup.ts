@@ -10,7 +10,7 @@
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import { isWithdrawn, type UpstreamAnswer } from '../../../model/jobs/outcome.ts';
 import { stoppedBy, throttleOf } from '../decide-answer.ts';
-import { keyMayBeForgotten, repeatRisk } from '../doubts/effect.ts';
+import { keyMayBeForgotten, mayActTwice, repeatRisk } from '../doubts/effect.ts';
 import { givesUp, hasTime, longestPauseMs, outlastsThrottle, overtimePauseMs } from '../give-up.ts';
 import { type Reading, readAnswer, requestedDelayMs } from '../meaning.ts';
 import { backoffMs } from '../retry-policy.ts';
@@ -144,7 +144,7 @@ function afterFinding(
       return askAgain(facts, delayMs, `${seen} with several records that have the job's reference`);
     case 'unclear':
       if (isBlind && (status <= 299 || status === 404)) return withoutEvidence(facts, delayMs, seen + blindText);
-      return (lookup || endsRetry(facts, status) ? withoutEvidence : askAgain)(facts, delayMs, seen + found.why);
+      return (lookup || endsSearch(facts, status) ? withoutEvidence : askAgain)(facts, delayMs, seen + found.why);
     case 'absent':
       if (isBlind) return withoutEvidence(facts, delayMs, seen + blindText);
       return afterAbsence(facts, delayMs, `${seen} without the record`);
@@ -189,9 +189,11 @@ function waitForAbsence(facts: LookupFacts, error: string): LookupDecision | nul
   return { ...asked(facts, 'unclear', error), next, isUncounted: true };
 }
 
-/** Without `absent_when`, `reconcile` would hold a job again after each retry, so that no person could send it. */
-function endsRetry(facts: LookupFacts, status: number): boolean {
-  return facts.job.lastCall?.isRetried === true && (status === 404 || (status <= 299 && askedTooOften(facts)));
+/** Without `absent_when`, `reconcile` would hold a job whose repeat is safe, and no person's retry could send a job. */
+function endsSearch(facts: LookupFacts, status: number): boolean {
+  const { job, upstream } = facts;
+  if (job.lastCall?.isRetried) return status === 404 || (status <= 299 && askedTooOften(facts));
+  return status === 404 && upstream.reconcile?.absent_when.length === 0 && !mayActTwice(upstream, job);
 }
 
 const blindText = ', but it searches for a key that the request does not contain; use lookups';

@@ -22,7 +22,6 @@ export function isUnsafeToRepeat(
   const pauseMs = overtimePauseMs((job.failingAgeMs ?? 0) + repeatInMs, 1);
   const call = {
     method: job.method,
-    maxAttempts: job.maxAttempts,
     supersede: job.supersede === true,
     firstSentAgeMs: job.firstSentAgeMs ?? 0,
   };

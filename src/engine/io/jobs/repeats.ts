@@ -63,7 +63,7 @@ const undecidedText = selectEarlierCalls('undecided_calls', 'own.is_in_doubt');
 
 function selectEarlierCalls(calls: string, condition: string): Statement {
   const text = `
-    select job.id as "jobId", job.upstream, job.method, job.supersede, job.max_attempts as "maxAttempts",
+    select job.id as "jobId", job.upstream, job.method, job.supersede,
            job.path, case when job.method = 'PUT' then job.body end as body, job.body_is_text as "bodyIsText",
            own.is_in_doubt as "isInDoubt", call.count > 0 as "hasCalls", ${retryPollsOfRows} as "retryPolls",
            call.first_at as "firstSentAt", ${fn}.age_ms(call.first_at, ${fn}.at_us(${fn}.clock_us())) as "firstSentAgeMs",

@@ -6,7 +6,7 @@
  * | no usable response   | ten minutes                      | the job is held                |
  * | a 5xx                | `for_s`, from one to ten minutes | the 409 has its usual meaning  |
  *
- * The rows differ because released programs wait for the end of a job that gets a 5xx and then a 409.
+ * The rows differ because most 5xx come from a call that has ended. A 409 that stays is then the API's verdict, and needs no person.
  */
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import { tryForMs } from '../give-up.ts';

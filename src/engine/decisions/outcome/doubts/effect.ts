@@ -11,7 +11,6 @@ import type { Upstream } from '../../../model/definitions/definitions.ts';
 import { matchPath } from '../../../model/definitions/path-pattern.ts';
 import type { ClaimedJob, JobRequest, Method } from '../../../model/jobs/job.ts';
 import { matchesBody } from '../conditions.ts';
-import { tryForMs } from '../give-up.ts';
 
 export type Effect =
   | 'applied'
@@ -33,11 +32,9 @@ export type RepeatRisk = 'declared' | 'no_key' | 'key_expired';
 
 /** Without `path`, it stands for any call of its method that has no entry of `lookups`. */
 export type Call = Pick<ClaimedJob, 'method' | 'supersede'> & Partial<JobRequest>;
-export type RepeatedCall = Call &
-  Pick<ClaimedJob, 'firstSentAgeMs'> &
-  Partial<Pick<ClaimedJob, 'maxAttempts' | 'lastCall'>>;
+export type RepeatedCall = Call & Pick<ClaimedJob, 'firstSentAgeMs'> & Partial<Pick<ClaimedJob, 'lastCall'>>;
 export type RepeatTerms = Pick<Upstream, 'idempotency_header' | 'on_unknown' | 'key_ttl_s'> &
-  Partial<Pick<Upstream, 'retry' | 'retry_statuses' | 'lookups'>> & {
+  Partial<Pick<Upstream, 'lookups'>> & {
     /** A run sends keys without knowing whether the API honours them. */
     readonly mayIgnoreKeys?: boolean;
   };
@@ -93,11 +90,8 @@ export function keyLeftMs(call: RepeatedCall, terms: KeyTerms): number {
   return terms.key_ttl_s * 1000 - call.firstSentAgeMs;
 }
 
-/** Its method makes the repeat safe. If only its attempts count, `key_ttl_s` binds such a call too. */
+/** Its method makes the repeat safe. */
 function needsNoKey(call: RepeatedCall, terms: KeyTerms): boolean {
-  const { method, maxAttempts = null, lastCall } = call;
-  const { retry, idempotency_header } = terms;
-  if (retry === undefined || tryForMs({ maxAttempts }, { ...terms, retry }) === 0) return false;
-  const wasPacked = lastCall?.isRepeatable != null;
-  return method === 'GET' || (idempotency_header === null && !isUnsafeCall(call, terms) && !wasPacked);
+  const wasPacked = call.lastCall?.isRepeatable != null;
+  return call.method === 'GET' || (terms.idempotency_header === null && !isUnsafeCall(call, terms) && !wasPacked);
 }

@@ -21,7 +21,7 @@ export type Proof =
   | { readonly is: 'same_pack'; readonly untilMs: number; readonly packId: string };
 
 /** A job, and its calls that may have taken effect. */
-export interface EarlierCalls extends Call, Pick<ClaimedJob, 'maxAttempts' | 'firstSentAgeMs'> {
+export interface EarlierCalls extends Call, Pick<ClaimedJob, 'firstSentAgeMs'> {
   readonly isInDoubt: boolean;
   readonly hasCalls: boolean;
   readonly firstSentAt: Date | null;

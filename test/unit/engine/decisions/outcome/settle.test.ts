@@ -574,8 +574,10 @@ t.test('property: the rules of accounting hold for every job, upstream and end o
           'a success is the end': (outcome === 'success') === (next.kind === 'done' && next.state === 'succeeded'),
           'what may have had an effect was sent':
             settlement.effect === 'none' || ['no_answer', 'lease_expired', 'answered'].includes(result.kind),
-          'no resend after the key is forgotten':
+          'no resend after the key is forgotten, unless the method needs no key':
             next.kind !== 'scheduled' ||
+            job.method === 'GET' ||
+            (definition.idempotency_header === null && (job.method === 'PUT' || job.method === 'DELETE')) ||
             (job.firstSentAgeMs ?? 0) + next.delayMs <= definition.key_ttl_s * 1000 ||
             (job.firstSentAgeMs === null && settlement.effect === 'none'),
           'only an unknown outcome is held at once by on_unknown':

@@ -147,9 +147,10 @@ for (const [method, idempotency_header, state] of [
 ]) {
   t.test(`after key_ttl_s, a ${method} with the header ${idempotency_header} has ${state}`, async (t) => {
     const { add, after, states } = await setup(t, { idempotency_header });
-    await add(...items('a', { method }));
+    // Only its attempts count for the second job.
+    await add(...items('a', { method }), ...items('b', { method, max_attempts: 3 }));
     await after(0, 500);
     await after(30 * 3600, 200);
-    t.same(await states(), { [state]: 'a' });
+    t.same(await states(), { [state]: 'ab' });
   });
 }

@@ -38,10 +38,14 @@ export async function copyAccounts(
     [[...new Set(upstreams)]],
   );
   for (const { name } of withAccounts) {
-    const [here, there] = [await accountSecretsOf(from, name), await accountSecretsOf(to, name)];
+    const [here, there] = [(await accessOf(from, name))!, await accessOf(to, name)];
     if (there === undefined) return `the other cell has no upstream ${name}; create it there with "paused": true`;
+    const differs = `the upstream ${name} differs in the other cell`;
     // Otherwise a text that a customer has typed could be a secret there.
-    if (here !== there) return `the upstream ${name} differs in the other cell; set "account_secrets": ${here} there`;
+    if (here.secrets !== there.secrets) return `${differs}; set "account_secrets": ${here.secrets} there`;
+    // Otherwise a misspelt account would be called there with the upstream's credentials.
+    if (here.accounts !== null && there.accounts === null)
+      return `${differs}; set "accounts": "${here.accounts}" there`;
   }
   for (const { name } of withAccounts) {
     let after: string | null = null;
@@ -51,13 +55,20 @@ export async function copyAccounts(
   return counts;
 }
 
-/** As JSON text, in alphabetical order. undefined: the cell has no such upstream. */
-async function accountSecretsOf(cell: Database, upstream: string): Promise<string | undefined> {
-  const [row] = await cell.query<{ names: string[] }>(
-    `select definition -> 'account_secrets' as names from sluice.upstreams where name = $1`,
+interface Access {
+  readonly accounts: string | null;
+  /** `account_secrets` as JSON text, in alphabetical order. */
+  readonly secrets: string;
+}
+
+/** undefined: the cell has no such upstream. */
+async function accessOf(cell: Database, upstream: string): Promise<Access | undefined> {
+  const [row] = await cell.query<{ names: string[]; accounts: string | null }>(
+    `select definition -> 'account_secrets' as names, definition ->> 'accounts' as accounts
+       from sluice.upstreams where name = $1`,
     [upstream],
   );
-  return row && JSON.stringify([...new Set(row.names)].sort());
+  return row && { accounts: row.accounts, secrets: JSON.stringify([...new Set(row.names)].sort()) };
 }
 
 /**

@@ -64,6 +64,18 @@ t.test('nothing is copied to a cell in which the plain text of an account would 
   t.match(await copy(), strictly({ copied: 1 }));
 });
 
+t.test("nothing is copied to a cell in which a misspelt account would get the upstream's token unasked", async (t) => {
+  const { url } = await recordingServer(t);
+  const [old, young] = [await useVault(t, url), await useVault(t, url)];
+  const copy = () => copyAccounts(old.database, young.database, ['api']);
+  await old.putApi({ accounts: 'required' });
+  await old.putAccount('a', bearer('own'));
+  await young.putApi({ accounts: null });
+  t.match(await copy(), /set "accounts": "required" there/);
+  await young.putApi({ accounts: 'required' });
+  t.match(await copy(), strictly({ copied: 1 }));
+});
+
 t.test('nothing is copied to a cell without the upstream', async (t) => {
   const { url } = await recordingServer(t);
   const [old, young] = [await useVault(t, url), await useVault(t, url)];

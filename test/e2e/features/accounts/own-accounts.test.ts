@@ -79,6 +79,7 @@ async function setup(t: Test) {
   const keyOf = async (tenant: string, ...scopes: string[]) =>
     sender((await must('POST', 'api-keys', { name: tenant, tenant, scopes })).key);
   await must('PUT', 'upstreams/counted', {
+    tenants: ['*'],
     base_url: outside,
     idempotency_header: null,
     allow_private_addresses: true,
@@ -124,12 +125,14 @@ async function setup(t: Test) {
   return { api, one, two, outside, seen, leaks, database, admin, must, keyOf, app, live, jobs };
 }
 
+/** An operator's account on another origin must replace the upstream's header with a secret. */
+const replaced = { 'x-secret': 'canary-replaced' };
 const own = (key: string) => `/v1/upstreams/shops/accounts/${key}`;
 const stored = (key: string) => `upstreams/shops/accounts/${key}`;
 
 t.test('no kind of call of an application’s account has anything of the operator', async (t) => {
   const { api, one, two, seen, leaks, must, app, live, jobs } = await setup(t);
-  await must('PUT', stored('a'), { tenant: 'app', base_url: one, credentials: oauth(one) });
+  await must('PUT', stored('a'), { tenant: 'app', base_url: one, headers: replaced, credentials: oauth(one) });
   await live('a');
   await must('PUT', stored('b'), { tenant: 'app' });
   await live('b');
@@ -207,7 +210,7 @@ t.test('a write that would drop the secret of webhooks must name the credentials
   const { one, two, must, keyOf, app } = await setup(t);
   const credentials = { type: 'standard_webhooks', secret: `whsec_${Buffer.alloc(32).toString('base64')}` };
   const { body: shown } = await app('PUT', own('a'), { base_url: one, credentials });
-  await must('PUT', stored('b'), { tenant: 'app', base_url: one, credentials });
+  await must('PUT', stored('b'), { tenant: 'app', base_url: one, headers: replaced, credentials });
   const refusal = { status: 422, body: { errors: [{ pointer: '/credentials' }] } };
   t.match(await app('PATCH', own('a'), { base_url: two }), strictly(refusal));
   t.match(await app('PUT', own('a'), { ...shown, base_url: two }), strictly(refusal));
@@ -262,7 +265,12 @@ t.test(`random requests read and change only what the model allows, and leak not
     }
     const tenant = pick('app', 'app', 'other');
     const credentials = pick<object>(oauth(one), { type: 'bearer', token: 'canary-bearer' });
-    await must('PUT', stored(key), { tenant, base_url: one, headers: { 'x-of-account': 'canary' }, credentials });
+    await must('PUT', stored(key), {
+      tenant,
+      base_url: one,
+      headers: { ...replaced, 'x-of-account': 'canary' },
+      credentials,
+    });
     model.set(key, { tenant, writer: before?.writer && 'both', base_url: one, limit: undefined, hasCredentials: true });
   };
 

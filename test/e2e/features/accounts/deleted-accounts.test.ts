@@ -74,7 +74,11 @@ t.test('a job with an unknown outcome makes no reconcile call to the upstream', 
   const own = await recordingServer(t);
   const shop = await recordingServer(t, ({ url }) => ({ status: url === '/shop' ? 500 : 503 }));
   const api = await useVault(t, own.url);
-  await api.putApi({ on_unknown: 'hold', reconcile: { path: '/{key}' }, retry: { base_ms: 1, max_throttles: 1 } });
+  await api.putApi({
+    on_unknown: 'hold',
+    reconcile: { path: '/{key}' },
+    retry: { base_ms: 1, max_throttles: 1, for_s: 0 },
+  });
   await api.putAccount('shop', { base_url: shop.url });
   await api.work();
   const [id] = (await api.add(['shop'])) as [string];

@@ -1,20 +1,15 @@
 /** What programs that were written against earlier releases send and expect. */
 import t, { type Test } from 'tap';
 import type { BatchProgress } from '../../../src/clients/library/index.ts';
-import { applyConfigFile } from '../../../src/features/config-file/apply-config-file.ts';
 import { numberedItems, waitFor } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
-import { definitionDependencies } from '../../support/definitions.ts';
 import { hangMs } from '../../support/eventually.ts';
-import { expectError, testLogger } from '../../support/log.ts';
+import { expectError } from '../../support/log.ts';
 import { strictly } from '../../support/patterns.ts';
-import { startProgram } from '../../support/program.ts';
 import { startService } from '../../support/service.ts';
 import { useUpstream } from '../../support/upstream.ts';
 
 expectError(t, /their lanes? stop/);
-
-type Definition = Record<string, unknown>;
 
 async function setup(t: Test) {
   const { database, connectionString } = await createTestDatabase(t);
@@ -22,37 +17,6 @@ async function setup(t: Test) {
   const upstream = await useUpstream(t, { rules: [{ path: '/401', answer: { status: 401 } }] });
   return { database, service, client: service.client, url: upstream.url };
 }
-
-t.test('a limit without `per` keeps the stored period or gets one second, with a warning', async (t) => {
-  const { database, service, client } = await setup(t);
-  const limit = { limit: 5, queues: ['default'] };
-  const put = (name: string, body: object) => client.call<Definition>('PUT', `/admin/rate-limits/${name}`, { body });
-  await put('stored', { ...limit, per: 60 });
-  t.match(await put('stored', { ...limit, limit: 0 }), strictly({ limit: 0, per: 60 }));
-  t.match(await put('stored', limit), strictly({ limit: 5, per: 60 }));
-  t.match(await put('new', limit), strictly({ limit: 5, per: 1 }));
-  await service.waitForLine(({ rate_limit }) => rate_limit === 'new');
-  const warned = service.lines.filter(({ level, rate_limit }) => level === 40 && rate_limit !== undefined);
-  t.strictSame(
-    warned.map(({ rate_limit, per }) => [rate_limit, per]),
-    [
-      ['stored', 60],
-      ['new', 1],
-    ],
-  );
-
-  const lines: string[] = [];
-  const logger = testLogger('warn', { write: (line) => void lines.push(line) });
-  const file = { revision: 1, rate_limits: { stored: { ...limit, limit: 7 }, filed: limit } };
-  await applyConfigFile({ ...definitionDependencies(database), logger }, file);
-  t.match(await client.call('GET', '/admin/rate-limits/stored'), strictly({ limit: 7, per: 60 }));
-  t.match(await client.call('GET', '/admin/rate-limits/filed'), strictly({ per: 1 }));
-  t.equal(lines.length, 2);
-
-  const cwd = t.testdir({ 'sluice.json': JSON.stringify(file) });
-  const checked = await startProgram(t, ['check', 'sluice.json'], { cwd }).ended;
-  t.match(checked, strictly({ code: 0, stderr: /\/rate_limits\/filed\/per warning/ }));
-});
 
 t.test('the event `stopped` follows the progress once all remaining jobs wait in stopped lanes', async (t) => {
   const { client, url } = await setup(t);

@@ -1,7 +1,9 @@
 /** The refusal of a newcomer's mistake names its cure. */
+
 import t from 'tap';
 import { useIntake } from '../../support/intake.ts';
 import { containing } from '../../support/patterns.ts';
+import { withKeys } from '../../support/with-keys.ts';
 
 const item = { idempotency_key: 'k', upstream: 'api', path: '/x' };
 const base_url = 'https://api.example.test';
@@ -81,9 +83,9 @@ t.test('a refusal gives no hint that would mislead', async (t) => {
   const intake = await useIntake(t);
   for (const [request, payload] of [
     ['GET /v1/jobs?id=17', undefined],
-    ['PUT /admin/upstreams/b', { base_url, path: '/x' }],
-    ['PUT /admin/upstreams/b', { base_url, rules: [{ status: 500, then: 'retry', for_s: 60 }] }],
-    ['PUT /admin/rate-limits/b', { limit: 5, max: 5, upstreams: ['api'] }],
+    ['PUT /admin/upstreams/b', { ...withKeys, base_url, path: '/x' }],
+    ['PUT /admin/upstreams/b', { ...withKeys, base_url, rules: [{ status: 500, then: 'retry', for_s: 60 }] }],
+    ['PUT /admin/rate-limits/b', { limit: 5, per: 1, max: 5, upstreams: ['api'] }],
     ['POST /v1/batches', { items: [item], events: ['ended'] }],
   ]) {
     const [method, url] = request.split(' ');

@@ -132,7 +132,7 @@ t.test("a service without keys ignores the SDK's key, and refuses other sites fo
 t.test('options and estimates reach the ticket, and a call that an item could not be gets none', async (t) => {
   const { outcome, calls, intake } = await setup(t);
   const cost_from = { bytes_per_unit: 1000, add: ['/max'] };
-  await intake.putLimit('tokens', { limit: 1000, upstreams: ['live'], cost_from });
+  await intake.putLimit('tokens', { limit: 1000, per: 1, upstreams: ['live'], cost_from });
   await intake.putQueue('chat', {});
   const termsOf = async (headers: OutgoingHttpHeaders, body = '{"max":10}') => {
     t.equal(await outcome('live/x', { headers, body: Buffer.from(body) }), '200');

@@ -69,6 +69,7 @@ t.test('a replacement that Sluice still tries names the replaced call too', asyn
   await s.work(response(504));
   await s.after(60, response(422));
   await s.add(order('new', { method: 'PATCH', replaces: 'old' }));
+  await s.act('new', 'retry');
   await s.after(60, response(504));
   const { failing } = (await s.get(`/v1/batches/${(await s.poll('new')).batch_id}/failures`)).body;
   t.match(failing[0].advice, /replaced job with the key "old"/);

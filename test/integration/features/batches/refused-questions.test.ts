@@ -210,7 +210,7 @@ t.test('the refused lookups of one account open a ticket, and page nobody', asyn
 });
 
 t.test('the retry of a poll that was refused again names the refusal', async (t) => {
-  const s = await setup(t, following({ for_s: 10 }));
+  const s = await setup(t, { ...following({ for_s: 10 }), lookups: [{ ...lookup, rules: [{ then: 'success' }] }] });
   await s.add(order('a'));
   await s.work(accepted);
   await s.after(100_000, expired);

@@ -3,8 +3,9 @@ import { createTestApp } from '../../../support/app.ts';
 import { createTestDatabase } from '../../../support/database.ts';
 import { createJob, createLane } from '../../../support/job-rows.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
+import { withKeys } from '../../../support/with-keys.ts';
 
-const mail = { base_url: 'https://mail.example.test' };
+const mail = { ...withKeys, base_url: 'https://mail.example.test' };
 const instant = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 
 async function setup(t: Test) {
@@ -93,10 +94,10 @@ t.test('a definition with faults is a 422 that lists all of them', async (t) => 
     ['/admin/rate-limits/l', { limit: 1, per: 1, queues: ['defualt'] }, ['/queues/0 unknown_queue']],
     ['/admin/rate-limits/l', { limit: 1, per: 1, upstreams: ['gone'] }, ['/upstreams/0 unknown_upstream']],
     ['/admin/rate-limits/l', { limit: 1, per: 1 }, ['undefined limit_covers_nothing']],
-    ['/admin/upstreams/u', { base_url: 'http://127.0.0.1:1' }, ['/base_url base_url_private']],
+    ['/admin/upstreams/u', { ...withKeys, base_url: 'http://127.0.0.1:1' }, ['/base_url base_url_private']],
     ['/admin/upstreams/u', { ...mail, headers: { a: `$${'{PATH}'}` } }, ['/headers/a secret_not_allowed']],
     ['/admin/upstreams/u', { ...mail, timeout: 1 }, ['/timeout unknown_field']],
-    ['/admin/upstreams/u', {}, ['/base_url required']],
+    ['/admin/upstreams/u', withKeys, ['/base_url required']],
     ['/admin/queues/Bad', {}, ['undefined invalid_name']],
     [`/admin/queues/${'x'.repeat(64)}`, {}, ['undefined invalid_name']],
     ['/admin/queues/a%2Fb', {}, ['undefined invalid_name']],

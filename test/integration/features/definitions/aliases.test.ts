@@ -1,8 +1,10 @@
 /** Which upstreams count as the same account of the same API. */
+
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
 import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
 import { useIntake } from '../../../support/intake.ts';
+import { withKeys } from '../../../support/with-keys.ts';
 
 t.test('an alias has the same address, headers and credentials', async (t) => {
   const intake = await useIntake(t, { app: { vault: new Vault([randomBytes(32)]) } });
@@ -16,7 +18,7 @@ t.test('an alias has the same address, headers and credentials', async (t) => {
     two: withToken('Bearer second-token'),
   };
   for (const [name, more] of Object.entries(definitions)) {
-    const payload = { base_url: 'https://api.example.test', ...more };
+    const payload = { ...withKeys, base_url: 'https://api.example.test', ...more };
     t.equal((await intake.app.app.inject({ method: 'PUT', url: `/admin/upstreams/${name}`, payload })).statusCode, 201);
   }
   const ask = (name: string) => intake.get(`/v1/upstreams/${name}/aliases`);

@@ -17,6 +17,7 @@ import { createTestDatabase } from '../../../support/database.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
 import { createJob, createLane, jobRowsAlone, type LiveState } from '../../../support/job-rows.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { withKeys } from '../../../support/with-keys.ts';
 
 const mail = { base_url: 'https://mail.example.test', idempotency_header: 'Idempotency-Key', key_ttl_s: 86_400 };
 
@@ -62,7 +63,7 @@ t.test('put refuses with every fault and changes nothing', async (t) => {
     problem('invalid_definition', 'secret_not_allowed'),
   );
   await t.rejects(
-    putDefinition(deps, 'upstreams', 'u', { base_url: 'http://127.0.0.1' }),
+    putDefinition(deps, 'upstreams', 'u', { ...withKeys, base_url: 'http://127.0.0.1' }),
     problem('invalid_definition', 'base_url_private'),
   );
   for (const nothing of [null, undefined, [], 'x']) {
@@ -200,8 +201,8 @@ async function stateOf(database: Database, job: string) {
 }
 
 const moves: [string, object][] = [
-  ['another base_url', { base_url: 'https://other.example.test' }],
-  ['another path in base_url', { base_url: 'https://mail.example.test/v2' }],
+  ['another ...withKeys, base_url', { base_url: 'https://other.example.test' }],
+  ['another path in ...withKeys, base_url', { base_url: 'https://mail.example.test/v2' }],
   ['another idempotency_header', { ...mail, idempotency_header: 'X-Key' }],
   ['no idempotency_header', { ...mail, idempotency_header: null }],
 ];

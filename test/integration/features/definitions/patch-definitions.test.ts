@@ -1,4 +1,5 @@
 /** A PATCH changes only what it names, and no change ends a pause in silence. */
+
 import { randomBytes } from 'node:crypto';
 import t, { type Test } from 'tap';
 import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
@@ -9,6 +10,7 @@ import { createTestApp } from '../../../support/app.ts';
 import { definitionDependencies } from '../../../support/definitions.ts';
 import { testLogger } from '../../../support/log.ts';
 import { backsOff, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
+import { withKeys } from '../../../support/with-keys.ts';
 
 const api = '/admin/upstreams/api';
 const base_url = 'https://api.example.test';
@@ -38,7 +40,13 @@ async function setup(t: Test) {
 t.test('a patch keeps all that it does not name', async (t) => {
   const { call, patch, storedCredentials } = await setup(t);
   const fields = { headers: { a: 'Bearer ${API_KEY}', b: '2' }, retry: { max_attempts: 9, for_s: 60 } };
-  await call('PUT', api, { base_url, ...fields, rules: [{ status: 402, then: 'stop', probe_s: 60 }], credentials });
+  await call('PUT', api, {
+    ...withKeys,
+    base_url,
+    ...fields,
+    rules: [{ status: 402, then: 'stop', probe_s: 60 }],
+    credentials,
+  });
   const paused = await call('POST', `${api}/pause`, { reason: 'a migration' });
   const renewed = await patch({ credentials: { value: 'new' } });
   const version = { ...paused.credentials, version: 2 };

@@ -1,4 +1,5 @@
 /** What enters the feed of results, and that a reader misses none of it. The service has one connection. */
+
 import t from 'tap';
 import { type ResultOptions, type ResultPage, SluiceClient } from '../../../../src/clients/library/index.ts';
 import { fn } from '../../../../src/db/functions.ts';
@@ -7,6 +8,7 @@ import { heldUnknown, waitsForALock } from '../../../support/claims.ts';
 import { keysOf, useFeed } from '../../../support/feed.ts';
 import { backsOff } from '../../../support/ordered-jobs.ts';
 import { tenantClient } from '../../../support/tenants.ts';
+import { withKeys } from '../../../support/with-keys.ts';
 
 t.test('a result has the fields of its item and its answer', async (t) => {
   const { succeed, read, send } = await useFeed(t);
@@ -150,7 +152,7 @@ t.test('each result that is no success says why', async (t) => {
   await submit(['late'], { expires_at: '2999-01-01T00:00:00Z' });
   await database.query(`update sluice.ready_jobs set expires_at = 'epoch'`);
   await claimAll(1);
-  await send('PUT', '/admin/upstreams/api', { base_url: 'https://moved.example.test' });
+  await send('PUT', '/admin/upstreams/api', { ...withKeys, base_url: 'https://moved.example.test' });
   t.strictSame(
     (await read()).items.map(({ idempotency_key, status, message }) => [idempotency_key, status, message]).sort(),
     [

@@ -10,6 +10,7 @@ import { heldUnknown, newWorker, settleRow, stoppedLane } from '../../../../supp
 import { type Answer, defaults, type Intake, type Item, useIntake } from '../../../../support/intake.ts';
 import { strictly } from '../../../../support/patterns.ts';
 import { type Stop, stopLaneOf } from '../../../../support/stops.ts';
+import { withKeys } from '../../../../support/with-keys.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
@@ -165,7 +166,7 @@ t.test('a new definition of the upstream ends its stops, also while it is paused
   await putUpstream('mail');
   const { jobs } = await batch(item('a'), item('m', { upstream: 'mail' }));
   for (const job of jobs) await stop(job);
-  await send('PUT', '/admin/upstreams/api', { base_url: 'https://api.example.test', paused: true });
+  await send('PUT', '/admin/upstreams/api', { ...withKeys, base_url: 'https://api.example.test', paused: true });
   t.same(await claim(9), []);
   await send('POST', '/admin/upstreams/api/resume');
   t.same(await claim(9), ['a']);

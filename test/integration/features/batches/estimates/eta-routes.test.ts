@@ -274,10 +274,10 @@ t.test('nothing is told where it stands still, is done, or nobody works', async 
   await steady();
   await putQueue('default', { paused: true });
   t.equal(await left(id), null, 'its queue is paused');
-  await putQueue('default', {});
+  await putQueue('default', { paused: false });
   await putUpstream('api', { paused: true });
   t.equal(await left(id), null, 'its upstream is paused');
-  await putUpstream('api', {});
+  await putUpstream('api', { paused: false });
   await putLimit('narrow', { limit: 0, per: 1, upstreams: ['api'] });
   t.equal(await left(id), null, 'a limit of 0 pauses');
   await putLimit('narrow', { limit: 10, per: 1, upstreams: ['api'] });

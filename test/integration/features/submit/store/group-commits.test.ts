@@ -94,7 +94,7 @@ for (const [what, faults, expected] of [
 
 t.test('the long bodies of a replay are not examined again', async (t) => {
   const { database, putLimit } = await useStore(t);
-  await putLimit('tokens', { limit: 1000, upstreams: ['api'], cost_from: { bytes_per_unit: 1000 } });
+  await putLimit('tokens', { limit: 1000, per: 1, upstreams: ['api'], cost_from: { bytes_per_unit: 1000 } });
   const batch = batchOf([{ idempotency_key: 'a', body: { text: 'x'.repeat(200_000) } }], { key: 'request' });
   let examined = 0;
   const examineInThread = async () => {

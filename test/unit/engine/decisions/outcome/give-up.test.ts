@@ -130,6 +130,9 @@ t.test('an omitted time is a day, unless the attempts are stated or each repeat 
     [{ retry: { max_attempts: 6 } }, 0],
     [{ ...keyless, on_unknown: 'resend' }, 0],
     [{ ...keyless, retry_statuses: [409, 500] }, 0],
+    [{ ...keyless, rules: [{ status: '5xx', then: 'retry' }] }, 0],
+    [{ ...keyless, rules: [{ status: 500, method: 'GET', then: 'retry' }] }, 86_400],
+    [{ ...keyless, rules: [{ status: 500, contains: 'locked', then: 'retry' }] }, 86_400],
     [{ ...keyless, on_unknown: 'resend', retry: { max_attempts: 2, for_s: 7 } }, 7],
     [noTime, 0],
   ] as const) {

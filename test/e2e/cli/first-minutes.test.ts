@@ -21,7 +21,7 @@ t.test('serve finds sluice.yaml and names the dashboard, and resume continues a 
   const cwd = t.testdir({ 'sluice.yml': 'ignored' });
   await writeFile(
     join(cwd, 'sluice.yaml'),
-    `upstreams:\n  api: { base_url: "${upstream.url}", allow_private_addresses: true }`,
+    `upstreams:\n  api: { base_url: "${upstream.url}", idempotency_header: null, allow_private_addresses: true }`,
   );
   const asTerminal = '--import=data:text/javascript,process.stderr.isTTY=true';
   const env = { DATABASE_URL: connectionString, PORT: '0' };

@@ -93,7 +93,7 @@ t.test('the config file', async (t) => {
   t.test('declares what is missing, and a restart does not undo what was changed since', async (t) => {
     await writeFile(
       join(folder, 'sluice.json'),
-      `\uFEFF${JSON.stringify({ upstreams: { api: { base_url: 'https://api.example.test', timeout_ms: 1000 } } })}`,
+      `\uFEFF${JSON.stringify({ upstreams: { api: { base_url: 'https://api.example.test', idempotency_header: null, timeout_ms: 1000 } } })}`,
     );
     const first = run(t, folder, ['serve'], env);
     const { address } = await first.ready();
@@ -102,7 +102,7 @@ t.test('the config file', async (t) => {
     await fetch(upstream, {
       method: 'PUT',
       headers: { 'content-type': 'application/json' },
-      body: JSON.stringify({ base_url: 'https://api.example.test', timeout_ms: 2000 }),
+      body: JSON.stringify({ base_url: 'https://api.example.test', idempotency_header: null, timeout_ms: 2000 }),
     });
     first.child.kill('SIGTERM');
     t.equal((await first.ended).code, 0);

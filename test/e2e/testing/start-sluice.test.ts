@@ -20,6 +20,7 @@ const file = `
 upstreams:
   crm:
     base_url: \${env:CRM_URL}/v1
+    idempotency_header: null
     timeout_ms: 600000
     credentials: { type: bearer, token: "\${CRM_KEY}" }
 rate_limits:
@@ -75,7 +76,10 @@ t.test('a wrong option rejects the start, and says what is wrong', async (t) => 
   await t.rejects(startSluice({ upstreams: {} } as object), { name: 'TypeError', message: /no option "upstreams"/ });
   await t.rejects(startSluice({ env: { DATABASE_URL: 'none' } }), { message: /^DATABASE_URL: startSluice chooses/ });
   const { url } = await startRecordingApi(t);
-  const upstreams = { a: { base_url: '${env:PATH}' }, b: { base_url: url, allow_private_addresses: false } };
+  const upstreams = {
+    a: { base_url: '${env:PATH}', idempotency_header: null },
+    b: { base_url: url, idempotency_header: null, allow_private_addresses: false },
+  };
   await t.rejects(startSluice({ definitions: { upstreams } }), {
     message: /^\/upstreams\/a\/base_url .* PATH is not set\n\/upstreams\/b\/base_url base_url_private: .*$/,
   });

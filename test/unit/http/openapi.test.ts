@@ -221,8 +221,8 @@ t.test('no member has a default that a generated client must not send by itself'
   for (const [schema, member, named] of [
     ['Upstream', 'outage', '"failures":10'],
     ['UpstreamDefinitionInput', 'outage', '"failures":10'],
-    ['UpstreamDefinitionInput', 'idempotency_header', 'Idempotency-Key'],
-    ['RateLimitDefinitionInput', 'per', 'gets 1'],
+    ['UpstreamDefinitionInput', 'key_ttl_s', 'the stored value stays'],
+    ['RateLimitDefinitionInput', 'per', 'the stored value stays'],
     ['AccountDefinitionInput', 'tenant', '`default`'],
   ] as const) {
     const property = schemas[schema].properties[member];

@@ -42,9 +42,9 @@ t.test('a paused queue', async (t) => {
     ['order', 'queue_paused', 'upstream_paused'],
     'a shared cause is listed once',
   );
-  await putUpstream('api');
+  await putUpstream('api', { paused: false });
 
-  await putQueue('slow', {});
+  await putQueue('slow', { paused: false });
   const resumed = await views('a2');
   t.strictSame([resumed.kinds, resumed.condition.state], [['order'], 'processing']);
   while ((await store.work()).length > 0);

@@ -101,6 +101,7 @@ t.test('each fault is named, the most urgent first, and its fix ends it', async 
 
 t.test('problems name their tenant, and a fix retries the jobs of that tenant alone', async (t) => {
   const { store, read, fix } = await setup(t);
+  await store.putUpstream('api', { tenants: ['*'] });
   const next = { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' } as const;
   const failed = { next, outcome: 'rejected', status: 422 } as const;
   for (const [tenant, count, end] of [

@@ -167,7 +167,7 @@ t.test('neither the refusal of a poll nor a body that the rules cannot read ends
     rules: [{ body: { '/code': 'slow' }, then: 'throttle' }, ...following({ rules }).rules],
   });
   const replies = [
-    response(200, `{"error": "${text.repeat(140)}`),
+    response(200, `{"error": ${'['.repeat(100_000)}`),
     response(200, { code: 'slow' }),
     response(429, { error: 'slow' }),
   ];

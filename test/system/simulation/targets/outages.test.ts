@@ -2,6 +2,8 @@
 import t from 'tap';
 import { type LoggedRun, runLogged } from './logged-run.ts';
 
+const onlyAttempts = { retry: { for_s: 0 } };
+
 for (const downS of [3, 1_200]) {
   t.test(`an API that comes back for one call after ${downS} s fails no batch`, async (t) => {
     const api: LoggedRun['api'] = (_, atS, log) => {
@@ -20,7 +22,13 @@ for (const [bad, status, slots] of [
 ] as const) {
   t.test(`the last ${bad} jobs always get a ${status}, and end within 15 minutes; ${slots} slots`, async (t) => {
     const api: LoggedRun['api'] = (job) => ({ status: job > 10 ? status : 200, takesS: 2 });
-    const { successes, failed } = await runLogged(t, { jobs: 10 + bad, slots, seconds: 900, api });
+    const { successes, failed } = await runLogged(t, {
+      jobs: 10 + bad,
+      slots,
+      seconds: 900,
+      definition: onlyAttempts,
+      api,
+    });
     t.strictSame([successes.length, failed], [10, bad]);
   });
 }
@@ -29,6 +37,7 @@ t.test('15 jobs that keep getting a 504 after others have succeeded end within 1
   const { successes, failed } = await runLogged(t, {
     jobs: 25,
     seconds: 900,
+    definition: onlyAttempts,
     api: (job) => ({ status: job > 15 ? 200 : 504 }),
   });
   t.strictSame([successes.length, failed], [10, 15]);
@@ -60,7 +69,7 @@ t.test('five minutes of 504s fail at most one of 20 FIFO jobs, and the others ke
 t.test('one success within a hang lets few of 200 jobs time out', async (t) => {
   const api: LoggedRun['api'] = (_, atS, log) =>
     atS > 40 && log.every(({ status }) => status !== 200) ? { status: 200 } : { status: 'timeout', takesS: 15 };
-  const { log } = await runLogged(t, { jobs: 200, seconds: 200, api });
+  const { log } = await runLogged(t, { jobs: 200, seconds: 200, definition: onlyAttempts, api });
   t.ok(log.length < 2 * 32, `the first 32 calls, and fewer afterwards: ${log.length}`);
 });
 

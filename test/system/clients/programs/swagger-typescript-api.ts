@@ -3,7 +3,11 @@ import { Api } from './api/Api.js';
 
 const name = 'swagger-typescript-api';
 const { admin, v1 } = new Api({ baseUrl: 'http://127.0.0.1:3000' });
-await admin.putUpstream(name, { base_url: 'http://127.0.0.1:4000', allow_private_addresses: true });
+await admin.putUpstream(name, {
+  base_url: 'http://127.0.0.1:4000',
+  idempotency_header: null,
+  allow_private_addresses: true,
+});
 await admin.putRateLimit(name, { limit: 100, per: 3600, upstreams: [name] });
 
 const submitted = await v1.submitBatch({

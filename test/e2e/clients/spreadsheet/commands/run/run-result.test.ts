@@ -165,23 +165,13 @@ t.test('the input stays if writing fails, or if the user saves it meanwhile', as
   t.same(await seen(), ['new', ['r'], 0o600]);
 });
 
-t.test('items get labels only if the service knows the field, and keep their keys', async (t) => {
+t.test('items get labels, and keep their keys', async (t) => {
   const { upstream } = await setup(t);
   const { calls, keys } = await plan('email\nada@example.com\n', { path: '/c' });
-  const earlier = new SluiceClient({ fetch: async () => Response.json({ tenant: 'default' }) });
-  for (const [client, label] of [
-    [new SluiceClient({ baseUrl: url }), 'row 2: ada@example.com'],
-    [earlier, undefined],
-  ] as const) {
-    const prepared = await prepareCalls({
-      client,
-      calls,
-      defaults: { upstream },
-      signal: new AbortController().signal,
-    });
-    const item = JSON.parse((await all(prepared.items()))[0]!);
-    t.same([item.label, item.idempotency_key, prepared.sha256], [label, keys[0], calls.sha256]);
-  }
+  const client = new SluiceClient({ baseUrl: url });
+  const prepared = await prepareCalls({ client, calls, defaults: { upstream }, signal: new AbortController().signal });
+  const item = JSON.parse((await all(prepared.items()))[0]!);
+  t.same([item.label, item.idempotency_key, prepared.sha256], ['row 2: ada@example.com', keys[0], calls.sha256]);
 });
 
 t.test('a result whose calls are unknown repeats no POST and loses no id', async (t) => {

@@ -137,7 +137,7 @@ t.test('every metric changes in a scripted run', async (t) => {
   await shows('polls_total', 1, Infinity);
 
   t.comment('one of two accounts is refused');
-  await client.putUpstream('shops', `${upstream.url}/refuses`);
+  await client.putUpstream('shops', `${upstream.url}/refuses`, { accounts: 'required' });
   for (const shop of ['a', 'b'])
     await client.admin.accounts.put('shops', shop, {
       base_url: `${upstream.url}/refuses/${shop}`,

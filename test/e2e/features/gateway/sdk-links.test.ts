@@ -235,7 +235,7 @@ t.test('one service, with the presets', async (t) => {
   }
 
   t.test('without rewrite_urls, a link in a body leads around the gateway', async (t) => {
-    await client.putUpstream('plain', api.url, { gateway: true, timeout_ms: 60_000 });
+    await client.putUpstream('plain', api.url, { gateway: true, rewrite_urls: false, timeout_ms: 60_000 });
     await t.rejects(record({ ...followComments, upstream: 'plain' }, 'gateway'), /may not call .*\/comments/);
   });
 });

@@ -30,7 +30,7 @@ t.test('an upstream at an address that is not public is refused when it is decla
     app.app.inject({
       method: 'PUT',
       url: '/admin/upstreams/inside',
-      payload: { base_url: `http://${host}/v1`, ...more },
+      payload: { base_url: `http://${host}/v1`, idempotency_header: null, ...more },
     });
   for (const [kind, hosts] of Object.entries(privateHosts)) {
     for (const host of hosts) {

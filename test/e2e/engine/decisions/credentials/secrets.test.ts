@@ -2,6 +2,7 @@
  * Where secrets must not turn up: one process that logs all it can, an upstream that repeats whatever it was sent in every way
  * that an answer can, and then everything that can be read is searched: log, answers of every route, metrics, tables.
  */
+
 import t from 'tap';
 import type { Job } from '../../../../support/client.ts';
 import { createTestDatabase } from '../../../../support/database.ts';
@@ -9,6 +10,7 @@ import { hangMs } from '../../../../support/eventually.ts';
 import { strictly } from '../../../../support/patterns.ts';
 import { startService } from '../../../../support/service.ts';
 import { useUpstream } from '../../../../support/upstream.ts';
+import { withKeys } from '../../../../support/with-keys.ts';
 
 /** Each as it stands in an environment; the third one is written otherwise in JSON and URLs. */
 const upstreamSecrets = ['UPSTREAM-secret-0123456789', 'SHARED-secret-9876543210', 'ODD-secret"\\/+=&-13579'];
@@ -73,7 +75,7 @@ t.test('secrets of upstreams, items and keys stay where they belong', async (t) 
     'x-shared': ['$', '{SHARED_SECRET}/$', '{ODD_SECRET}'].join(''),
   };
   const retry = { max_attempts: 2, base_ms: 1, cap_ms: 1, max_throttles: 1, retry_after_cap_s: 1 };
-  const definition = { base_url: upstream.url, allow_private_addresses: true, headers, retry };
+  const definition = { ...withKeys, base_url: upstream.url, allow_private_addresses: true, headers, retry };
   const paths = ['ok', 'rejected', 'failed', 'moved', 'throttled', 'stalled', 'cut', 'reset', 'raw'];
   // An upstream each, so that a throttle holds up no other.
   for (const name of [...paths, 'closed']) {

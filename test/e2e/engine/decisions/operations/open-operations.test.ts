@@ -38,7 +38,7 @@ async function drain(store: Claims): Promise<ClaimedJob[]> {
 
 t.test(`beside ${count} open operations`, async (t) => {
   const store = await useClaims(t, { fresh: true, max: 1 });
-  await store.putUpstream('api', following({ every_s: 3600, for_s: 86_400 }));
+  await store.putUpstream('api', { ...following({ every_s: 3600, for_s: 86_400 }), tenants: ['default', 'other'] });
   await store.putLimit('calls', { limit: 2 * count, per: 3600, max_in_flight: slots, upstreams: ['api'] });
   await store.addJobs({ count });
   await drain(store);

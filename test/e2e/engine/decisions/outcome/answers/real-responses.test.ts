@@ -122,7 +122,7 @@ t.test('settle_from uses the last value of each pointer in a stream, also beyond
   const responses = {
     short: answer(200, events(1), [stream]),
     long: answer(200, gzipSync(events(14_000)), [stream, 'content-encoding: gzip']),
-    endless: answer(200, events(20_000), [stream]),
+    endless: answer(200, events(50_000), [stream]),
   };
   const { run, raw, putLimit } = await respondingApi(t, responses, { answers: { max_bytes: 1_000_000 } });
   const settle_from = ['/usage/input', '/usage/output'];

@@ -35,7 +35,7 @@ t.test('a tile leads to its jobs, and the list changes only the filtered ones', 
 
   await page.getByRole('combobox', { name: 'State' }).selectOption('cancelled');
   await button('Retry all matching cancelled jobs…').click();
-  await sees('a retry can apply them twice');
+  await sees('will run again');
   await button('Retry all matching cancelled jobs').click();
   await sees('Retried 2 of 2 jobs.');
   await page.goBack();

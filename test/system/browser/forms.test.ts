@@ -229,6 +229,7 @@ t.test('a test call to a paused upstream is cancelled, and says why', async (t) 
 t.test('an account is created, found by its key, and deleted once no job needs it', async (t) => {
   const key = `a/b ${markup}`;
   const path = `/admin/upstreams/api/accounts/${encodeURIComponent(key)}`;
+  await ask('PATCH', '/admin/upstreams/api', { accounts: 'optional' });
   await press('Activity');
   await press('New account');
   await field('Account').fill(key);
@@ -395,10 +396,10 @@ t.test('a saved upstream keeps its lookups, and the page of a job shows its doub
   await page.getByRole('heading', { name: 'searched' }).waitFor();
   await page.getByText('More settings').click();
   const others = field('Other fields, as JSON');
-  await others.fill(JSON.stringify({ ...JSON.parse(await others.inputValue()), key_ttl_s: 600 }));
+  await others.fill(JSON.stringify({ ...JSON.parse(await others.inputValue()), connect_timeout_ms: 600 }));
   await field('Address').press('Enter');
   await sees('Saved searched.');
-  t.hasStrict(await ask('GET', path), { lookups, key_ttl_s: 600, pace: 'auto' });
+  t.hasStrict(await ask('GET', path), { lookups, connect_timeout_ms: 600, pace: 'auto' });
 
   const item = { idempotency_key: 'order-1', upstream: 'searched', path: '/orders', body: { ref: 'order-1' } };
   const { items } = await ask('POST', '/v1/batches', { items: [item] });

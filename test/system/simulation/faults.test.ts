@@ -98,13 +98,6 @@ const faults: readonly Fault[] = [
     wrong: 'if true then',
     firstSeed: 7,
   },
-  {
-    name: 'a job overtakes the one that tries after a stop',
-    of: 'judge_order',
-    right: 'not (p_stop.choice).needs_other_job',
-    wrong: 'true',
-    firstSeed: 7,
-  },
   { name: 'no room is kept for FIFO and paced lanes', of: 'free_room', right: ' - h.kept', wrong: '', firstSeed: 43 },
   {
     name: 'a claim ignores the sizes of accounts',

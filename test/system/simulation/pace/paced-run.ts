@@ -23,11 +23,13 @@ export interface PacedRun {
 /** What the limiter saw between two times. */
 export type Span = (fromS: number, toS: number) => { readonly perSecond: number; readonly refusedShare: number };
 
-const api = upstream();
+/** The map counts the jobs that fail, so only attempts count. */
+const retry = { for_s: 0 };
+const api = upstream({ retry });
 
 export async function runPaced(t: Test, { limiter, seconds, quota, limit, pace }: PacedRun): Promise<Span> {
   const store = await useSteppedClaims(t);
-  await store.putUpstream('api', { pace });
+  await store.putUpstream('api', { pace, retry });
   if (limit !== undefined) await store.putLimit('stated', { limit, per: 1, upstreams: ['api'] });
   await store.addJobs({ count: 2500 });
   const beginUs = await store.clockUs();

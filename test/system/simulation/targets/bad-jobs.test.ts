@@ -1,4 +1,4 @@
-/** Ten bad jobs in a batch of 300 good ones, with the default definition. */
+/** Ten bad jobs in a batch of 300 good ones, at an upstream where only attempts count. */
 import t from 'tap';
 import { insideRetryAfter, runLogged } from './logged-run.ts';
 
@@ -20,6 +20,7 @@ for (const [throttled, throttle, failing, status] of [
       const { log, successes, failedJobs } = await runLogged(t, {
         jobs: 310,
         seconds: 900,
+        definition: { retry: { for_s: 0 } },
         api: (job) =>
           positions[throttled].includes(job) ? throttle : { status: positions[failing].includes(job) ? status : 200 },
       });

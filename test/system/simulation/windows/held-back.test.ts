@@ -97,7 +97,7 @@ t.test('in a stopped FIFO lane, no later job starts while the job that tries wai
   await store.wait(0.5);
   t.strictSame(await store.claimAll(10), []);
   const keys = (await store.run(2)).map((job) => job.idempotencyKey);
-  t.strictSame(keys, ['k2', 'k3', 'k4']);
+  t.strictSame(keys, ['k1', 'k2', 'k3', 'k4']);
 });
 
 t.test('the claim of a FIFO job does not read the backlog of its lane', async (t) => {

@@ -416,7 +416,7 @@ t.test('a saved upstream keeps its lookups, and the page of a job shows its doub
 t.test('a saved upstream keeps its follow rule, and the page of a job says that the API is working', async (t) => {
   const path = '/admin/upstreams/later';
   const { rules } = following({ every_s: 0.5, for_s: 7200 });
-  await ask('PUT', path, { base_url: api.url, allow_private_addresses: true, rules });
+  await ask('PUT', path, { ...withKeys, base_url: api.url, allow_private_addresses: true, rules });
   await page.goto(`${url}/#/upstreams/later?edit`);
   await page.getByRole('heading', { name: 'later' }).waitFor();
   await page.getByText('More settings').click();

@@ -115,6 +115,7 @@ function drawMishap(seed: number) {
     lookups: dice.pick(['none', 'none', 'none', 'work', 'come later', 'come later', 'prove no absence', 'are unclear']),
     /** The API answers 201, and `success_statuses` has only 200. */
     omitsStatus: chance(0.15),
+    hasFewDeletions: chance(0.5),
     tenant: dice.pick(['default', 'shop']),
     hasAccount: chance(0.3),
     hasDeadline: chance(0.1),
@@ -130,7 +131,7 @@ function drawMishap(seed: number) {
     falseFixes: dice.pick([0, 0, 1, 2]),
   };
   // Without keys, a deletion can most easily lead to a double. So these cases get more of them.
-  if (!drawn.hasKeys && chance(0.2)) drawn.events.push('delete the upstream');
+  if (!drawn.hasKeys && !drawn.hasFewDeletions && chance(0.4)) drawn.events.push('delete the upstream');
   // A late effect appears within `absent_after_s`, or within ten minutes if the user has stated no time.
   const longestLagS = drawn.lookups === 'none' || drawn.lookups === 'prove no absence' ? 599 : 59;
   // A token that expires right after a lost call is the hardest case without keys, and would be rare.

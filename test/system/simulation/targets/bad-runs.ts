@@ -7,7 +7,7 @@ export const faults = {
   '401': { reply: { status: 401 }, definition: {} },
   'a stop rule': { reply: { status: 403 }, definition: { rules: [{ status: 403, then: 'stop' }] } },
   '500': { reply: { status: 500 }, definition: { retry: { for_s: 0 } } },
-  'a hang': { reply: { status: 'timeout', takesS: 15 }, definition: {} },
+  'a hang': { reply: { status: 'timeout', takesS: 15 }, definition: { retry: { for_s: 0 } } },
 } as const;
 
 export interface BadRun {

@@ -28,7 +28,8 @@ for (const [step, fields] of Object.entries(steps)) {
       };
       const deps = { sender: { send }, clock, logger: testLogger(), readSecret: () => undefined };
       const api = upstream({ outage: { probe_path: '/status' }, ...access });
-      const row = await runAttempt(claimedJob({ step, ...fields }), api, { startedAtMs: clock.monotonicMs() }, deps);
+      const [terms, caller] = [{ startedAtMs: clock.monotonicMs() }, { path: '/' }];
+      const row = await runAttempt(claimedJob({ step, ...fields }), api, terms, deps, caller);
       t.hasStrict(row, { next: { kind: 'held', reason }, permitUnused: true });
       t.equal(row.verdict ?? null, step === 'poll' ? 'unclear' : null);
       t.equal(requests, 0);

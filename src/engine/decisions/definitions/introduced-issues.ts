@@ -119,7 +119,8 @@ function unstatedPeriod({ stated, next, stored }: DefinitionChange): Issue[] {
   const [{ per }, before] = [membersOf(stated), membersOf(stored)];
   // A limit that has never counted starts has its second only by default.
   const hasPeriod = stored !== undefined && (before.limit !== null || before.per !== 1);
-  if (per === undefined ? hasPeriod : per !== null) return [];
+  // In a PATCH, null removes the period. Elsewhere, it has an error of its own.
+  if (per === undefined ? hasPeriod : membersOf(next).per !== undefined) return [];
   const message = `is required if limit is above 0. State the period in seconds: "per": 1 allows ${limit} calls a second, and "per": 60 allows ${limit} a minute`;
   return [{ pointer: '/per', code: 'required', message }];
 }

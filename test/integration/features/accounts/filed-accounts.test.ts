@@ -111,7 +111,7 @@ t.test('an account that an operator has changed is kept, and the warning has its
   await put({ tenant: 'b' });
   t.match(
     await start({ tenant: 'a' }, { revision: 3 }),
-    /\\"revision\\": 4.*\/admin\/upstreams\/api\/accounts\/shop%2F1/,
+    /\/admin\/upstreams\/api\/accounts\/shop%2F1.*\\"revision\\": 4/,
   );
   t.equal((await getAccount(deps, place)).definition.tenant, 'b');
 });

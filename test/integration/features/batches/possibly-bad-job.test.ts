@@ -73,6 +73,7 @@ t.test('in a redrive, the jobs that were refused before it count as refused', as
   for (let stops = 0; stops < 2; stops += 1) {
     await s.answer(2, stoppedLane);
     await s.answer(1, {});
+    await s.answer(2, stoppedLane);
   }
   await s.answer(1, {});
   t.equal((await s.retry()).json().retried, 4);

@@ -201,8 +201,8 @@ async function stateOf(database: Database, job: string) {
 }
 
 const moves: [string, object][] = [
-  ['another ...withKeys, base_url', { base_url: 'https://other.example.test' }],
-  ['another path in ...withKeys, base_url', { base_url: 'https://mail.example.test/v2' }],
+  ['another base_url', { ...withKeys, base_url: 'https://other.example.test' }],
+  ['another path in base_url', { ...withKeys, base_url: 'https://mail.example.test/v2' }],
   ['another idempotency_header', { ...mail, idempotency_header: 'X-Key' }],
   ['no idempotency_header', { ...mail, idempotency_header: null }],
 ];

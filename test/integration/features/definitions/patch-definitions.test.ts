@@ -126,7 +126,7 @@ t.test('a change that ends a pause says so', async (t) => {
     await call('POST', `${path}/pause`);
     t.hasStrict(await patch({}, path), { paused: true, warnings: undefined });
     t.hasStrict(await call('PUT', path, { ...body, paused: true }), { paused: true, warnings: undefined });
-    const ended = await call('PUT', path, body);
+    const ended = await call('PUT', path, { ...body, paused: false });
     t.equal(ended.paused, false);
     t.match(ended.warnings[0], /has ended the pause/);
     t.hasStrict(await call('PUT', path, ended), { paused: false, warnings: undefined }, 'a PUT takes its response');

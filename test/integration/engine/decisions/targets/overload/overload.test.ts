@@ -12,8 +12,8 @@ import { countOf, useSteppedClaims } from '../../../../../support/stepped-claims
 const timeout: CallTiming = { is: 'timeout', tookMs: 15_000, timeoutMs: 15_000, isEven: false };
 const slower: CallTiming = { is: 'long', tookMs: 5000, timeoutMs: 15_000, quickestMs: 1000, isEven: false };
 
-async function setup(t: Test) {
-  const store = await useSteppedClaims(t);
+async function setup(t: Test, { fresh = false } = {}) {
+  const store = await useSteppedClaims(t, { fresh });
   const { database } = store;
   const limits = async () => {
     const rows = await database.query<{ scope: string; calls: number | null }>(
@@ -131,7 +131,8 @@ for (const [name, end] of Object.entries(ends)) {
 for (const accounts of [['a', 'b'], [...'abcdef']]) {
   for (const ownJobs of [0, 200]) {
     t.test(`${accounts.length} accounts take turns, beside one with its own host and ${ownJobs} jobs`, async (t) => {
-      const s = await setup(t);
+      // In a database that other tests have used, the turns differ from run to run.
+      const s = await setup(t, { fresh: true });
       await s.database.query(
         `insert into sluice.accounts (upstream, partition_key, base_url) values ('api', 'own', 'https://own.example.test')`,
       );

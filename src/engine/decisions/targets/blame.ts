@@ -1,5 +1,5 @@
 /**
- * Is the job or the API to blame? One rule answers this for throttles, failures, stops and tokens: a job is to blame if it is
+ * Is the job or the API to blame? One rule answers this for throttles and failures (`stop.ts` has that of a 401): a job is to blame if it is
  * refused again, although a call that was admitted after its refusal has succeeded. A throttle needs more evidence (`isOwnThrottle`).
  *
  * A healthy target has no row, so no success is stored. Instead, a refusal is stored until a success has followed it. A refusal
@@ -15,7 +15,7 @@ import type { Blame, Call, Refusal, RefusalKind, Target } from './state.ts';
 export const surelyWorkedMs = 250;
 
 /** @param unprovenFromMs the first refusal that no success has followed; undefined: there is none */
-export function isToBlame({ firstRefusals }: Call, kind: RefusalKind, unprovenFromMs: number | undefined): boolean {
+function isToBlame({ firstRefusals }: Call, kind: RefusalKind, unprovenFromMs: number | undefined): boolean {
   const first = firstRefusals?.[kind];
   return first !== undefined && refusedMs(kind, first) < (unprovenFromMs ?? Infinity);
 }

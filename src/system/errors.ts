@@ -13,12 +13,20 @@ export interface Issue {
   readonly message: string;
 }
 
+/** A joiner or a variation selector is no such character where it shapes a script or an emoji. */
+const invisible = /(?!(?<=\P{ASCII})[\p{Join_Control}\p{Variation_Selector}])\p{Default_Ignorable_Code_Point}/gu;
+
 /**
  * A text that a message repeats. It is cut, because it may be long, and written as JSON, because it may have control
- * characters.
+ * characters or invisible ones.
  */
 export function quoted(text: string): string {
-  return JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}…` : text);
+  return JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}…` : text).replace(invisible, escaped);
+}
+
+/** Writes all but printable ASCII as JSON's escapes. */
+export function escaped(text: string): string {
+  return text.replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 /** Codes of refused requests; `http/problem-details.ts` has the status and title of each. */

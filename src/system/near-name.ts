@@ -1,4 +1,5 @@
 /** Suggests the known name that is closest to a misspelt one. */
+import { quoted } from './errors.ts';
 
 /** Names are short; a longer text is not a typo. */
 const longestName = 80;
@@ -34,7 +35,7 @@ function beginningWith(name: string, known: Iterable<string>): string | undefine
 /** ` (did you mean "x"?)` where a known name is near, else nothing. */
 export function didYouMean(name: string, known: Iterable<string>): string {
   const near = nearName(name, known);
-  return near === undefined ? '' : ` (did you mean "${near}"?)`;
+  return near === undefined ? '' : ` (did you mean ${quoted(near)}?)`;
 }
 
 /** Optimal string alignment: insertions, deletions, substitutions and swaps of neighbours. */

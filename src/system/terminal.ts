@@ -5,9 +5,11 @@
  */
 import { EventEmitter, once } from 'node:events';
 import { closeSync } from 'node:fs';
+import { createInterface } from 'node:readline';
 import { isatty } from 'node:tty';
 import { Presets, SingleBar } from 'cli-progress';
 import { counted } from './counted.ts';
+import { escaped } from './errors.ts';
 import type { Piece } from './output-queue.ts';
 import { type Output, queueOf } from './standard-streams.ts';
 
@@ -39,7 +41,7 @@ function send(to: Output, piece: Omit<Piece, 'done'>): void {
 
 /** Writes control characters as JSON does, for example `\u001b`. Compact JSON therefore keeps its meaning. */
 export function visible(text: string): string {
-  return text.replace(controls, (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  return text.replace(controls, escaped);
 }
 
 /** Prints text for people. Each string is one line, whatever it contains. */
@@ -108,6 +110,21 @@ async function* visiblePieces(pieces: AsyncIterable<string | Uint8Array>, form: 
 
 export function isTerminal(output: Output | number): boolean {
   return typeof output === 'number' ? isatty(output) : process[output].isTTY === true;
+}
+
+/** Whether a person sees a question, and stdin is free for the reply. */
+export function canAsk(): boolean {
+  return isTerminal(0) && isTerminal('stderr') && process.stdin.readable;
+}
+
+/** Returns the next line of stdin, which is empty at its end. Throws the reason of the signal. */
+export async function ask(question: string, signal: AbortSignal): Promise<string> {
+  print(question, 'stderr');
+  const lines = createInterface({ input: process.stdin, signal });
+  const { value = '' } = await lines[Symbol.asyncIterator]().next();
+  lines.close();
+  signal.throwIfAborted();
+  return value.trim();
 }
 
 export function onWriteError(to: Output, listener: (error: NodeJS.ErrnoException) => void): void {

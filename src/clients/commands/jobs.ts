@@ -1,10 +1,9 @@
 /** `sluice jobs cancel`, `retry`, `dismiss` and `erase`: act on the jobs that the filters select, in all batches of a tenant. */
 
-import { createInterface } from 'node:readline';
 import { Command } from 'commander';
 import { counted } from '../../system/counted.ts';
 import { signsOfEffect } from '../../system/effect-question.ts';
-import { print } from '../../system/terminal.ts';
+import { ask, print } from '../../system/terminal.ts';
 import { doubtNotes, repeatWarning } from '../library/held-jobs.ts';
 import type { JobsFilter, JobsRetryInput, JobsTotal, SluiceClient } from '../library/index.ts';
 import { overtakenAdvice } from './failure-lines.ts';
@@ -158,12 +157,7 @@ async function send(
 async function confirmErasure(jobs: number, { client, signal }: Selection): Promise<boolean> {
   const { tenant } = await client.me({ signal });
   print(`This erases the requests and answers of ${counted(jobs, 'job')} of the tenant ${tenant}.`, 'stderr');
-  print('It cancels unfinished jobs, and cannot be undone. Type "erase" to continue:', 'stderr');
-  const lines = createInterface({ input: process.stdin, signal });
-  const { value: answer } = await lines[Symbol.asyncIterator]().next();
-  lines.close();
-  signal.throwIfAborted();
-  return answer?.trim() === 'erase';
+  return (await ask('It cancels unfinished jobs, and cannot be undone. Type "erase" to continue:', signal)) === 'erase';
 }
 
 function resultLines(action: Action, total: JobsTotal, dryRun: boolean): string[] {

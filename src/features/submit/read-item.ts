@@ -21,9 +21,9 @@ import { isObject } from '../../system/json/members.ts';
 import { checkShape, jsonPointer } from '../../system/json/schema-issues.ts';
 import { usualItem } from '../../system/request/absent-members.ts';
 import { findMissingHeader, missingHeaderMark } from '../../system/request/default-headers.ts';
+import { findFlattenedValue } from '../../system/request/flattened-value.ts';
 import { hasLabel } from '../../system/request/item-label.ts';
 import { crowdedItem } from './crowded-members.ts';
-import { findFlattenedValue } from './flattened-value.ts';
 import { withMetadata } from './item-metadata.ts';
 import { itemSchema, type SentDefaults, type SentItem } from './schemas.ts';
 

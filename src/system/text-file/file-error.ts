@@ -1,4 +1,5 @@
 /** A file that cannot be used as it is. The message names the cause, the location, and the option that settles it. */
+import { quoted } from '../errors.ts';
 import { type Sentence, textOf } from './sentence.ts';
 
 export class FileError extends Error {
@@ -19,5 +20,5 @@ export class FileError extends Error {
 
 /** A part of the user's text, short enough for a message. */
 export function excerpt(text: string): string {
-  return JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}…` : text);
+  return quoted(text.length > 40 ? `${text.slice(0, 40)}…` : text);
 }

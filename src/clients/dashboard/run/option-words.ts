@@ -45,6 +45,11 @@ export const choices = {
     ['new', 'They are new rows'],
   ],
   spelling: [['new', 'They are new rows']],
+  empty: [
+    ['omit', 'Leave them out'],
+    ['null', 'Send null'],
+    ['keep', 'Send them empty'],
+  ],
   emptyQuery: [['send', 'Send them with an empty query']],
   sameUrl: [['send', 'They add values, so send them all']],
   nulls: [

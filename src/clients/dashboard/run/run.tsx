@@ -18,7 +18,7 @@ const marks = [
   [',', 'comma: 1.234,5'],
 ] as const;
 const empties = [
-  ['', 'not chosen: like keep'],
+  ['', 'not chosen: a PUT or PATCH asks'],
   ['omit', 'omit: leave the member out'],
   ['null', 'null: send null'],
   ['keep', 'keep: send an empty text'],

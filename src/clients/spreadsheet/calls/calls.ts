@@ -1,6 +1,5 @@
 /** The calls of a file: exactly one item for each row or line, in the order of the file. So the index of a verdict finds its row. */
 
-import type { Sentence } from '../../../system/text-file/sentence.ts';
 import type { Doubt } from '../doubts/doubt.ts';
 import type { ResultInput } from '../result/own-columns.ts';
 import type { CallTable } from './call-table.ts';
@@ -32,7 +31,7 @@ export interface CallOptions extends Reading {
   readonly hasAllColumns?: boolean | undefined;
   /** What an empty cell becomes where it is the whole value of a member. Default: `keep`. */
   readonly empty?: EmptyMode | undefined;
-  /** A write whose query has only empty cells is meant, and is no doubt. */
+  /** A write whose query has empty cells is meant, and is no doubt. */
   readonly emptyQuery?: 'send' | undefined;
   /** Rows with different values for one URL add to its record, and are no doubt. */
   readonly sameUrl?: 'send' | undefined;
@@ -96,11 +95,10 @@ export interface Calls {
   /** For a table: what made calls of its rows. */
   readonly options?: CallOptions;
   readonly doubts: readonly Doubt[];
-  readonly warnings?: readonly Sentence[];
   /** For POSTs: the keys that their rows have with another `--empty`, `--nulls` or `--merged-cells`. */
   readonly emptyVariants?: () => AsyncIterable<EmptyVariant>;
-  /** The writes whose query has only empty cells, unless an option says that they are meant. */
-  readonly lostFilters?: { readonly indexes: ReadonlySet<number>; readonly isWithheld: boolean };
+  /** The indexes of the DELETEs whose URL has no value of their row, unless an option says that they are meant. */
+  readonly lostFilters?: ReadonlySet<number>;
   /** With a key column: its cell for each index. */
   readonly keyCells?: () => AsyncIterable<string>;
   /** The start of that cell, for messages. It needs no file, which the output may have replaced. */

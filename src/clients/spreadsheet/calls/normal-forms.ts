@@ -1,5 +1,5 @@
 /** Two cells are spellings of each other if they share a normal form. */
-import { quoted } from '../../../system/errors.ts';
+import { escaped, quoted } from '../../../system/errors.ts';
 import { plainNumbers } from './number-spellings.ts';
 
 const invisible = /\p{Default_Ignorable_Code_Point}|(?!\s)\p{Cc}/gu;
@@ -15,8 +15,13 @@ export function normalForms(cell: string): string[] {
 
 /** Like `quoted`, but with escapes if the eye could not tell the cell from another spelling. */
 export function quotedSpelling(cell: string): string {
-  if (cell === plainText(cell)) return quoted(cell);
-  return quoted(cell).replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  return cell === plainText(cell) ? quoted(cell) : escaped(quoted(cell));
+}
+
+/** Only in a cell that is otherwise ASCII, because other scripts and emoji need such characters. */
+export function hasHiddenCharacter(cell: string): boolean {
+  const seen = cell.replace(invisible, '');
+  return seen !== cell && /^\p{ASCII}*$/u.test(seen);
 }
 
 function plainText(cell: string): string {

@@ -3,7 +3,7 @@
 import { quoted } from '../../../system/errors.ts';
 import { option, type Sentence, sentence, textOf } from '../../../system/text-file/sentence.ts';
 import { ConflictingRows } from '../doubts/conflicting-rows.ts';
-import { RowWarnings } from '../doubts/row-warnings.ts';
+import { RequestDoubts } from '../doubts/request-doubts.ts';
 import { type CallOptions, type Calls, emptyModes, type RowItem } from './calls.ts';
 import { isExactNumber } from './cell-values.ts';
 import { Digest } from './digest.ts';
@@ -30,7 +30,7 @@ export async function planRows(
   const marks = await decimalMarks(source, maker.placeholders, options.decimal, signal);
   const [problems, numbers, digest] = [new Problems(), new NumberList(), new Digest()];
   const [keys, keyCells] = [new FirstIndexes(), new FirstIndexes()];
-  const warnings = new RowWarnings(maker);
+  const doubtful = new RequestDoubts(maker);
   const conflicting = new ConflictingRows(maker, options);
   const shortKeys = new TextList();
   const unfiltered = new Set<number>();
@@ -57,11 +57,11 @@ export async function planRows(
       const item = maker.itemOf(row, marks);
       digest.add(`${item.text}\n`);
       if (item.keyCell !== undefined) shortKeys.push(item.keyCell.slice(0, shortKeyLength));
-      warnings.look(row, item);
+      maker.refuseFlattened(row, item);
       conflicting.look(item);
       const gaps = options.emptyQuery === undefined ? maker.emptyFilterCells(row) : [];
-      if (gaps.length === maker.filter?.cells.length) unfiltered.add(numbers.length - 1);
-      else for (const column of new Set(gaps.map((gap) => gap.column))) warnings.addFilterGap(row, column);
+      if (maker.filter?.isWholeDelete && gaps.length === maker.filter.cells.length) unfiltered.add(numbers.length - 1);
+      doubtful.look(row, item, gaps);
       hasVariants ||= maker.method === 'POST' && (item.hasEmpty || Boolean(row.otherReadings?.().length));
       const clash = clashOf(item, row.number);
       if (clash !== null) problems.add(clash);
@@ -101,16 +101,15 @@ export async function planRows(
       index += 1;
     }
   }
-  const doubts = await conflicting.doubts(numberedItems());
+  // In JSON, an empty value is written on purpose.
+  const isEmptySettled = options.empty !== undefined || unit === 'line';
   return {
     total: numbers.length,
     distinct: keys.size,
     defaults: {},
-    doubts,
-    // In JSON, an empty value is written on purpose.
-    warnings: warnings.warnings(options.empty !== undefined || unit === 'line'),
+    doubts: [...doubtful.doubts(isEmptySettled), ...(await conflicting.doubts(numberedItems()))],
     ...(hasVariants && { emptyVariants }),
-    ...(unfiltered.size > 0 && { lostFilters: { indexes: unfiltered, isWithheld: maker.filter!.isWholeDelete } }),
+    ...(unfiltered.size > 0 && { lostFilters: unfiltered }),
     ...(options.keyColumn !== undefined && { keyCells: readKeyCells, shortKeyOf: (index) => shortKeys.at(index) }),
     sha256: digest.hex(),
     unit,

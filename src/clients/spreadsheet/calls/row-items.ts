@@ -5,6 +5,7 @@
 
 import { exactCanonicalJson } from '../../../system/json/canonical-json.ts';
 import { exceededLimit } from '../../../system/json/json-source.ts';
+import { findFlattenedValue } from '../../../system/request/flattened-value.ts';
 import { FileError } from '../../../system/text-file/file-error.ts';
 import { option, sentence } from '../../../system/text-file/sentence.ts';
 import { jsonLimits } from '../json/json-object.ts';
@@ -46,6 +47,8 @@ export class RowItems {
   readonly inUrl: readonly Placeholder[];
   readonly placeholders: readonly Placeholder[];
   readonly ids: readonly Placeholder[];
+  /** Those of the URL, and the key column. */
+  readonly naming: readonly Placeholder[];
   readonly filter: Filter | undefined;
   readonly #scope: string;
   readonly #empty: EmptyMode;
@@ -76,6 +79,7 @@ export class RowItems {
     this.#keyColumn =
       keyColumn === undefined ? undefined : { column: keyColumn.trim(), type: 'text', followsDollar: false };
     this.inUrl = placeholdersOf(this.#path);
+    this.naming = [...this.inUrl, ...(this.#keyColumn ? [this.#keyColumn] : [])];
     this.#inHeaders = this.#headers.flatMap(({ value }) => placeholdersOf(value));
     this.#bodyTemplates = [...templatesIn(this.#body), ...(options.otherTemplates ?? [])];
     const inBody = this.#bodyTemplates.flatMap(placeholdersOf);
@@ -100,6 +104,16 @@ export class RowItems {
 
   emptyFilterCells(row: SourceRow): Placeholder[] {
     return this.filter?.cells.filter((placeholder) => row.cell(placeholder).text.trim() === '') ?? [];
+  }
+
+  /** Throws a RowProblem for a body that the service would reject. */
+  refuseFlattened(row: SourceRow, { parts: { body } }: RowItem): void {
+    const path = /"(?:System\.|@\{)/.test(body) ? findFlattenedValue(JSON.parse(body)) : null;
+    if (path === null) return;
+    throw new RowProblem(
+      sentence`is what PowerShell writes in place of nested data. Export it as text, with -join or ConvertTo-Json -Depth 100, or leave it out with ${option('--body')}`,
+      this.placeholders.find((each) => findFlattenedValue(row.cell(each).text))?.column ?? path[0],
+    );
   }
 
   /** Throws a FileError for `{{column}}`, which other tools read as a placeholder. */

@@ -43,8 +43,8 @@ export function fileOptions(command: Command): Command {
       "'Name: value', with {column} for a cell; repeatable",
       (header, earlier: string[] = []) => [...earlier, header],
     )
-    .addOption(new Option('--empty <value>', 'an empty cell in the body (default: keep)').choices(emptyModes))
-    .addOption(new Option('--empty-query <what>', 'send a write whose query has only empty cells').choices(['send']))
+    .addOption(new Option('--empty <value>', 'an empty cell in the body; a PUT or PATCH asks').choices(emptyModes))
+    .addOption(new Option('--empty-query <what>', 'send a write whose query has empty cells').choices(['send']))
     .addOption(new Option('--same-url <what>', 'send rows that add different values to one URL').choices(['send']))
     .addOption(
       new Option('--apostrophes <what>', "the ' that Sluice has put into a result's cell").choices(['remove', 'keep']),

@@ -25,7 +25,7 @@ import {
 import type { BatchProgress, LineDefaults, LineSubmission, LineVerdict, SluiceClient } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { prepareCalls } from '../calls/prepare-calls.ts';
-import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
+import { type Doubt, DoubtfulRows, doubtsOfSent } from '../doubts/doubt.ts';
 import { lostFilterDoubts, withholdLostFilters } from '../doubts/lost-filters.ts';
 import { unlessUnreadable } from '../expected-errors.ts';
 import { dryRunLines, forecastOf } from '../submission/dry-run.ts';
@@ -67,7 +67,7 @@ Exit codes:
   ${exitCodes.notAll}    a line was rejected or is a conflict; with --wait: or a job failed, was cancelled or expired,
        or Sluice has closed the broken stream
   ${exitCodes.usage}    wrong arguments or environment; or the file cannot be read, is empty, or has a row that cannot be sent; or it is
-       larger than a proxy allows
+       larger than a proxy allows; or a doubt stopped it
   ${exitCodes.unreachable}    the service could not be reached, the connection broke too often, or a proxy has dropped lines
   ${exitCodes.refused}    refused: the API key has no access, or the lines differ from the ones stored under this --key; with --wait: or the lines are
        all stored, and only following them is refused
@@ -78,6 +78,7 @@ ${clientHelp}`;
 interface SubmitOptions extends LineOptions, FileOptions, ServiceOptions {
   readonly wait?: true;
   readonly json?: true;
+  readonly yes?: true;
 }
 
 export function submitCommand(): Command {
@@ -89,6 +90,7 @@ export function submitCommand(): Command {
           .argument('<file>', 'the file; - for stdin'),
       ),
     )
+      .option('--yes', 'go on despite a doubt, without a question')
       .option('--wait', 'follow the batch to its end')
       .option('--json', 'write the result as JSON to stdout'),
   );
@@ -105,7 +107,7 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
       if (options.dryRun) {
         const calls = withholdLostFilters(await openCalls(file, open, signal));
         const defaults = defaultsFor(calls, options);
-        await confirmDoubts(doubtsOf(calls), { ...options, yes: true }, view.say, signal);
+        await confirmDoubts(doubtsOf(calls), options, view.say, signal);
         const forecast = await forecastOf(calls, client, defaults, await invalidItems(calls, defaults), signal);
         print(await dryRunLines(calls, { ...options, target: open.scope, ...forecast }));
         return exitCodes.ok;
@@ -118,7 +120,7 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
               await prepareCalls({ client, calls: read, defaults, signal }, { name: batchName(file) }),
             )
           : read;
-      if ('kind' in input) await confirmDoubts(doubtsOf(input), { ...options, yes: true }, view.say, signal);
+      if ('kind' in input) await confirmDoubts(doubtsOf(input), options, view.say, signal);
       run = new Run(file, options, input, { client, defaults, signal, view });
       await run.readVerdicts();
       const { submission } = run;
@@ -147,8 +149,8 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
 
 function doubtsOf(calls: Calls): Doubt[] {
   const isPost = (calls.options?.method ?? 'POST') === 'POST';
-  const doubts = isPost ? calls.doubts.map(warnOfSecondPost) : calls.doubts;
-  return [...doubts, ...lostFilterDoubts(calls), ...repeatedPosts(calls)];
+  const doubts = doubtsOfSent(calls, (index) => !calls.lostFilters?.has(index));
+  return [...(isPost ? doubts.map(warnOfSecondPost) : doubts), ...lostFilterDoubts(calls), ...repeatedPosts(calls)];
 }
 
 /** These options change the keys of rows, and only `run` finds their earlier calls. */
@@ -156,7 +158,7 @@ function warnOfSecondPost(doubt: Doubt): Doubt {
   if (doubt.option?.name !== 'nulls' && doubt.option?.name !== 'mergedCells') return doubt;
   return {
     ...doubt,
-    remedy: sentence`${doubt.remedy}. Once these rows are submitted, that option would POST them again`,
+    remedy: sentence`${doubt.remedy}. If these rows were submitted without that option, it POSTs them again`,
   };
 }
 

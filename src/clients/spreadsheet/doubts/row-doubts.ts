@@ -7,7 +7,7 @@ import type { CallOptions } from '../calls/calls.ts';
 import { isNullWord, mergedModes, nullModes, type Reading } from '../calls/cell-readings.ts';
 import { headerTest } from '../table/named-columns.ts';
 import type { Row } from '../table/table.ts';
-import { type Doubt, DoubtfulRows } from './doubt.ts';
+import { type Doubt, DoubtfulCells, DoubtfulRows } from './doubt.ts';
 
 // cspell:ignore wert bezug zahl überlauf kalk valeur nombre epars nulo desbordamiento calcul fehler
 /** In English, German, French and Spanish. */
@@ -45,13 +45,13 @@ export function hasRoundedIdAt({ cells, numeric }: Row, at: number): boolean {
 export class RowDoubts {
   readonly #table: CallTable;
   readonly #used: readonly number[];
-  readonly #hidden = new DoubtfulRows();
+  readonly #hidden = new DoubtfulCells();
   readonly #joined = new DoubtfulRows();
-  readonly #marked: ReadonlyArray<{ readonly column: number; readonly rows: DoubtfulRows; example: string }>;
-  readonly #errors = { rows: new DoubtfulRows(), example: '' };
-  readonly #rounded = { rows: new DoubtfulRows(), example: '' };
-  readonly #merged = { rows: new DoubtfulRows(), example: '' };
-  readonly #nulls = { rows: new DoubtfulRows(), example: '' };
+  readonly #marked: ReadonlyArray<{ readonly column: number; readonly found: DoubtfulCells }>;
+  readonly #errors = new DoubtfulCells();
+  readonly #rounded = new DoubtfulCells();
+  readonly #merged = new DoubtfulCells();
+  readonly #nulls = new DoubtfulCells();
   readonly #headers = new DoubtfulRows();
   readonly #isHeader: (row: Row) => boolean;
 
@@ -61,9 +61,7 @@ export class RowDoubts {
    */
   constructor(table: CallTable, used: readonly number[], written: readonly number[] = []) {
     this.#table = table;
-    this.#marked = written
-      .filter((at) => used.includes(at))
-      .map((column) => ({ column, rows: new DoubtfulRows(), example: '' }));
+    this.#marked = written.filter((at) => used.includes(at)).map((column) => ({ column, found: new DoubtfulCells() }));
     this.#used = used;
     this.#isHeader = headerTest(table.columns, table.unsent);
   }
@@ -73,63 +71,62 @@ export class RowDoubts {
     if (hidden) this.#hidden.add(number);
     if (row.joinsRows) this.#joined.add(number);
     if (this.#isHeader(row)) this.#headers.add(number);
-    const note = (found: { rows: DoubtfulRows; example: string }, test: (at: number) => boolean) => {
+    const note = (found: DoubtfulCells, test: (at: number) => boolean) => {
       const at = this.#used.find(test);
       if (at === undefined) return;
-      found.rows.add(number);
-      found.example ||= `${excerpt(merged?.[at]?.text ?? cells[at]!)} in column ${excerpt(this.#table.columns[at]!)}`;
+      found.add(number, `${excerpt(merged?.[at]?.text ?? cells[at]!)} in column ${excerpt(this.#table.columns[at]!)}`);
     };
     note(this.#errors, (at) => hasErrorAt(row, at));
     note(this.#rounded, (at) => hasRoundedIdAt(row, at));
     if (merged) note(this.#merged, (at) => merged[at] !== undefined);
     note(this.#nulls, (at) => isNullWord(cells[at]));
-    for (const found of this.#marked)
-      note(found, (at) => at === found.column && plainCell(this.#table, cells[at]!) !== cells[at]);
+    for (const { column, found } of this.#marked)
+      note(found, (at) => at === column && plainCell(this.#table, cells[at]!) !== cells[at]);
   }
 
   doubts(options: CallOptions): Doubt[] {
-    const hidden = this.#hidden.doubts({
+    const hidden = this.#hidden.doubts(() => ({
       cause: 'hidden, for example by a filter, but sent like the other rows',
       remedy: sentence`Say which rows you mean, with ${option('--rows')} visible or ${option('--rows')} all`,
       option: { name: 'rows', values: ['visible', 'all'] },
-    });
+    }));
     return [
       ...(options.rows ? [] : hidden),
       ...this.#joined.doubts({
         cause: 'a quote joins several lines into one call, but each line looks like a row',
         remedy: sentence`If they are rows, ${wording('add --quotes text. If they are one row, add --quotes csv', 'put each cell with a quote in quotes, and double the quote within it')}`,
       }),
-      ...this.#marked.flatMap(({ column, rows, example }) =>
-        rows.doubts({
+      ...this.#marked.flatMap(({ column, found }) =>
+        found.doubts((example) => ({
           column,
           cause: `a call uses the apostrophe that Sluice puts before a possible formula, such as ${example}`,
           remedy: sentence`To send the plain value, ${wording('add --apostrophes remove; to send the cell as it is, add --apostrophes keep', 'delete the apostrophe')}. Without the apostrophe, a row that was already sent makes another call`,
-        }),
+        })),
       ),
-      ...this.#errors.rows.doubts({
-        cause: `a call uses an error value of a spreadsheet, such as ${this.#errors.example}`,
+      ...this.#errors.doubts((example) => ({
+        cause: `a call uses an error value of a spreadsheet, such as ${example}`,
         remedy: sentence`Correct or clear the cell, or leave its column out with ${option('--body')}`,
-      }),
-      ...this.#rounded.rows.doubts({
-        cause: `a call uses an id that a spreadsheet has probably rounded, such as ${this.#rounded.example}`,
+      })),
+      ...this.#rounded.doubts((example) => ({
+        cause: `a call uses an id that a spreadsheet has probably rounded, such as ${example}`,
         remedy: 'Format the column as text, and enter all digits again from their source',
-      }),
+      })),
       ...this.readingDoubts(options),
     ];
   }
 
   /** The doubts that a cell is not the value of its column. */
   readingDoubts({ mergedCells, nulls }: Reading): Doubt[] {
-    const merged = this.#merged.rows.doubts({
-      cause: `a call uses an empty cell in merged cells that show a value, such as ${this.#merged.example}`,
+    const merged = this.#merged.doubts((example) => ({
+      cause: `a call uses an empty cell in merged cells that show a value, such as ${example}`,
       remedy: sentence`Say what such a cell holds, with ${option('--merged-cells')} repeat or ${option('--merged-cells')} empty`,
       option: { name: 'mergedCells', values: [...mergedModes] },
-    });
-    const missing = this.#nulls.rows.doubts({
-      cause: `a call uses the text that a database writes for a missing value, such as ${this.#nulls.example.replace('\\\\N', '\\N')}`,
+    }));
+    const missing = this.#nulls.doubts((example) => ({
+      cause: `a call uses the text that a database writes for a missing value, such as ${example.replace('\\\\N', '\\N')}`,
       remedy: sentence`Say what such a cell is, with ${option('--nulls')} empty or ${option('--nulls')} text`,
       option: { name: 'nulls', values: [...nullModes] },
-    });
+    }));
     return [
       ...(mergedCells ? [] : merged),
       ...(nulls ? [] : missing),

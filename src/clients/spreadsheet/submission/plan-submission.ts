@@ -8,7 +8,7 @@ import { FileError } from '../../../system/text-file/file-error.ts';
 import { addOption, option, type Sentence, sentence, terminalOption } from '../../../system/text-file/sentence.ts';
 import type { Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
-import { type Doubt, DoubtfulRows, doubtSentence } from '../doubts/doubt.ts';
+import { type Doubt, DoubtfulRows, doubtSentence, doubtsOfSent } from '../doubts/doubt.ts';
 import { lostFilterDoubts } from '../doubts/lost-filters.ts';
 import type { StoredCall } from './call-list.ts';
 import { noSteps, type Steps } from './carry-out.ts';
@@ -35,6 +35,7 @@ export interface PlanOptions extends GatherOptions, HeldChoices {
   readonly again?: boolean | undefined;
   readonly undone?: Wishes['undone'];
   readonly retry?: boolean | undefined;
+  readonly sameUrl?: 'send' | undefined;
   readonly spelling?: Wishes['spelling'];
   /** Whether the notes name the cells that changed. */
   readonly dryRun?: boolean | undefined;
@@ -55,6 +56,7 @@ export interface Plan {
   readonly summary: PlanSummary;
   /** For people, below `planLine`. */
   readonly notes: readonly Sentence[];
+  /** All of them, including those about the file. */
   readonly doubts: readonly Doubt[];
   /** Whether `first` leaves a part of an unfinished run with `again` to a later run. */
   readonly leavesAgain?: boolean;
@@ -147,14 +149,15 @@ export async function planSubmission(
     ],
     leavesAgain: options.unfinishedAgain !== undefined && summary.notSent.later !== undefined,
     doubts: [
+      ...doubtsOfSent(calls, (index) => sent[index] === 1),
       ...listDoubts,
       ...undoneDoubts(
         calls,
         known.rows.method,
         (index) => undone.has(first[index]!) && rowAt(index).decision.action === 'answer',
       ),
-      ...lostFilterDoubts(calls, (index) => fateOf(rowAt(index).decision)),
-      ...oldAnswers.doubts(),
+      ...lostFilterDoubts(calls, (index) => isUnfiltered(rowAt(index).decision)),
+      ...(options.sameUrl ? [] : oldAnswers.doubts()),
       ...known.respelled.doubts(calls, (index) => rowAt(index).decision),
       ...(summary.kinds.new.count > 0 && !options.again ? await unknownAtOut(known, wantedAt, options) : []),
       ...shownWithoutCall(calls, rowAt, knownRows > 0),
@@ -205,7 +208,7 @@ function decider(
         mayBeEdited: known.hasStrayPosts,
         isUndone: undone.has(index),
         isRespelled: known.respelled.has(index),
-        isUnfiltered: calls.lostFilters?.isWithheld === true && calls.lostFilters.indexes.has(index),
+        isUnfiltered: calls.lostFilters?.has(index) === true,
       },
       { again, undone: options.undone, retry, columns, spelling, held: listed.get(index) ?? otherHeld },
     );
@@ -227,9 +230,8 @@ function limited(rowAt: (index: number) => PlannedRow, first: Uint32Array, maxCa
   };
 }
 
-function fateOf(decision: Decision): 'withheld' | 'sent' | undefined {
-  if (decision.action === 'report' && decision.why === 'unfiltered') return 'withheld';
-  return isSent(decision) ? 'sent' : undefined;
+function isUnfiltered(decision: Decision): boolean {
+  return decision.action === 'report' && decision.why === 'unfiltered';
 }
 
 /** Whether the key of the row is sure to find the call when the row is submitted. */
@@ -311,21 +313,24 @@ function shownWithoutCall(
   const dispute = isOurs ? undefined : result.dispute;
   const causes = dispute ? ['kept', 'shown', 'shown-held'] : ['kept'];
   const rows = new DoubtfulRows();
+  let isWithheld = true;
   for (let index = 0; index < total; index++) {
     const { decision } = rowAt(index);
     if ('why' in decision && causes.includes(decision.why)) rows.add(numberOf(index));
+    isWithheld &&= decision.action !== 'keep';
   }
   if (dispute === undefined) {
     return rows.doubts({
       cause: 'shown as succeeded and so not sent, but unlike other rows without a known call',
       remedy:
-        'If it is a new row that began as a copy, clear its state. Do the same if a proxy has dropped it from an upload',
+        'If it is a new row that began as a copy, clear its state. Do the same if a proxy has dropped it from an upload. If it was sent, delete the row',
     });
   }
   const other = dispute === 'destination' ? 'host, upstream or account' : 'method or path';
   return rows.doubts({
     cause: `shown as succeeded or held and so not sent, but a run with another ${other} may have written that`,
     remedy: sentence`To send such a row, clear its state. To send all rows anew, ${addOption('--again')}`,
+    ...(isWithheld && { isWithheld }),
   });
 }
 

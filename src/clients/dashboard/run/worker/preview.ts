@@ -43,8 +43,8 @@ export async function preview(upload: Upload, context: Context): Promise<Preview
     packedCalls,
     plannedCalls: plan.summary.calls,
     calls: await callsWithout(sending, rejected),
-    notes: [...(calls.result?.notes ?? []), ...planNotes, ...(calls.warnings ?? []), ...notes],
-    doubts: [...calls.doubts, ...plan.doubts, ...asked],
+    notes: [...(calls.result?.notes ?? []), ...planNotes, ...notes],
+    doubts: [...plan.doubts, ...asked],
     requests: await firstRequestLines(sending, {
       target: lineDefaults(upload.settings).upstream!,
       ...(rejected && { rejected }),

@@ -1,7 +1,6 @@
-/** Shows doubts before anything is sent. Without `--strict`, a doubt never blocks a script or changes its exit code. */
+/** Shows doubts before anything is sent. The command goes on only if a person says so, or `--yes` does. */
 
-import { type Clock, systemClock } from '../../../../system/clock.ts';
-import { isTerminal } from '../../../../system/terminal.ts';
+import { ask, canAsk } from '../../../../system/terminal.ts';
 import { UsageError } from '../../../commands/run-client-command.ts';
 import { type Doubt, doubtLine } from '../../doubts/doubt.ts';
 
@@ -11,25 +10,18 @@ export interface DoubtOptions {
   readonly dryRun?: boolean | undefined;
 }
 
-/** Long enough to read a few lines. */
-const waitSeconds = 10;
-
-/** Throws a UsageError with `--strict`, and the reason of the signal after Ctrl-C. */
+/** Throws a UsageError if a doubt stops the command, and the reason of the signal after Ctrl-C. */
 export async function confirmDoubts(
   doubts: readonly Doubt[],
   { strict, yes, dryRun }: DoubtOptions,
   say: (line: string) => void,
   signal: AbortSignal,
-  { isWatched, clock }: { readonly isWatched: boolean; readonly clock: Pick<Clock, 'sleep'> } = {
-    isWatched: isTerminal('stderr'),
-    clock: systemClock,
-  },
 ): Promise<void> {
-  if (doubts.length === 0) return;
-  if (strict) throw new UsageError([...doubts.map(doubtLine), 'Nothing was sent, because of --strict']);
-  for (const doubt of doubts) say(`Warning: ${doubtLine(doubt)}`);
-  if (yes || dryRun || !isWatched) return;
-  say(`Sending starts in ${waitSeconds} seconds. Ctrl-C stops it, and --yes skips this wait.`);
-  await clock.sleep(waitSeconds * 1_000, signal);
-  signal.throwIfAborted();
+  const lines = doubts.map(doubtLine);
+  if (strict && lines.length > 0) throw new UsageError([...lines, 'Nothing was sent, because of --strict']);
+  const stops = !yes && !dryRun && doubts.some((doubt) => !doubt.isWithheld);
+  if (stops && !canAsk()) throw new UsageError([...lines, 'Nothing was sent. To go on all the same, add --yes']);
+  for (const line of lines) say(`Warning: ${line}`);
+  if (stops && !/^y(es)?$/i.test(await ask('Go on all the same? [y/N]', signal)))
+    throw new UsageError('Nothing was sent');
 }

@@ -33,8 +33,8 @@ export function runOptions(command: Command): Command {
     .option('--to <request>', "'[METHOD] URL' of the calls, with {column} for a cell; needs no service")
     .option('--out <file>', 'the file of answers; a result that is run again can name itself')
     .option('--add <name=pointer>', 'a column from each answer, like id=/data/id or url=header:location', addColumn)
-    .option('--strict', 'exit with 2 and send nothing if there is a doubt, such as hidden rows')
-    .option('--yes', 'after a doubt, do not wait 10 seconds for Ctrl-C')
+    .option('--strict', 'at any doubt, such as hidden rows, exit with 2 without a question')
+    .option('--yes', 'go on despite a doubt, without a question')
     .addOption(
       new Option('--columns <rows>', 'whether rows that gained or lost columns are the same rows').choices([
         'same',

@@ -160,7 +160,6 @@ async function confirm(
 ): Promise<void> {
   // The service judges items only when they are submitted, so only rows have a count of calls.
   const first = hasRows(calls) ? [planLine(plan.summary, packedCalls)] : [];
-  for (const line of [...(calls.result?.notes ?? []), ...first, ...plan.notes, ...(calls.warnings ?? [])])
-    view.say(textOf(line));
-  await confirmDoubts([...calls.doubts, ...plan.doubts], options, view.say, signal);
+  for (const line of [...(calls.result?.notes ?? []), ...first, ...plan.notes]) view.say(textOf(line));
+  await confirmDoubts(plan.doubts, options, view.say, signal);
 }

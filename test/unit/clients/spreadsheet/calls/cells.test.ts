@@ -1,4 +1,4 @@
-/** Empty cells, cells with slashes, and the warnings about cells. These tests only plan calls, and send nothing. */
+/** Empty cells, cells with slashes, and rows that share a URL. These tests only plan calls, and send nothing. */
 import { unescape as decode } from 'node:querystring';
 import fc from 'fast-check';
 import t from 'tap';
@@ -79,10 +79,9 @@ function staysBelow(path: string, prefix: string): boolean {
   return new URL(path, scope).href.startsWith(scope + prefix) && (next === path || staysBelow(next, prefix));
 }
 
-t.test('two values for one member of a URL are a doubt, and no warning', async (t) => {
+t.test('two values for one member of a URL are a doubt', async (t) => {
   const doubted = async (rows: string, options: Parameters<typeof plan>[1] = {}) => {
     const { calls } = await plan(`id,a,b\n${rows}\n`, { method: 'PATCH', path: '/c/{id}', ...options });
-    t.same(calls.warnings, []);
     return calls.doubts.map((doubt) => doubt.rows);
   };
   const rows = '1,x,x\n2,x,x\n1,x,y';
@@ -94,26 +93,4 @@ t.test('two values for one member of a URL are a doubt, and no warning', async (
   t.same(await doubted('1,x,\n1,,y\n1,x,y\n1,x,y', { empty: 'omit' }), [], 'other members, or the same values');
   const { calls } = await plan('{"id":1,"a":10}\n{"id":1,"a":12}\n', { method: 'PUT', path: '/c/{id}' });
   t.same(calls.doubts[0]?.rows, [1, 2]);
-});
-
-t.test('empty cells and odd ids are warnings, and no doubts', async (t) => {
-  const warnings = async (rows: string, options: Parameters<typeof plan>[1] = {}) => {
-    const { calls } = await plan(`id,a,b\n${rows}\n`, { method: 'PATCH', path: '/c/{id}', ...options });
-    t.same(calls.doubts, []);
-    return calls.warnings!.join('\n');
-  };
-  t.match(await warnings('1,,x'), /^Warning: row 2: an empty cell .*--empty/);
-  t.equal(await warnings('1,,x', { empty: 'keep' }), '');
-  t.equal(await warnings('1,,x\n1,y,y', { method: 'POST' }), '');
-  t.match(await warnings('101.0,x,x\n102 ,x,x\n1.05,x,x'), /^Warning: rows 2, 3: an id .*"101.0"/);
-  t.equal(await warnings('1,52.0,x', { path: '/c/{id}?lat={a}' }), '');
-
-  const filtered = { method: 'DELETE', path: '/members?team={a}&email={b}' } as const;
-  t.match(
-    await warnings('1,7,\n2,7,x\n3, ,x', filtered),
-    /^Warning: row 2: column "b" .*\nWarning: row 4: column "a" /,
-  );
-  t.equal(await warnings('1,,', filtered), '', 'a wholly empty filter has its own doubt');
-  t.equal(await warnings('1,7,', { ...filtered, emptyQuery: 'send' }), '');
-  t.equal(await warnings('1,7,', { ...filtered, method: 'GET' }), '');
 });

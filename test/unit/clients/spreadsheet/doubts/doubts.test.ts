@@ -1,7 +1,6 @@
-/** Doubts about the rows of a table, and what the command line does with them. */
+/** Doubts about the rows of a table. */
 import { Readable } from 'node:stream';
 import t from 'tap';
-import { confirmDoubts, type DoubtOptions } from '../../../../../src/clients/spreadsheet/commands/run/doubts.ts';
 import { doubtLine } from '../../../../../src/clients/spreadsheet/doubts/doubt.ts';
 import { writeTable } from '../../../../../src/clients/spreadsheet/table/write-table.ts';
 import { plan, refusal } from '../../../../support/table-plan.ts';
@@ -121,17 +120,50 @@ t.test('the result of a file whose quotes are text can be read and updated in th
   t.equal(updated.toString(), result.toString().replaceAll('succeeded', 'failed'));
 });
 
-t.test('only a terminal waits, and only --strict or Ctrl-C stops the run', async (t) => {
-  const doubts = await doubtsOf('id,x\n1,#N/A\n', patch);
-  async function confirm(options: DoubtOptions, isWatched: boolean, signal = new AbortController().signal) {
-    const seen: unknown[] = [];
-    const clock = { sleep: async (ms: number) => void seen.push(ms) };
-    await confirmDoubts(doubts, options, (line) => seen.push(line.split(' ')[0]), signal, { isWatched, clock });
-    return seen;
-  }
-  t.same(await confirm({}, true), ['Warning:', 'Sending', 10_000]);
-  t.same(await confirm({}, false), ['Warning:']);
-  t.same(await confirm({ yes: true }, true), ['Warning:']);
-  await t.rejects(confirm({ strict: true }, false), /row 2: .*Nothing was sent/s);
-  await t.rejects(confirm({}, true, AbortSignal.abort()), { name: 'AbortError' });
+async function linesOf(rows: string, options: Parameters<typeof plan>[1] = {}): Promise<string> {
+  return (await doubtsOf(`id,a,b\n${rows}\n`, { ...patch, ...options })).map(doubtLine).join('\n');
+}
+
+t.test('an empty cell is a doubt in a PUT or PATCH, until an option says what it means', async (t) => {
+  t.match(await linesOf('1,,x'), /^row 2: a call has an empty cell.*--empty/);
+  t.equal(await linesOf('1,,x', { empty: 'keep' }), '');
+  t.equal(await linesOf('1,,x\n1,y,y', { method: 'POST' }), '');
+  t.same(await doubtsOf('{"id":1,"a":""}\n', patch), [], 'in JSON, it is meant');
+});
+
+t.test('an id with .0 or outer spaces is a doubt in the URL of a write', async (t) => {
+  t.match(await linesOf('101.0,x,x\n102 ,x,x\n1.05,x,x'), /^rows 2, 3: an id .*"101.0"/);
+  t.equal(await linesOf('1,52.0,x', { path: '/c/{id}?lat={a}' }), '');
+  t.equal(await linesOf('101.0,x,x', { method: 'GET' }), '');
+  t.equal(await linesOf('2.0,x,x', { path: '/versions/{id:path}' }), '');
+});
+
+t.test('one empty cell in the filter of a write is a doubt', async (t) => {
+  const filtered = { method: 'DELETE', path: '/members?team={a}&email={b}' } as const;
+  t.match(await linesOf('1,7,\n2,7,x\n3, ,x', filtered), /^rows 2, 4: .*column "b".*--empty-query send\.$/);
+  t.match(await linesOf('1,7,', { ...filtered, empty: 'keep' }), /^row 2: /);
+  t.equal(await linesOf('1,7,', { ...filtered, emptyQuery: 'send' }), '');
+  t.equal(await linesOf('1,7,', { ...filtered, method: 'GET' }), '');
+});
+
+t.test('an invisible character is a doubt in an ASCII key or URL, and is shown as an escape', async (t) => {
+  const keyed = { method: 'POST', path: '/c', keyColumn: 'id' };
+  const phones = '+4930123,x,x\n\u202d+4930123\u202c,x,x';
+  t.match(await linesOf(phones, keyed), /^row 3: .*invisible.*"\\u202d\+4930123\\u202c" in column "id"/);
+  t.match(await linesOf('7\u200d,x,x', { method: 'GET' }), /^row 2: .*"7\\u200d"/);
+  t.equal(await linesOf('1,a\u200b,x'), '', 'in the body');
+  const shaped = '\u0645\u06cc\u200c\u0631\u0648\u0645,x,x\n\u{1f469}\u200d\u{1f4bb},x,x\n1\ufe0f\u20e3,x,x';
+  t.same([await linesOf(shaped), await linesOf(shaped, keyed)], ['', '']);
+});
+
+t.test('an invisible character in the name of a column is shown as an escape', async (t) => {
+  const message = await refusal('phone\u200b,\u0645\u06cc\u200c\u0631\n1,x\n', { path: '/c/{phone}' });
+  t.match(message, /did you mean "phone\\u200b"\?.*are "phone\\u200b", "\u0645\u06cc\u200c\u0631"/s);
+});
+
+t.test('a cell that PowerShell has flattened is refused with advice for a table, if a body has it', async (t) => {
+  const table = 'id,tags\n1,System.Object[]\n2,System.Object is a class\n';
+  for (const body of [undefined, '{"labels":["{tags}"]}'])
+    t.match(await refusal(table, { ...patch, body }), /^row 2, column "tags": is what PowerShell .*-join[^\n]*--body$/);
+  t.equal(await refusal(table, { ...patch, body: '{}' }), 'accepted');
 });

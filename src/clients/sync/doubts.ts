@@ -15,7 +15,7 @@ export function findDoubts(run: Run, adoption: Adoption | undefined): string[] {
       ? []
       : parts.source.members.doubtsSince(state.filled, list ? 'run_with_list' : 'run')),
     ...findValueDoubts(run),
-    ...(mayDouble ? list.doubtsOfTotal((key) => Boolean(adoption?.ids.get(key))) : []),
+    ...(mayDouble ? list.doubtsOfLength((key) => Boolean(adoption?.ids.get(key))) : []),
     ...(mayDouble ? redactedDoubts(list.matches, parts, adoption) : []),
   ];
 }

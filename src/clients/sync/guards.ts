@@ -5,7 +5,10 @@ import { quoted } from '../../system/errors.ts';
 import { UsageError } from '../commands/run-client-command.ts';
 import { normalForms, quotedSpelling } from '../spreadsheet/calls/normal-forms.ts';
 import { errorsOfOrderedSample } from '../spreadsheet/calls/ordered-sample.ts';
+import { indexEscaped } from './escaped-keys.ts';
 import type { Service } from './journal.ts';
+import { uncheckedOption } from './list/differences.ts';
+import { keyPlaceOf } from './list/listed-record.ts';
 import type { SyncOptions } from './options.ts';
 import type { Parts } from './parts.ts';
 import { callOf } from './record.ts';
@@ -73,37 +76,50 @@ export function refuseOtherKeys({ source, ledger }: Parts, { state, keyColumn }:
 }
 
 /**
- * @param otherKeys keys that the API has, although the state lacks them
- * @param isListed whether a list gives the key a record of its own
+ * @param otherKeys keys that the API has, although the state lacks them, with the ids that a list shows
+ * @param hasRecord whether a list or `--adopt` gives the key a record of its own
  */
 export function refuseRespelledKeys(
-  { source, ledger }: Parts,
-  otherKeys: Iterable<string>,
-  isListed: (key: string) => boolean,
+  { source, ledger, requests }: Parts,
+  otherKeys: ReadonlyMap<string, string | undefined>,
+  hasRecord: (key: string) => boolean,
+  options: SyncOptions,
 ): void {
-  const absent = new Map<string, string>();
-  for (const keys of [ledger.records.keys(), otherKeys]) {
-    for (const key of keys) if (!source.rows.has(key)) for (const form of normalForms(key)) absent.set(form, key);
-  }
+  const absent = [...ledger.records.keys(), ...otherKeys.keys()].filter((key) => !source.rows.has(key));
+  const byForm = new Map(absent.flatMap((key) => normalForms(key).map((form) => [form, key])));
+  const findEscaped = indexEscaped(absent);
   const lines: string[] = [];
-  for (const [key, { number }] of absent.size === 0 ? [] : source.rows) {
-    const known =
-      ledger.records.has(key) || isListed(key)
-        ? undefined
-        : normalForms(key)
-            .map((form) => absent.get(form))
-            .find(Boolean);
-    if (known !== undefined)
-      lines.push(
-        `${source.unit} ${number}: the new key ${quotedSpelling(key)} is another spelling of ${quotedSpelling(known)}`,
-      );
+  const steps = new Set<string>();
+  for (const [key, { number }] of absent.length === 0 ? [] : source.rows) {
+    if (ledger.records.has(key) || hasRecord(key)) continue;
+    const respelled = normalForms(key)
+      .map((form) => byForm.get(form))
+      .find(Boolean);
+    const known = respelled ?? findEscaped(key);
+    if (known === undefined) continue;
+    const id = respelled === undefined ? otherKeys.get(known) : undefined;
+    lines.push(
+      `${source.unit} ${number}: the new key ${quotedSpelling(key)} is another spelling of ${quotedSpelling(known)}${id === undefined ? '' : ` (id ${quoted(id)})`}`,
+    );
+    const wasInFile = (ledger.records.get(known)?.is ?? 'kept') !== 'kept';
+    const isEscapedByApi = respelled === undefined && !wasInFile;
+    steps.add(
+      isEscapedByApi ? escapedKeysStep(options, requests.needsIds) : 'For the same record, restore the spelling.',
+    );
   }
   if (lines.length === 0) return;
   throw new UsageError([
     ...lines.slice(0, maxListed),
     ...(lines.length > maxListed ? [`… and ${lines.length - maxListed} more`] : []),
-    'Nothing was sent. For the same record, restore the spelling. For a new one, add --spelling new.',
+    `Nothing was sent. ${[...steps].join(' ')} For a new one, add --spelling new.`,
   ]);
+}
+
+/** A list can match such a record only by its id. */
+function escapedKeysStep(options: SyncOptions, needsIds: boolean): string {
+  const adopt = `For a record whose key the API has escaped for HTML, run once with --adopt FILE and without --new. In FILE, give each such key as the file has it, and its id as api_id.`;
+  if (options.list === undefined) return adopt;
+  return `${adopt} From now on, ${needsIds ? `add ${uncheckedOption(keyPlaceOf(options))}` : 'leave --list out, and adopt all existing records'}.`;
 }
 
 /** An export that has broken off looks like many deletes. Those that an earlier run has submitted were allowed then. */

@@ -65,8 +65,10 @@ async function passGuards(run: Run): Promise<Adoption | undefined> {
       ? undefined
       : await readAdoption(options.adopt, options, state, parts, isListedAmiss, service.signal);
   refuseDoubts(findDoubts(run, adoption), state, options, view.say);
-  const otherKeys = [...(adoption?.keys ?? []), ...(list?.matches.strangers.map(({ key }) => key!) ?? [])];
-  if (options.spelling === undefined) refuseRespelledKeys(parts, otherKeys, (key) => listed(key) === 'new');
+  const otherKeys = new Map<string, string | undefined>(adoption?.keys.map((key) => [key, undefined]));
+  for (const { key, id } of list?.matches.strangers ?? []) otherKeys.set(key!, id);
+  const hasRecord = (key: string): boolean => listed(key) === 'new' || Boolean(adoption?.ids.get(key));
+  if (options.spelling === undefined) refuseRespelledKeys(parts, otherKeys, hasRecord, options);
   if (options.delete) refuseManyDeletes(parts);
   if (options.path !== undefined && !options.recreate)
     refuseRecreation(

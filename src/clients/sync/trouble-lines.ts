@@ -3,6 +3,7 @@
 import { quoted } from '../../system/errors.ts';
 import { batchArguments } from '../commands/batch-arguments.ts';
 import { shortMessage } from '../commands/failure-lines.ts';
+import { withoutReferences } from './escaped-keys.ts';
 import { uncheckedOption } from './list/differences.ts';
 import { keyPlaceOf } from './list/listed-record.ts';
 import type { ListedRecord } from './list/match-keys.ts';
@@ -95,9 +96,9 @@ function optionSteps(key: string, trouble: Trouble, listedKey: string | undefine
 
 /** What is left of a key after an API has escaped it for HTML, or turned it into a slug. */
 function lettersOf(key: string): string {
-  return key
+  return withoutReferences(key)
     .normalize('NFKD')
-    .replace(/&#?\w+;|[^\p{L}\p{N}]/gu, '')
+    .replace(/[^\p{L}\p{N}]/gu, '')
     .toLowerCase();
 }
 

@@ -12,7 +12,7 @@ import { callOf, isUnfinished, type SyncRecord } from '../record.ts';
 import { refuseDoubtfulKey } from './default-key.ts';
 import { endRun, ListError } from './list-error.ts';
 import { isAwaited, type ListedRecord, type Matches, matchKeys, withKnownKeys } from './match-keys.ts';
-import { type Listing, type ListReader, readList } from './read-list.ts';
+import { type Listing, type ListReader, readList, readPageZero } from './read-list.ts';
 import { adoptListed, findAdoptions, laterMarks, takeFirstFacts, wasRefused } from './take-facts.ts';
 
 /** What one reading tells the steps. */
@@ -35,6 +35,8 @@ export class List {
   readonly #parts: Parts;
   #listing: Listing = { records: new Map(), pages: 0, statedTotal: undefined };
   #matches: Matches = { byKey: new Map(), strangers: [] };
+  /** From `readPageZero`. */
+  #pageZero: readonly string[] = [];
   /** The keys whose delete the last reading has contradicted, with what that delete had left in the state. */
   #undeleted = new Map<string, SyncRecord | undefined>();
 
@@ -54,6 +56,8 @@ export class List {
     this.#match();
     // A deletion between two pages can hide a record, which would then be created again.
     if (startsState && this.#unlistedRows().length > 0) {
+      // If page 0 fails, the second reading's successes keep that from counting towards an outage.
+      if (this.#reader.options.path !== undefined) this.#pageZero = await readPageZero(this.#reader, this.#listing);
       const { records, pages, statedTotal } = await this.#read().catch(endRun);
       // Without ids, a record that has changed between the readings would count twice.
       const keys = new Set([...records.values()].map(({ key }) => key));
@@ -66,14 +70,25 @@ export class List {
     }
   }
 
-  /** For a first night that would create these rows. Empty: no total says that the list is short. */
-  doubtsOfTotal(isAdopted: (key: string) => boolean): string[] {
-    const total = this.#listing.statedTotal;
+  /** For a first night. Empty: nothing says that the list is short, or no row would be created. */
+  doubtsOfLength(isAdopted: (key: string) => boolean): string[] {
+    const { statedTotal: total, records } = this.#listing;
     const rows = this.#unlistedRows().filter((key) => !isAdopted(key)).length;
-    if (total === undefined || total.count <= this.size || rows === 0) return [];
-    return [
-      `the list says ${total.count} at ${quoted(total.pointer)}, but only ${counted(this.size, 'record')} came, and ${counted(rows, this.#parts.source.unit)} would be created. If the pages count from 0, use {page-1}. If the API limits the size of a page, use {offset}. Check --next too. If that number counts something else, the list may be whole.`,
-    ];
+    if (rows === 0) return [];
+    const creates = `${counted(rows, this.#parts.source.unit)} would be created`;
+    const keys = new Set(this.records.map(({ key, id }) => id ?? key));
+    const skipped = this.#pageZero.filter((name) => !records.has(name) && !keys.has(name.trim())).length;
+    const doubts: string[] = [];
+    if (total !== undefined && total.count > this.size)
+      doubts.push(
+        `the list says ${total.count} at ${quoted(total.pointer)}, but only ${counted(this.size, 'record')} came, and ${creates}. If the pages count from 0, use {page-1}. If the API limits the size of a page, use {offset}. Check --next too. If that number counts something else, the list may be whole.`,
+      );
+    // Not all, because a change during the readings can move a record to the next page.
+    if (skipped * 2 > this.#pageZero.length)
+      doubts.push(
+        `page 0 of the list has ${counted(skipped, 'record')} that the other pages lack, and ${creates}. The pages count from 0, so use {page-1} instead of {page} in --list.`,
+      );
+    return doubts;
   }
 
   describeReading(): string {

@@ -55,6 +55,11 @@ export function parsePaging(list: string, next: string | undefined): Paging {
   return { ...paths, is: (next as 'link' | 'none' | undefined) ?? kind ?? 'unnamed' };
 }
 
+/** undefined: `--list` has no `{page}`. */
+export function pathOfPageZero({ template }: Paging): string | undefined {
+  return placeholdersOf(template).some(({ column }) => column === 'page') ? fill(template, -1, 0) : undefined;
+}
+
 /** undefined: the list has ended. Throws a ListError. */
 export function nextPath(paging: Paging, at: Position): string | undefined {
   const filled = (value?: string): string => fill(paging.template, at.pages, at.records, value);

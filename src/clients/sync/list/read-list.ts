@@ -19,13 +19,15 @@ import { failedRead, ListError } from './list-error.ts';
 import { toListed } from './listed-record.ts';
 import type { ListedRecord } from './match-keys.ts';
 import { hasOnlySuspectRecords, type Identifiers, idIn, keyPointerIn, type Page, readPage } from './page.ts';
-import { nextPath, type Paging, pagingAdvice } from './paging.ts';
+import { nextPath, type Paging, pagingAdvice, pathOfPageZero } from './paging.ts';
 import { type StatedTotal, StatedTotals } from './stated-total.ts';
 
 export interface Listing {
   /** By what tells one record from the others. */
   readonly records: ReadonlyMap<string, ListedRecord>;
   readonly pages: number;
+  /** Where a page has its records. */
+  readonly pointer?: string | undefined;
   /** Where the first record with a key has it. */
   readonly keyPointer?: string | undefined;
   /** A total beside the records. It may be something else, such as a sum of money. */
@@ -36,6 +38,12 @@ export interface ListReader extends Pick<Parts, 'source' | 'ledger' | 'requests'
   readonly paging: Paging;
   readonly options: SyncOptions;
   readonly view: ProgressView;
+}
+
+interface RecordNames {
+  readonly keyPointerOf: (record: JsonObject) => string;
+  readonly keyOf: (record: JsonObject) => string | undefined;
+  readonly identifiers: Identifiers;
 }
 
 /** A filter can empty some pages, but a feed of changes has no last one. */
@@ -57,6 +65,24 @@ export async function readList(reader: ListReader): Promise<Listing> {
   }
 }
 
+/**
+ * The id, or else the key, of each record on the page that `{page}` skips. An API that counts from 1 may answer anything there, so
+ * the page gets the few attempts of a record's read, and its failure means nothing.
+ */
+export async function readPageZero(reader: ListReader, first: Listing): Promise<string[]> {
+  const path = pathOfPageZero(reader.paging);
+  const [read] = path === undefined ? [] : await reader.reads.get([path]);
+  if (read?.line === undefined) return [];
+  const { identifiers } = namesOfRecords(reader);
+  try {
+    if (read.is !== 'found' && !hasOnlySuspectRecords(read.line, first.pointer, identifiers)) return [];
+    return readPage(read.line, first.pointer, identifiers).records.flatMap((record) => identifiers(record)[0] ?? []);
+  } catch (error) {
+    if (error instanceof ListError) return [];
+    throw error;
+  }
+}
+
 /** Returns the error if something has come twice, because an unstable order hides other records. */
 async function readOnce(reader: ListReader): Promise<Listing | ListError> {
   const { paging, options, requests, view } = reader;
@@ -70,9 +96,7 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
   /** Whether the page before says that it is the last. Some APIs say so on each page, so the next one is still read. */
   let isAfterLast = false;
   let hasFalseLast = false;
-  const keyPointerOf = (record: JsonObject): string => options.listKey ?? keyPointerIn(record, options.keyColumn);
-  const keyOf = (record: JsonObject): string | undefined => textOf(valueAt(record, keyPointerOf(record)));
-  const identifiers: Identifiers = (record) => [idIn(record, requests.idPlaces) ?? [], keyOf(record) ?? []].flat();
+  const { keyPointerOf, keyOf, identifiers } = namesOfRecords(reader);
   const show = (rest = ''): void =>
     view.show(records.size, null, `records listed in ${counted(paths.size, 'page')}${rest}`);
   /** The lowest of all pages, because records can be deleted meanwhile. */
@@ -123,7 +147,14 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
     const place = options.listKey ?? `/${options.keyColumn}`;
     throw new ListError('options', `no record has a key at ${place}. Name its place with --list-key POINTER.`);
   }
-  return { records, pages: paths.size, keyPointer, statedTotal: totals.highest() };
+  return { records, pages: paths.size, pointer, keyPointer, statedTotal: totals.highest() };
+}
+
+function namesOfRecords({ options, requests }: ListReader): RecordNames {
+  const keyPointerOf = (record: JsonObject): string => options.listKey ?? keyPointerIn(record, options.keyColumn);
+  const keyOf = (record: JsonObject): string | undefined => textOf(valueAt(record, keyPointerOf(record)));
+  const identifiers: Identifiers = (record) => [idIn(record, requests.idPlaces) ?? [], keyOf(record) ?? []].flat();
+  return { keyPointerOf, keyOf, identifiers };
 }
 
 function isRefused({ status }: Read): boolean {

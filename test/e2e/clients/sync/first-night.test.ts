@@ -12,14 +12,15 @@ const yes = { flags: ['--yes'] };
 const hasTrial = (state) => 'trial' in JSON.parse(readFileSync(state, 'utf8').split('\n')[0]!);
 const existing = numbered(7);
 
-/** Its pages count from 0, so `{page}` misses the first two products. */
+/** Its pages count from 0, so `{page}` misses the first two products. Only the corrected list gets page 0. */
 async function setupFromZero(t, beside = (_total) => ({})) {
   const site = await setup(t, existing, { flags: [...usualFlags, '--list', '/list?from={page}'] });
   site.shop.routes.set('GET list', (response, { url }) => {
+    if (url.endsWith('?from=0')) return sendJson(response, 400, {});
     const [all, start] = [site.list.present(), 2 * Number(url.split('=')[1])];
     sendJson(response, 200, { items: all.slice(start, start + 2), ...beside(all.length) });
   });
-  return { ...site, corrected: { flags: ['--list', '/list?from={page-1}'] } };
+  return { ...site, corrected: { flags: ['--list', '/list?start={page-1}'] } };
 }
 
 t.test('a total above the records that came stops a first night that would create', async (t) => {

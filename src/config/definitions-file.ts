@@ -4,9 +4,8 @@ import { codeOf } from '../system/error-code.ts';
 import type { Issue } from '../system/errors.ts';
 import { namesOf } from '../system/json/json-pointer.ts';
 import { StartError } from '../system/start-error.ts';
-import { blobBytes } from '../system/text-file/bytes.ts';
+import { settingsText } from '../system/text-file/encodings.ts';
 import { FileError } from '../system/text-file/file-error.ts';
-import { openText } from '../system/text-file/text.ts';
 import type { Parsed } from './definitions-file/parsed.ts';
 
 export interface DefinitionsFile {
@@ -42,19 +41,11 @@ export async function openDefinitionsFile(path: string): Promise<DefinitionsFile
 }
 
 async function readText(path: string): Promise<string> {
-  const bytes = await readFile(path).catch((cause: unknown) => {
-    throw new StartError([`${path}: cannot be read (${codeOf(cause)})`], { cause });
-  });
   try {
-    let text = '';
-    for await (const chunk of (await openText(blobBytes(new Blob([bytes])))).chunks()) text += chunk;
-    return text;
+    return settingsText(await readFile(path));
   } catch (cause) {
-    if (!(cause instanceof FileError)) throw cause;
-    // Its message quotes the text, which may be secret, and names options of other commands.
-    const before = bytes.toString().split(/[\0\uFFFD]/, 1)[0]!;
-    const line = before.split('\n').length;
-    throw new StartError([`${path}: is not readable text; save it as UTF-8 (line ${line})`], { cause });
+    const problem = cause instanceof FileError ? cause.message : `cannot be read (${codeOf(cause)})`;
+    throw new StartError([`${path}: ${problem}`], { cause });
   }
 }
 

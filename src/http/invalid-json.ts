@@ -21,10 +21,10 @@ export function encodingProblem(bytes: Uint8Array): ProblemError | null {
   return isUtf8(bytes) ? null : new ProblemError('malformed_json', `the body ${encodingCause(bytes)}`);
 }
 
-/** Names the likely encoding of bytes that are not UTF-8. The caller adds the subject. */
+/** What is wrong with bytes that are not UTF-8. The caller adds the subject. */
 export function encodingCause(bytes: Uint8Array): string {
   const start = Buffer.from(bytes.subarray(0, 2)).toString('hex');
   if (start === '1f8b') return 'is compressed with gzip; send it uncompressed';
   const isWide = /^(?:fffe|feff|00..|..00)$/.test(start); // cspell:ignore fffe feff
-  return `is not UTF-8, but ${isWide ? 'UTF-16' : 'perhaps Windows-1252'}; save or send it as UTF-8`;
+  return `is not UTF-8${isWide ? ', but UTF-16' : ''}; save or send it as UTF-8, or give the command line its --encoding`;
 }

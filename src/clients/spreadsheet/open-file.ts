@@ -26,7 +26,9 @@ const messageLine = /:\s+\S+\s+\S|(error|exception):|\.\w+:\d+$|^node:/i;
 export async function openFile(bytes: Bytes, options: OpenOptions = {}, signal?: AbortSignal): Promise<OpenedFile> {
   if (await isWorkbook(bytes)) return { table: await openTable(bytes, options) };
   const isTable = options.delimiter !== undefined || options.headerRow !== undefined;
-  const json = isTable ? undefined : await readJson(bytes, options, false, signal);
+  const readJson = async (isJson: boolean) =>
+    openJson(await openText(bytes, options), { fileBytes: bytes.size, isJson, signal });
+  const json = isTable ? undefined : await readJson(false);
   if (json !== undefined) return { json };
   const hasWanted = (options.wanted?.length ?? 0) > 0;
   if (!jsonName.test(options.fileName ?? '')) {
@@ -40,7 +42,7 @@ export async function openFile(bytes: Bytes, options: OpenOptions = {}, signal?:
   if (table !== undefined && table.columns.length > 1) {
     if (isTable || hasWanted || table.columns.every((name) => plainName.test(name))) return { table };
   }
-  return { json: (await readJson(bytes, options, true, signal))! };
+  return { json: (await readJson(true))! };
 }
 
 function refuseMessage({ columns, headerRow }: Table): void {
@@ -48,27 +50,4 @@ function refuseMessage({ columns, headerRow }: Table): void {
   throw new FileError(
     sentence`row ${headerRow} looks like an error message: ${excerpt(columns[0]!)}. If it is the name of a column, say so with ${option('--header-row')} ${headerRow}.`,
   );
-}
-
-/** @param isJson text of no known form is read as broken lines */
-async function readJson(bytes: Bytes, { encoding }: TableOptions, isJson: boolean, signal?: AbortSignal) {
-  const options = { fileBytes: bytes.size, isJson, signal };
-  try {
-    return await openJson(await openText(bytes, { encoding }), options);
-  } catch (error) {
-    if (!(error instanceof FileError) || encoding !== undefined) throw error;
-    // In a file of items, damaged bytes affect only their own line. The service rejects that line.
-    const json = await openJson(damagedUtf8(bytes), { ...options, isJson: false }).catch(() => undefined);
-    if (json?.content === 'items' && json.isPlain) return json;
-    throw error;
-  }
-}
-
-function damagedUtf8(bytes: Bytes) {
-  async function* chunks(): AsyncGenerator<string> {
-    const decoder = new TextDecoder();
-    for await (const piece of bytes.read()) yield decoder.decode(piece, { stream: true });
-    yield decoder.decode();
-  }
-  return { chunks, encoding: 'utf-8', gzip: false, bom: false };
 }

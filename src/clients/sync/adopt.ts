@@ -167,7 +167,7 @@ function soundIdsOf(
 async function* readEntries(file: string, keyColumn: string, signal: AbortSignal): AsyncGenerator<AdoptEntry> {
   const wanted = [keyColumn.trim(), idColumn];
   const cells = wanted.map((column): Placeholder => ({ column, type: 'text', followsDollar: false }));
-  const opened = await openFile(await fileBytes(file), { fileName: file, wanted }, signal);
+  const opened = await openFile(await fileBytes(file), { fileName: file, wanted, needsUtf8: true }, signal);
   const isTable = 'table' in opened;
   const source = isTable ? tableRows(opened.table, cells, []) : objectRows(opened.json);
   for await (const row of source.rows()) {

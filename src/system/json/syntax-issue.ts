@@ -20,6 +20,7 @@ const causes: ReadonlyArray<readonly [start: RegExp, cause: string]> = [
   [/^(?:\/[/*]|#)/, 'JSON has no comments'],
   [/^\\/, 'a backslash is valid only in a string, as the start of an escape such as \\\\ or \\n'],
   [/^\0(?:.\0|$)/s, 'the text looks like UTF-16, so save or send it as UTF-8'],
+  [/^\ufffd/, 'it is not UTF-8, so save it as UTF-8, or give the command line its --encoding'],
   [/^```/, 'remove the code fence of Markdown'],
   [/^\ufeff/, 'a byte order mark is allowed only at the start of the file'],
   [/^\u00a0/, 'replace this non-breaking space with a plain space'],

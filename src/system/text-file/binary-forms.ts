@@ -2,7 +2,7 @@
 
 import { startsWith } from './bytes.ts';
 import { FileError } from './file-error.ts';
-import { option, sentence } from './sentence.ts';
+import { type Sentence, sentence } from './sentence.ts';
 
 export const zipSignature = 'PK\x03\x04';
 export const saveAsTable = 'Save it as .xlsx or CSV.';
@@ -30,11 +30,9 @@ export function refuseKnownBinary(head: Uint8Array): void {
 }
 
 /** Text has few control characters besides tabs and line ends; random bytes have one in ten. */
-export function refuseUnknownBinary(head: string): void {
+export function refuseUnknownBinary(head: string, advice: Sentence): void {
   const controls = head.match(/[^\t\n\r -\uffff]/g)?.length ?? 0;
   if (controls > 4 && controls > head.length / 20) {
-    throw new FileError(
-      sentence`the file is binary, not text. ${saveAsTable} If it is text, name its ${option('--encoding')}.`,
-    );
+    throw new FileError(sentence`the file is binary, or UTF-16 without a byte order mark. ${advice}`);
   }
 }

@@ -1,47 +1,48 @@
-/** Decoders and encoders for UTF-8, UTF-16 and the encodings with one byte for each character. TextDecoder names them. */
+/** Turns bytes into text with TextDecoder. A byte order mark decides, else the name that the user gives, else it is UTF-8. */
 
+import { startsWith } from './bytes.ts';
 import { excerpt, FileError } from './file-error.ts';
 import { option, sentence } from './sentence.ts';
 
-const multiByte = /^(gb|big5|euc-|iso-2022|shift_jis)/;
+const marks = [
+  ['utf-8', '\xef\xbb\xbf'],
+  ['utf-16le', '\xff\xfe'],
+  ['utf-16be', '\xfe\xff'],
+] as const;
+
+export const encodingExamples =
+  'windows-1252 (Western European), windows-1250 (Central European), windows-1251 (Cyrillic), windows-1254 (Turkish), shift_jis (Japanese), gbk (Chinese) or utf-16le';
+
+/** undefined: the file has no byte order mark. */
+export function markedEncoding(head: Uint8Array): string | undefined {
+  return marks.find(([, mark]) => startsWith(head, mark))?.[0];
+}
 
 /** The standard name for a label such as `latin1` or `UTF8`. */
 export function encodingNamed(label: string): string {
-  const advice = 'Use utf-8, utf-16le, utf-16be, or an encoding with single bytes such as windows-1252.';
-  let name: string;
   try {
-    name = new TextDecoder(label.replace(/^utf16/i, 'utf-16')).encoding;
-  } catch (error) {
-    throw new FileError(sentence`${option('--encoding')} ${excerpt(label)} is unknown. ${advice}`, { cause: error });
+    return new TextDecoder(label.replace(/^utf16/i, 'utf-16')).encoding;
+  } catch (cause) {
+    const problem = sentence`${option('--encoding')} ${excerpt(label)} is unknown. Use a name such as ${encodingExamples}.`;
+    throw new FileError(problem, { cause });
   }
-  if (multiByte.test(name)) throw new FileError(sentence`${option('--encoding')} ${name} is not supported. ${advice}`);
-  return name;
 }
 
-/** Decodes piece after piece; no piece ends the text. Throws a TypeError for bytes that the encoding does not have. */
+/** Decodes piece after piece, without the mark; no piece ends the text. Throws a TypeError for bytes that the encoding lacks. */
 export function decoderFor(encoding: string, fatal = true): (piece?: Uint8Array) => string {
-  const decoder = new TextDecoder(encoding, { fatal, ignoreBOM: true });
+  const decoder = new TextDecoder(encoding, { fatal });
   // Without `stream`, Node 20 decodes windows-1252 as ISO 8859-1, which has no euro sign.
   return (piece) => decoder.decode(piece, { stream: piece !== undefined });
 }
 
-/** A character that the encoding lacks is written as in JSON, for example `\u0141`. */
-export function encoderFor(encoding: string): (text: string) => Uint8Array {
-  if (encoding === 'utf-8') return (text) => new TextEncoder().encode(text);
-  if (encoding.startsWith('utf-16')) return (text) => utf16(text, encoding === 'utf-16le');
-  const characters = decoderFor(encoding, false)(Uint8Array.from({ length: 256 }, (_, byte) => byte));
-  const byteOf = new Map([...characters].map((character, byte) => [character.charCodeAt(0), byte]));
-  byteOf.delete(0xfffd);
-  return (text) => {
-    const known = text.replace(/[\u0080-\uffff]/g, (unit) =>
-      byteOf.has(unit.charCodeAt(0)) ? unit : `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
-    );
-    return new Uint8Array(known.length).map((_, at) => byteOf.get(known.charCodeAt(at))!);
-  };
-}
-
-function utf16(text: string, littleEndian: boolean): Uint8Array {
-  const view = new DataView(new ArrayBuffer(2 * text.length));
-  for (let at = 0; at < text.length; at++) view.setUint16(2 * at, text.charCodeAt(at), littleEndian);
-  return new Uint8Array(view.buffer);
+/** The text of a file with settings. Throws a FileError, which quotes nothing, because the text may be secret. */
+export function settingsText(bytes: Uint8Array): string {
+  const encoding = markedEncoding(bytes) ?? 'utf-8';
+  try {
+    const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    // UTF-16 without a mark can be valid UTF-8.
+    if (!text.includes('\0')) return text;
+  } catch {}
+  const [before = ''] = new TextDecoder(encoding).decode(bytes).split(/[\0\ufffd]/, 1);
+  throw new FileError(`is not readable text; save it as UTF-8 (line ${before.split('\n').length})`);
 }

@@ -44,7 +44,6 @@ const savings: Record<string, (text: string) => string | Buffer> = {
   'UTF-8': (text) => text,
   'UTF-8 with a BOM and CRLF': (text) => `\uFEFF${text.replaceAll('\n', '\r\n')}`,
   'UTF-16': (text) => Buffer.from(`\uFEFF${text}`, 'utf16le'),
-  'Windows-1252': (text) => Buffer.from(text, 'latin1'),
   'with CR': (text) => text.replaceAll('\n', '\r'),
 };
 
@@ -89,6 +88,13 @@ for (const [name, text, message] of [
     t.notMatch(error, /a-secret/);
   });
 }
+
+t.test('a file that is not UTF-8 and has no mark is refused with its line', async (t) => {
+  const western = Buffer.from('a: 1\nb: a-sécret', 'latin1');
+  await t.rejects(open(t, 'a.yaml', western), {
+    message: /a\.yaml: is not readable text; save it as UTF-8 \(line 2\)$/,
+  });
+});
 
 t.test('a name in YAML is text, also if it looks like a number', async (t) => {
   const names = ['004712', '12345678901234567890', '+4915112345678', '1.10', '1e3', '0x1f', 'null'];

@@ -102,6 +102,9 @@ t.test('a person without a terminal runs a table', async (t) => {
   t.notMatch(scripts.join(), 'table-worker', 'the reader has not been loaded yet');
 
   await choose(csv);
+  await sees(/^Line 4 is not UTF-8.*name its “Encoding”\.$/);
+  await press('Go to Encoding');
+  await page.keyboard.type('Western');
   await sees('CSV, separated by semicolon, with 3 columns in row 3.');
   await sees('Müller');
   await type('Path', path);
@@ -129,7 +132,8 @@ t.test('a person without a terminal runs a table', async (t) => {
   const batchAddress = page.url();
 
   const expected = [
-    ...rows.slice(0, 2),
+    `\ufeff${rows[0]}`,
+    rows[1],
     `${rows[2]};state;status;message;new_id;note`,
     `${rows[3]};succeeded;200;;12345678901234567890;'=<b>`,
     `${rows[4]};succeeded;200;;12345678901234567890;'=<b>`,
@@ -143,7 +147,7 @@ t.test('a person without a terminal runs a table', async (t) => {
     await other.getByLabel('Key', { exact: true }).pressSequentially(`${adminKey}\n`);
     const { name, bytes } = await download(other);
     t.match(name, /-answers\.csv$/);
-    t.equal(bytes.toString('latin1'), expected);
+    t.equal(bytes.toString(), expected);
     await other.close();
   });
 
@@ -165,9 +169,21 @@ t.test('a person without a terminal runs a table', async (t) => {
     const folder = t.testdir();
     writeFileSync(join(folder, 'in.csv'), csv.buffer);
     const options = ['--upstream', 'api', '--path', path, '--body', body, '--decimal', 'comma', '--out', 'out.csv'];
-    const args = ['run', 'in.csv', '--url', url, ...options, '--add', 'new_id=/id', '--add', 'note=/note'];
+    const args = [
+      'run',
+      'in.csv',
+      '--encoding',
+      'windows-1252',
+      '--url',
+      url,
+      ...options,
+      '--add',
+      'new_id=/id',
+      '--add',
+      'note=/note',
+    ];
     await startProgram(t, args, { cwd: folder, env: { SLUICE_API_KEY: adminKey } }).ended;
-    t.equal(readFileSync(join(folder, 'out.csv'), 'latin1'), expected);
+    t.equal(readFileSync(join(folder, 'out.csv'), 'utf8'), expected);
     t.equal(calls().length, 3);
   });
 

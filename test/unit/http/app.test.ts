@@ -69,7 +69,7 @@ t.test('JSON that is not UTF-8 is refused, also as a merge patch and in chunks',
     ['PATCH', 'application/merge-patch+json'],
   ] as const) {
     for (const [bytes, detail] of [
-      [Buffer.from(text, 'latin1'), /^the body is not UTF-8, but perhaps Windows-1252/],
+      [Buffer.from(text, 'latin1'), /^the body is not UTF-8; save or send it as UTF-8/],
       [Buffer.from(`\ufeff${text}`, 'utf16le'), /^the body is not UTF-8, but UTF-16/],
     ] as const) {
       for (const payload of [bytes, Readable.from([bytes])]) {

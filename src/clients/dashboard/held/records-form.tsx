@@ -4,6 +4,7 @@ import { FileError } from '../../../system/text-file/file-error.ts';
 import type { JobSummary } from '../../library/generated/api-types.ts';
 import { counted } from '../format.ts';
 import { Failure } from '../notice.tsx';
+import { encodings } from '../run/encodings.ts';
 import { inWorker } from '../run/in-worker.ts';
 import { inPageWords, labels } from '../run/option-words.ts';
 import type { TableSettings } from '../run/tasks.ts';
@@ -48,6 +49,12 @@ export function RecordsForm({ jobs, evidence, change }: Props) {
     }
     setReading(false);
   };
+  const bound = (refused: Refusal, name: keyof TableSettings) => ({
+    id: `export-${name}`,
+    value: refused.settings[name],
+    onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
+      setRefusal({ ...refused, settings: { ...refused.settings, [name]: currentTarget.value } }),
+  });
   const startAgain = () => {
     setRefusal(undefined);
     change(noEvidence);
@@ -85,14 +92,19 @@ export function RecordsForm({ jobs, evidence, change }: Props) {
       {refusal && refusal.shown.length > 0 && (
         <div class="fields">
           {refusal.shown.map((name) => (
-            <label key={name}>
+            <label key={name} for={`export-${name}`}>
               {labels[name]}
-              <input
-                value={refusal.settings[name]}
-                onInput={({ currentTarget }) =>
-                  setRefusal({ ...refusal, settings: { ...refusal.settings, [name]: currentTarget.value } })
-                }
-              />
+              {name === 'encoding' ? (
+                <select {...bound(refusal, name)}>
+                  {encodings.map(([value, text]) => (
+                    <option key={value} value={value}>
+                      {text}
+                    </option>
+                  ))}
+                </select>
+              ) : (
+                <input {...bound(refusal, name)} />
+              )}
             </label>
           ))}
           <button type="button" disabled={isReading} onClick={() => read(refusal.file, refusal.settings)}>

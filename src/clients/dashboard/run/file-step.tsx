@@ -3,6 +3,7 @@ import { useEffect } from 'preact/hooks';
 import { counted } from '../format.ts';
 import { Choice, Folded, Text } from './controls.tsx';
 import { choose, file, glance, isSending } from './draft.ts';
+import { encodings } from './encodings.ts';
 import { Status } from './status.tsx';
 import type { Glance } from './tasks.ts';
 
@@ -41,7 +42,7 @@ export function FileStep() {
         <Folded title="How the file is read" names={['delimiter', 'encoding', 'headerRow', 'sheet']}>
           <div class="row">
             <Choice name="delimiter" among={[['', found], ...separators]} />
-            <Text name="encoding" example={found} hint="Such as windows-1250" />
+            <Choice name="encoding" among={encodings} />
             <Text name="headerRow" example={found} hint="Its number, from 1" />
             <Text name="sheet" example="the first" hint="Its name or number" />
           </div>

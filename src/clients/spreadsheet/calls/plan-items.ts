@@ -33,7 +33,7 @@ export async function planItems(
   const [numbers, digest] = [new NumberList(), new Digest()];
   let hasLabels = false;
   let hasAbsent = false;
-  for await (const records of file.records()) {
+  for await (const records of file.items()) {
     signal?.throwIfAborted();
     for (const { line, text } of records) {
       numbers.push(line);
@@ -44,7 +44,7 @@ export async function planItems(
     }
   }
   const items = async function* () {
-    for await (const records of file.records()) for (const { text } of records) yield itemOf(text);
+    for await (const records of file.items()) for (const { text } of records) yield itemOf(text);
   };
   const isVerbatim = isPlain && !hasAbsent;
   if (hasLabels || hasAbsent) for await (const text of items()) digest.add(`${withoutLabel(text)}\n`);

@@ -1,8 +1,8 @@
 /** Shared by `submit`, `run` and `sync`: the options for files and templates, and the calls of the file that the user names. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { Bytes } from '../../../system/text-file/bytes.ts';
+import { type Bytes, firstBytes } from '../../../system/text-file/bytes.ts';
+import { settingsText } from '../../../system/text-file/encodings.ts';
 import { FileError } from '../../../system/text-file/file-error.ts';
-import { openText } from '../../../system/text-file/text.ts';
 import { UsageError } from '../../commands/run-client-command.ts';
 import { type CallOptions, type Calls, emptyModes } from '../calls/calls.ts';
 import { mergedModes, nullModes, type Reading } from '../calls/cell-readings.ts';
@@ -61,7 +61,7 @@ export function fileOptions(command: Command): Command {
         'text',
       ]),
     )
-    .option('--encoding <name>', 'encoding of the file, such as windows-1250 (default: from the content)')
+    .option('--encoding <name>', 'encoding of the file, such as windows-1252 (default: UTF-8)')
     .option('--header-row <number>', 'the row with the names of the columns (default: from the content)', wholeNumber)
     .addOption(new Option('--nulls <what>', 'what a cell with \\N or NULL is').choices(nullModes))
     .addOption(new Option('--merged-cells <what>', 'whether merged cells repeat their value').choices(mergedModes))
@@ -113,9 +113,8 @@ async function open(
 export async function readBodyOption(name: string, body: string | undefined): Promise<string | undefined> {
   if (!body?.startsWith('@')) return body;
   return usage(name, async () => {
-    let text = '';
-    for await (const chunk of (await openText(await fileBytes(body.slice(1)))).chunks()) text += chunk;
-    return text;
+    const bytes = await fileBytes(body.slice(1));
+    return settingsText(await firstBytes(bytes.read(), bytes.size));
   });
 }
 

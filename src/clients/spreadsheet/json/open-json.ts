@@ -9,8 +9,6 @@ import { checkExpansion } from '../expansion.ts';
 import { isBatchLine, isItem, type Members, membersOf } from './json-object.ts';
 import { type JsonRecord, JsonSplitter, type Layout, splitJson } from './split-json.ts';
 
-type JsonText = Pick<Text, 'chunks' | 'encoding' | 'gzip' | 'bom'>;
-
 export interface JsonFile {
   /** What the first records look like. `objects`: they are objects, but none is an item or a batch line. */
   readonly content: 'items' | 'batch-lines' | 'objects';
@@ -21,7 +19,10 @@ export interface JsonFile {
   /** The service can read the bytes as they are: UTF-8, with one record on each line. */
   readonly isPlain: boolean;
   readonly total: number;
+  /** Throws a FileError at bytes that the encoding lacks. */
   records(): AsyncIterable<readonly JsonRecord[]>;
+  /** The same, but in a plain file such bytes spoil only their line. It then starts with U+FFFD, so that it is no JSON. */
+  items(): AsyncIterable<readonly JsonRecord[]>;
 }
 
 interface JsonOptions {
@@ -43,11 +44,9 @@ const batchStart = new RegExp(`^\\{\\s*${leadingName}"(${envelopeFields.join('|'
 const batchAfterComment = /^(?:(?:\/\/|\/\*|#|```).*[\r\n]\s*){1,100}\{\s*"(?:defaults|items)"\s*:/;
 
 /** Reads the whole text once. undefined: it is not JSON. */
-export async function openJson(
-  text: JsonText,
-  { fileBytes, isJson, signal }: JsonOptions,
-): Promise<JsonFile | undefined> {
-  const chunks = () => text.chunks();
+export async function openJson(text: Text, { fileBytes, isJson, signal }: JsonOptions): Promise<JsonFile | undefined> {
+  let hasInvalidBytes = false;
+  const chunks = () => text.chunks(() => (hasInvalidBytes = true));
   const head = await headOf(chunks);
   if (batchAfterComment.test(head)) throw new FileError('remove the comment or the code fence before the batch');
   const layout = layoutOf(head) ?? (isJson ? 'lines' : undefined);
@@ -71,25 +70,33 @@ export async function openJson(
       checkExpansion('rows', total, fileBytes);
       firstLine ??= records[0]?.line;
     }
+    // To the service, a byte order mark alone on its line would be an item.
+    const isPlain =
+      layout === 'lines' &&
+      splitter.isOnePerLine &&
+      text.encoding === 'utf-8' &&
+      !text.gzip &&
+      (!text.bom || firstLine === 1);
+    const split = (source: AsyncIterable<string>) => splitJson(source, new JsonSplitter(layout, endsAtReturn));
     return {
       content:
         (['items', 'batch-lines'] as const).find((content) => found.has(content)) ??
         (found.has('objects') ? 'objects' : 'items'),
       names,
       envelope: membersOf(splitter.envelope),
-      // To the service, a byte order mark alone on its line would be an item.
-      isPlain:
-        layout === 'lines' &&
-        splitter.isOnePerLine &&
-        text.encoding === 'utf-8' &&
-        !text.gzip &&
-        (!text.bom || firstLine === 1),
+      isPlain,
       total,
-      records: () => splitJson(chunks(), new JsonSplitter(layout, endsAtReturn)),
+      records: () => split(text.chunks()),
+      items: () => (isPlain && hasInvalidBytes ? spoiled(split(chunks())) : split(text.chunks())),
     };
   };
   const batch = batchStart.test(head) ? await survey('batch').catch(notABatch) : undefined;
   return batch !== undefined && isBatch(batch) ? batch : survey(layout);
+}
+
+async function* spoiled(all: AsyncIterable<readonly JsonRecord[]>): AsyncGenerator<JsonRecord[]> {
+  for await (const records of all)
+    yield records.map(({ line, text }) => ({ line, text: text.includes('\ufffd') ? `\ufffd${text}` : text }));
 }
 
 async function headOf(chunks: Text['chunks']): Promise<string> {

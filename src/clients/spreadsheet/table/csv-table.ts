@@ -2,7 +2,6 @@
 
 import { csvCell } from '../../../system/csv-cell.ts';
 import { type Bytes, pieceBytes } from '../../../system/text-file/bytes.ts';
-import { encoderFor } from '../../../system/text-file/encodings.ts';
 import { excerpt, FileError } from '../../../system/text-file/file-error.ts';
 import { option, sentence } from '../../../system/text-file/sentence.ts';
 import { openText } from '../../../system/text-file/text.ts';
@@ -40,13 +39,8 @@ export async function openCsv(bytes: Bytes, options: TableOptions): Promise<Tabl
   const advice = sentence` If a cell contains the separator, put the cell in quotes, or name the real separator with ${option('--delimiter')}.`;
   return {
     ...namedColumns(header, records, advice),
-    get dialect() {
-      return { kind: 'csv', delimiter, encoding: text.encoding, bom: text.bom, gzip: text.gzip } as const;
-    },
+    dialect: { kind: 'csv', delimiter, gzip: text.gzip },
     async *copyWith(names, nextCells, at = []) {
-      // The encoding is certain only at the end of the text.
-      for await (const _ of text.chunks());
-      const encode = encoderFor(text.encoding);
       const named = columnIndexes(header);
       const layout = {
         width: header.cells.length,
@@ -56,19 +50,28 @@ export async function openCsv(bytes: Bytes, options: TableOptions): Promise<Tabl
         hasQuoting: quotes !== 'text',
       };
       const newNames = names.filter((_, freshIndex) => at[freshIndex] === undefined);
-      let held = text.bom ? '\ufeff' : '';
+      // Without the mark, a spreadsheet would read the copy in the encoding of its own country.
+      let held = text.bom || text.encoding !== 'utf-8' ? '\ufeff' : '';
       for await (const record of records()) {
         const cells = isDataRow(record, header) ? await nextCells() : null;
         if (record.number === header.number) held += withCells(record, newNames, { ...layout, overwrites: [] });
         else held += cells === null ? record.text : withCells(record, cells, layout);
         held += record.lineEnd;
         if (held.length < pieceBytes) continue;
-        yield encode(held);
+        yield encode(held, text.encoding);
         held = '';
       }
-      yield encode(held);
+      yield encode(held, text.encoding);
     },
   };
+}
+
+/** UTF-16 stays UTF-16. All else becomes UTF-8, which has each character of an answer. */
+function encode(text: string, encoding: string): Uint8Array {
+  if (!encoding.startsWith('utf-16')) return utf8Encoder.encode(text);
+  const view = new DataView(new ArrayBuffer(2 * text.length));
+  for (let at = 0; at < text.length; at++) view.setUint16(2 * at, text.charCodeAt(at), encoding === 'utf-16le');
+  return new Uint8Array(view.buffer);
 }
 
 /** A row with another separator, or in quotes as a whole, would pass as a short row. */

@@ -1,11 +1,11 @@
 /** What a table is to the code that uses it, whether it comes from CSV or from a workbook. */
+import type { TextOptions } from '../../../system/text-file/text.ts';
 
-export interface TableOptions {
+export interface TableOptions extends TextOptions {
   /** The name of a sheet, or its number from 1. */
   readonly sheet?: string | undefined;
   /** One character, or `tab`. */
   readonly delimiter?: string | undefined;
-  readonly encoding?: string | undefined;
   /** `text`: a quote is a character like any other. Default: as `csv`, but a quote that joins rows is a doubt. */
   readonly quotes?: 'csv' | 'text' | undefined;
   /** From 1. */
@@ -38,13 +38,7 @@ export interface ShownValue {
 }
 
 export type Dialect =
-  | {
-      readonly kind: 'csv';
-      readonly delimiter: string;
-      readonly encoding: string;
-      readonly bom: boolean;
-      readonly gzip: boolean;
-    }
+  | { readonly kind: 'csv'; readonly delimiter: string; readonly gzip: boolean }
   | { readonly kind: 'xlsx'; readonly sheet: string };
 
 export interface Table {

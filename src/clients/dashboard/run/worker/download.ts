@@ -1,7 +1,8 @@
 /** Writes the stored table of a batch again, in its own dialect, with the answers that the batch has by now. */
 
 import { quoted } from '../../../../system/errors.ts';
-import { blobBytes } from '../../../../system/text-file/bytes.ts';
+import { type Bytes, blobBytes } from '../../../../system/text-file/bytes.ts';
+import { utf8Kind } from '../../../../system/text-file/text.ts';
 import { callTable } from '../../../spreadsheet/calls/call-table.ts';
 import { resultInput } from '../../../spreadsheet/calls/plan-table.ts';
 import { entriesOf } from '../../../spreadsheet/result/entries.ts';
@@ -22,11 +23,12 @@ export async function download(
   { client, step }: Context,
 ): Promise<ReturnType<Tasks['download']>> {
   step('Fetching the file');
-  const whole = await openTable(blobBytes(await client.getBatchFile(batchId)), {
+  const bytes = blobBytes(await client.getBatchFile(batchId));
+  const whole = await openTable(bytes, {
     headerRow: file.header_row ?? undefined,
     sheet: file.sheet ?? undefined,
     delimiter: file.delimiter ?? undefined,
-    encoding: file.encoding ?? undefined,
+    encoding: await storedEncoding(bytes, file.encoding),
   });
   const added = addedColumns(file.add);
   const { own } = file.result === undefined ? { own: undefined } : await findOwnColumns(whole, added);
@@ -44,6 +46,13 @@ export async function download(
   const written = await blobOf(pieces);
   const name = answersName(file.name, table);
   return { table: written, name, notes: [...empty.lines(quoted), ...(table.copyWarnings ?? [])] };
+}
+
+/** Sluice 1.x stored no name for Windows-1252, and took any name for a file in UTF-8. */
+export async function storedEncoding(bytes: Bytes, stored: string | null): Promise<string | undefined> {
+  const kind = await utf8Kind(bytes);
+  if (kind === 'utf-8') return undefined;
+  return stored ?? (kind === 'invalid' ? 'windows-1252' : undefined);
 }
 
 /** The ending follows from the content, whatever name another user has stored. */

@@ -13,7 +13,7 @@ export function tableOptions({ sheet, delimiter, encoding, headerRow }: TableSet
   return {
     sheet: sheet || undefined,
     delimiter: delimiter || undefined,
-    encoding: encoding.trim() || undefined,
+    encoding: encoding || undefined,
     headerRow: wholeNumber(headerRow, '--header-row'),
   };
 }

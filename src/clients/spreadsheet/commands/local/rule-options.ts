@@ -1,13 +1,14 @@
 /** Reads `--rule`, `--pack` and `--expect`. Each error is one line. */
 import { readFileSync } from 'node:fs';
 import type { z } from 'zod';
-import { answerText } from '../../../../engine/decisions/outcome/answers/answer-text.ts';
 import { type PackEntry, packEntrySchema, packsSchema } from '../../../../engine/model/definitions/pack-entry.ts';
 import { type Rule, ruleSchema, rulesSchema } from '../../../../engine/model/definitions/rule.ts';
 import { codeOf } from '../../../../system/error-code.ts';
 import { quoted } from '../../../../system/errors.ts';
 import { jsonPointerOrRootSchema } from '../../../../system/json/pointer-schemas.ts';
 import { checkShape, issuesInWords } from '../../../../system/json/schema-issues.ts';
+import { settingsText } from '../../../../system/text-file/encodings.ts';
+import { FileError } from '../../../../system/text-file/file-error.ts';
 import { UsageError } from '../../../commands/run-client-command.ts';
 import { jsonProblem } from '../../json/json-object.ts';
 
@@ -64,10 +65,10 @@ function readValues<T>({ flag, noun, example, schema }: JsonOption<T>, texts: re
 
 function readFile(flag: string, path: string): string {
   try {
-    // Windows PowerShell writes a byte order mark, or UTF-16.
-    return answerText(readFileSync(path), 'application/json');
+    return settingsText(readFileSync(path));
   } catch (cause) {
-    throw new UsageError(`${flag} @${path}: the file cannot be read (${codeOf(cause)})`, { cause });
+    const problem = cause instanceof FileError ? cause.message : `cannot be read (${codeOf(cause)})`;
+    throw new UsageError(`${flag} @${path}: the file ${problem}`, { cause });
   }
 }
 

@@ -3,6 +3,8 @@ import { readFileSync } from 'node:fs';
 import { parse } from 'dotenv';
 import type { Environment } from '../../../../config/variables.ts';
 import { codeOf } from '../../../../system/error-code.ts';
+import { settingsText } from '../../../../system/text-file/encodings.ts';
+import { FileError } from '../../../../system/text-file/file-error.ts';
 import { UsageError } from '../../../commands/run-client-command.ts';
 
 /** Reads `.env` only if the environment lacks a name. The reader throws a UsageError for a missing or empty value. */
@@ -25,10 +27,9 @@ function own(variables: Environment, name: string): string | undefined {
 
 function readFile(file: string): Environment {
   try {
-    const bytes = readFileSync(file);
-    // Windows PowerShell writes UTF-16.
-    return parse(new TextDecoder(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8').decode(bytes));
+    return parse(settingsText(readFileSync(file)));
   } catch (cause) {
+    if (cause instanceof FileError) throw new UsageError(`${file} ${cause.message}`, { cause });
     // Python's virtual environments are often folders of this name.
     if (['ENOENT', 'EISDIR'].includes(codeOf(cause))) return {};
     throw new UsageError(`${file} cannot be read (${codeOf(cause)})`, { cause });

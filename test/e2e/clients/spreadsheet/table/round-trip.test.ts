@@ -50,8 +50,8 @@ const csv = fc.constantFrom(...Object.keys(encoders)).chain((encoding) =>
   }),
 );
 
-async function checkRoundTrip(file: Buffer, table: string[][], pieceBytes?: number): Promise<void> {
-  const options = { wanted: ['ID'] };
+async function checkRoundTrip(file: Buffer, table: string[][], pieceBytes?: number, encoding?: string): Promise<void> {
+  const options = { wanted: ['ID'], encoding };
   assert.deepEqual(await read(file, options, pieceBytes), table);
   const added = table.map((_, at) => [at === 0 ? 'answer' : `é, "${at}";\n`]);
   assert.deepEqual(
@@ -70,7 +70,12 @@ t.test(`a table in any CSV dialect is read back unchanged (seed ${seed})`, async
     );
     const text = (form.bom ? '\ufeff' : '') + lines.join('');
     const bytes = encoders[form.encoding]!(form.lastLineEnd ? text : text.replace(/[\r\n]+$/, ''));
-    await checkRoundTrip(form.gzip ? gzipSync(bytes) : bytes, table, form.pieceBytes);
+    await checkRoundTrip(
+      form.gzip ? gzipSync(bytes) : bytes,
+      table,
+      form.pieceBytes,
+      form.bom ? undefined : form.encoding,
+    );
   });
   await t.resolves(fc.assert(property, { seed, numRuns: 80, includeErrorInReport: true }));
 });

@@ -156,7 +156,6 @@ t.test('an export is read as people save it', async (t) => {
   const clean = 'id,ref\nx,R7\ny,Müller GmbH\n';
   const other = '{"id":"y","ref":"Müller GmbH"}';
   for (const [name, file] of Object.entries({
-    'Windows-1252': Buffer.from(clean, 'latin1'),
     title: `Orders\n\n${clean}`,
     'sep=': `sep=;\n${clean.replaceAll(',', ';')}`,
     'mixed line ends': clean.replace('\n', '\r\n'),
@@ -166,6 +165,9 @@ t.test('an export is read as people save it', async (t) => {
   })) {
     await t.test(name, async (t) => t.strictSame(await decide(jobs, file), [record, '', other]));
   }
+  const western = Buffer.from(clean, 'latin1');
+  await t.rejects(read(western), /line 3 is not UTF-8.*--encoding/);
+  t.strictSame(await read(western, { encoding: 'windows-1252' }), await read(clean));
   const nested = '{"id":9007199254740993,"metadata":{"ref":"R7"},"lines":[{"n":1}]}';
   t.strictSame(await decide(two, `[${nested}]`), [nested, '']);
 });

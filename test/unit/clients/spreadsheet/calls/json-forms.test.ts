@@ -6,6 +6,7 @@ import type { Calls } from '../../../../../src/clients/spreadsheet/calls/calls.t
 import { planCalls } from '../../../../../src/clients/spreadsheet/calls/plan-calls.ts';
 import { JsonSplitter } from '../../../../../src/clients/spreadsheet/json/split-json.ts';
 import { firstRequestLines } from '../../../../../src/clients/spreadsheet/submission/dry-run.ts';
+import { syntaxIssueIn } from '../../../../../src/system/json/syntax-issue.ts';
 import { sha256 } from '../../../../../src/system/sha256.ts';
 import { strictly } from '../../../../support/patterns.ts';
 import { plan, refusal } from '../../../../support/table-plan.ts';
@@ -37,16 +38,10 @@ async function sentOf(calls: Calls): Promise<Buffer> {
 t.test('every layout in every encoding gives the same items', async (t) => {
   for (const [layout, text] of Object.entries(layouts)) {
     const utf16 = Buffer.from(`\ufeff${text}`, 'utf16le');
-    const encoded = [
-      text,
-      `\ufeff${text}`,
-      utf16,
-      Buffer.from(utf16).swap16(),
-      Buffer.from(text, 'latin1'),
-      gzipSync(text),
-    ];
+    const western = Buffer.from(text, 'latin1');
+    const encoded = [text, `\ufeff${text}`, utf16, Buffer.from(utf16).swap16(), western, gzipSync(text)];
     for (const [at, content] of encoded.entries()) {
-      const { calls } = await plan(content, { path: '/{other' });
+      const { calls } = await plan(content, { path: '/{other', encoding: content === western ? 'latin1' : undefined });
       const sent = (await sentOf(calls))
         .toString()
         .replace(/^\ufeff(?=\{)/, '')
@@ -88,6 +83,19 @@ t.test('lines of items keep their bytes and the hash of the file, also with brok
   }
   const damaged = Buffer.concat([Buffer.from(`${lines[0]}\n`), Buffer.from(`${lines[0]}\n`, 'latin1')]);
   t.same(await sentOf((await plan(damaged)).calls), damaged);
+});
+
+t.test('bytes that are not UTF-8 spoil a line of items, and stop each other form', async (t) => {
+  const western = (text: string) => Buffer.from(text, 'latin1');
+  const { texts } = await plan(western(layouts.lines), { headers: ['a: 1'] });
+  t.match(syntaxIssueIn(texts[0]!)?.cause, /not UTF-8.*--encoding/);
+  t.same(JSON.parse(texts[1]!), { ...items[1], headers: { a: '1' } });
+  const rows = '{"id":1}\n{"id":"é"}\n';
+  const batchLines = '{"custom_id":"é","url":"/x","body":{}}\n';
+  for (const text of [layouts.array, layouts.batch, rows, batchLines])
+    t.match(await refusal(western(text), { path: '/x' }), /^line \d is not UTF-8: .*--encoding/);
+  const valid = '{"body":"\ufffd"}';
+  t.same((await plan(valid)).texts, [valid]);
 });
 
 t.test('the defaults of a batch fill its items, also if they come last', async (t) => {

@@ -29,8 +29,7 @@ t.test('each form of a table gives the same cells, with and without wanted colum
     'the row labels of pandas': ',id,name\n0,007,Zoë\n1,8,Bo\n',
     'spaces around names': plain.replace('id,name', ' id , name '),
     'a space after each separator': 'id, name\n007, Zoë\n8, "Bo"\n',
-    'Windows-1252': latin(plain),
-    'UTF-16 without a mark': Buffer.from(plain, 'utf16le').swap16(),
+    'UTF-16': Buffer.from(`\ufeff${plain}`, 'utf16le').swap16(),
     gzip: gzipSync(plain),
   };
   for (const [name, file] of Object.entries(forms)) {
@@ -54,8 +53,6 @@ t.test('an ambiguous file names the option that settles it', async (t) => {
     [`Exported,2024-01-31\n${plain}`, /row 1 or row 2.*--header-row 2/, { headerRow: 2 }, table],
     [`Region,North\n\n${plain}`, /--header-row 3/, { wanted: ['name'] }, table],
     ['List\n\nmail\na\nb\n', /--header-row 3/, { headerRow: 3 }, [['mail'], ['a'], ['b']]],
-    [latin('a\n\xcc\xee\xf1\xea\xe2\xe0'), /--encoding/, { encoding: 'cp1251' }, [['a'], ['Москва']]],
-    [latin('a\nK\x9fhl'), /--encoding/, { encoding: 'macintosh' }, [['a'], ['Kühl']]],
   ];
   for (const [file, message, options, expected] of cases) {
     await t.rejects(read(file), message);
@@ -78,8 +75,6 @@ t.test('a faulty file is refused with its cause and its row', async (t) => {
     ['id,sum\n1,2\nTotal,2\n', /row 3 looks like a row of totals/],
     ['id,sum\n,$\n1,2\n', /row 2 has only units/],
     [`\`\`\`csv\n${plain}\`\`\`\n`, /row 5 ends a code block/],
-    [Buffer.concat([Buffer.from(plain), latin(plain)]), /mixes UTF-8/],
-    [Buffer.concat([Buffer.from(plain + '1,a\n'.repeat(40_000)), latin('2,\xe9\n')]), /line 40004 is not valid UTF-8/],
     [gzipSync(plain).subarray(0, -5), /damaged or incomplete/],
     [latin('\xd0\xcf\x11\xe0\xa1\xb1'), /old \.xls workbook, or .* password/],
     [Uint8Array.from({ length: 999 }, (_, at) => at * 37), /binary/],
@@ -87,7 +82,6 @@ t.test('a faulty file is refused with its cause and its row', async (t) => {
     [' \n', /is empty/],
   ];
   for (const [file, message] of cases) await t.rejects(read(file), { name: 'FileError', message });
-  await t.rejects(read(plain, { encoding: 'nothing' }), /--encoding "nothing" is unknown/);
   await t.rejects(read(plain, { delimiter: '"' }), /--delimiter must be/);
   await t.rejects(read(plain, { headerRow: 9 }), /names an empty row/);
 });
@@ -98,12 +92,6 @@ t.test('short rows are padded, and a quote within a cell is text', async (t) => 
     ['1', ''],
     ['2', '5" disk'],
   ]);
-});
-
-t.test('Windows-1252 is read and written back if its first sign comes late', async (t) => {
-  const file = latin(`a\n${'x'.repeat(mebi + 200_000)}\n\x80\n`);
-  t.same((await read(file)).at(-1), ['€']);
-  t.equal((await write(file, [['b'], ['é'], ['€Ł']])).subarray(-13).toString('latin1'), ',\xe9\n\x80,\x80\\u0141\n');
 });
 
 t.test('a cell at the limit is read, and a longer one is refused', async (t) => {

@@ -127,9 +127,11 @@ t.test('a variable comes from the environment first, then from the file', async 
   const folder = t.testdir({
     utf8: '\ufeffA=file\r\nB="b # b"\r\nEMPTY=\r\n',
     utf16: Buffer.from('\ufeffB=wide\r\n', 'utf16le'),
+    western: Buffer.from('A=1\nB=é\n', 'latin1'),
   });
   const read = variableReader({ A: 'environment' }, join(folder, 'utf8'));
   t.same([read('A'), read('B'), variableReader({}, join(folder, 'utf16'))('B')], ['environment', 'b # b', 'wide']);
+  t.throws(() => variableReader({}, join(folder, 'western'))('B'), /save it as UTF-8 \(line 2\)$/);
   for (const name of ['EMPTY', 'constructor']) t.throws(() => read(name), /has no value/);
 });
 

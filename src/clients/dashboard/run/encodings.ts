@@ -1,0 +1,22 @@
+/** The encodings that a person can choose for a CSV file, by language. A byte order mark in the file overrides the choice. */
+export const encodings = [
+  ['', 'UTF-8'],
+  ['windows-1252', 'Western European (Windows-1252)'],
+  ['macintosh', 'Western European (Mac)'],
+  ['windows-1250', 'Central European (Windows-1250)'],
+  ['iso-8859-2', 'Central European (ISO 8859-2)'],
+  ['windows-1257', 'Baltic (Windows-1257)'],
+  ['windows-1251', 'Cyrillic (Windows-1251)'],
+  ['windows-1253', 'Greek (Windows-1253)'],
+  ['windows-1254', 'Turkish (Windows-1254)'],
+  ['windows-1255', 'Hebrew (Windows-1255)'],
+  ['windows-1256', 'Arabic (Windows-1256)'],
+  ['windows-874', 'Thai (Windows-874)'],
+  ['windows-1258', 'Vietnamese (Windows-1258)'],
+  ['shift_jis', 'Japanese (Shift_JIS)'],
+  ['gb18030', 'Simplified Chinese (GBK, GB18030)'],
+  ['big5', 'Traditional Chinese (Big5)'],
+  ['euc-kr', 'Korean (EUC-KR)'],
+  ['utf-16le', 'UTF-16LE'],
+  ['utf-16be', 'UTF-16BE'],
+] as const;

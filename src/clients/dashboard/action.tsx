@@ -7,6 +7,7 @@ import type { ComponentChildren } from 'preact';
 import { useRef } from 'preact/hooks';
 import { problemText, said } from './notice.tsx';
 import { refresh } from './poll.ts';
+import { ActsFor } from './tenants.tsx';
 
 export interface ActionProps {
   readonly children: string;
@@ -17,9 +18,11 @@ export interface ActionProps {
   /** The label of a box that a person must tick in the dialog, if the action destroys data. */
   readonly confirmation?: string | undefined;
   readonly main?: boolean;
+  /** Whose jobs it sends or changes. Default: those of the shown tenant. null: no jobs, or those of all tenants. */
+  readonly tenant?: string | null | undefined;
 }
 
-export function Action({ children, run, ask, confirmation, main = false }: ActionProps) {
+export function Action({ children, run, ask, confirmation, main = false, tenant }: ActionProps) {
   const busy = useSignal(false);
   const isConfirmed = useSignal(false);
   const question = useSignal<ComponentChildren>(null);
@@ -57,6 +60,7 @@ export function Action({ children, run, ask, confirmation, main = false }: Actio
         {children}
         {ask !== undefined && '…'}
       </button>
+      <ActsFor tenant={tenant} />
       {ask !== undefined && (
         <dialog ref={dialog} aria-label={children}>
           <h2>{children}</h2>
@@ -85,6 +89,7 @@ export function Action({ children, run, ask, confirmation, main = false }: Actio
             <button type="button" onClick={() => dialog.current!.close()}>
               Keep as it is
             </button>
+            <ActsFor tenant={tenant} />
           </div>
         </dialog>
       )}

@@ -2,7 +2,7 @@
  * Calls to the API with the visitor's key, which stays in this tab (`sessionStorage`). Calls are not repeated: pages load their
  * data at intervals, and a person decides whether to repeat an action.
  */
-import { computed, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { systemClock } from '../../system/clock.ts';
 import { SluiceError } from '../library/errors.ts';
 import { errorOf, type Query, Transport } from '../library/transport.ts';
@@ -17,6 +17,8 @@ export const keysAreOn = 'needsKey' in document.documentElement.dataset;
 export const apiKey = signal(sessionStorage.getItem(storageName) ?? undefined);
 /** The service needs a key, or refused the current one. */
 export const needsKey = signal(apiKey.value === undefined && keysAreOn);
+/** Why the current key was refused. */
+export const keyRefusal = signal<string | undefined>(undefined);
 /** The difference between the service's clock and this machine's clock, in milliseconds, to a second. */
 export const clockAheadMs = signal(0);
 
@@ -24,16 +26,10 @@ export const clockAheadMs = signal(0);
 export const baseUrl = `${location.origin}${location.pathname}`;
 /** The tenant in the address, as in `/?tenant=acme#/jobs`. undefined: the key's own. */
 export const chosenTenant = new URLSearchParams(location.search).get('tenant') || undefined;
-const transport = computed(
-  () =>
-    new Transport({
-      baseUrl,
-      apiKey: apiKey.value,
-      tenant: chosenTenant,
-      attempts: 1,
-      fetch: (...call) => fetch(...call),
-    }),
-);
+
+function transportFor(tenant: string | undefined): Transport {
+  return new Transport({ baseUrl, apiKey: apiKey.value, tenant, attempts: 1, fetch: (...call) => fetch(...call) });
+}
 
 // The Back button can revive another tenant's page, with a key that the visitor has replaced since.
 addEventListener('pageshow', ({ persisted }) => {
@@ -44,20 +40,28 @@ export function storeKey(key: string): void {
   sessionStorage.setItem(storageName, key);
 }
 
+export function askForKey(refusal: string): void {
+  if (apiKey.value !== undefined) keyRefusal.value = refusal;
+  needsKey.value = true;
+}
+
 export interface Request {
+  /** The tenant to act for. Default: the chosen one. null: the key's own. */
+  readonly tenant?: string | null;
   readonly query?: Query;
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal;
 }
 
-export async function call<T>(method: string, path: string, { signal, ...request }: Request = {}): Promise<T> {
+export async function call<T>(method: string, path: string, options: Request = {}): Promise<T> {
+  const { signal, tenant = chosenTenant, ...request } = options;
   const signals = [
     AbortSignal.timeout(method === 'POST' ? longestActionMs : longestAnswerMs),
     ...(signal ? [signal] : []),
   ];
   try {
-    const { status, headers, body } = await transport.value.send<T>(method, path, {
+    const { status, headers, body } = await transportFor(tenant ?? undefined).send<T>(method, path, {
       ...request,
       signal: AbortSignal.any(signals),
     });
@@ -66,7 +70,7 @@ export async function call<T>(method: string, path: string, { signal, ...request
     if (status < 300) return body;
     throw errorOf(`${method} ${path}`, status, headers, body);
   } catch (error) {
-    if (error instanceof SluiceError && error.status === 401) needsKey.value = true;
+    if (error instanceof SluiceError && error.status === 401) askForKey(error.problem.detail);
     throw error;
   }
 }
@@ -78,8 +82,9 @@ export async function download(path: string, name: string, accept: string): Prom
 
 /** A response whose body is not parsed. */
 export async function read(path: string, accept: string): Promise<Response> {
-  const response = await transport.value.once('GET', path, { headers: { accept } });
-  await transport.value.checked('GET', path, response);
+  const transport = transportFor(chosenTenant);
+  const response = await transport.once('GET', path, { headers: { accept } });
+  await transport.checked('GET', path, response);
   return response;
 }
 

@@ -2,7 +2,7 @@
 import { render } from 'preact';
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks';
 import { enterKey, may, type Scope, useAccess } from './access.ts';
-import { apiKey, baseUrl, chosenTenant, needsKey } from './api.ts';
+import { apiKey, baseUrl, chosenTenant, keyRefusal, needsKey } from './api.ts';
 import { Menu, pages, scopesOf, usablePages } from './menu.tsx';
 import { Failure, Loaded, Outage, Said, said } from './notice.tsx';
 import { onDemand } from './on-demand.tsx';
@@ -16,7 +16,6 @@ import { Upstreams } from './pages/upstreams.tsx';
 import { Workers } from './pages/workers.tsx';
 import { link, type Route, route } from './route.ts';
 import { Matches, Search } from './search.tsx';
-import { useTenantWithWork } from './tenant-with-work.tsx';
 import { TenantSwitch } from './tenants.tsx';
 import { tick } from './time.tsx';
 
@@ -34,7 +33,6 @@ const FormPage = onDemand(async () => (await import('./forms/pages.tsx')).FormPa
 
 function App() {
   const access = useAccess();
-  useTenantWithWork();
   const { id, query } = route.value;
   const page = route.value.page || (usablePages()[0]?.[0] ?? '');
   const main = useRef<HTMLElement>(null);
@@ -57,7 +55,7 @@ function App() {
           <img src="assets/icon.svg" alt="" />
           Sluice
         </a>
-        {may('admin') && !needsKey.value && <TenantSwitch />}
+        {may() && !needsKey.value && <TenantSwitch />}
         <Menu page={page} />
         {may('read') && <Search />}
       </header>
@@ -155,6 +153,9 @@ function KeyForm() {
         it.
         {apiKey.value !== undefined && ' Another key clears this tab, and ends an upload that is under way.'}
       </p>
+      <div role="alert">
+        {keyRefusal.value !== undefined && <Failure>The key was refused: {keyRefusal.value}.</Failure>}
+      </div>
       <div class="fields">
         <label>
           Key

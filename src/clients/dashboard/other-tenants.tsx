@@ -19,22 +19,31 @@ interface Found {
 
 /**
  * The other tenants for which the first page of this list has an item. The tenants that the overview names are asked first.
- * @param isCounted the overview has counted such items, so the search goes on until it finds a tenant
+ * @param query undefined: `path` is one batch or job
+ * @param isThorough the search goes on until it finds a tenant
  */
-export async function findInOtherTenants(path: string, query: Query, isCounted = false): Promise<Found> {
-  const all = await likelyFirst(query);
+export async function findInOtherTenants(path: string, query?: Query, isThorough = false): Promise<Found> {
+  const all = await likelyFirst(query ?? {});
   let unknown = all.length;
   for (let from = 0; ; from += maxAsked) {
     const asked = all.slice(from, from + maxAsked);
-    const pages = await Promise.all(
-      asked.map((tenant) =>
-        call<Page<unknown>>('GET', path, { query: { ...query, limit: 1 }, headers: { 'sluice-tenant': tenant } }),
-      ),
-    );
-    unknown -= pages.filter(({ items, next_cursor }) => items.length > 0 || next_cursor === null).length;
-    const tenants = asked.filter((_, at) => pages[at]!.items.length > 0);
-    if (!isCounted || tenants.length > 0 || asked.length < maxAsked) return { tenants, unknown };
+    const answers = await Promise.all(asked.map((tenant) => hasItem(tenant, path, query)));
+    unknown -= answers.filter((has) => has !== undefined).length;
+    const tenants = asked.filter((_, at) => answers[at]);
+    if (!isThorough || tenants.length > 0 || asked.length < maxAsked) return { tenants, unknown };
   }
+}
+
+/** undefined: a later page may have one. */
+async function hasItem(tenant: string, path: string, query: Query | undefined): Promise<boolean | undefined> {
+  if (query === undefined)
+    return call('GET', path, { tenant }).then(
+      () => true,
+      () => false,
+    );
+  const { items, next_cursor } = await call<Page<unknown>>('GET', path, { query: { ...query, limit: 1 }, tenant });
+  if (items.length > 0) return true;
+  return next_cursor === null ? false : undefined;
 }
 
 async function likelyFirst({ state }: Query): Promise<string[]> {
@@ -46,30 +55,47 @@ async function likelyFirst({ state }: Query): Promise<string[]> {
   return [...new Set([...named.flat(), ...otherTenants.value])].filter(isOtherTenant);
 }
 
-/** Names the other tenants that have such items. It asks once, and the list itself reports an error. */
-export function InOtherTenants({ path, query }: { readonly path: string; readonly query: Query }) {
+interface ElsewhereProps {
+  readonly path: string;
+  readonly query?: Query;
+  /** Where the links lead. Default: this page. */
+  readonly address?: string;
+}
+
+/** Names the other tenants that have such items, to an operator. It asks once, and the list itself reports an error. */
+export function InOtherTenants({ path, query, address = location.hash }: ElsewhereProps) {
   const [found, setFound] = useState<Found>();
+  const [isThorough, setThorough] = useState(false);
   const others = otherTenants.value.length;
-  useEffect(() => void findInOtherTenants(path, query).then(setFound, () => undefined), [others]);
+  useEffect(
+    () => void findInOtherTenants(path, query, isThorough).then(setFound, () => undefined),
+    [others, isThorough],
+  );
   if (others === 0) return null;
   const { tenants = [], unknown = 0 } = found ?? {};
+  const have = tenants.length === 1 ? 'Another tenant has' : 'Other tenants have';
+  const what = query === undefined ? 'it' : 'some';
   return (
     <>
-      {' '}
-      This list shows the tenant {shownTenant.value}.
+      {query !== undefined && ` This list shows the tenant ${shownTenant.value}.`}
       {tenants.length > 0 && (
         <strong>
-          {tenants.length === 1 ? ' This tenant has some: ' : ' These tenants have some: '}
+          {` ${have} ${what}: `}
           {tenants.map((tenant, at) => [
             at > 0 && ', ',
-            <a key={tenant} href={forTenant(tenant, location.hash)}>
+            <a key={tenant} href={forTenant(tenant, address)}>
               {tenant}
             </a>,
           ])}
           .
         </strong>
       )}
-      {unknown > 0 && ` Other tenants that may have some: ${count(unknown)}.`}
+      {unknown > 0 && ` Further tenants that may have ${what}: ${count(unknown)}. `}
+      {tenants.length === 0 && found !== undefined && others > maxAsked && !isThorough && (
+        <button type="button" onClick={() => setThorough(true)}>
+          Search them
+        </button>
+      )}
     </>
   );
 }

@@ -1,4 +1,4 @@
-/** The search field, and the page of its results. A single result opens at once. `/` moves the focus to the field. */
+/** The search field, and the page of its results. A single result in this tenant opens at once. `/` moves the focus to the field. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { shownTenant } from './access.ts';
 import { find, type Match } from './find.ts';
@@ -60,7 +60,7 @@ async function open(text: string): Promise<void> {
   try {
     const matches = await findAloud(text);
     if (latest !== text) return;
-    pending = matches.length > 1 ? { text, matches } : undefined;
+    pending = matches.length > 1 || matches[0]?.address.startsWith('?tenant=') ? { text, matches } : undefined;
     if (matches.length === 0) said.value = { text: nothing(text), failed: true };
     else location.assign(pending === undefined ? matches[0]!.address : link('search', text));
   } catch (error) {

@@ -4,8 +4,9 @@
  */
 import { computed, signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
+import { defaultTenant } from '../../system/access.ts';
 import type { ListTenantsData } from '../library/generated/api-types.ts';
-import { shownTenant } from './access.ts';
+import { keyTenant, may, shownTenant } from './access.ts';
 import { call } from './api.ts';
 import { refreshes } from './poll.ts';
 import { link, route } from './route.ts';
@@ -28,10 +29,17 @@ export function forTenant(tenant: string | null | undefined, address: string): s
   return isOtherTenant(tenant) ? `?tenant=${tenant}${address}` : address;
 }
 
+/** Stands beside each button that sends or changes jobs. @param tenant null: the button concerns no single tenant */
+export function ActsFor({ tenant = shownTenant.value }: { readonly tenant?: string | null | undefined }) {
+  if (tenant === null || (tenant === keyTenant.value && !isOtherTenant(tenant))) return null;
+  return <strong class="acts-for">for the tenant {tenant}</strong>;
+}
+
 export function TenantSwitch() {
   const { page, id } = route.value;
   // The options are not polled, so that they do not change under the hand. The page itself reports an outage.
   useEffect(() => {
+    if (!may('admin')) return;
     call<ListTenantsData>('GET', '/admin/tenants', { query: { limit: maxTenants } }).then(
       ({ items }) => {
         listed.value = items.map(({ name }) => name);
@@ -39,7 +47,8 @@ export function TenantSwitch() {
       () => undefined,
     );
   }, [page, refreshes.value]);
-  if (!hasSeveralTenants.value) return null;
+  if (!hasSeveralTenants.value)
+    return shownTenant.value === defaultTenant ? null : <p class="tenant">Tenant {shownTenant.value}</p>;
   const isOfOneTenant = id !== undefined && (page === 'jobs' || page === 'batches');
   return (
     <label class="tenant">

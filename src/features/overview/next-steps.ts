@@ -3,6 +3,7 @@
  * for each snapshot and tenant. That may be stale, so the `fix` itself selects the jobs that are safe to retry.
  * If the read is too expensive or fails, an unread failure could come first in an order. The problem then leads to the groups.
  */
+import { holdsBeforeCall } from '../../system/job-values.ts';
 import { say, showAdvice, type Words } from '../advice/say.ts';
 import { type Groups, groupFailures } from '../failures/failures.ts';
 import { maxGroups } from '../failures/max-groups.ts';
@@ -94,7 +95,10 @@ function addStep(found: Problem, groups: Groups | undefined, failure: Failure | 
     withStep('look_only') ?? withStep('search') ?? causes.find(({ passed }) => passed !== null) ?? causes[0];
   if (first === undefined) return found;
   const which = causes.length > 1 && `This is one of ${causes.length} causes in /admin/dead-letter/groups.`;
-  const advised = { ...withAdvice(found, say(which, first.advice)), step: first.advice.step.is };
+  // The title of held jobs has no cause, because its count covers all causes.
+  const hold = causes.find(({ state, reason }) => state === 'held' && holdsBeforeCall.includes(reason ?? ''))?.reason;
+  const title = hold ? `${found.title} ${which ? 'One' : 'The'} cause: ${hold.replaceAll('_', ' ')}.` : found.title;
+  const advised = { ...withAdvice(found, say(which, first.advice)), title, step: first.advice.step.is };
   // The retry of one cause would overtake a failure of another cause in the same order.
   const hasAllCauses = causes.length === ofUpstream.length;
   const canRetryAll = causes.every(

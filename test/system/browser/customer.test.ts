@@ -20,10 +20,9 @@ t.test('a tile leads to its jobs, and the list changes only the filtered ones', 
   await page.addInitScript(`sessionStorage.setItem('sluice-api-key', '${adminKey}')`);
 
   await page.goto(url);
-  await sees('Latest batches of the tenant acme');
-  await page.getByRole('combobox', { name: 'Tenant' }).selectOption('default');
   await sees('Latest batches of the tenant default');
   await page.locator('.figures').getByRole('link', { name: '3', exact: true }).click();
+  await page.locator('main:focus').getByRole('link', { name: 'acme', exact: true }).click();
   await sees('POST /orders · order-2');
   t.equal(page.url(), `${url}/?tenant=acme#/jobs?state=ready`);
 

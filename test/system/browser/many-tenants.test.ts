@@ -1,42 +1,9 @@
 /** An operator of a shared service finds the tenant that floods it, and says which tenants may call an API, in Chromium. */
-import { randomBytes } from 'node:crypto';
-import t, { type Test } from 'tap';
-import { SluiceClient } from '../../../src/clients/library/index.ts';
-import { adminKey, useComposedService } from '../../support/composed-service.ts';
+import t from 'tap';
 import { eventually } from '../../support/eventually.ts';
-import { useUpstream } from '../../support/upstream.ts';
-import { openBrowser } from './browser.ts';
+import { useOperator } from './operator.ts';
 
-async function useOperator(t: Test) {
-  t.setTimeout(300_000);
-  const { url, client } = await useComposedService(
-    t,
-    {},
-    { SLUICE_ENCRYPTION_KEYS: randomBytes(32).toString('base64') },
-  );
-  const api = await useUpstream(t);
-  const visitor = await openBrowser(t, { width: 1100, height: 900 });
-  await visitor.page.addInitScript(`sessionStorage.setItem('sluice-api-key', '${adminKey}')`);
-  const as = (tenant: string) => new SluiceClient({ baseUrl: url, apiKey: adminKey, tenant });
-  return {
-    ...visitor,
-    url,
-    client,
-    api,
-    as,
-    button: (name: string) => visitor.page.getByRole('button', { name, exact: true }),
-    field: (label: string) => visitor.page.getByLabel(label, { exact: true }),
-    tenantsOf: async (name: string) =>
-      (await client.call<{ tenants: string[] }>('GET', `/admin/upstreams/${name}`)).tenants,
-    submit: (tenant: string, jobs: number, defaults: object = {}) =>
-      as(tenant).submitBatch({
-        defaults: { upstream: 'crm', path: `/${tenant}`, ...defaults },
-        items: Array.from({ length: jobs }, (_, n) => ({ idempotency_key: `key-${n}` })),
-      }),
-  };
-}
-
-t.test('among 100 tenants, each number of the overview leads to its jobs', async (t) => {
+t.test('among 100 tenants, each number of the overview leads to a list that names those with such jobs', async (t) => {
   const { url, client, api, as, submit, page, button, sees, inspect, errors } = await useOperator(t);
   await client.putUpstream('crm', api.url, { tenants: ['*'], paused: true });
   await client.putUpstream('mail', api.url);
@@ -60,18 +27,24 @@ t.test('among 100 tenants, each number of the overview leads to its jobs', async
   const { items } = await submit('team-97', 1);
   await as('team-97').call('POST', `/v1/jobs/${items[0]!.job_id}/cancel`);
 
+  const choose = async (tenant: string, filter: string) => {
+    await page.waitForURL(`${url}/?tenant=team-00#/jobs?${filter}`);
+    await page.locator('strong').getByRole('link', { name: tenant }).click();
+    await sees(`POST /${tenant}`);
+    t.equal(page.url(), `${url}/?tenant=${tenant}#/jobs?${filter}`);
+  };
   await open();
   await figure('Waiting').getByText('31').click();
-  await page.waitForURL(/#\/jobs/);
-  t.equal(page.url(), `${url}/?tenant=team-99#/jobs?state=ready`, 'the largest tenant comes first');
+  await choose('team-99', 'state=ready');
   await open();
   await page.getByRole('table', { name: 'APIs' }).getByRole('link', { name: '31' }).click();
-  await page.waitForURL(/#\/jobs/);
-  t.equal(page.url(), `${url}/?tenant=team-99#/jobs?upstream=crm&state=ready`);
+  await choose('team-99', 'upstream=crm&state=ready');
+  // The overview does not name this tenant.
   await open('#/jobs');
   await figure('cancelled').click();
   await page.waitForURL(/state=cancelled/);
-  t.equal(page.url(), `${url}/?tenant=team-97#/jobs?state=cancelled`, 'the overview does not name this tenant');
+  await button('Search them').click();
+  await choose('team-97', 'state=cancelled');
 
   await open();
   await table.getByRole('row', { name: 'team-98 0 4' }).waitFor();

@@ -64,7 +64,7 @@ t.test('an operator creates a key, retries the failures of its tenant, and revok
   t.equal(counted.stdout, '2 jobs to retry\n');
 
   await page.goto(`${url}/#/batches`);
-  await sees('This tenant has no batch. Choose another tenant');
+  await sees('Another tenant has some: acme.');
   await page.getByRole('link', { name: 'Overview' }).click();
   await page
     .locator('.problem', { hasText: /2 jobs.*Card declined/ })
@@ -73,16 +73,17 @@ t.test('an operator creates a key, retries the failures of its tenant, and revok
   await page.waitForURL(/\?tenant=acme#\/dead-letters/);
   await sees('2 jobs: Card declined');
   await tenantSwitch.selectOption('default');
-  await sees('This tenant has some: acme.');
+  await sees('Another tenant has some: acme.');
   await page.getByRole('link', { name: 'acme', exact: true }).click();
   await sees('2 jobs: Card declined');
   await tenantSwitch.selectOption('default');
-  await sees('This tenant has some: acme.');
+  await sees('Another tenant has some: acme.');
   await page.getByLabel('Find a name').pressSequentially('north\n');
+  await page.getByRole('link', { name: 'north in the tenant acme' }).click();
   await page.waitForURL(`${url}/?tenant=acme#/jobs?partition_key=north`);
   await sees('POST /orders · b');
   await tenantSwitch.selectOption('default');
-  await sees('This tenant has some: acme.');
+  await sees('Another tenant has some: acme.');
   await page.getByRole('link', { name: 'Overview' }).click();
   upstream.script({ path: '/orders', answer: {} });
   await button('Retry failed jobs…').click();

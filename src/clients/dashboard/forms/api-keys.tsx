@@ -77,6 +77,7 @@ export function ApiKeys() {
 function Revoke({ id, name, tenant }: ApiKey) {
   return (
     <Action
+      tenant={null}
       ask={async () => (
         <p>
           Sluice will refuse the key “{name}” at once, and you cannot undo that. The jobs of the tenant {tenant}{' '}
@@ -150,7 +151,7 @@ function Created({ apiKey: { name, key }, onDone }: { readonly apiKey: NewApiKey
       </label>
       <div class="buttons">
         {isSecureContext && (
-          <Action main run={copy}>
+          <Action tenant={null} main run={copy}>
             Copy
           </Action>
         )}

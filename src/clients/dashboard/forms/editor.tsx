@@ -116,7 +116,7 @@ export function Delete({ kind, name, next, children }: DeleteProps) {
     return `Deleted ${name}.`;
   };
   return (
-    <Action run={run} ask={async () => <p>{children}</p>}>
+    <Action tenant={null} run={run} ask={async () => <p>{children}</p>}>
       {`Delete the ${kind.word}`}
     </Action>
   );

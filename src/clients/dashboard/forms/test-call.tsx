@@ -5,6 +5,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { duration, indentJson, words } from '../format.ts';
 import { link } from '../route.ts';
 import { State } from '../state.tsx';
+import { ActsFor } from '../tenants.tsx';
 import { Sentence } from '../time.tsx';
 import { Field } from './field.tsx';
 import { Form, type FormState } from './form.tsx';
@@ -43,7 +44,17 @@ export function TestCall({ form, upstream, isNew = false, otherButtons, after }:
 
   return (
     <>
-      <Form form={form} submit="Send the test call" run={run} otherButtons={otherButtons}>
+      <Form
+        form={form}
+        submit="Send the test call"
+        run={run}
+        otherButtons={
+          <>
+            <ActsFor />
+            {otherButtons}
+          </>
+        }
+      >
         <div class="row">
           <Field form={form} name="/method" kind="choice" label="Method" options={methods} initial="GET" />
           <Field form={form} name="/path" label="Path" placeholder="/" />

@@ -23,6 +23,7 @@ import { link, type Route } from '../route.ts';
 import { type Column, Table } from '../table.tsx';
 import { At } from '../time.tsx';
 import { type Answer, readAnswer, undecided } from './answer.ts';
+import { HeldBeforeCall } from './before-call.tsx';
 import { firstCallAt } from './calls.ts';
 import { listAsCsv } from './own-list.ts';
 import { RecordsForm } from './records-form.tsx';
@@ -46,7 +47,7 @@ export function Held({ filter }: { readonly filter: Route['query'] }) {
       <div class="headline">
         <h1>Decide {state} calls</h1>
         <p>
-          Sluice cannot tell whether the API has applied these calls. The API’s own records can. With{' '}
+          Sluice cannot tell whether the API has applied a call in doubt. The API’s own records can. With{' '}
           <code>lookups</code> in the API’s definition, Sluice finds the record of a create by itself, and needs no
           person.
         </p>
@@ -58,13 +59,16 @@ export function Held({ filter }: { readonly filter: Route['query'] }) {
         ]}
       />
       <Loaded from={polled}>
-        {(jobs) =>
-          jobs.length === 0 ? (
-            <p class="empty">No {state} call is left to decide here.</p>
-          ) : (
-            <Calls jobs={jobs} answers={answers} />
-          )
-        }
+        {(jobs) => {
+          const inDoubt = jobs.filter(mayHaveTakenEffect);
+          return (
+            <>
+              {jobs.length === 0 && <p class="empty">No {state} call is left to decide here.</p>}
+              {state === 'held' && <HeldBeforeCall jobs={jobs} />}
+              {inDoubt.length > 0 && <Calls jobs={inDoubt} answers={answers} />}
+            </>
+          );
+        }}
       </Loaded>
     </>
   );
@@ -78,7 +82,7 @@ async function readHeld({
   ...filter
 }: Route['query']): Promise<JobSummary[]> {
   const jobs = (await readMatching({ ...filter, state, ...(state !== 'held' && { in_doubt: 'true' }) }))
-    .filter((job) => mayHaveTakenEffect(job) && (reason === undefined || job.reason === reason))
+    .filter((job) => reason === undefined || job.reason === reason)
     .reverse();
   if (batchId === undefined) return jobs;
   const labels = new Map<string, string | null>();

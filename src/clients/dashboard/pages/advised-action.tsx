@@ -24,12 +24,14 @@ export function AdvisedAction({ advised, state }: { readonly advised: Advised; r
       </GroupAction>
     );
   const result = `1 job ${effect}.`;
+  const headers = { ...request.headers } as Record<string, string>;
   const run = async () => {
-    await call(method, path, { body, headers: { ...request.headers } as Record<string, string> });
+    await call(method, path, { body, headers });
     return result;
   };
   return (
     <Action
+      tenant={headers['Sluice-Tenant']}
       main={when === null}
       ask={async () => (
         <p>

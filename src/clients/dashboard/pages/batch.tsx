@@ -22,6 +22,7 @@ import { type Warned, withWarnings } from '../warnings.ts';
 import { Callbacks } from './callbacks.tsx';
 import { FailureGroups } from './failure-groups.tsx';
 import { nameOf } from './label.tsx';
+import { isMissing, NotHere } from './not-here.tsx';
 import { Cure, useAllProblems } from './problems.tsx';
 import { JudgeAgain, ProposedRule } from './proposed-rule.tsx';
 import { isSingleCall } from './single-call.ts';
@@ -31,6 +32,7 @@ const Job = onDemand(async () => (await import('./job.tsx')).Job);
 export function Batch({ id, filter }: { readonly id: string; readonly filter: Readonly<Record<string, string>> }) {
   const path = `/v1/batches/${id}`;
   const polled = usePolled<BatchProgress>(path);
+  if (isMissing(polled)) return <NotHere kind="batch" path={path} />;
   if (polled.data !== undefined && isSingleCall(polled.data)) return <OnlyJob path={path} />;
   return (
     <>
@@ -263,6 +265,7 @@ function Download({ path, batch: { batch_id, jobs } }: { readonly path: string; 
   if (jobs.succeeded + jobs.failed === 0) return null;
   return (
     <Action
+      tenant={null}
       run={async () => {
         await download(`${path}/answers`, `answers-${batch_id}.ndjson`, 'application/x-ndjson');
         return 'Saved the answers, one JSON line for each item.';

@@ -6,11 +6,11 @@ import { call } from '../api.ts';
 import { Filters, useNames } from '../filters.tsx';
 import { count, counted, percent, shortId } from '../format.ts';
 import { List } from '../list.tsx';
+import { InOtherTenants } from '../other-tenants.tsx';
 import { hasUnsentItems, ProgressBar, sharesOf } from '../progress.tsx';
 import { link } from '../route.ts';
 import { type Detail, JobState, State, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
-import { hasSeveralTenants } from '../tenants.tsx';
 import { Ago, Until } from '../time.tsx';
 import { LastCall } from './job-columns.tsx';
 import { callOf } from './label.tsx';
@@ -35,17 +35,20 @@ export function Batches({ filter }: { readonly filter: Readonly<Record<string, s
           caption="Batches, newest first"
           columns={batchColumns('full')}
           keyOf={(batch) => batch.batch_id}
-          empty={Object.keys(filter).length > 0 ? 'No batch fits these filters.' : noBatchText()}
+          empty={Object.keys(filter).length > 0 ? 'No batch fits these filters.' : <NoBatch />}
         />
       </section>
     </>
   );
 }
 
-export function noBatchText(): string {
-  return hasSeveralTenants.value
-    ? 'This tenant has no batch. Choose another tenant in the menu.'
-    : 'No batch yet. Run a table, or submit one from your program.';
+export function NoBatch() {
+  return (
+    <>
+      No batch yet. Run a table, or submit one from your program.
+      <InOtherTenants path="/v1/batches" query={{}} address={link('batches')} />
+    </>
+  );
 }
 
 /** More upstreams are only counted. */

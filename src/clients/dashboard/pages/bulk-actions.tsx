@@ -5,7 +5,7 @@ import { signsOfEffect } from '../../../system/effect-question.ts';
 import { SluiceError } from '../../library/errors.ts';
 import type { JobSummary, Redriven } from '../../library/generated/api-types.ts';
 import { inDoubtNote, mayHaveTakenEffect } from '../../library/held-jobs.ts';
-import { may, shownTenant } from '../access.ts';
+import { may } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call, needsKey } from '../api.ts';
 import { count, counted } from '../format.ts';
@@ -13,7 +13,6 @@ import { problemText, said } from '../notice.tsx';
 import { readAll } from '../read-page.ts';
 import type { Route } from '../route.ts';
 import { unsuccessful } from '../state.tsx';
-import { hasSeveralTenants } from '../tenants.tsx';
 import { overtakenNote } from './group-action.tsx';
 import { MayRepeat } from './held-calls.tsx';
 import { canRetry, isActionable, maxJobs } from './job-actions.ts';
@@ -87,7 +86,6 @@ function Plan({ verb, jobs, byState }: PlanProps) {
       <p>
         {counts.join(' and ')} {verbs[verb].effect}. Keep this tab open until it shows the result.
       </p>
-      {hasSeveralTenants.value && <p>This applies only to the tenant {shownTenant.value}.</p>}
       {verb === 'retry' && endedInDoubt > 0 && (
         <p>
           <strong>{counted(endedInDoubt, 'job')} ended in doubt.</strong> {inDoubtNote} {signsOfEffect()}

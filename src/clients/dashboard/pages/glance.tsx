@@ -4,7 +4,6 @@ import { counted, duration, shortCount } from '../format.ts';
 import { link } from '../route.ts';
 import { type Detail, State, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
-import { JobCount } from '../tenant-with-work.tsx';
 
 export type UpstreamGlance = Overview['upstreams'][number];
 export type WindowGlance = Overview['windows'][number];
@@ -37,7 +36,7 @@ export function StoppedAccounts({ upstream, stopped_accounts: stopped }: Upstrea
 }
 
 export function Waiting({ upstream, waiting_jobs: jobs }: UpstreamGlance) {
-  return jobs === 0 ? <>0</> : <JobCount jobs={jobs} filter={{ upstream, state: 'ready' }} />;
+  return jobs === 0 ? <>0</> : <a href={link('jobs', null, { upstream, state: 'ready' })}>{shortCount(jobs)}</a>;
 }
 
 export function windowColumns(detail: Detail): Column<WindowGlance>[] {

@@ -62,7 +62,12 @@ export function GroupAction({ children, request, effect, note, main = false }: G
     );
   };
   return (
-    <Action main={main} ask={ask} run={async () => `${counted((await send(false)).changed, 'job')} ${effect}.`}>
+    <Action
+      tenant={headers['Sluice-Tenant']}
+      main={main}
+      ask={ask}
+      run={async () => `${counted((await send(false)).changed, 'job')} ${effect}.`}
+    >
       {children}
     </Action>
   );

@@ -7,7 +7,6 @@ import { shortCount } from '../format.ts';
 import { usePolled } from '../poll.ts';
 import { link, type Route } from '../route.ts';
 import { State } from '../state.tsx';
-import { JobCount } from '../tenant-with-work.tsx';
 import { hasSeveralTenants } from '../tenants.tsx';
 
 export function JobCounts({ filter: { batch_id, state: _, ...others } }: { readonly filter: Route['query'] }) {
@@ -27,11 +26,9 @@ export function JobCounts({ filter: { batch_id, state: _, ...others } }: { reado
                 <State is={state} />
               </dt>
               <dd>
-                {batch_id === undefined ? (
-                  <JobCount jobs={jobs[state]} filter={{ state }} />
-                ) : (
-                  <a href={link('batches', batch_id, { state })}>{shortCount(jobs[state])}</a>
-                )}
+                <a href={link(batch_id === undefined ? 'jobs' : 'batches', batch_id, { state })}>
+                  {shortCount(jobs[state])}
+                </a>
               </dd>
             </div>
           ))}

@@ -17,6 +17,7 @@ import { canRetry, isActionable } from './job-actions.ts';
 import { Retry } from './job-retry.tsx';
 import { callOf, nameOf } from './label.tsx';
 import { NewKeyActions } from './new-key.tsx';
+import { isMissing, NotHere } from './not-here.tsx';
 import { isSingleCall } from './single-call.ts';
 import { callsShown, Timeline } from './timeline.tsx';
 
@@ -24,6 +25,7 @@ export function Job({ id }: { readonly id: string }) {
   const path = `/v1/jobs/${id}`;
   const polled = usePolled<JobData>(path, { last_attempts: callsShown + 1 });
   const { data: batch } = usePolled<BatchProgress>(polled.data && `/v1/batches/${polled.data.batch_id}`);
+  if (isMissing(polled)) return <NotHere kind="job" path={path} />;
   return (
     <Loaded from={polled}>
       {(job) => (

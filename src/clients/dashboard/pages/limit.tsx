@@ -120,23 +120,28 @@ function Audit({ path, partitionKey }: { readonly path: string; readonly partiti
     <section>
       <h2>Audit</h2>
       <p class="soft">
-        Counts the recorded send times of the last hour again, independently of the limit’s own counter.
+        Counts the recorded send times again, independently of the limit’s own counter. It goes back one hour, but not
+        beyond the last change of the limit.
       </p>
       {audit !== undefined && (
         <p>
-          At most {count(audit.max_starts)} starts in any {audit.per} s
-          {audit.bound !== null && (
+          Since <At time={audit.since} />:{' '}
+          {audit.at === null
+            ? 'no call to count.'
+            : `at most ${counted(audit.max_starts, 'start')} in any ${audit.per} s`}
+          {audit.at !== null && audit.bound !== null && (
             <>
               ; the bound is {count(audit.bound)}.{' '}
               <State
                 is={audit.max_starts <= audit.bound ? 'succeeded' : 'failed'}
-                word={audit.max_starts <= audit.bound ? 'kept' : 'exceeded'}
+                word={audit.max_starts <= audit.bound ? 'kept since then' : 'exceeded'}
               />
             </>
           )}
         </p>
       )}
       <Action
+        tenant={null}
         run={async () => {
           result.value = await call('GET', `${path}/audit`, { query: { partition_key: partitionKey } });
           return 'The audit is complete.';

@@ -166,6 +166,7 @@ export function PauseButton({ kind, name, closed, partitionKey, condition }: Pau
   const body = partitionKey == null ? undefined : { partition_key: partitionKey };
   return (
     <Action
+      tenant={null}
       ask={!closed && hasSeveralTenants.value ? askForAllTenants(name) : askIfCooling(condition)}
       run={async () => {
         const response = await call<Warned>('POST', `/admin/${kind}/${encodeURIComponent(name)}/${verb}`, { body });

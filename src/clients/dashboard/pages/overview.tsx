@@ -9,16 +9,15 @@ import type {
 } from '../../library/generated/api-types.ts';
 import { shownTenant } from '../access.ts';
 import { Activity } from '../activity.tsx';
-import { count, counted } from '../format.ts';
+import { count, counted, shortCount } from '../format.ts';
 import { Failure, Loaded, problemText } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { readPage } from '../read-page.ts';
 import { link } from '../route.ts';
 import { Shape } from '../state.tsx';
 import { Table } from '../table.tsx';
-import { JobCount } from '../tenant-with-work.tsx';
 import { hasSeveralTenants } from '../tenants.tsx';
-import { batchColumns, noBatchText } from './batches.tsx';
+import { batchColumns, NoBatch } from './batches.tsx';
 import { upstreamColumns, windowColumns } from './glance.tsx';
 import { Problems } from './problems.tsx';
 import { WaitingTenants } from './waiting-tenants.tsx';
@@ -56,9 +55,7 @@ export function Overview() {
         </p>
       )}
       <Figures {...data} />
-      {hasSeveralTenants.value && (
-        <p class="under">These numbers count all tenants. Each leads to a tenant that has such jobs.</p>
-      )}
+      {hasSeveralTenants.value && <p class="under">These numbers count all tenants.</p>}
       <WaitingTenants {...data} />
       <Activity />
       <div class="pair">
@@ -123,7 +120,7 @@ function Empty(data: OverviewData) {
   );
 }
 
-function Figures({ jobs, workers, tenants }: OverviewData) {
+function Figures({ jobs, workers }: OverviewData) {
   const figures = [
     ['Waiting', 'ready', 'due now'],
     ['Running', 'running', `in ${counted(workers.slots, 'worker slot')}`],
@@ -136,7 +133,7 @@ function Figures({ jobs, workers, tenants }: OverviewData) {
         <div key={name}>
           <dt>{name}</dt>
           <dd>
-            <JobCount jobs={jobs[state]} filter={{ state }} tenants={tenants} /> <span class="note">{note}</span>
+            <a href={link('jobs', null, { state })}>{shortCount(jobs[state])}</a> <span class="note">{note}</span>
           </dd>
         </div>
       ))}
@@ -158,7 +155,7 @@ function LatestBatches() {
             columns={batchColumns('brief')}
             items={items}
             keyOf={({ batch_id }) => batch_id}
-            empty={noBatchText()}
+            empty={<NoBatch />}
           />
         )}
       </Loaded>

@@ -120,13 +120,17 @@ function stateOf({ kind, needs_action, until }: OverviewProblem): StateName {
 export function Cure({ problem, condition }: FoundProps) {
   const { cure, needs_action } = problem;
   const page = curePage(problem);
-  if (page === undefined) return <Request problem={problem} condition={condition} main={needs_action} />;
+  if (page === undefined && problem.fix === null) return null;
   return (
     <div class="buttons">
-      {cure!.action === 'upstream_settings' && <Request problem={problem} condition={condition} main={false} />}
-      <a class={needs_action ? 'button main' : 'button'} href={forTenant(problem.tenant, page)}>
-        {cure!.label}
-      </a>
+      {(page === undefined || cure!.action === 'upstream_settings') && (
+        <Request problem={problem} condition={condition} main={page === undefined && needs_action} />
+      )}
+      {page !== undefined && (
+        <a class={needs_action ? 'button main' : 'button'} href={forTenant(problem.tenant, page)}>
+          {cure!.label}
+        </a>
+      )}
     </div>
   );
 }
@@ -178,6 +182,7 @@ function Request({ problem, condition, main }: FoundProps & { readonly main: boo
     );
   return (
     <Action
+      tenant={headers['Sluice-Tenant'] ?? null}
       main={main}
       ask={askFirst({ problem, condition })}
       run={async () => {

@@ -58,7 +58,7 @@ export function AddRule({ next, children, ...proposal }: AddRuleProps) {
     </>
   );
   return (
-    <Action ask={ask} run={run}>
+    <Action tenant={null} ask={ask} run={run}>
       {children}
     </Action>
   );

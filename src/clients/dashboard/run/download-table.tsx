@@ -28,7 +28,7 @@ export function DownloadTable({ batch }: { readonly batch: { readonly batch_id: 
     }
   };
   return (
-    <Action main run={run}>
+    <Action tenant={null} main run={run}>
       {share.value === undefined ? 'Download the table' : `Writing the table: ${percent(share.value)}`}
     </Action>
   );

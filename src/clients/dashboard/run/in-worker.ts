@@ -1,6 +1,6 @@
 /** Runs each task in a worker of its own, so that the page stays responsive and can end a task at any moment. */
 import { FileError } from '../../../system/text-file/file-error.ts';
-import { apiKey, baseUrl, chosenTenant, needsKey } from '../api.ts';
+import { apiKey, askForKey, baseUrl, chosenTenant } from '../api.ts';
 import type { Order, Report, Step, Tasks } from './tasks.ts';
 
 export function inWorker<Name extends keyof Tasks>(
@@ -16,7 +16,7 @@ export function inWorker<Name extends keyof Tasks>(
     worker.onmessage = ({ data }: MessageEvent<Report>) => {
       if ('step' in data) return onStep(data.step);
       if ('result' in data) return resolve(data.result as ReturnType<Tasks[Name]>);
-      if (data.status === 401) needsKey.value = true;
+      if (data.status === 401) askForKey(data.failure);
       reject(
         data.sentences
           ? new FileError(data.sentences)

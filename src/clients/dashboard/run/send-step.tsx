@@ -7,6 +7,7 @@ import { counted, duration } from '../format.ts';
 import { Failure } from '../notice.tsx';
 import { FailureGroups } from '../pages/failure-groups.tsx';
 import { link } from '../route.ts';
+import { ActsFor } from '../tenants.tsx';
 import { forgetSent, hasQuestions, isSending, send } from './draft.ts';
 import { inPageWords } from './option-words.ts';
 import { Questions } from './questions.tsx';
@@ -35,9 +36,12 @@ export function SendStep({ plan, calls, packedCalls, notes, doubts, requests, se
       <Questions doubts={doubts} />
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
       {requests.length > 0 && <pre tabIndex={0}>{requests.join('\n')}</pre>}
-      <button type="button" class="main" aria-disabled={isSending() || hasQuestions()} onClick={send}>
-        {calls === 0 ? 'Continue without a call' : `Send ${sending}`}
-      </button>
+      <div class="buttons">
+        <button type="button" class="main" aria-disabled={isSending() || hasQuestions()} onClick={send}>
+          {calls === 0 ? 'Continue without a call' : `Send ${sending}`}
+        </button>
+        <ActsFor />
+      </div>
       {hasQuestions() && <p class="under">Answer the questions above first.</p>}
       <Status of="send" />
     </Appearing>

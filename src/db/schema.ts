@@ -609,7 +609,10 @@ export const batchFiles = sluice.table(
   (t) => [primaryKey({ name: 'batch_files_pkey', columns: [t.batchId, t.part] })],
 );
 
-/** Which calls wrote a result table. Retention leaves these rows; src/features/runs limits their number. */
+/**
+ * Which calls wrote a result table. Retention leaves these rows; src/features/runs limits their number. A run without a service
+ * also keeps the digests of its earlier secrets here (src/clients/spreadsheet/commands/local/earlier-secrets.ts).
+ */
 export const runRecords = sluice.table(
   'run_records',
   {

@@ -1,6 +1,6 @@
 /**
  * What the states of a batch do not say: suspect successes, refusals in disguise, repeated calls, refused items, and calls that
- * may have taken effect. All commands print the same notes, and none of them changes an exit code.
+ * may have taken effect. All commands print the same notes.
  */
 
 import { signsOfEffect } from '../../system/effect-question.ts';

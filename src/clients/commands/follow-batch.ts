@@ -113,9 +113,9 @@ async function byAsking(following: Following, show: ShowBatch, onOutage: OnOutag
 /** The exit code for scripts. */
 export function exitCodeOf(batch: BatchProgress): number {
   if (batch.status !== 'completed' && batch.status !== 'cancelled') return exitCodes.held;
-  const { jobs, status, superseded = 0, abandoned } = batch;
+  const { jobs, status, superseded = 0, abandoned, suspects } = batch;
   const failures = jobs.failed + jobs.expired + jobs.cancelled - superseded;
-  return status === 'completed' && failures === 0 && !abandoned ? exitCodes.ok : exitCodes.notAll;
+  return status === 'completed' && failures + suspects === 0 && !abandoned ? exitCodes.ok : exitCodes.notAll;
 }
 
 /** The advice for a batch whose stream Sluice has closed by itself. Its counts do not show that items are missing. */

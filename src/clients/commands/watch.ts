@@ -14,8 +14,8 @@ Progress goes to stderr, the result to stdout. The result counts unsuccessful jo
 repeated calls, and items that were not accepted.
 
 Exit codes:
-  ${exitCodes.ok}    every job of the batch succeeded
-  ${exitCodes.notAll}    the batch ended, but some jobs failed, were cancelled or expired, or Sluice has closed its broken stream
+  ${exitCodes.ok}    every job of the batch succeeded, and none is suspect
+  ${exitCodes.notAll}    the batch ended, but a job failed, is suspect, was cancelled or expired, or Sluice has closed its broken stream
   ${exitCodes.usage}    wrong arguments or environment
   ${exitCodes.unreachable}    the service could not be reached or is not ready
   ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access

@@ -29,7 +29,7 @@ export { SluiceLostLinesError } from './lost-lines.ts';
 export type { Line, LineSource } from './ndjson.ts';
 export type { Outage, PatienceOptions } from './patience.ts';
 export type { ResultOptions } from './results.ts';
-export type { RunOptions } from './run.ts';
+export { type RunOptions, SluiceRefusedError } from './run.ts';
 export type { StopOptions } from './stops.ts';
 export { LineSubmission, type Lines } from './submit-lines.ts';
 export type { ApiAnswer, ApiRequest, CallOptions, ClientOptions, Query } from './transport.ts';

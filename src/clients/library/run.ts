@@ -8,7 +8,7 @@ import { readAnswers } from './answers.ts';
 import { checkNames } from './known-options.ts';
 import type { LineDefaults, SubmitLinesOptions } from './line-options.ts';
 import { type PatienceOptions, usualPatienceMs } from './patience.ts';
-import { emitWarning } from './process-warning.ts';
+import { emitWarning, withoutControls } from './process-warning.ts';
 import { followStops, type StopOptions, watchesStops } from './stops.ts';
 import { LineSubmission, type Lines } from './submit-lines.ts';
 import type { Transport } from './transport.ts';
@@ -23,7 +23,7 @@ export interface RunOptions
   /** Fields for lines that do not have them. */
   readonly defaults?: LineDefaults | undefined;
   readonly onBatch?: ((batchId: string) => void) | undefined;
-  /** Called for each rejected or conflicting line, which has no answer. Default: the first one causes a process warning. */
+  /** Called for each rejected or conflicting line, which has no answer. Without it, `run` throws a SluiceRefusedError at its end. */
   readonly onRefused?: ((verdict: LineVerdict) => void) | undefined;
   /** When this aborts, `run` returns the answers of all jobs that have ended, and ends. Default: it waits for held jobs too. */
   readonly stopWaiting?: AbortSignal | undefined;
@@ -77,7 +77,8 @@ export async function* runLines(transport: Transport, lines: Lines, options: Run
     });
     // Answers arrive while lines are still sent. If the submission fails, the answers end too.
     const checked = new CheckedLines(stop.signal);
-    const submitted = readVerdicts(submission, checked, onRefused);
+    let firstRefused: LineVerdict | undefined;
+    const submitted = readVerdicts(submission, checked, onRefused ?? ((verdict) => (firstRefused ??= verdict)));
     let failure: { readonly error: unknown } | undefined;
     const fail = (error: unknown) => {
       failure ??= { error };
@@ -100,6 +101,7 @@ export async function* runLines(transport: Transport, lines: Lines, options: Run
         yield line;
       }
       await submitted;
+      if (firstRefused !== undefined) throw new SluiceRefusedError(batchId, firstRefused);
     } catch (error) {
       throw failure === undefined ? error : failure.error;
     }
@@ -169,9 +171,8 @@ async function* answersOf(
 async function readVerdicts(
   submission: LineSubmission,
   checked: CheckedLines,
-  onRefused: RunOptions['onRefused'],
+  onRefused: (verdict: LineVerdict) => void,
 ): Promise<void> {
-  let tell = onRefused ?? warn;
   let hasIgnored = false;
   for await (const verdict of submission) {
     checked.advance(verdict.index + 1);
@@ -180,16 +181,24 @@ async function readVerdicts(
       const text = `Item ${verdict.index} is a duplicate, so Sluice has ignored its ${verdict.ignored.join(', ')}. That may apply to other items too.`;
       emitWarning(text, 'SLUICE_DUPLICATE');
     }
-    if (verdict.verdict !== 'conflict' && verdict.verdict !== 'rejected') continue;
-    tell(verdict);
-    if (onRefused === undefined) tell = () => undefined;
+    if (verdict.verdict === 'conflict' || verdict.verdict === 'rejected') onRefused(verdict);
   }
   for (const warning of submission.warnings) emitWarning(warning, 'SLUICE_DUPLICATE');
 }
 
-function warn({ index, verdict, errors = [] }: LineVerdict): void {
-  const [error] = errors;
-  const why = [verdict, error?.pointer?.replace(/^\/items\/\d+\/?/, ''), error?.message].filter(Boolean).join(': ');
-  const text = `Sluice did not accept item ${index} (${why}), so it gets no answer. Other items may be refused too. To get each, pass onRefused to run.`;
-  emitWarning(text, 'SLUICE_ITEM_REFUSED');
+/** `run` has returned the answers of all accepted items, but the others have none. */
+export class SluiceRefusedError extends Error {
+  readonly batchId: string;
+  /** The verdict of the first rejected or conflicting item. */
+  readonly first: LineVerdict;
+
+  constructor(batchId: string, first: LineVerdict) {
+    const { index, verdict, errors: [error] = [] } = first;
+    const why = [verdict, error?.pointer?.replace(/^\/items\/\d+\/?/, ''), error?.message].filter(Boolean).join(': ');
+    const text = `Sluice did not accept item ${index} (${why}), so it has no answer. Other items may be refused too. To get each, pass onRefused to run.`;
+    super(withoutControls(text));
+    this.name = 'SluiceRefusedError';
+    this.batchId = batchId;
+    this.first = first;
+  }
 }

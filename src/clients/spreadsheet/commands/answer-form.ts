@@ -75,7 +75,7 @@ function bodyOf(line: string): string {
 }
 
 /** The key of a batch line is `custom_id#digest`. */
-function customIdOf(key: string): string {
+export function customIdOf(key: string): string {
   const at = key.lastIndexOf('#');
   return at === -1 ? key : key.slice(0, at);
 }

@@ -11,6 +11,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     'columns',
     'spelling',
     'undone',
+    'secrets',
     'retry',
     'held-done',
     'retry-held',

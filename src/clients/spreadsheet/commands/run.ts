@@ -42,7 +42,7 @@ The plan, doubts and progress go to stderr, the result to stdout.
 
 Exit codes:
   ${exitCodes.ok}    every row has a complete answer in the output
-  ${exitCodes.notAll}    a row was refused or not sent, a call did not succeed, or an answer is incomplete or missing
+  ${exitCodes.notAll}    a row was refused or not sent, a call did not succeed, or an answer is suspect, incomplete or missing
   ${exitCodes.usage}    wrong arguments or environment; a file cannot be read or written, or is larger than a proxy allows; or a doubt stopped the run
   ${exitCodes.unreachable}    the service did not respond for 5 minutes, or none was found at the default address in 30 seconds; or a proxy has dropped rows
   ${exitCodes.refused}    refused: the API key has no access, or the rows differ from the batch that has their key

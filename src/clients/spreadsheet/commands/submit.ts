@@ -64,7 +64,7 @@ Progress and refused lines go to stderr, the result to stdout.
 
 Exit codes:
   ${exitCodes.ok}    every line was accepted or is a duplicate; with --wait: and every job succeeded
-  ${exitCodes.notAll}    a line was rejected or is a conflict; with --wait: or a job failed, was cancelled or expired,
+  ${exitCodes.notAll}    a line was rejected or is a conflict; with --wait: or a job failed, is suspect, was cancelled or expired,
        or Sluice has closed the broken stream
   ${exitCodes.usage}    wrong arguments or environment; or the file cannot be read, is empty, or has a row that cannot be sent; or it is
        larger than a proxy allows; or a doubt stopped it

@@ -31,6 +31,9 @@ import {
 import { hasRows, type OwnItem, type OwnKeys, type PlannedSubmission, submissionKey } from './submission.ts';
 import { findUndoneRows, undoneDoubts } from './undone-rows.ts';
 
+export const unknownAtOutCause =
+  'the result at --out shows a POST as succeeded, but its call is not known here, so this run can repeat it and overwrites its answer';
+
 export interface PlanOptions extends GatherOptions, HeldChoices {
   readonly again?: boolean | undefined;
   readonly undone?: Wishes['undone'];
@@ -45,6 +48,8 @@ export interface PlanOptions extends GatherOptions, HeldChoices {
   readonly key?: string | undefined;
   /** The `repeats` of a run with `again` that has not finished. This plan continues it. */
   readonly unfinishedAgain?: Uint32Array | undefined;
+  /** Is called for each row that gets the answer of an earlier success, instead of a call. */
+  readonly onEarlierAnswer?: ((number: number, startedMs: number) => void) | undefined;
   /** The rows that the result at `--out` shows as succeeded, with the keys that they have as an input. Read only if a POST is new. */
   readonly shownAtOut?: (() => AsyncIterable<{ readonly number: number; readonly key: string }>) | undefined;
 }
@@ -126,7 +131,10 @@ export async function planSubmission(
     knownRows += 1;
     attempts[index] = call!.attempts;
     succeeded[index] = Number(call!.state === 'succeeded');
-    if (succeeded[index]) oldAnswers.add(index, call!);
+    if (succeeded[index]) {
+      oldAnswers.add(index, call!);
+      options.onEarlierAnswer?.(calls.numberOf(index), call!.startedMs);
+    }
     if (call!.hasOtherHeaders && isNamedByKey(call!)) conflicts += 1;
   }
   if (knownRows === 0 && summary.notSent.rekeyed) throw otherKeyColumn(calls, known);
@@ -346,12 +354,10 @@ async function unknownAtOut(
     const row = index === undefined ? undefined : rowAt(index);
     if (row === undefined ? !hasCalls : row.call === undefined && isSent(row.decision)) unknown.add(number);
   }
-  const cause =
-    'the result at --out shows a POST as succeeded, but its call is not known here, so this run can repeat it and overwrites its answer';
   // Up to 1.6.0, the rows after a gap got the answers of later rows.
   const lost = hasCalls
     ? 'If a proxy has dropped rows of that run, the result is wrong: give another name for --out. Otherwise run'
     : 'Run';
   const remedy = sentence`${lost} the command in the folder of the first run, or use that result as the input. To send the rows anew, ${addOption('--again')}`;
-  return unknown.doubts({ cause, remedy });
+  return unknown.doubts({ cause: unknownAtOutCause, remedy });
 }

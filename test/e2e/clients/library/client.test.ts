@@ -70,19 +70,22 @@ t.test('a batch, its items, its jobs, its receipts', async (t) => {
   t.equal((await client.cancelBatch(batchId)).status, 'cancelled');
 });
 
-t.test('run warns once about refused items, unless onRefused gets them', async (t) => {
+t.test('run throws after its last answer if an item was refused, unless onRefused gets it', async (t) => {
   const { client } = await useClient(t);
-  const warnings = t.capture(process, 'emitWarning');
+  const items = ['ap\u009bi', item.upstream].map((upstream, at) => ({ ...item, idempotency_key: `k${at}`, upstream }));
+  await client.submitBatch({ items: items.slice(1) });
+  await client.putReceipt('k1', { status: 201 });
+  const answered: number[] = [];
   const run = async (options = {}) => {
-    const items = ['a', 'b'].map((key) => ({ ...item, idempotency_key: key, upstream: 'ap\u009bi' }));
-    for await (const answer of client.run(items, options)) t.fail(`${answer.index} has an answer`);
-    return warnings.args().map(([text]) => String(text));
+    for await (const { index } of client.run(items, options)) answered.push(index);
   };
-  const [first = '', ...more] = await run();
-  t.match(first, /^Sluice did not accept item 0 \(rejected: .*upstream.*onRefused/);
-  t.notMatch(first, /\p{Cc}/u);
-  t.same(more, []);
-  t.same(await run({ onRefused() {} }), []);
+  await t.rejects(run(), {
+    name: 'SluiceRefusedError',
+    message: /^Sluice did not accept item 0 \(rejected: \P{Cc}*upstream\P{Cc}*onRefused\P{Cc}*$/u,
+    first: { index: 0 },
+  });
+  await run({ onRefused() {} });
+  t.same(answered, [1, 1]);
 });
 
 t.test('definitions and windows', async (t) => {

@@ -18,8 +18,8 @@ import { createLogger, type Logger } from '../../../../system/logger.ts';
 import { UsageError } from '../../../commands/run-client-command.ts';
 import { SluiceClient } from '../../../library/index.ts';
 import { applyPlan } from './apply-plan.ts';
-import { changedSecretsWarning } from './changed-secrets.ts';
 import { forgetConnectionErrors, keepOnlyJobsOf, takeOver } from './earlier-runs.ts';
+import { EarlierSecrets } from './earlier-secrets.ts';
 import { FirstCalls } from './first-calls.ts';
 import { hasLocalDatabase, openLocalDatabase, openToRead } from './local-database.ts';
 import type { LocalPlan } from './plan.ts';
@@ -38,8 +38,7 @@ export interface Local {
   readonly upstream: string;
   /** Applies the rules and the expectation of this run to the stored answers of these jobs. */
   judge(jobIds: AsyncIterable<readonly string[]>): Promise<Judged>;
-  /** Says that earlier answers may be from another account. */
-  readonly secretsWarning: string | undefined;
+  readonly secrets: EarlierSecrets;
   /** What earlier runs have used of the plan's limits. Empty without `onlyReads`. */
   readonly windows: readonly StoredWindow[];
   /** Starts the calls of this batch, and no others. Call it once, after the batch has all its lines. */
@@ -70,7 +69,7 @@ export async function startLocal(
   try {
     let deps!: DefinitionDependencies;
     const valve = new FirstCalls({ keepGoing, clock: systemClock, notifyWorkers: () => deps.notifyWorkers?.() });
-    let secretsWarning: string | undefined;
+    let secrets!: EarlierSecrets;
     let windows: StoredWindow[] = [];
     const windowNames = [...plan.rateLimits.keys()].map((limit) => ({ limit, partitionKey: '' }));
     const runTerms = new Map([[plan.upstream, plan.terms]]);
@@ -83,9 +82,13 @@ export async function startLocal(
           await resumeRestored(deps.database);
         }
         await takeOver(deps);
-        secretsWarning = await changedSecretsWarning(deps.database, plan);
-        if (onlyReads) windows = await readWindows(deps.database, windowNames);
-        else await applyPlan(deps, plan);
+        secrets = await EarlierSecrets.read(deps.database, plan);
+        if (onlyReads) {
+          windows = await readWindows(deps.database, windowNames);
+          return;
+        }
+        await secrets.store();
+        await applyPlan(deps, plan);
       },
     };
     const databaseUrl = database.connectionString;
@@ -97,7 +100,7 @@ export async function startLocal(
       upstream: plan.upstream,
       gaveUp: valve.gaveUp,
       judge: (jobIds) => judgeJobs(deps, jobIds, { tenant: defaultTenant, dryRun: false, runTerms }),
-      secretsWarning,
+      secrets,
       windows,
       async send(batchId) {
         await keepOnlyJobsOf(deps.database, batchId);

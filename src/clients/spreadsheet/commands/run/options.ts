@@ -20,6 +20,7 @@ export interface RunOptions extends LineOptions, FileOptions, LocalFlags, Servic
   readonly heldDone?: RowChoice;
   readonly columns?: 'same' | 'new';
   readonly spelling?: 'new';
+  readonly secrets?: 'same';
   readonly updates?: boolean;
   readonly first?: number;
   readonly strict?: boolean;
@@ -42,6 +43,7 @@ export function runOptions(command: Command): Command {
       ]),
     )
     .addOption(new Option('--spelling <rows>', 'send a row with the key 007 although 7 was sent').choices(['new']))
+    .addOption(new Option('--secrets <account>', 'a changed secret belongs to the same account').choices(['same']))
     .addOption(new Option('--undone <what>', 'a DELETE or POST that a later call has undone').choices(['send', 'keep']))
     .option('--updates', 'the POSTs update records: send a changed row again, as with PATCH')
     .option('--first <calls>', 'send at most this many calls, and leave the other rows to a later run', wholeNumber)
@@ -89,6 +91,7 @@ const withoutService: Partial<Record<Name, string>> = {
   onUnknown: 'A service has on_unknown in the definition of the upstream',
   rule: 'A service has its rules in the definition of the upstream',
   expect: 'With a service, give the upstream a rule with { "empty": true }',
+  secrets: 'A service has its secrets in its definitions',
   database: 'A service has its own database',
   keepGoing: 'A service does not stop after the first failures',
 };
@@ -105,7 +108,7 @@ export function checkOptions(options: RunOptions): void {
         (name) => `${flagOf(name)} needs --to or --preset. ${withoutService[name]}`,
       );
   if (options.again) {
-    for (const name of given(['undone', 'retry', 'retryHeld', 'heldDone', 'columns', 'spelling', 'key'])) {
+    for (const name of given(['undone', 'retry', 'retryHeld', 'heldDone', 'columns', 'spelling', 'secrets', 'key'])) {
       issues.push(`--again sends everything anew, so leave out ${flagOf(name)}`);
     }
   }

@@ -24,6 +24,7 @@ import type { Output } from './output.ts';
 import { ownKeysChooser } from './own-keys.ts';
 import { isSameFile, statOf } from './replace-file.ts';
 import type { Connection, Target } from './target.ts';
+import { unknownLines } from './unknown-lines.ts';
 
 export interface Planning {
   readonly file: string;
@@ -64,6 +65,7 @@ export async function planRun(
   });
   const packedCalls = await packedCallsOf(planning, plan.sending());
   await confirm({ ...planning, calls }, plan, packedCalls);
+  await connection.local?.secrets.accept();
   if (options.again && unfinishedAgain === undefined) await note.write(plan.repeats);
   return { ...plan, isPacked: packedCalls !== undefined };
 }
@@ -117,11 +119,13 @@ async function compare(
 ) {
   const { file, defaults, target, options, view, signal } = planning;
   const { out } = options;
+  const secrets = connection?.local?.secrets;
   const planOptions: PlanOptions = {
     ...options,
     path: target.path,
     name: batchName(file),
     unfinishedAgain,
+    onEarlierAnswer: secrets?.noteAnswer.bind(secrets),
     shownAtOut: out && planning.calls.kind === 'table' ? () => succeededIn(out, planning) : undefined,
   };
   const client = connection?.client;
@@ -134,7 +138,14 @@ async function compare(
     const jobs = earlierJobs({ client: connection.client, calls, defaults, signal }, own, planOptions);
     for (const line of judgedLines(await connection.local.judge(jobs))) view.say(line);
   }
-  return { calls, plan: await planSubmission({ client, calls, defaults, signal }, own, planOptions) };
+  const plan = await planSubmission({ client, calls, defaults, signal }, own, planOptions);
+  const mayRepeatLines = out && calls.kind !== 'table' && !options.again && unfinishedAgain === undefined;
+  const doubts = [
+    ...plan.doubts,
+    ...(secrets && options.secrets !== 'same' ? secrets.doubts() : []),
+    ...(mayRepeatLines ? await unknownLines(out, { client, calls: plan.sending(), defaults, signal }) : []),
+  ];
+  return { calls, plan: { ...plan, doubts } };
 }
 
 function hasRules({ rule, expect }: RunOptions): boolean {

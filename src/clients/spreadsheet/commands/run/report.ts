@@ -51,7 +51,8 @@ export async function reportOf(run: Run, outcome: Outcome, api: string): Promise
     tallyLine({ ...outcome, unanswered, isPacked: run.plan.isPacked }, batch.counts.rejected > 0),
   ];
   if (missing === 0 && !signal.aborted) {
-    if (!batch.abandoned) return { exitCode: exitCodes.ok, result: [written, ...last] };
+    const exitCode = batch.suspects > 0 ? exitCodes.notAll : exitCodes.ok;
+    if (!batch.abandoned) return { exitCode, result: [written, ...last] };
     const newBatch = 'For a new batch, add --key with a new value. That repeats no call.';
     return { exitCode: exitCodes.notAll, result: [...abandonedNote(batch), newBatch, written, ...last] };
   }

@@ -65,10 +65,6 @@ function localTarget(options: RunOptions): Target {
   const method = to?.method ?? options.method;
   const plan = planLocal({ ...options, method, origin: to?.origin, path: to?.path, headers });
   let used: readonly StoredWindow[] = [];
-  const connected = (local: Local, view: ProgressView): Connection => {
-    if (local.secretsWarning !== undefined && !options.again) view.say(local.secretsWarning);
-    return { client: local.client, local };
-  };
   return {
     scope: plan.origin,
     upstream: plan.upstream,
@@ -87,14 +83,14 @@ function localTarget(options: RunOptions): Target {
     async connect(view, signal) {
       const { startLocal } = await import('../local/start-local.ts');
       const local = await startLocal(plan, { keepGoing, say: view.say }, signal);
-      return connected(local, view);
+      return { client: local.client, local };
     },
     async look(view, signal) {
       const { hasData, startLocal } = await import('../local/start-local.ts');
       if (!hasData(plan)) return undefined;
       const local = await startLocal(plan, { onlyReads: true, say: view.say }, signal);
       used = local.windows;
-      return connected(local, view);
+      return { client: local.client, local };
     },
   };
 }

@@ -1,4 +1,4 @@
-/** What a run without a service says about its time, slow answers, certificates and changed secrets. */
+/** What a run without a service says about its time, slow answers and certificates. */
 import { writeFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
@@ -51,17 +51,13 @@ t.test('a dry run counts and names the lowest limit on calls in flight', async (
   t.match(await run(...dry, '--concurrency', '2'), strictly({ stdout: /time: 10 s/, stderr: /by --concurrency 2\./ }));
 });
 
-t.test('later runs know the used quota, and warn once of a changed secret', async (t) => {
+t.test('later runs know the used quota', async (t) => {
   const { run } = await setup(t, await serve(t, (_request, response) => response.end('{}')), 2);
   const withKey = (key: string, ...more: string[]) => run('--rate', '3/day', '--header', `X-Key: ${key}`, ...more);
-  t.notMatch((await withKey('test')).stderr, /another account/);
+  await withKey('test');
   const dry = await withKey('live', '--dry-run', '--again');
   t.match(dry.stdout, /expected time: 24\.\d h/);
   t.match(dry.stderr, /limited by --rate 3\/86400s\./);
-  const live = await withKey('live');
-  t.equal(live.exitCode, 0);
-  t.match(live.stderr, /the header x-key has changed.*another account.*--again.*every POST/);
-  t.notMatch((await withKey('live', '--header', 'Accept: text/plain')).stderr, /another account/);
 });
 
 t.test('a call that exceeds --timeout is held, and the advice names the options', async (t) => {

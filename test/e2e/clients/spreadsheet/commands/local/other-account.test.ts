@@ -1,0 +1,94 @@
+/** A run without a service neither skips rows for the answers of another account, nor repeats the POSTs of another folder. */
+import { createServer } from 'node:http';
+import { join } from 'node:path';
+import { Command } from 'commander';
+import t, { type Test } from 'tap';
+import { UsageError } from '../../../../../../src/clients/commands/run-client-command.ts';
+import { type RunOptions, runOptions } from '../../../../../../src/clients/spreadsheet/commands/run/options.ts';
+import { runFile } from '../../../../../../src/clients/spreadsheet/commands/run.ts';
+import { createTestDatabase } from '../../../../../support/database.ts';
+import { listen } from '../../../../../support/listen.ts';
+
+const files = {
+  'a.csv': 'name\nAda\nBo\n',
+  'b.csv': 'name\nCy\n',
+  'rows.ndjson': '{"name":"Ada"}\n{"name":"Bo"}\n',
+  'items.ndjson': '{"idempotency_key":"a","body":{"n":1}}\n{"idempotency_key":"b","body":{"n":2}}\n',
+  'batch.jsonl': [1, 2].map((n) => `{"custom_id":${n},"method":"POST","url":"/x","body":{"n":${n}}}\n`).join(''),
+};
+
+async function setup(t: Test, answer = '{}') {
+  let calls = 0;
+  const api = createServer((_request, response) => {
+    calls += 1;
+    response.writeHead(200, { 'content-type': 'application/json' }).end(answer);
+  });
+  const to = `http://127.0.0.1:${await listen(t, api)}/x`;
+  const folder = t.testdir(files);
+  const { connectionString } = await createTestDatabase(t);
+  let said: string[] = [];
+  /** Returns the exit code, and the number of calls that the API got. */
+  const run = async (file: string, token: string, ...more: string[]) => {
+    const args = ['--to', to, '--database', connectionString, '--out', join(folder, `out-${file}`)];
+    const command = runOptions(new Command())
+      .exitOverride()
+      .parse([...args, '--header', `X-Key: ${token}`, ...more], { from: 'user' });
+    [calls, said] = [0, []];
+    const view = { show() {}, end() {}, say: (line: string) => void said.push(line) };
+    try {
+      const report = await runFile(join(folder, file), command.opts<RunOptions>(), view, new AbortController().signal);
+      return [report.exitCode, calls];
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+      said.push(error.message);
+      return [2, calls];
+    }
+  };
+  return { run, said: () => said.join('\n') };
+}
+
+for (const file of ['a.csv', 'items.ndjson']) {
+  t.test(`${file}: answers of another token stop each run, until --again sends the rows`, async (t) => {
+    const { run, said } = await setup(t);
+    t.same(await run(file, 'test'), [0, 2]);
+    t.same(await run(file, 'live'), [2, 0]);
+    t.match(said(), /the header x-key has changed.*another account.*--secrets same.*--again.*every POST/);
+    t.same(await run(file, 'live'), [2, 0], 'the stopped run has settled nothing');
+    t.same(await run(file, 'test'), [0, 0], 'the first token still owns its answers');
+    t.same(await run(file, 'live', '--again'), [0, 2]);
+    t.same(await run(file, 'live', '--header', 'Accept: text/plain'), [0, 0]);
+  });
+}
+
+t.test('a run of new rows needs no option, and does not settle the answers of another file', async (t) => {
+  const { run, said } = await setup(t);
+  await run('a.csv', 'old');
+  t.same(await run('b.csv', 'new'), [0, 1]);
+  t.same(await run('b.csv', 'new'), [0, 0]);
+  await run('a.csv', 'new', '--dry-run', '--secrets', 'same');
+  await run('a.csv', 'new', '--dry-run');
+  t.match(said(), /another account/);
+  t.same(await run('a.csv', 'new'), [2, 0]);
+  t.same(await run('a.csv', 'new', '--secrets', 'same'), [0, 0]);
+  t.same(await run('a.csv', 'new'), [0, 0], 'once is enough');
+});
+
+for (const file of ['a.csv', 'rows.ndjson', 'items.ndjson', 'batch.jsonl']) {
+  t.test(`${file}: another data directory with the same --out repeats no POST unasked`, async (t) => {
+    const { run, said } = await setup(t);
+    const elsewhere = ['--database', (await createTestDatabase(t)).connectionString];
+    t.same(await run(file, 'key'), [0, 2]);
+    t.same(await run(file, 'key', ...elsewhere), [2, 0]);
+    t.match(said(), /the result at --out shows a POST as succeeded.*folder of the first run/);
+    t.same(await run(file, 'key'), [0, 0]);
+    t.same(await run(file, 'key', ...elsewhere, '--again'), [0, 2]);
+  });
+}
+
+t.test('a suspect answer gives the exit code 1, until the printed rule calls it harmless', async (t) => {
+  const { run, said } = await setup(t, '{"ok":false}');
+  t.same(await run('a.csv', 'key'), [1, 2]);
+  t.same(await run('a.csv', 'key'), [1, 0]);
+  const [, rule] = /If it is harmless, add instead: --rule '(.*)'/.exec(said())!;
+  t.same(await run('a.csv', 'key', '--rule', rule!), [0, 0]);
+});

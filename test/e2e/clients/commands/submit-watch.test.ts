@@ -1,5 +1,6 @@
 /** `sluice submit` and `sluice watch` as processes, against a service of this process: what they say, and their exit codes. */
 import { appendFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -8,6 +9,7 @@ import { createTestApp } from '../../../support/app.ts';
 import { jobIds } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { useIntake } from '../../../support/intake.ts';
+import { listen } from '../../../support/listen.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 import { startProgram } from '../../../support/program.ts';
 import { stopLaneOf } from '../../../support/stops.ts';
@@ -51,6 +53,20 @@ t.test('a file is submitted and followed; the same command again is the same bat
   t.equal(await intake.count('batches'), 1);
   const watched = await run('watch', result.batch_id).ended;
   t.same([watched.code, watched.stdout], [0, `batch ${result.batch_id} completed: 50 succeeded\n`]);
+});
+
+t.test('submit --wait and watch exit with 1 after a 200 that looks like an error', async (t) => {
+  const { intake, run, file } = await useService(t);
+  const api = createServer((_request, response) => response.end('{"ok":false}'));
+  await intake.putUpstream('api', {
+    base_url: `http://127.0.0.1:${await listen(t, api)}`,
+    allow_private_addresses: true,
+  });
+  await startWorker(t, { ...intake, awake: true });
+  const path = await file('calls.ndjson', lineOf(1));
+  const submitted = await run('submit', path, '--upstream', 'api', '--wait', '--json').ended;
+  t.match(submitted, strictly({ code: 1, stderr: containing('1 suspect success') }));
+  t.equal((await run('watch', JSON.parse(submitted.stdout).batch_id).ended).code, 1);
 });
 
 t.test('a table is submitted with its templates, and a dry run before it stores nothing', async (t) => {

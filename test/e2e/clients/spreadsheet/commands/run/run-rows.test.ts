@@ -117,7 +117,7 @@ t.test('suspect successes are shown with their rows and a rule, also by a run th
   for (const last of ['sent 4 calls', 'sent nothing']) {
     said.length = 0;
     const output = /^1,OVER_QUERY_LIMIT,succeeded,200,suspect: \/status looks like an error.*\n2,fine,succeeded,200,$/m;
-    t.match(await run(table), strictly({ exitCode: 0, last: containing(last), output }));
+    t.match(await run(table), strictly({ exitCode: 1, last: containing(last), output }));
     const notes = said.join('\n');
     t.match(
       notes,

@@ -48,10 +48,6 @@ t.test('jobs that an exclusion holds show that cause on the overview and among t
   const { batch_id } = await submit('ads', 2);
   await client.call('PATCH', '/admin/upstreams/crm', { body: { tenants: ['hr'], paused: false } });
   await eventually('the holds', async () => (await as('ads').getBatch(batch_id)).jobs.held === 2);
-  for (const x of ['', 'dead-letters', `batches/${batch_id}`, 'jobs?state=held']) {
-    await page.goto(`${url}/?tenant=ads#/${x}`);
-    await page.waitForTimeout(1500);
-    await page.screenshot({ path: `/tmp/dash174/held-${x.slice(0, 4)}.png`, fullPage: true });
 
   await page.goto(`${url}/?tenant=ads`);
   await sees('2 jobs for crm need your decision. The cause: tenant not allowed.');

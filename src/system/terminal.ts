@@ -112,11 +112,6 @@ export function isTerminal(output: Output | number): boolean {
   return typeof output === 'number' ? isatty(output) : process[output].isTTY === true;
 }
 
-/** Whether a person sees a question, and stdin is free for the reply. */
-export function canAsk(): boolean {
-  return isTerminal(0) && isTerminal('stderr') && process.stdin.readable;
-}
-
 /** Returns the next line of stdin, which is empty at its end. Throws the reason of the signal. */
 export async function ask(question: string, signal: AbortSignal): Promise<string> {
   print(question, 'stderr');

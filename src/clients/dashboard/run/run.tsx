@@ -17,12 +17,7 @@ const marks = [
   ['.', 'point: 1,234.5'],
   [',', 'comma: 1.234,5'],
 ] as const;
-const empties = [
-  ['', 'not chosen: a PUT or PATCH asks'],
-  ['omit', 'omit: leave the member out'],
-  ['null', 'null: send null'],
-  ['keep', 'keep: send an empty text'],
-] as const;
+const empties = [['', 'Ask for a PUT or PATCH'], ...choices.empty] as const;
 
 export function Run({ upstream }: { readonly upstream: string | undefined }) {
   const upstreams = useUpstreamNames();

@@ -20,8 +20,7 @@ export function quotedSpelling(cell: string): string {
 
 /** Only in a cell that is otherwise ASCII, because other scripts and emoji need such characters. */
 export function hasHiddenCharacter(cell: string): boolean {
-  const seen = cell.replace(invisible, '');
-  return seen !== cell && /^\p{ASCII}*$/u.test(seen);
+  return cell.search(invisible) !== -1 && /^\p{ASCII}*$/u.test(cell.replace(invisible, ''));
 }
 
 function plainText(cell: string): string {

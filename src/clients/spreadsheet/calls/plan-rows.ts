@@ -3,7 +3,7 @@
 import { quoted } from '../../../system/errors.ts';
 import { option, type Sentence, sentence, textOf } from '../../../system/text-file/sentence.ts';
 import { ConflictingRows } from '../doubts/conflicting-rows.ts';
-import { RequestDoubts } from '../doubts/request-doubts.ts';
+import { requestChecks } from '../doubts/request-doubts.ts';
 import { type CallOptions, type Calls, emptyModes, type RowItem } from './calls.ts';
 import { isExactNumber } from './cell-values.ts';
 import { Digest } from './digest.ts';
@@ -30,10 +30,11 @@ export async function planRows(
   const marks = await decimalMarks(source, maker.placeholders, options.decimal, signal);
   const [problems, numbers, digest] = [new Problems(), new NumberList(), new Digest()];
   const [keys, keyCells] = [new FirstIndexes(), new FirstIndexes()];
-  const doubtful = new RequestDoubts(maker);
+  const checks = requestChecks(maker, options, unit === 'row');
   const conflicting = new ConflictingRows(maker, options);
   const shortKeys = new TextList();
   const unfiltered = new Set<number>();
+  const wholeFilter = maker.filter?.isWholeDelete && !options.emptyQuery ? maker.filter.cells : undefined;
   let hasVariants = false;
 
   /** Why the row cannot be sent beside an earlier one; null: it can. */
@@ -57,11 +58,9 @@ export async function planRows(
       const item = maker.itemOf(row, marks);
       digest.add(`${item.text}\n`);
       if (item.keyCell !== undefined) shortKeys.push(item.keyCell.slice(0, shortKeyLength));
-      maker.refuseFlattened(row, item);
       conflicting.look(item);
-      const gaps = options.emptyQuery === undefined ? maker.emptyFilterCells(row) : [];
-      if (maker.filter?.isWholeDelete && gaps.length === maker.filter.cells.length) unfiltered.add(numbers.length - 1);
-      doubtful.look(row, item, gaps);
+      checks.look(row.number, item);
+      if (wholeFilter?.every((cell) => row.cell(cell).text.trim() === '')) unfiltered.add(numbers.length - 1);
       hasVariants ||= maker.method === 'POST' && (item.hasEmpty || Boolean(row.otherReadings?.().length));
       const clash = clashOf(item, row.number);
       if (clash !== null) problems.add(clash);
@@ -101,13 +100,11 @@ export async function planRows(
       index += 1;
     }
   }
-  // In JSON, an empty value is written on purpose.
-  const isEmptySettled = options.empty !== undefined || unit === 'line';
   return {
     total: numbers.length,
     distinct: keys.size,
     defaults: {},
-    doubts: [...doubtful.doubts(isEmptySettled), ...(await conflicting.doubts(numberedItems()))],
+    doubts: [...checks.doubts(), ...(await conflicting.doubts(numberedItems()))],
     ...(hasVariants && { emptyVariants }),
     ...(unfiltered.size > 0 && { lostFilters: unfiltered }),
     ...(options.keyColumn !== undefined && { keyCells: readKeyCells, shortKeyOf: (index) => shortKeys.at(index) }),

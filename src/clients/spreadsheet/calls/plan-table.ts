@@ -2,7 +2,7 @@
 
 import { FileError } from '../../../system/text-file/file-error.ts';
 import { doubtSentence } from '../doubts/doubt.ts';
-import { RowDoubts } from '../doubts/row-doubts.ts';
+import { tableChecks } from '../doubts/row-doubts.ts';
 import { findOwnColumns, type OwnColumns, type ResultInput, shownStates, stateIn } from '../result/own-columns.ts';
 import { columnKey, type Table } from '../table/table.ts';
 import { type CallTable, callTable } from './call-table.ts';
@@ -30,12 +30,12 @@ export async function planCallTable(
 ): Promise<Calls> {
   const maker = new RowItems(options);
   maker.refuseDoubleBraces(table.columns);
-  const doubts = new RowDoubts(table, usedColumns(table, maker), options.apostrophes ? [] : own?.written);
+  const checks = tableChecks(table, options, usedColumns(table, maker), own?.written);
   const states = new NumberList();
   let readings = 0;
   async function* firstReading() {
     for await (const row of table.rows()) {
-      doubts.look(row);
+      checks.look(row.number, row);
       if (own !== undefined) states.push(shownStates.indexOf(stateIn(row.cells[own.start]!)));
       yield row;
     }
@@ -45,13 +45,13 @@ export async function planCallTable(
   const rows = await planRows(source, maker, options, signal).catch((cause: unknown) => {
     if (!(cause instanceof FileError)) throw cause;
     // They can be why a row is refused, and deleting that row would hide them.
-    throw new FileError([...cause.sentences, ...doubts.readingDoubts(options).map(doubtSentence)], { cause });
+    throw new FileError([...cause.sentences, ...checks.doubts().map(doubtSentence)], { cause });
   });
   if (rows.total === 0) {
     const which = options.rows === 'visible' ? 'visible rows' : 'rows';
     throw new FileError(`it has no ${which} below its header in row ${table.headerRow}`);
   }
-  const calls: Calls = { kind: 'table', table, options, ...rows, doubts: [...doubts.doubts(options), ...rows.doubts] };
+  const calls: Calls = { kind: 'table', table, options, ...rows, doubts: [...checks.doubts(), ...rows.doubts] };
   if (own === undefined) return calls;
   const shownState = (index: number) => shownStates[states.at(index)] || undefined;
   return { ...calls, shownState, result: resultInput(own, maker.method, own.hasStates ? 'unknown' : 'same') };

@@ -39,6 +39,7 @@ import { type Placeholder, placeholdersOf, type Template, type Values } from './
 const digestLength = 32;
 /** Bytes that stay free in an item, for a longer key and for `replaces`. */
 const spareBytes = 1_024;
+const flattenedAdvice = sentence`is what PowerShell writes in place of nested data. Export it with -join or ConvertTo-Json -Depth 100, or leave it out with ${option('--body')}`;
 
 export class RowItems {
   readonly method: string;
@@ -47,8 +48,6 @@ export class RowItems {
   readonly inUrl: readonly Placeholder[];
   readonly placeholders: readonly Placeholder[];
   readonly ids: readonly Placeholder[];
-  /** Those of the URL, and the key column. */
-  readonly naming: readonly Placeholder[];
   readonly filter: Filter | undefined;
   readonly #scope: string;
   readonly #empty: EmptyMode;
@@ -58,7 +57,7 @@ export class RowItems {
   readonly #inHeaders: readonly Placeholder[];
   readonly #body: BodyTemplate | undefined;
   readonly #bodyTemplates: readonly Template[];
-  readonly #keyColumn: Placeholder | undefined;
+  readonly keyColumn: Placeholder | undefined;
   readonly #labelCells: LabelCells;
 
   /** Throws a FileError for a template that is wrong. */
@@ -76,19 +75,18 @@ export class RowItems {
     this.filter = filterOf(method, this.#path);
     this.#headers = parseHeaders(headers);
     this.#body = body === undefined ? undefined : parseBody(body);
-    this.#keyColumn =
+    this.keyColumn =
       keyColumn === undefined ? undefined : { column: keyColumn.trim(), type: 'text', followsDollar: false };
     this.inUrl = placeholdersOf(this.#path);
-    this.naming = [...this.inUrl, ...(this.#keyColumn ? [this.#keyColumn] : [])];
     this.#inHeaders = this.#headers.flatMap(({ value }) => placeholdersOf(value));
     this.#bodyTemplates = [...templatesIn(this.#body), ...(options.otherTemplates ?? [])];
     const inBody = this.#bodyTemplates.flatMap(placeholdersOf);
-    this.placeholders = [...this.inUrl, ...this.#inHeaders, ...inBody, ...(this.#keyColumn ? [this.#keyColumn] : [])];
+    this.placeholders = [...this.inUrl, ...this.#inHeaders, ...inBody, ...(this.keyColumn ? [this.keyColumn] : [])];
     this.#labelCells = labelCells({
       path: this.#path,
       headers: this.#headers,
       body: this.sendsWholeRow ? 'whole' : this.#body,
-      keyColumn: this.#keyColumn,
+      keyColumn: this.keyColumn,
     });
   }
 
@@ -99,21 +97,7 @@ export class RowItems {
 
   /** undefined: there is no key column. */
   keyCellOf(row: SourceRow): string | undefined {
-    return this.#keyColumn && row.cell(this.#keyColumn).text.trim();
-  }
-
-  emptyFilterCells(row: SourceRow): Placeholder[] {
-    return this.filter?.cells.filter((placeholder) => row.cell(placeholder).text.trim() === '') ?? [];
-  }
-
-  /** Throws a RowProblem for a body that the service would reject. */
-  refuseFlattened(row: SourceRow, { parts: { body } }: RowItem): void {
-    const path = /"(?:System\.|@\{)/.test(body) ? findFlattenedValue(JSON.parse(body)) : null;
-    if (path === null) return;
-    throw new RowProblem(
-      sentence`is what PowerShell writes in place of nested data. Export it as text, with -join or ConvertTo-Json -Depth 100, or leave it out with ${option('--body')}`,
-      this.placeholders.find((each) => findFlattenedValue(row.cell(each).text))?.column ?? path[0],
-    );
+    return this.keyColumn && row.cell(this.keyColumn).text.trim();
   }
 
   /** Throws a FileError for `{{column}}`, which other tools read as a placeholder. */
@@ -141,11 +125,16 @@ export class RowItems {
       ? fillWholeBody(row.wholeBody(), empty)
       : this.#body && fillBody(this.#body, values, empty);
     const { body, hasEmpty = false } = filled ?? {};
+    const flattened = /"(?:System\.|@\{)/.test(body ?? '') && findFlattenedValue(JSON.parse(body!));
+    if (flattened) {
+      const column = this.placeholders.find((each) => findFlattenedValue(row.cell(each).text))?.column;
+      throw new RowProblem(flattenedAdvice, column ?? flattened[0]);
+    }
     const keyCell = this.keyCellOf(row);
     if (keyCell === '')
       throw new RowProblem(
         sentence`is empty, but ${option('--key-column')} needs a value in each row`,
-        this.#keyColumn!.column,
+        this.keyColumn!.column,
       );
 
     const headersByName = headers.length > 0 ? Object.fromEntries(headers) : undefined;

@@ -25,15 +25,15 @@ import {
 import type { BatchProgress, LineDefaults, LineSubmission, LineVerdict, SluiceClient } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { prepareCalls } from '../calls/prepare-calls.ts';
-import { type Doubt, DoubtfulRows, doubtsOfSent } from '../doubts/doubt.ts';
-import { lostFilterDoubts, withholdLostFilters } from '../doubts/lost-filters.ts';
+import { type Doubt, DoubtfulRows } from '../doubts/doubt.ts';
+import { withholdLostFilters } from '../doubts/lost-filters.ts';
 import { unlessUnreadable } from '../expected-errors.ts';
 import { dryRunLines, forecastOf } from '../submission/dry-run.ts';
 import { submissionKey } from '../submission/submission.ts';
 import { invalidItems } from './invalid-items.ts';
 import { IssueLines } from './issue-lines.ts';
 import type { ItemPipe } from './item-pipe.ts';
-import { type FileOptions, fileOptions, openCalls, openCallsOrPipe } from './open-calls.ts';
+import { type FileOptions, fileOptions, openCallsOrPipe } from './open-calls.ts';
 import { groupOptions } from './option-groups.ts';
 import { confirmDoubts } from './run/doubts.ts';
 import { callsOfPipe } from './run/plan-pipe.ts';
@@ -104,23 +104,20 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
     async (signal) => {
       const client = openClient(options);
       const open = { ...options, scope: options.upstream ?? '' };
-      if (options.dryRun) {
-        const calls = withholdLostFilters(await openCalls(file, open, signal));
-        const defaults = defaultsFor(calls, options);
-        await confirmDoubts(doubtsOf(calls), options, view.say, signal);
-        const forecast = await forecastOf(calls, client, defaults, await invalidItems(calls, defaults), signal);
-        print(await dryRunLines(calls, { ...options, target: open.scope, ...forecast }));
-        return exitCodes.ok;
-      }
       const read = await openCallsOrPipe(file, open, signal);
       const defaults = defaultsFor(read, options);
-      const input =
-        'kind' in read
-          ? withholdLostFilters(
-              await prepareCalls({ client, calls: read, defaults, signal }, { name: batchName(file) }),
-            )
-          : read;
-      if ('kind' in input) await confirmDoubts(doubtsOf(input), options, view.say, signal);
+      let input = read;
+      if ('kind' in read) {
+        // A dry run also works without a service.
+        const preparation = { client: options.dryRun ? undefined : client, calls: read, defaults, signal };
+        input = withholdLostFilters(await prepareCalls(preparation, { name: batchName(file) }));
+        await confirmDoubts(doubtsOf(input), options, view.say, signal);
+        if (options.dryRun) {
+          const forecast = await forecastOf(input, client, defaults, await invalidItems(input, defaults), signal);
+          print(await dryRunLines(input, { ...options, target: open.scope, ...forecast }));
+          return exitCodes.ok;
+        }
+      }
       run = new Run(file, options, input, { client, defaults, signal, view });
       await run.readVerdicts();
       const { submission } = run;
@@ -149,8 +146,7 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
 
 function doubtsOf(calls: Calls): Doubt[] {
   const isPost = (calls.options?.method ?? 'POST') === 'POST';
-  const doubts = doubtsOfSent(calls, (index) => !calls.lostFilters?.has(index));
-  return [...(isPost ? doubts.map(warnOfSecondPost) : doubts), ...lostFilterDoubts(calls), ...repeatedPosts(calls)];
+  return [...(isPost ? calls.doubts.map(warnOfSecondPost) : calls.doubts), ...repeatedPosts(calls)];
 }
 
 /** These options change the keys of rows, and only `run` finds their earlier calls. */

@@ -4,15 +4,13 @@ import type { Calls } from '../calls/calls.ts';
 import { digestOf } from '../calls/digest.ts';
 import { keyNotSent, withKey } from '../submission/item-keys.ts';
 import { notSentWords } from '../submission/not-sent.ts';
-import { type Doubt, DoubtfulRows } from './doubt.ts';
+import { type Doubt, maxListed } from './doubt.ts';
 
 const { cause, remedy } = notSentWords.unfiltered;
 export const emptyFilter = { remedy, option: { name: 'emptyQuery', values: ['send'] } };
 
-export function lostFilterDoubts({ lostFilters, numberOf }: Calls, isWithheld = (_index: number) => true): Doubt[] {
-  const rows = new DoubtfulRows();
-  for (const index of lostFilters ?? []) if (isWithheld(index)) rows.add(numberOf(index));
-  return rows.doubts({ ...emptyFilter, cause: sentence`not sent, because ${cause}`, isWithheld: true });
+export function lostFilterDoubts(rows: Pick<Doubt, 'rows' | 'count'> | undefined): Doubt[] {
+  return rows ? [{ ...rows, ...emptyFilter, cause: sentence`not sent, because ${cause}`, isWithheld: true }] : [];
 }
 
 /** For a submission without a plan. A withheld row becomes an item that the service rejects. */
@@ -26,5 +24,8 @@ export function withholdLostFilters(calls: Calls): Calls {
       yield key ? withKey(text, key, { replaces: key }) : text;
     }
   }
-  return { ...calls, items, lines: items, sha256: digestOf(`${sha256} unfiltered`) };
+  const rows = [...lostFilters].slice(0, maxListed).map(calls.numberOf);
+  const others = calls.doubts.flatMap((doubt) => doubt.among?.((index) => !lostFilters.has(index)) ?? doubt);
+  const doubts = [...others, ...lostFilterDoubts({ rows, count: lostFilters.size })];
+  return { ...calls, doubts, items, lines: items, sha256: digestOf(`${sha256} unfiltered`) };
 }

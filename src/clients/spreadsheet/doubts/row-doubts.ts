@@ -1,13 +1,12 @@
 /** Finds what has happened to rows without their user's notice: they are hidden, joined or a header, or a cell has lost its value. */
 
-import { excerpt } from '../../../system/text-file/file-error.ts';
 import { option, sentence, wording } from '../../../system/text-file/sentence.ts';
 import { type CallTable, plainCell } from '../calls/call-table.ts';
 import type { CallOptions } from '../calls/calls.ts';
-import { isNullWord, mergedModes, nullModes, type Reading } from '../calls/cell-readings.ts';
+import { isNullWord, mergedModes, nullModes } from '../calls/cell-readings.ts';
 import { headerTest } from '../table/named-columns.ts';
 import type { Row } from '../table/table.ts';
-import { type Doubt, DoubtfulCells, DoubtfulRows } from './doubt.ts';
+import { cellWords, RowChecks } from './row-checks.ts';
 
 // cspell:ignore wert bezug zahl überlauf kalk valeur nombre epars nulo desbordamiento calcul fehler
 /** In English, German, French and Spanish. */
@@ -42,98 +41,62 @@ export function hasRoundedIdAt({ cells, numeric }: Row, at: number): boolean {
   return numeric?.[at] ? cutNumber.test(cells[at]!) : isRounded(cells[at]!);
 }
 
-export class RowDoubts {
-  readonly #table: CallTable;
-  readonly #used: readonly number[];
-  readonly #hidden = new DoubtfulCells();
-  readonly #joined = new DoubtfulRows();
-  readonly #marked: ReadonlyArray<{ readonly column: number; readonly found: DoubtfulCells }>;
-  readonly #errors = new DoubtfulCells();
-  readonly #rounded = new DoubtfulCells();
-  readonly #merged = new DoubtfulCells();
-  readonly #nulls = new DoubtfulCells();
-  readonly #headers = new DoubtfulRows();
-  readonly #isHeader: (row: Row) => boolean;
-
-  /**
-   * @param used the indexes of the columns that the calls use
-   * @param written the indexes of the columns in which an apostrophe of Sluice is a doubt
-   */
-  constructor(table: CallTable, used: readonly number[], written: readonly number[] = []) {
-    this.#table = table;
-    this.#marked = written.filter((at) => used.includes(at)).map((column) => ({ column, found: new DoubtfulCells() }));
-    this.#used = used;
-    this.#isHeader = headerTest(table.columns, table.unsent);
-  }
-
-  look(row: Row): void {
-    const { number, cells, hidden, merged } = row;
-    if (hidden) this.#hidden.add(number);
-    if (row.joinsRows) this.#joined.add(number);
-    if (this.#isHeader(row)) this.#headers.add(number);
-    const note = (found: DoubtfulCells, test: (at: number) => boolean) => {
-      const at = this.#used.find(test);
-      if (at === undefined) return;
-      found.add(number, `${excerpt(merged?.[at]?.text ?? cells[at]!)} in column ${excerpt(this.#table.columns[at]!)}`);
-    };
-    note(this.#errors, (at) => hasErrorAt(row, at));
-    note(this.#rounded, (at) => hasRoundedIdAt(row, at));
-    if (merged) note(this.#merged, (at) => merged[at] !== undefined);
-    note(this.#nulls, (at) => isNullWord(cells[at]));
-    for (const { column, found } of this.#marked)
-      note(found, (at) => at === column && plainCell(this.#table, cells[at]!) !== cells[at]);
-  }
-
-  doubts(options: CallOptions): Doubt[] {
-    const hidden = this.#hidden.doubts(() => ({
+/** `used` has the indexes of the columns that the calls use, and `written` of those that Sluice has written. */
+export function tableChecks(table: CallTable, options: CallOptions, used: number[], written: readonly number[] = []) {
+  const cellIn = (columns: readonly number[], test: (row: Row, at: number) => boolean) => (row: Row) => {
+    const at = columns.find((each) => test(row, each));
+    return at !== undefined && cellWords(row.merged?.[at]?.text ?? row.cells[at]!, table.columns[at]!);
+  };
+  return new RowChecks<Row>([
+    {
+      isOff: options.rows !== undefined,
+      find: (row) => row.hidden,
       cause: 'hidden, for example by a filter, but sent like the other rows',
       remedy: sentence`Say which rows you mean, with ${option('--rows')} visible or ${option('--rows')} all`,
       option: { name: 'rows', values: ['visible', 'all'] },
-    }));
-    return [
-      ...(options.rows ? [] : hidden),
-      ...this.#joined.doubts({
-        cause: 'a quote joins several lines into one call, but each line looks like a row',
-        remedy: sentence`If they are rows, ${wording('add --quotes text. If they are one row, add --quotes csv', 'put each cell with a quote in quotes, and double the quote within it')}`,
-      }),
-      ...this.#marked.flatMap(({ column, found }) =>
-        found.doubts((example) => ({
-          column,
-          cause: `a call uses the apostrophe that Sluice puts before a possible formula, such as ${example}`,
-          remedy: sentence`To send the plain value, ${wording('add --apostrophes remove; to send the cell as it is, add --apostrophes keep', 'delete the apostrophe')}. Without the apostrophe, a row that was already sent makes another call`,
-        })),
-      ),
-      ...this.#errors.doubts((example) => ({
-        cause: `a call uses an error value of a spreadsheet, such as ${example}`,
-        remedy: sentence`Correct or clear the cell, or leave its column out with ${option('--body')}`,
-      })),
-      ...this.#rounded.doubts((example) => ({
-        cause: `a call uses an id that a spreadsheet has probably rounded, such as ${example}`,
-        remedy: 'Format the column as text, and enter all digits again from their source',
-      })),
-      ...this.readingDoubts(options),
-    ];
-  }
-
-  /** The doubts that a cell is not the value of its column. */
-  readingDoubts({ mergedCells, nulls }: Reading): Doubt[] {
-    const merged = this.#merged.doubts((example) => ({
-      cause: `a call uses an empty cell in merged cells that show a value, such as ${example}`,
+    },
+    {
+      find: (row) => row.joinsRows,
+      affectsOthers: true,
+      cause: 'a quote joins several lines into one call, but each line looks like a row',
+      remedy: sentence`If they are rows, ${wording('add --quotes text. If they are one row, add --quotes csv', 'put each cell with a quote in quotes, and double the quote within it')}`,
+    },
+    ...written.map((column) => ({
+      isOff: options.apostrophes !== undefined || !used.includes(column),
+      find: cellIn([column], ({ cells }, at) => plainCell(table, cells[at]!) !== cells[at]),
+      column,
+      cause: 'a call uses the apostrophe that Sluice puts before a possible formula',
+      remedy: sentence`To send the plain value, ${wording('add --apostrophes remove; to send the cell as it is, add --apostrophes keep', 'delete the apostrophe')}. Without the apostrophe, a row that was already sent makes another call`,
+    })),
+    {
+      find: cellIn(used, hasErrorAt),
+      cause: 'a call uses an error value of a spreadsheet',
+      remedy: sentence`Correct or clear the cell, or leave its column out with ${option('--body')}`,
+    },
+    {
+      find: cellIn(used, hasRoundedIdAt),
+      cause: 'a call uses an id that a spreadsheet has probably rounded',
+      remedy: 'Format the column as text, and enter all digits again from their source',
+    },
+    {
+      isOff: options.mergedCells !== undefined,
+      find: cellIn(used, ({ merged }, at) => merged?.[at] !== undefined),
+      cause: 'a call uses an empty cell in merged cells that show a value',
       remedy: sentence`Say what such a cell holds, with ${option('--merged-cells')} repeat or ${option('--merged-cells')} empty`,
       option: { name: 'mergedCells', values: [...mergedModes] },
-    }));
-    const missing = this.#nulls.doubts((example) => ({
-      cause: `a call uses the text that a database writes for a missing value, such as ${example.replace('\\\\N', '\\N')}`,
+    },
+    {
+      isOff: options.nulls !== undefined,
+      find: cellIn(used, ({ cells }, at) => isNullWord(cells[at])),
+      cause: 'a call uses the text that a database writes for a missing value',
       remedy: sentence`Say what such a cell is, with ${option('--nulls')} empty or ${option('--nulls')} text`,
       option: { name: 'nulls', values: [...nullModes] },
-    }));
-    return [
-      ...(mergedCells ? [] : merged),
-      ...(nulls ? [] : missing),
-      ...this.#headers.doubts({
-        cause: 'only names of columns, like the header of a second export, but sent like the other rows',
-        remedy: `If it is a header, put the columns below it into the order of row ${this.#table.headerRow}, and then delete it. Or send each export as a file of its own`,
-      }),
-    ];
-  }
+    },
+    {
+      find: headerTest(table.columns, table.unsent),
+      affectsOthers: true,
+      cause: 'only names of columns, like the header of a second export, but sent like the other rows',
+      remedy: `If it is a header, put the columns below it into the order of row ${table.headerRow}, and then delete it. Or send each export as a file of its own`,
+    },
+  ]);
 }

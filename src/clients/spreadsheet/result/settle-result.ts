@@ -72,7 +72,6 @@ export async function settleResult(calls: Calls, search: ResultSearch): Promise<
   });
   const ofUser = own.unnamed.filter((at) => found?.fillerOf?.(nameOf(at)) === 'user' && !found.lacksAdded);
   const plain = table.plain?.filter((at) => !ofUser.includes(at));
-  const stands = ({ column: at }: Doubt) => at === undefined || !(ofUser.includes(at) || leftOut.includes(nameOf(at)));
   const dependsOnColumns = ({ isConflict, among }: Doubt) => isConflict || among !== undefined;
   let settled = calls;
   if (leftOut.length > 0 || plain?.length !== table.plain?.length || found?.sentWhole !== undefined) {
@@ -97,7 +96,7 @@ export async function settleResult(calls: Calls, search: ResultSearch): Promise<
     result: { ...result, notes },
     doubts: [
       ...calls.doubts.filter((doubt) => !dependsOnColumns(doubt)),
-      ...settled.doubts.filter((doubt) => stands(doubt) && dependsOnColumns(doubt)),
+      ...settled.doubts.filter((doubt) => dependsOnColumns(doubt) && !ofUser.includes(doubt.column ?? -1)),
       ...(own.hasStates ? doubtful.map((at) => columnDoubt(table, at)) : []),
     ],
   };

@@ -8,7 +8,7 @@ import { FileError } from '../../../system/text-file/file-error.ts';
 import { addOption, option, type Sentence, sentence, terminalOption } from '../../../system/text-file/sentence.ts';
 import type { Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
-import { type Doubt, DoubtfulRows, doubtSentence, doubtsOfSent } from '../doubts/doubt.ts';
+import { type Doubt, DoubtfulRows, doubtSentence } from '../doubts/doubt.ts';
 import { lostFilterDoubts } from '../doubts/lost-filters.ts';
 import type { StoredCall } from './call-list.ts';
 import { noSteps, type Steps } from './carry-out.ts';
@@ -157,14 +157,14 @@ export async function planSubmission(
     ],
     leavesAgain: options.unfinishedAgain !== undefined && summary.notSent.later !== undefined,
     doubts: [
-      ...doubtsOfSent(calls, (index) => sent[index] === 1),
+      ...calls.doubts.flatMap((doubt) => doubt.among?.((index) => sent[index] === 1) ?? doubt),
       ...listDoubts,
       ...undoneDoubts(
         calls,
         known.rows.method,
         (index) => undone.has(first[index]!) && rowAt(index).decision.action === 'answer',
       ),
-      ...lostFilterDoubts(calls, (index) => isUnfiltered(rowAt(index).decision)),
+      ...lostFilterDoubts(summary.notSent.unfiltered),
       ...(options.sameUrl ? [] : oldAnswers.doubts()),
       ...known.respelled.doubts(calls, (index) => rowAt(index).decision),
       ...(summary.kinds.new.count > 0 && !options.again ? await unknownAtOut(known, wantedAt, options) : []),
@@ -236,10 +236,6 @@ function limited(rowAt: (index: number) => PlannedRow, first: Uint32Array, maxCa
     if (first[index]! < end || !isSent(row.decision)) return row;
     return { ...row, repeat: 0, decision: { kind: row.decision.kind, action: 'report', why: 'later' } };
   };
-}
-
-function isUnfiltered(decision: Decision): boolean {
-  return decision.action === 'report' && decision.why === 'unfiltered';
 }
 
 /** Whether the key of the row is sure to find the call when the row is submitted. */

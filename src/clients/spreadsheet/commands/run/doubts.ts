@@ -1,26 +1,23 @@
 /** Shows doubts before anything is sent. The command goes on only if a person says so, or `--yes` does. */
 
-import { ask, canAsk } from '../../../../system/terminal.ts';
+import { ask, isTerminal } from '../../../../system/terminal.ts';
 import { UsageError } from '../../../commands/run-client-command.ts';
 import { type Doubt, doubtLine } from '../../doubts/doubt.ts';
-
-export interface DoubtOptions {
-  readonly strict?: boolean | undefined;
-  readonly yes?: boolean | undefined;
-  readonly dryRun?: boolean | undefined;
-}
+import type { RunOptions } from './options.ts';
 
 /** Throws a UsageError if a doubt stops the command, and the reason of the signal after Ctrl-C. */
 export async function confirmDoubts(
   doubts: readonly Doubt[],
-  { strict, yes, dryRun }: DoubtOptions,
+  { strict, yes, dryRun }: Pick<RunOptions, 'strict' | 'yes' | 'dryRun'>,
   say: (line: string) => void,
   signal: AbortSignal,
 ): Promise<void> {
   const lines = doubts.map(doubtLine);
   if (strict && lines.length > 0) throw new UsageError([...lines, 'Nothing was sent, because of --strict']);
   const stops = !yes && !dryRun && doubts.some((doubt) => !doubt.isWithheld);
-  if (stops && !canAsk()) throw new UsageError([...lines, 'Nothing was sent. To go on all the same, add --yes']);
+  // If stdin has carried the data, it has ended.
+  const canAsk = stops && isTerminal(0) && isTerminal('stderr') && process.stdin.readable;
+  if (stops && !canAsk) throw new UsageError([...lines, 'Nothing was sent. To go on all the same, add --yes']);
   for (const line of lines) say(`Warning: ${line}`);
   if (stops && !/^y(es)?$/i.test(await ask('Go on all the same? [y/N]', signal)))
     throw new UsageError('Nothing was sent');

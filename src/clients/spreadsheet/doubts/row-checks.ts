@@ -1,0 +1,54 @@
+/** Applies checks to each row. It keeps all that they find, because only a plan knows which rows are sent. */
+
+import { excerpt } from '../../../system/text-file/file-error.ts';
+import { NumberList, TextList } from '../calls/packed-lists.ts';
+import { type Doubt, DoubtfulRows } from './doubt.ts';
+
+interface Check<R> extends Pick<Doubt, 'remedy' | 'option' | 'column'> {
+  readonly cause: string;
+  /** Whether the row is doubtful. A text is an example for the cause. */
+  readonly find: (row: R) => string | boolean | undefined;
+  readonly isOff?: boolean;
+  /** It affects other rows, so it counts also if its own is not sent. */
+  readonly affectsOthers?: true;
+}
+
+export class RowChecks<R> {
+  readonly #checks: ReadonlyArray<{ check: Check<R>; indexes: NumberList; examples: TextList }>;
+  readonly #numbers = new NumberList();
+
+  constructor(checks: ReadonlyArray<Check<R>>) {
+    const active = checks.filter((check) => !check.isOff);
+    this.#checks = active.map((check) => ({ check, indexes: new NumberList(), examples: new TextList() }));
+  }
+
+  look(number: number, row: R): void {
+    for (const { check, indexes, examples } of this.#checks) {
+      const found = check.find(row);
+      if (!found) continue;
+      indexes.push(this.#numbers.length);
+      examples.push(found === true ? '' : `, such as ${found}`);
+    }
+    this.#numbers.push(number);
+  }
+
+  doubts(): Doubt[] {
+    return this.#checks.flatMap(({ check: { find, isOff, affectsOthers, cause, ...words }, indexes, examples }) => {
+      const among = (isSent: (index: number) => boolean) => {
+        const rows = new DoubtfulRows();
+        let example: string | undefined;
+        for (let at = 0; at < indexes.length; at++) {
+          if (!affectsOthers && !isSent(indexes.at(at))) continue;
+          example ??= examples.at(at);
+          rows.add(this.#numbers.at(indexes.at(at)));
+        }
+        return rows.doubts({ ...words, cause: cause + example });
+      };
+      return among(() => true).map((doubt) => ({ ...doubt, among }));
+    });
+  }
+}
+
+export function cellWords(cell: string, column: string): string {
+  return `${cell === '\\N' ? `"${cell}"` : excerpt(cell)} in column ${excerpt(column)}`;
+}

@@ -76,6 +76,7 @@ const patch = { method: 'PATCH', path: '/c/{id}' } as const;
 
 const remove = { method: 'DELETE', path: '/c/{id}' } as const;
 const strict = { strict: true } as const;
+const yes = { yes: true } as const;
 
 t.test('two values for one record stop a strict run, but the columns of an earlier --add are no values', async (t) => {
   const { run } = await setup(t, { path: '/c/{id}', ...strict });
@@ -114,10 +115,9 @@ t.test('a DELETE is a doubt after a POST has made its record again', async (t) =
   const { run, newUpstream } = await setup(t);
   const table = 'id\n70\n80\na@b.example\n';
   await run(table, remove);
-  await run('id,name\n80,bad\n');
-  await run('id\n80\n', { path: '/cars' });
-  await run('id\n80\n', { partitionKey: 'other' });
-  await run('id\n80\n', { upstream: await newUpstream() });
+  await run('id,name\n80,bad\n', yes);
+  for (const other of [{ path: '/cars' }, { partitionKey: 'other' }, { upstream: await newUpstream() }])
+    await run('id\n80\n', { ...other, ...yes });
   await run('id,quantity,customer_id\n90,80,80\n', {}, 'orders.csv');
   t.same((await run(table, { ...remove, ...strict })).sent, [], 'none of these has made record 80');
   await run('id,contact\n70,x\n9,a@b.example\n', {}, 'new.csv');
@@ -138,7 +138,7 @@ t.test('a POST is a doubt after a DELETE of the record that its answer names', a
   await run('id\n1\n', { ...remove, body: '"bad"' });
   await run('id\n2\n', remove);
   await t.rejects(run(table, strict), /row 3: .*a later DELETE .*--undone send/);
-  t.same((await run(table)).sent, [], 'the doubt alone sends nothing');
+  t.same((await run(table, yes)).sent, [], '--yes does not send it');
   const again = await run(first.output, { undone: 'send' }, 'result.csv');
   t.same([again.exitCode, again.sent], [0, ['POST /c {"name":"Bo","quantity":"1"}']]);
   for (const more of [strict, { undone: 'send' } as const]) t.same((await run(table, more)).sent, []);
@@ -221,7 +221,7 @@ t.test('another letter case of an address, another Unicode form and invisible ch
     `${others.replace(/\d+/g, 'c$&')},id\n${ids.map((id) => `${others},${id}\n`).join('')}`;
   for (const request of [{}, { path: '/c/{id}' }, { path: '/c?to={id}&x=1' }]) {
     const { run } = await setup(t, { keyColumn: 'id', ...request });
-    await run(table(earlier));
+    await run(table(earlier), yes);
     const { sent, states } = await run(table([...later, 'key']));
     t.same([sent.length, states], [1, [...later.map(() => 'rejected'), 'succeeded']]);
     await t.rejects(run(table(['ab']), { strict: true }), /"ab" for "a\\u200bb"/, 'the message shows the difference');
@@ -275,8 +275,10 @@ t.test('--nulls empty sends a refused POST and a PATCH anew, and no POST that ha
   t.match(corrected.said.join('\n'), /row 2: sent with another .*--nulls.*the API still has the earlier values/);
   t.notMatch((await run('id,phone\n1,NULL\n')).said.join(), /earlier values/);
   t.same((await run('id,phone,note\n1,NULL,x\n', { nulls: 'empty' })).sent, []);
-  await run('id,phone\n1,NULL\n', patch);
-  t.same((await run('id,phone\n1,NULL\n', { ...patch, nulls: 'empty' })).sent, ['PATCH /c/1 {"phone":""}']);
+  await run('id,phone\n1,NULL\n', { ...patch, ...yes });
+  t.same((await run('id,phone\n1,NULL\n', { ...patch, nulls: 'empty', empty: 'keep' })).sent, [
+    'PATCH /c/1 {"phone":""}',
+  ]);
 });
 
 t.test('a DELETE whose URL has no value of its row is sent only with --empty-query', async (t) => {
@@ -337,10 +339,10 @@ t.test('another write that may have lost its filter is sent after a warning', as
   }
 });
 
-t.test('with --updates, a key in another spelling is a doubt, but is sent', async (t) => {
+t.test('with --updates, a key in another spelling is a doubt, and --yes sends it', async (t) => {
   const { run } = await setup(t, { keyColumn: 'id', updates: true, path: '/c/{id}' });
   await run('id,name\n7.0000,Ada\n');
-  const { sent, said } = await run('id,name\n7,Ada\n');
+  const { sent, said } = await run('id,name\n7,Ada\n', yes);
   t.same(sent, ['POST /c/7 {"name":"Ada"}']);
   t.match(said[1], /^Warning: row 2: the key cell is another spelling .*"7" for "7.0000"/);
 });
@@ -395,6 +397,7 @@ t.test('a POST whose URL was written since is a doubt, and --updates sends it', 
   const warned = await run(table, { strict: false, yes: true });
   t.same([warned.exitCode, warned.sent], [0, []]);
   t.match(warned.said.join('\n'), /Warning: rows 2, 3: .*--updates/);
+  t.same((await run(table, { sameUrl: 'send' })).sent, [], 'POSTs that add need no --yes');
   t.same((await run(table, { updates: true })).sent, ['POST /c/1 {"tier":"gold"}', 'POST /c/2 {"tier":"gold"}']);
   for (const updates of [true, false]) t.same((await run(table, { updates })).sent, []);
 });
@@ -473,7 +476,7 @@ t.test('a listed row that was never held is a doubt, and then neither list acts'
   const mistaken = { heldDone: [4], retryHeld: [5] };
   await t.rejects(run(table, { ...mistaken, strict: true }), /--held-done 4 names no held row.*"4" in row 5/);
   for (const lists of [mistaken, { heldDone: [5, 99] }, { retryHeld: [{ first: 2, last: 4 }, 6] }]) {
-    const { exitCode, states, sent } = await run(table, lists);
+    const { exitCode, states, sent } = await run(table, { ...lists, ...yes });
     t.same([exitCode, states.slice(3), sent], [5, ['held', 'held'], []]);
   }
   const meant = { heldDone: [{ first: 2, last: 5 }], retryHeld: [6], strict: true };
@@ -505,7 +508,7 @@ t.test('a result with POSTs that are not known here is a doubt at --out, and is 
   const kept = await run(`${output}Cy,,,\n`, { upstream, out: join(t.testdirName, 'out.csv'), yes: true });
   t.same([kept.exitCode, kept.sent], [0, ['POST /c {"name":"Cy"}']]);
   t.equal(kept.output, `${output}Cy,succeeded,200,\n`);
-  const warned = await run(table, { upstream });
+  const warned = await run(table, { upstream, ...yes });
   t.match(warned.said.join('\n'), /2, 3.*--out shows a POST as succeeded/);
   t.equal(warned.sent.length, 2);
 });
@@ -542,7 +545,7 @@ t.test('another --empty sends a failed POST with its new body, and so does an up
   const table = 'name,phone\nAda,\nbad,\n';
   await run(table);
   t.same((await run(table, { empty: 'omit' })).sent, ['POST /c {"name":"bad"}']);
-  t.match((await run('id,a\n1,\n', { ...patch, strict: true })).said.join(), /Warning: row 2: an empty cell/);
+  await t.rejects(run('id,a\n1,\n', patch), /row 2: a call has an empty cell/);
   t.same((await run('id,a\n1,\n', { ...patch, empty: 'null' })).sent, ['PATCH /c/1 {"a":null}']);
 });
 

@@ -86,7 +86,7 @@ t.test('a corrected result sends only the corrected rows, and is updated in plac
   t.same([forgotten.sent, forgotten.output], [[], output]);
   t.match(forgotten.said, containing('"new_id" came from an earlier --add'));
   await save('result', output.replace('new_id', '$&,Note').replace('-1', '$&,call back'));
-  t.same((await run('result', 'result')).sent, [
+  t.same((await run('result', 'result', { empty: 'keep' })).sent, [
     'PATCH /c/11 {"say":"hello","Note":"call back"}',
     'PATCH /c/12 {"say":"mended","Note":""}',
   ]);
@@ -192,7 +192,7 @@ t.test('a result with another word as a state, or with moved columns, repeats no
     await save('r', changed);
     await t.rejects(run('r', 'out'), /made before without those columns/);
   }
-  t.equal((await run('r', 'out', { again: true })).sent.length, 2);
+  t.equal((await run('r', 'out', { again: true, yes: true })).sent.length, 2);
 });
 
 t.test('without records, another path is sent also if the first calls used only one cell', async (t) => {
@@ -204,11 +204,11 @@ t.test('without records, another path is sent also if the first calls used only 
   t.same(sent, ['POST /c/41/greet {}', 'POST /c/42/greet {}']);
 
   await save('in', 'email\nkay@example.com\nlin@example.com\n');
-  await save('a', (await run('in', 'a')).output.replace(/lin@.*\n/, ''));
-  t.same((await run('a', 'b', { path: '/greet' })).sent, ['POST /greet {"email":"kay@example.com"}']);
+  await save('a', (await run('in', 'first')).output.replace(/lin@.*\n/, ''));
+  t.same((await run('a', 'c', { path: '/greet' })).sent, ['POST /greet {"email":"kay@example.com"}']);
 
   await save('a', 'id,city,state,status,message\n41,Bern,succeeded,200,\n');
-  t.same((await run('a', 'b', { path: '/orders' })).sent, [], 'a small id alone can be chance');
+  t.same((await run('a', 'd', { path: '/orders' })).sent, [], 'a small id alone can be chance');
 });
 
 t.test('a new row that was copied with the state of another is a doubt', async (t) => {

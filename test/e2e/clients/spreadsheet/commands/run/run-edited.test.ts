@@ -257,7 +257,7 @@ t.test('a POST that differs only by --nulls or --merged-cells is the same row', 
     await t.test(`after ${JSON.stringify(first)}`, async (t) => {
       const out = join(t.testdirName, 'out.xlsx');
       const { run } = await setup(t, { out, ...(at % 2 === 1 && { keyColumn: 'id' }) });
-      t.equal((await run(file, first, 'in.xlsx')).sent.length, 2);
+      t.equal((await run(file, { ...first, ...yes }, 'in.xlsx')).sent.length, 2);
       for (const later of readings) {
         const { sent, exitCode } = await run(file, { empty: 'keep', ...later }, 'in.xlsx');
         t.same([sent, exitCode], [[], 0], JSON.stringify(later));
@@ -269,7 +269,7 @@ t.test('a POST that differs only by --nulls or --merged-cells is the same row', 
 t.test('--nulls empty sends a refused POST and a PATCH anew, and no POST that has also gained a column', async (t) => {
   const { run } = await setup(t);
   const table = 'id,phone\n1,NULL\nbad,NULL\n';
-  await run(table);
+  await run(table, yes);
   const corrected = await run(table, { nulls: 'empty' });
   t.same(corrected.sent, ['POST /c {"id":"bad","phone":""}']);
   t.match(corrected.said.join('\n'), /row 2: sent with another .*--nulls.*the API still has the earlier values/);
@@ -316,11 +316,11 @@ t.test('submit warns that --nulls would repeat its POSTs, but no PUT', async (t)
     const request = ['--url', url, '--upstream', upstream, '--method', method, '--path', '/c/{id}'];
     return (await startProgram(t, ['submit', file, ...request]).ended).stderr;
   };
-  t.match(await submit('POST'), /such as "\\N" .*--nulls.*would POST them again/);
+  t.match(await submit('POST'), /such as "\\N" .*--nulls.*POSTs them again/);
   t.match(await submit('PUT'), /--nulls text\.\n/);
 });
 
-t.test('another write that may have lost its filter is sent after a warning', async (t) => {
+t.test('another write that may have lost its filter is a doubt', async (t) => {
   const { run } = await setup(t);
   const cases = [
     ['DELETE', '/teams/{id}/members?email={a}', true],
@@ -328,13 +328,13 @@ t.test('another write that may have lost its filter is sent after a warning', as
     ['PUT', '/members?email={a}', true],
     ['DELETE', '/members/{id}?force={a}', false],
     ['DELETE', '/members/{id}/?force={a}', false],
-    ['DELETE', '/members?id={id}&email={a}', false],
+    ['DELETE', '/members?id={id}&email={a}', true],
     ['PATCH', '/teams/{id}/members?notify={a}', false],
     ['POST', '/members?ref={a}', false],
     ['GET', '/members?email={a}', false],
   ] as const;
   for (const [method, path, isDoubt] of cases) {
-    const { said, sent } = await run('id,a,b\n1,,\n', { method, path, empty: 'omit' });
+    const { said, sent } = await run('id,a,b\n1,,\n', { method, path, empty: 'omit', ...yes });
     t.same([/row 2: .*--empty-query/.test(said.join('\n')), sent.length], [isDoubt, 1], `${method} ${path}`);
   }
 });

@@ -14,7 +14,7 @@ export function findDoubts(run: Run, adoption: Adoption | undefined): string[] {
     ...(state.filled === undefined
       ? []
       : parts.source.members.doubtsSince(state.filled, list ? 'run_with_list' : 'run')),
-    ...findValueDoubts(run),
+    ...findValueDoubts(run, adoption),
     ...(mayDouble ? list.doubtsOfLength((key) => Boolean(adoption?.ids.get(key))) : []),
     ...(mayDouble ? redactedDoubts(list.matches, parts, adoption) : []),
   ];

@@ -61,7 +61,11 @@ export function syncOptions(command: Command): Command {
       '--list <path>',
       "the API's list of all records; it can have {page}, {page-1}, {offset}, {cursor} or {last_id}",
     )
-    .option('--next <place>', 'of the next page: link, a JSON pointer to a URL or cursor, or none', parseNext)
+    .option(
+      '--next <place>',
+      'of the next page: link, a JSON pointer to a URL or cursor, or none if the API never cuts its list',
+      parseNext,
+    )
     .option('--list-items <pointer>', 'of the records in a page (default: its only list of objects)', parsePointer)
     .option('--list-key <pointer>', "of the key in a listed record (default: the key column's name)", parsePointer)
     .option('--unchecked <pointer>', 'a member that is not compared with the list; repeatable', addPointer)

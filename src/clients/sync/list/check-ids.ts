@@ -86,5 +86,8 @@ async function probe(records: readonly (KnownRecord | undefined)[], { requests, 
 }
 
 function wrongId(cause: string): ListError {
-  return new ListError('options', `${cause}. Let --id name the member that --record-path takes, such as --id /number.`);
+  return new ListError(
+    'options',
+    `${cause}. Let --id name the member that --record-path takes, which may be a number or a slug.`,
+  );
 }

@@ -10,6 +10,8 @@ import { isOutdatedUpdate, type ListMark } from '../next-step.ts';
 import type { Parts } from '../parts.ts';
 import { callOf, isUnfinished, type SyncRecord } from '../record.ts';
 import { refuseDoubtfulKey } from './default-key.ts';
+import { type Comparison, compareValues } from './equal-values.ts';
+import { parseExactly } from './exact-json.ts';
 import { endRun, ListError } from './list-error.ts';
 import { isAwaited, type ListedRecord, type Matches, matchKeys, withKnownKeys } from './match-keys.ts';
 import { type Listing, type ListReader, readList, readPageZero } from './read-list.ts';
@@ -58,13 +60,13 @@ export class List {
     if (startsState && this.#unlistedRows().length > 0) {
       // If page 0 fails, the second reading's successes keep that from counting towards an outage.
       if (this.#reader.options.path !== undefined) this.#pageZero = await readPageZero(this.#reader, this.#listing);
-      const { records, pages, statedTotal } = await this.#read().catch(endRun);
+      const { records, ...second } = await this.#read().catch(endRun);
       // Without ids, a record that has changed between the readings would count twice.
       const keys = new Set([...records.values()].map(({ key }) => key));
       const hidden = [...this.#listing.records].filter(
         ([name, { key, id }]) => !records.has(name) && (id !== undefined || !keys.has(key)),
       );
-      this.#listing = { records: new Map([...hidden, ...records]), pages, statedTotal };
+      this.#listing = { ...second, records: new Map([...hidden, ...records]) };
       this.isMerged = hidden.length > 0;
       this.#match();
     }
@@ -124,6 +126,14 @@ export class List {
 
   get records(): ListedRecord[] {
     return [...this.#listing.records.values()];
+  }
+
+  /** With any record, for a row whose own record the list cannot tell by its key. undefined: the list is empty. */
+  compareWithSample(key: string): Comparison | undefined {
+    const { sample, keyPointer = '' } = this.#listing;
+    const { source, requests, options } = this.#reader;
+    const body = parseExactly(requests.updateBodyOf(source.rows.get(key)!.request!));
+    return sample && compareValues(body, sample, { key, keyPointer, unchecked: options.unchecked ?? [] });
   }
 
   recordOf(key: string): ListedRecord | undefined {

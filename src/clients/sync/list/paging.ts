@@ -26,7 +26,7 @@ export interface Position {
 }
 
 export const pagingAdvice =
-  'Name the paging: --next link, --next POINTER for a URL in the answer, {page}, {page-1}, {offset} or {last_id} in --list, {cursor} in --list with --next POINTER, or --next none if one page has all records.';
+  'Name the paging: --next link, --next POINTER for a URL in the answer, {page}, {page-1}, {offset} or {last_id} in --list, or {cursor} in --list with --next POINTER.';
 
 const placeholders: ReadonlyMap<string, 'page' | 'offset' | 'cursor' | 'last_id'> = new Map([
   ['page', 'page'],

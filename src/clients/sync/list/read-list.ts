@@ -5,17 +5,20 @@
 
 import { namesFurtherPage, placeOfPage } from '../../../engine/decisions/outcome/lookups/further-page.ts';
 import { counted } from '../../../system/counted.ts';
+import { quoted } from '../../../system/errors.ts';
 import { valueAt } from '../../../system/json/json-pointer.ts';
 import { shortMessage } from '../../commands/failure-lines.ts';
 import type { ProgressView } from '../../commands/progress-view.ts';
 import type { AnswerText } from '../../library/index.ts';
 import { digestOf } from '../../spreadsheet/calls/digest.ts';
 import { RowProblem } from '../../spreadsheet/calls/problems.ts';
+import { pointerTo } from '../members.ts';
 import type { SyncOptions } from '../options.ts';
 import type { Parts } from '../parts.ts';
 import type { Read } from '../reads.ts';
-import { type JsonObject, textOf } from './exact-json.ts';
+import { isObject, type Json, type JsonObject, textOf } from './exact-json.ts';
 import { failedRead, ListError } from './list-error.ts';
+import { fill } from './listed-members.ts';
 import { toListed } from './listed-record.ts';
 import type { ListedRecord } from './match-keys.ts';
 import { hasOnlySuspectRecords, type Identifiers, idIn, keyPointerIn, type Page, readPage } from './page.ts';
@@ -30,6 +33,8 @@ export interface Listing {
   readonly pointer?: string | undefined;
   /** Where the first record with a key has it. */
   readonly keyPointer?: string | undefined;
+  /** The record that has the most members of an update. */
+  readonly sample?: JsonObject | undefined;
   /** A total beside the records. It may be something else, such as a sum of money. */
   readonly statedTotal: StatedTotal | undefined;
 }
@@ -49,6 +54,10 @@ interface RecordNames {
 /** A filter can empty some pages, but a feed of changes has no last one. */
 const maxEmptyPages = 100;
 const maxShownLength = 500;
+const maxShownMembers = 30;
+const silentCut =
+  'Many servers cut a list without any sign, such as at 100 records, and the sync would create the others again. So look the paging up in the documentation of the API.';
+const noPaging = 'Only if the API never cuts its list, see --next in sluice sync --help.';
 
 /** Throws a ListError. */
 export async function readList(reader: ListReader): Promise<Listing> {
@@ -91,6 +100,7 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
   const totals = new StatedTotals();
   let pointer = options.listItems;
   let first: { line: AnswerText; page: Page } | undefined;
+  let fullest: { record: JsonObject; members: number } | undefined;
   let emptyPages = 0;
   let keyPointer: string | undefined;
   /** Whether the page before says that it is the last. Some APIs say so on each page, so the next one is still read. */
@@ -110,13 +120,22 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
     paths.add(path);
     const page = readPage(line, pointer, identifiers);
     if (paging.is === 'unnamed')
-      throw new ListError('options', `its paging is not named. ${describePaging(line, page)} ${pagingAdvice}`);
+      throw new ListError(
+        'options',
+        `its paging is not named. ${describePaging(line, page)} ${silentCut} ${pagingAdvice} ${noPaging}`,
+      );
     first ??= { line, page };
     total = Math.min(total, Number(line.answer.headers['x-total-count'] ?? total));
     // Under `{last_id}`, a later page counts only the records behind that id.
     if (paging.is !== 'last_id' || paths.size === 1) totals.note(page.beside);
     const before = records.size;
-    for (const record of page.records) records.set(identityOf(record, reader), toListed(record, reader));
+    for (const record of page.records) {
+      const name = identityOf(record, reader);
+      const listed = toListed(record, reader);
+      records.set(name, listed);
+      const members = listed.fills!.replaceAll(fill.missing, '').length;
+      if (members > (fullest?.members ?? -1)) fullest = { record, members };
+    }
     const isEmpty = page.records.length === 0;
     const isRepeated = !isEmpty && records.size === before;
     if (isRepeated && isAfterLast) break;
@@ -145,9 +164,10 @@ async function readOnce(reader: ListReader): Promise<Listing | ListError> {
   }
   if (records.size > 0 && ![...records.values()].some(({ key }) => key !== undefined)) {
     const place = options.listKey ?? `/${options.keyColumn}`;
-    throw new ListError('options', `no record has a key at ${place}. Name its place with --list-key POINTER.`);
+    const advice = `One has ${describeMembers(fullest!.record)}. Name the key's place with --list-key POINTER.`;
+    throw new ListError('options', `no record has a key at ${place}. ${advice}`);
   }
-  return { records, pages: paths.size, pointer, keyPointer, statedTotal: totals.highest() };
+  return { records, pages: paths.size, pointer, keyPointer, sample: fullest?.record, statedTotal: totals.highest() };
 }
 
 function namesOfRecords({ options, requests }: ListReader): RecordNames {
@@ -174,10 +194,24 @@ function identityOf(record: JsonObject, { requests, paging }: ListReader): strin
   const id = idIn(record, requests.idPlaces);
   if (id !== undefined) return id;
   if (!requests.needsIds && paging.is !== 'last_id') return digestOf(JSON.stringify(record));
+  const places = requests.idPlaces.flatMap((place) => ('path' in place ? place.path.reduce(pointerTo, '') : []));
   throw new ListError(
     'options',
-    'a record has no id. Add an --id with its place in a listed record, such as --id /id.',
+    `a record has no id${places.length === 0 ? '' : ` at ${places.join(' or ')}`}. It has ${describeMembers(record)}. Add --id POINTER with the one that a record's path takes. If the answer to a create has the id elsewhere, give an --id for each place.`,
   );
+}
+
+/** Without values, which may be secret. Names that end in `id` come first, because a long list is cut. */
+function describeMembers(record: JsonObject): string {
+  const pointersIn = (value: Json, pointer: string): string[] => {
+    if (!isObject(value)) return textOf(value) === undefined ? [] : [pointer];
+    return Object.entries(value).flatMap(([name, inner]) => pointersIn(inner, pointerTo(pointer, name)));
+  };
+  const pointers = pointersIn(record, '').toSorted((a, b) => +/id$/i.test(b) - +/id$/i.test(a));
+  const rest = pointers.length > maxShownMembers ? `, and ${pointers.length - maxShownMembers} more` : '';
+  return pointers.length === 0
+    ? 'no text or number'
+    : `the members ${pointers.slice(0, maxShownMembers).map(quoted).join(', ')}${rest}`;
 }
 
 /** For a list that has ended with its first page. */
@@ -186,7 +220,7 @@ function refuseLostPages(line: AnswerText, page: Page, pages: number): void {
   const hasMore = Number(headers['x-total-count']) > page.records.length;
   // A further page that was read, and is empty, answers for itself.
   if (!hasMore && (pages > 1 || !namesFurtherPage(headers, page.beside))) return;
-  const cause = `it ends with its first page of ${counted(page.records.length, 'record')}, but that says that there are more.`;
+  const cause = 'it ends with its first page, but that says that there are more.';
   throw new ListError('options', `${cause} ${describePaging(line, page)} ${pagingAdvice}`);
 }
 
@@ -196,7 +230,7 @@ function describePaging({ answer: { headers } }: AnswerText, page: Page): string
   );
   const total = headers['x-total-count'] === undefined ? '' : `X-Total-Count: ${headers['x-total-count']}, `;
   const link = headers.link === undefined ? 'no Link header' : `Link: ${headers.link.slice(0, maxShownLength)}`;
-  return `The first page has ${total}${link}, and these members beside its records: ${beside.slice(0, maxShownLength)}.`;
+  return `The first page has ${counted(page.records.length, 'record')}, ${total}${link}, and these members beside its records: ${beside.slice(0, maxShownLength)}.`;
 }
 
 function repeatedPage(): ListError {

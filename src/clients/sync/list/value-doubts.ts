@@ -1,24 +1,31 @@
 /** The doubts about the values that a run would write to listed records. */
 import { counted } from '../../../system/counted.ts';
 import { quoted } from '../../../system/errors.ts';
+import type { Adoption } from '../adopt.ts';
 import { fewRows, type MemberCounts, type Members } from '../members.ts';
 import type { Parts } from '../parts.ts';
 import type { Run } from '../run.ts';
 import { uncheckedOption } from './differences.ts';
+import type { Comparison } from './equal-values.ts';
 import type { List } from './list.ts';
 import { fill, fillAt, findLackedMembers } from './listed-members.ts';
 import type { ListedRecord } from './match-keys.ts';
 import { findAdoptions } from './take-facts.ts';
 
-export function findValueDoubts({ list, parts, isFirstNight }: Run): string[] {
+export function findValueDoubts({ list, parts, isFirstNight }: Run, adoption: Adoption | undefined): string[] {
   if (list === undefined) return [];
   const { rows, members } = parts.source;
-  const adopted = [...findAdoptions(list.matches.byKey, parts)].flatMap(([key, record]) =>
-    rows.has(key) ? record : [],
+  const found = new Map([...findAdoptions(list.matches.byKey, parts)].filter(([key]) => rows.has(key)));
+  const compared = new Map([...found, ...findUnchanged(list, parts)].map(([key, record]) => [key, record.comparison]));
+  const given = new Map(
+    [...(adoption?.ids ?? [])].filter(([key, id]) => id !== '' && rows.has(key) && !found.has(key)),
   );
+  for (const key of given.keys()) compared.set(key, list.compareWithSample(key));
+  const givenIds = new Set<string | undefined>(given.values());
+  const adopted = new Set([...found.values(), ...list.records.filter(({ id }) => givenIds.has(id))]);
   return [
-    ...(isFirstNight ? members.doubtsSince(countFills(adopted, members), 'list') : []),
-    ...doubtLackedMembers([...adopted, ...findUnchanged(list, parts)], list, members),
+    ...(isFirstNight ? members.doubtsSince(countFills([...adopted], members), 'list') : []),
+    ...doubtLackedMembers([...compared.values()], list, members),
   ];
 }
 
@@ -33,23 +40,23 @@ function countFills(records: readonly ListedRecord[], members: Members): MemberC
   return { rows: records.length, members: Object.fromEntries(counts) };
 }
 
-function findUnchanged(list: List, { source, ledger }: Parts): ListedRecord[] {
+function findUnchanged(list: List, { source, ledger }: Parts): (readonly [string, ListedRecord])[] {
   return [...list.matches.byKey].flatMap(([key, match]) => {
     const record = ledger.records.get(key);
     const isUnchanged = record?.is === 'confirmed' && record.hash === source.rows.get(key)?.hash;
-    return match.is === 'known' && isUnchanged ? match.record : [];
+    return match.is === 'known' && isUnchanged ? [[key, match.record] as const] : [];
   });
 }
 
-/** @param records those that get an update only if they differ */
-function doubtLackedMembers(records: readonly ListedRecord[], list: List, members: Members): string[] {
+/** @param rows the unchanged and the adopted ones */
+function doubtLackedMembers(rows: readonly (Comparison | undefined)[], list: List, members: Members): string[] {
   const lacked = new Set(findLackedMembers(list.records, members));
   const counts = new Map<string, number>();
-  for (const { comparison } of records)
+  for (const comparison of rows)
     for (const { pointer, isMissing } of comparison?.differences ?? [])
       if (isMissing && lacked.has(comparison!.wrapper + pointer)) counts.set(pointer, (counts.get(pointer) ?? 0) + 1);
   return [...counts]
-    .filter(([, count]) => count > fewRows || count === records.length)
+    .filter(([, count]) => count > fewRows || count === rows.length)
     .map(
       ([pointer, count]) =>
         `no listed record has the member ${quoted(pointer)}, so ${counted(count, 'row')} would get an update for it, and again in each run while the list lacks it. If it is a password, or only a create needs it, give an --update-body without it. Otherwise, let --list show it, or add ${uncheckedOption(pointer)}, which still sends it with each update.`,

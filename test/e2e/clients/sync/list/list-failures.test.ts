@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import t from 'tap';
 import { expectError } from '../../../../support/log.ts';
+import { strictly } from '../../../../support/patterns.ts';
 import { sendJson } from '../../../../support/recording-api.ts';
 import { isNew, useListedShops } from '../listed-shop.ts';
 import { usualFlags } from '../shop-nights.ts';
@@ -55,7 +56,7 @@ const cases: Record<string, Case> = {
   },
   'no record has a key': {
     code: 2,
-    message: /--list-key/,
+    message: /no record has a key at \/sku.*"\/id", "\/code".*--list-key/,
     list: { view: (records) => records.map(({ id, sku }) => ({ id, code: sku })) },
   },
   'the API ignores the paging': {
@@ -109,6 +110,21 @@ for (const [condition, { code, message, flags, upstream, readings, ...given }] o
     if (readings !== undefined) t.equal(site.list.readings, readings);
   });
 }
+
+t.test('the advice for a missing id shows the members, and the one for paging warns of a silent cut', async (t) => {
+  const { list, run, synced } = await setup(t, existing, { flags: usualFlags });
+  list.layout = (records) => [
+    { results: records.map(({ id, ...each }) => ({ ...each, objectId: id, pin: 'hunter2' })) },
+  ];
+  const unnamed = await run(file, { flags: ['--new', '--list', '/list'] });
+  t.match(unnamed, strictly({ code: 2, stderr: /has 2 records.*cut a list without any sign.*\{offset\}/ }));
+  t.notMatch(unnamed.stderr, '--next none');
+  const flags = ['--new', '--list', '/list?skip={offset}'];
+  const { code, stderr } = await run(file, { flags });
+  t.match({ code, stderr }, strictly({ code: 2, stderr: /no id at \/id\. It has .*"\/objectId", "\/sku".*--id/ }));
+  t.notMatch(stderr, /--id \/id|hunter2/);
+  await synced(existing, [], { flags: [...flags, '--id', '/objectId'] });
+});
 
 t.test('a run exits with 5 if a pause or a stop blocks its reading', async (t) => {
   const { list, upstream, listFails } = await setup(t, existing);

@@ -114,6 +114,20 @@ t.test('that doubt also concerns all of a few rows, unless any record has the me
   for (const flags of [undefined, wrapped]) t.equal(await doubts(path, flags), 'none');
 });
 
+t.test('that doubt counts the rows of --adopt, whose keys the API rewrites', async (t) => {
+  const { list, file, doubts, night, adopting, shop } = await withProducts(t, 12, { password: 'own', phone: '1' });
+  list.view = (records) => records.map(({ password, ...each }) => ({ ...each, sku: `shop-${each.sku}` }));
+  const ids = Object.fromEntries(Object.keys(numbered(12)).map((sku) => [sku, shop.idOf(sku)]));
+  const flags = [...adopting(ids), '--unchecked', '/sku'];
+  const path = file('password', ['', ...times(11, 'hunter2')]);
+  t.match(await doubts(path, flags), /^2 .*"\/password".*11 rows.*--update-body/s);
+  t.equal(await doubts(path, [...flags, '--unchecked', '/password']), 'none');
+  t.match(await doubts(file('phone', []), flags), /^2 .*"\/phone"/s, 'and so does the doubt about an emptied column');
+  const advised = [...flags, '--update-body', '{"sku":"{sku}","price":"{price}"}'];
+  await night(path, 0, callsFor('PUT', numbered(12)), {}, { flags: advised });
+  t.notMatch(JSON.stringify([...shop.products.values()]), 'hunter2');
+});
+
 t.test('no value is shown of a list whose elements have a member that the API lacks', async (t) => {
   const { file, run } = await withProducts(t, 2, { logins: [{ type: 'password' }] });
   const body = '{"sku":"{sku}","logins":[{"type":"password","value":"{word}"}]}';

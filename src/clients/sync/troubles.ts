@@ -32,7 +32,7 @@ export const troubles = {
   in_doubt: { needsPerson: true, step: `Its create may have taken effect, so it is not repeated. ${adopt}. ${late}` },
   no_id: {
     needsPerson: true,
-    step: `The answer has no id at --id (default: /id). To see the answers: sluice answers BATCH. If they have none: ${adopt}`,
+    step: `The answer has no id at --id (default: /id). To see the answers: sluice answers BATCH. If they have it elsewhere, name that place with --id. If they have none: ${adopt}`,
   },
   forgotten: { needsPerson: true, step: `Sluice has deleted its create, which may have taken effect. ${adopt}` },
   id_reused: {

@@ -50,6 +50,13 @@ t.test('each held create is decided, and the application gets the new ids', asyn
   await button('Read again').click();
   await sees('Read 1 record. No column has');
   await button('Start again').click();
+  const western = { name: 'export.csv', mimeType: 'text/csv', buffer: Buffer.from('id,name\nx,Zoë\n', 'latin1') };
+  await page.getByLabel('Or choose a file').setInputFiles(western);
+  await sees('Line 2 is not UTF-8');
+  await page.getByLabel('Encoding').selectOption('windows-1252');
+  await button('Read again').click();
+  await sees('Read 1 record. No column has');
+  await button('Start again').click();
   await paste((await (await fetch(`${api.url}/orders.csv`)).text()).replace('reference', 'number'));
   await sees('The page cannot tell which column');
   await page.getByLabel('Matched by').selectOption({ index: 1 });

@@ -112,7 +112,7 @@ async function open(
 /** The template itself, or the content of its `@file`. Throws a UsageError. */
 export async function readBodyOption(name: string, body: string | undefined): Promise<string | undefined> {
   if (!body?.startsWith('@')) return body;
-  return usage(name, async () => {
+  return usage(`${name} ${body}`, async () => {
     const bytes = await fileBytes(body.slice(1));
     return settingsText(await firstBytes(bytes.read(), bytes.size));
   });

@@ -82,6 +82,18 @@ t.test('a state of 1.12.0 with an open trial sends no create until the list show
   await synced(numbered(3), ['POST p1', 'POST p2'], { flags: byLink });
 });
 
+t.test('a state of 1.12.0 from a file in Windows-1252 sends nothing again once the encoding is named', async (t) => {
+  const { state, write, night, refused } = await setup(t, [...usualFlags, '--moved']);
+  copyFileSync(recording('1.12.0-western'), state);
+  const western = (text: string) => write(Buffer.from(text, 'latin1'));
+  const [file, flags] = [western('sku,price\nt\xe4sse \x80,4\nmug,8\n'), ['--encoding', 'windows-1252']];
+  await refused(file, /line 2 is not UTF-8.*--encoding/);
+  await night(file, 0, [], {}, { flags });
+  // The option is only for the input.
+  const adopt = ['--adopt', western('sku,api_id\nt\xe4sse \x80,9\n')];
+  await refused(file, /line 2 is not UTF-8.*"CSV UTF-8"\.$/m, { flags: [...flags, ...adopt] });
+});
+
 t.test('an address has the digest that 1.10.0 has stored in states', async (t) => {
   await client.putUpstream('fixed', 'http://127.0.0.1:9/v1');
   const { address_digest } = await client.call('GET', '/v1/upstreams/fixed/aliases');

@@ -2,6 +2,7 @@
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { storedEncoding } from '../../../../../src/clients/dashboard/run/worker/download.ts';
+import { plan } from '../../../../support/table-plan.ts';
 import { bytesOf, read, write } from '../../../../support/table-samples.ts';
 
 // cspell:ignore Jiří Işık
@@ -62,6 +63,12 @@ t.test('the copy of UTF-16 is UTF-16, and that of another encoding is UTF-8, eac
   t.same(await write(bytes('a\n\x80\n'), added, { encoding: 'windows-1252' }), Buffer.from(copy));
   t.same(await write(utf16('a\n€\n'), added, { encoding: 'utf-16le' }), utf16(copy));
   t.same(await write(utf16('\ufeffa\n€\n').swap16(), added), utf16(copy).swap16());
+});
+
+t.test('rows in Windows-1252 have the keys that 1.12.0 gave them, so they are not sent again', async (t) => {
+  const file = bytes('sku,price\nt\xe4sse \x80,4\nmug,8\n');
+  const { keys } = await plan(file, { scope: 'shop-1', path: '/sub', encoding: 'windows-1252' });
+  t.same(keys.toSorted(), ['row-6db69696ce670f6ea9cf9263e9f6a966', 'row-fb74ca6739a690c310737b526b35b3a9']);
 });
 
 t.test('a batch file that 1.x has stored opens', async (t) => {

@@ -274,8 +274,12 @@ function afterClosing(job: OpenJob, step: Step): Step {
   return job.isClosed ? step : { do: 'close' };
 }
 
-function reportFailure({ is, status, state }: OpenJob): Step {
-  if (is === 'suspect') return report('suspect');
-  const isRefusal = state === 'failed' && status != null && status < 500;
-  return report(isRefusal ? 'refused' : 'failed');
+function reportFailure(job: OpenJob): Step {
+  if (job.is === 'suspect') return report('suspect');
+  return report(isRefusal(job) ? 'refused' : 'failed');
+}
+
+/** Whether the API has objected to the call itself. A 408 or 429 says nothing about it. */
+export function isRefusal({ state, status, isInDoubt }: OpenJob): boolean {
+  return state === 'failed' && !isInDoubt && status != null && status < 500 && status !== 408 && status !== 429;
 }

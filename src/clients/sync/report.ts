@@ -13,6 +13,7 @@ import type { SyncOptions } from './options.ts';
 import type { Parts } from './parts.ts';
 import type { Run } from './run.ts';
 import type { Tally } from './tally.ts';
+import type { TrialStop } from './trial.ts';
 import { describeTrouble, type TroubledRecord, troubleLines } from './trouble-lines.ts';
 
 export interface Report {
@@ -84,7 +85,7 @@ function leftOutOf(key: string, { source, ledger }: Parts): string[] {
 }
 
 /** @param trialStop why the trial has kept all other calls back */
-export function resultOf(run: Run, trialStop: readonly string[] | undefined): Report {
+export function resultOf(run: Run, trialStop: TrialStop | undefined): Report {
   const { rounds, parts, options, list } = run;
   const { confirmed } = parts.tally;
   const counts = { created: 0, updated: 0, deleted: 0, unchanged: 0, absent: 0, unconfirmed: 0 };
@@ -106,28 +107,27 @@ export function resultOf(run: Run, trialStop: readonly string[] | undefined): Re
     ...strangerWords(list),
     ...(unconfirmed > 0 ? [`${unconfirmed} not confirmed`] : []),
   ];
-  // The list has failed the trial, so its values may belong to other records.
+  // The list has not passed the trial, so its values may belong to other records.
   const shown = trialStop === undefined ? troubled : troubled.filter(({ trouble }) => trouble !== 'differs');
   const differing = shown.flatMap(({ key, trouble }) => (trouble === 'differs' ? key : []));
   const differences = list ? sumDifferences(differing, list, parts.source) : [];
   const failure =
     list?.failure && `The results are kept, but the list could not be read after the calls: ${list.failure}`;
-  const withoutPerson = unconfirmed > 0 || failure ? exitCodes.notAll : exitCodes.ok;
+  const withoutPerson = unconfirmed > 0 || failure || trialStop ? exitCodes.notAll : exitCodes.ok;
   return {
-    exitCode: trialStop || troubled.some((record) => record.needs_person) ? exitCodes.held : withoutPerson,
+    exitCode: trialStop?.needsPerson || troubled.some((record) => record.needs_person) ? exitCodes.held : withoutPerson,
     lines: [words.join(', ')],
     json: {
       counts,
       troubles: troubled,
       ...listMembers(list, differences),
-      ...(trialStop && { list_error: trialStop.join(' ') }),
+      ...(trialStop && { list_error: trialStop.lines.join(' ') }),
     },
     notes: [
       ...resultNotes(parts.tally, options),
       ...troubleLines(shown, parts.source.unit),
       ...differenceLines(differences, list),
-      ...(failure ? [failure] : []),
-      ...(trialStop ?? []),
+      ...(trialStop?.lines ?? (failure ? [failure] : [])),
     ],
   };
 }

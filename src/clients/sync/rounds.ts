@@ -77,15 +77,18 @@ export class Rounds {
     }
   }
 
-  /** Goes on until no call goes on by itself, or until the deadline has passed. Returns whether it has made or awaited a call. */
-  async play(watch: BatchWatch, deadline: Deadline): Promise<boolean> {
+  /**
+   * Goes on until no call goes on by itself, or until the deadline has passed. Returns whether it has made or awaited a call.
+   * @param only some of `keysToCreate`, whose creates go ahead of all other calls
+   */
+  async play(watch: BatchWatch, deadline: Deadline, only?: readonly string[]): Promise<boolean> {
     const { jobs } = this.#parts;
     let hasWaited = false;
     for (let isLast = false; ; ) {
       this.settle();
-      const outcome = await this.#act(isLast);
+      const outcome = await this.#act(isLast, only);
       if (outcome === 'changed') continue;
-      const batches = this.#unfinishedBatches(this.#parts.ledger.records.keys());
+      const batches = this.#unfinishedBatches(only ?? this.#parts.ledger.records.keys());
       if (batches.size === 0 || isLast) return hasWaited;
       hasWaited = true;
       const isHeldBack = outcome === 'held_back';
@@ -98,12 +101,7 @@ export class Rounds {
 
   /** In the order of the file. */
   keysToCreate(): string[] {
-    return [...this.steps()].flatMap(([key, step]) => (step.do === 'send' && step.action === 'create' ? key : []));
-  }
-
-  /** Sends these of `keysToCreate` ahead of all other calls. */
-  async create(keys: readonly string[]): Promise<void> {
-    await this.#submit(keys.map((key) => this.changeOf(key, this.#stepOf(key) as Step & { do: 'send' })));
+    return [...this.steps()].flatMap(([key, step]) => (plannedAction(step) === 'create' ? key : []));
   }
 
   /** Waits until each of their calls has ended, has failed once or is blocked. It sends nothing. */
@@ -186,11 +184,12 @@ export class Rounds {
   }
 
   /** Takes the first kind of step that is due. `held_back`: creates or reads wait for the other calls. */
-  async #act(isLast: boolean): Promise<'changed' | 'held_back' | 'idle'> {
+  async #act(isLast: boolean, only?: readonly string[]): Promise<'changed' | 'held_back' | 'idle'> {
     const { ledger, jobs } = this.#parts;
     const [changes, creates]: [Change[], Change[]] = [[], []];
     const [closing, reading]: [string[], string[]] = [[], []];
-    for (const [key, step] of this.steps()) {
+    for (const [key, step] of only?.map((key) => [key, this.#stepOf(key)] as const) ?? this.steps()) {
+      if (only !== undefined && plannedAction(step) !== 'create') continue;
       if (step.do === 'send')
         (step.action === 'create' || !ledger.records.has(key) ? creates : changes).push(this.changeOf(key, step));
       else if (step.do === 'close' && !this.#closed.has(this.#markOf(key))) closing.push(key);

@@ -13,7 +13,7 @@ import type { SyncOptions } from './options.ts';
 import { filterOfState, readOtherStates, refuseRecreation } from './other-states.ts';
 import { planOf, type Report, resultOf } from './report.ts';
 import { openRun, type Run } from './run.ts';
-import { dropFromTrial, findDoubled, playTrial, reviewTrial } from './trial.ts';
+import { findDoubled, findSentIds, playTrial, reviewTrial, type TrialStop } from './trial.ts';
 import { verify } from './verify.ts';
 import { BatchWatch } from './watch-batches.ts';
 
@@ -28,7 +28,7 @@ export async function syncFile(
 ): Promise<Report> {
   const run = await openRun(file, options, client, view, signal);
   const { reads, jobs } = run.parts;
-  let trialStop: string[] | undefined;
+  let trialStop: TrialStop | undefined;
   try {
     await takeFacts(run, await passGuards(run));
     const plan = planOf(run);
@@ -81,10 +81,10 @@ async function passGuards(run: Run): Promise<Adoption | undefined> {
 /** Changes the state in memory, and ends the jobs of adopted records. */
 async function takeFacts(run: Run, adoption: Adoption | undefined): Promise<void> {
   const { options, view, state, parts, rounds, list } = run;
+  const sent = findSentIds(run);
   const vouched = adoption === undefined ? new Set<string>() : findVouched(adoption, parts);
   if (adoption !== undefined) {
     if (!options.dryRun) await closeAdoptedJobs(adoption, parts);
-    dropFromTrial(run, adoption.ids);
     adopt(adoption, parts);
     state.adopted = adoption.mark;
     view.say(describeAdoption(adoption, parts));
@@ -94,14 +94,14 @@ async function takeFacts(run: Run, adoption: Adoption | undefined): Promise<void
     rounds.takeReading(reading);
     view.say(list.describeReading() + (adopted > 0 ? ` Found the ids of ${counted(adopted, 'record')}.` : ''));
     await rounds.readUnlisted();
-    reviewTrial(run, list);
+    reviewTrial(run, list, sent);
   }
   state.filled = parts.source.members.counts();
   if (options.resend) for (const key of parts.source.rows.keys()) parts.ledger.distrust(key);
 }
 
 /** Returns why the trial has stopped the run. */
-async function send(run: Run, clock: Clock): Promise<string[] | undefined> {
+async function send(run: Run, clock: Clock): Promise<TrialStop | undefined> {
   const { service, view, state, deadline, parts, rounds, list } = run;
   const { client, signal } = service;
   const firstBatch = state.batch;

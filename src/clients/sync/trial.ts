@@ -12,12 +12,22 @@ import { LagPauses } from './lag-pauses.ts';
 import { uncheckedOption } from './list/differences.ts';
 import type { List } from './list/list.ts';
 import { keyPlaceOf } from './list/listed-record.ts';
-import { isAwaited, type Match } from './list/match-keys.ts';
+import { isAwaited } from './list/match-keys.ts';
 import { wasRefused } from './list/take-facts.ts';
+import { isRefusal } from './next-step.ts';
 import type { SyncOptions } from './options.ts';
 import { idOf, isUnfinished, lastIdOf } from './record.ts';
 import type { Run } from './run.ts';
 import type { BatchWatch } from './watch-batches.ts';
+
+/** Why nothing else may be written. `needsPerson`: the list has failed the trial. Otherwise, the trial has no result yet. */
+export interface TrialStop {
+  readonly needsPerson: boolean;
+  readonly lines: readonly string[];
+}
+
+/** The keys of the trial whose create may have made a record, each with its id if that is known. */
+type SentIds = ReadonlyMap<string, string | undefined>;
 
 /**
  * The keys of the trial that the first reading shows with another id, although their created records still exist. To adopt such an
@@ -35,85 +45,87 @@ export async function findDoubled({ state, parts: { ledger, requests, reads } }:
   return doubled;
 }
 
-/** Opens a new state's trial, or ends an earlier one. It comes after the first reading, and changes the state in memory. */
-export function reviewTrial(run: Run, list: List): void {
-  const { state, storedTarget, options, rounds } = run;
-  const creates = rounds.keysToCreate().length;
-  const fresh = { keys: [], records: list.size, paging: pagingDigest(options) };
-  if (storedTarget === undefined) state.trial = creates > 1 ? fresh : undefined;
-  else if (options.yes) state.trial = undefined;
-  else if (state.trial !== undefined) {
-    // With other paging, a list that is still cut has another number of records too.
-    const isComparable = state.trial.paging === fresh.paging;
-    endIfProven(run, list);
-    if (!isComparable && creates > 1) state.trial ??= fresh;
+/**
+ * Opens a trial for a new state or other options of the list, or ends an earlier one. It comes after the first reading, and changes
+ * the state in memory.
+ * @param sent from before `--adopt` and the reading
+ */
+export function reviewTrial(run: Run, list: List, sent: SentIds): void {
+  const { state, storedTarget, options, rounds, parts } = run;
+  const paging = pagingDigest(options);
+  if (storedTarget !== undefined && (options.yes || state.trial === undefined)) state.trial = undefined;
+  else if (state.trial?.paging === paging) endIfProven(run, list, sent);
+  else {
+    // With other options, a list that is still cut has another number of records too. So what it shows already proves nothing.
+    const keys = state.trial?.keys.filter((key) => !isShown(key, run, list) && !isUnfinished(parts.jobs.of(key))) ?? [];
+    state.trial = { keys, records: list.size, paging };
   }
+  if (state.trial?.keys.length === 0 && rounds.keysToCreate().length <= 1) state.trial = undefined;
 }
 
 /** The query of `--list` may have a secret, so the state keeps only this. */
-function pagingDigest({ list, next }: SyncOptions): string {
-  return digestOf(JSON.stringify([list, next])).slice(0, 12);
+function pagingDigest({ list, next, listKey, listItems }: SyncOptions): string {
+  return digestOf(JSON.stringify([list, next, listKey, listItems])).slice(0, 12);
 }
 
-/** Comes before these keys get their ids from `--adopt`. Unless its create has succeeded, such a record may be older than the trial. */
-export function dropFromTrial({ state, parts: { ledger, jobs } }: Run, adopted: ReadonlyMap<string, string>): void {
-  if (state.trial === undefined) return;
-  const mayBeOlder = (key: string): boolean => isAwaited(ledger.records.get(key)) && jobs.of(key)?.is !== 'succeeded';
-  state.trial = { ...state.trial, keys: state.trial.keys.filter((key) => !(adopted.has(key) && mayBeOlder(key))) };
+export function findSentIds({ state, parts }: Run): SentIds {
+  const keys = state.trial?.keys.filter((key) => parts.ledger.records.has(key) && !wasRefused(key, parts)) ?? [];
+  return new Map(keys.map((key) => [key, lastIdOf(parts.ledger.records.get(key))]));
 }
 
 /** A reading after calls, which can end the trial. false: it has failed. */
 export async function readAgain(run: Run, list: List): Promise<boolean> {
+  const sent = findSentIds(run);
   const reading = await list.readLater(run.rounds.marks);
   if (reading === undefined) return false;
   run.rounds.takeReading(reading);
-  endIfProven(run, list);
+  endIfProven(run, list, sent);
   return true;
 }
 
-function endIfProven({ state }: Run, list: List): void {
-  const isShown = (key: string): boolean =>
-    list.matches.byKey.get(key)?.is === 'known' && list.size !== state.trial!.records;
-  if (state.trial?.keys.some((key) => isShown(key) || list.adopted.has(key))) state.trial = undefined;
+/** A key leaves the trial if it has got a record that its create cannot have made. */
+function endIfProven(run: Run, list: List, sent: SentIds): void {
+  const { state, parts } = run;
+  if (state.trial === undefined) return;
+  const keys = state.trial.keys.filter((key) => {
+    const record = parts.ledger.records.get(key);
+    return isAwaited(record) || (sent.has(key) && [undefined, lastIdOf(record)].includes(sent.get(key)));
+  });
+  const isProven = list.size !== state.trial.records && keys.some((key) => isShown(key, run, list));
+  state.trial = isProven ? undefined : { ...state.trial, keys };
+}
+
+/** Whether the list has the key once, with the id that the state has. */
+function isShown(key: string, { parts }: Run, list: List): boolean {
+  const [listed, record] = [list.recordOf(key), parts.ledger.records.get(key)];
+  return listed !== undefined && !isAwaited(record) && listed.id === idOf(record);
 }
 
 /**
- * For a state with an open trial. Sends creates until one has succeeded, twice as many each time. Returns why nothing else may be
- * written. undefined: the trial has passed, or cannot decide in this run.
+ * For a state with an open trial. Sends creates until the API does not refuse one, twice as many each time. undefined: the trial has
+ * passed, or no row is left to try.
  */
-export async function playTrial(run: Run, list: List, watch: BatchWatch, clock: Clock): Promise<string[] | undefined> {
-  const { state, rounds, parts, deadline } = run;
+export async function playTrial(run: Run, list: List, watch: BatchWatch, clock: Clock): Promise<TrialStop | undefined> {
+  const { state, rounds, parts, deadline, view } = run;
   const tried = new Set<string>();
-  // The first reading has lacked such a record of an earlier run.
-  let lacked = findCreated(run);
-  let keys = state.trial!.keys;
-  while (lacked === undefined) {
-    await rounds.awaitFirstResults(keys, watch, deadline).finally(run.view.end);
-    const blocked = state.trial!.keys.find((key) => parts.jobs.of(key)?.is === 'blocked');
-    if (blocked !== undefined)
-      return [
-        `The create of ${quoted(blocked)} tests the list, so nothing else was sent. Once it can go on, run again without --new.`,
-      ];
-    const created = findCreated(run);
-    if (created !== undefined || keys.some((key) => tried.has(key) && mayBeListed(key, run))) {
-      if (deadline.hasPassed() || !(await readAgain(run, list)) || state.trial === undefined) return undefined;
-    }
-    lacked = created;
-    if (lacked !== undefined) break;
-    keys = rounds
-      .keysToCreate()
-      .filter((key) => !tried.has(key))
-      .slice(0, tried.size + 1);
-    if (keys.length === 0 || (tried.size > 0 && deadline.hasPassed())) return undefined;
+  const earlier = state.trial!.keys.filter((key) => parts.jobs.of(key)?.is === 'going');
+  await rounds.awaitFirstResults(earlier, watch, deadline).finally(view.end);
+  // A bad row can keep failing for a day.
+  let keys = earlier.filter((key) => parts.jobs.of(key)?.is !== 'failing' && !wasRefused(key, parts));
+  for (;;) {
+    const decisive = findCreated(run) ?? keys.find((key) => parts.jobs.of(key) && !isRefusal(parts.jobs.of(key)!));
+    if (decisive !== undefined) return judge(decisive, keys, run, list, clock);
+    // The untried rows come first, and then those that have waited longest.
+    const turns = new Map(state.trial!.keys.map((key, turn) => [key, turn]));
+    const left = rounds.keysToCreate().filter((key) => !tried.has(key));
+    if (left.length === 0) return undefined;
+    if (tried.size > 0 && deadline.hasPassed()) return withoutResult(keys[0]!, 'was refused');
+    keys = left.sort((a, b) => (turns.get(a) ?? -1) - (turns.get(b) ?? -1)).slice(0, tried.size + 1);
     for (const key of keys) tried.add(key);
-    const allKeys = [...new Set([...state.trial!.keys, ...keys])];
-    state.trial = { keys: allKeys, records: list.size, paging: pagingDigest(run.options) };
-    await rounds.create(keys);
+    const allKeys = [...state.trial!.keys.filter((key) => !tried.has(key)), ...tried];
+    state.trial = { ...state.trial!, keys: allKeys, records: list.size };
+    await rounds.play(watch, deadline, keys).finally(view.end);
   }
-  const pauses = new LagPauses(run, clock);
-  while (!deadline.hasPassed() && (await pauses.wait()) && (await readAgain(run, list)))
-    if (state.trial === undefined) return undefined;
-  return describeFailure(lacked, run, list);
 }
 
 /** A key of the trial whose create has succeeded, unless its record is gone. Once its row has left, no one may expect it in the list. */
@@ -127,19 +139,33 @@ function findCreated({ state, parts: { source, ledger, jobs }, rounds }: Run): s
   });
 }
 
-/** A create that is held or in doubt may have taken effect, and the list then gives its id. */
-function mayBeListed(key: string, { parts }: Run): boolean {
-  const job = parts.jobs.of(key);
-  return job !== undefined && !isUnfinished(job) && !wasRefused(key, parts);
+/** @param key its create was not refused. @param keys of the last try */
+async function judge(key: string, keys: string[], run: Run, list: List, clock: Clock): Promise<TrialStop | undefined> {
+  const { state, parts, deadline } = run;
+  // A create that is held or suspect may have taken effect, and the list then gives its id.
+  const mayBeListed = (each: string): boolean => !isUnfinished(parts.jobs.of(each)) && !wasRefused(each, parts);
+  if (![key, ...keys].some(mayBeListed))
+    return withoutResult(key, isUnfinished(parts.jobs.of(key)) ? 'has not ended' : 'has failed');
+  const pauses = new LagPauses(run, clock);
+  do {
+    if (!(await readAgain(run, list))) return withoutResult(key, `the list could not be read (${list.failure})`);
+    if (state.trial === undefined) return undefined;
+  } while (!deadline.hasPassed() && (await pauses.wait()));
+  const created = findCreated(run);
+  if (created === undefined) return withoutResult(key, 'may have taken effect, but the list does not show it');
+  return { needsPerson: true, lines: describeFailure(created, run, list) };
 }
 
-function describeFailure(key: string, { parts, options }: Run, list: List): string[] {
+function withoutResult(key: string, cause: string): TrialStop {
+  const line = `The create of ${quoted(key)} tests the list, and ${cause}. So nothing else was sent. Run again without --new, to go on with the test.`;
+  return { needsPerson: false, lines: [line] };
+}
+
+function describeFailure(key: string, run: Run, list: List): string[] {
+  const { parts, options } = run;
   const id = lastIdOf(parts.ledger.records.get(key));
   const otherKey = list.records.find((record) => id !== undefined && record.id === id && record.key !== key)?.key;
-  const shows =
-    otherKey === undefined
-      ? describeMatch(list.matches.byKey.get(key), list)
-      : `shows it with the key ${quoted(otherKey)}`;
+  const shows = otherKey === undefined ? describeMatch(key, run, list) : `shows it with the key ${quoted(otherKey)}`;
   const rewriting = `If --list-key is right, the API rewrites keys, so the list cannot show which rows exist. Then give the ids of all existing rows with --adopt, and add ${uncheckedOption(keyPlaceOf(options))}.`;
   return [
     `The sync has created ${quoted(key)}${id === undefined ? '' : ` with the id ${quoted(id)}`} to test the list. The list ${shows}. So it may lack other records too, and nothing else was sent.`,
@@ -149,15 +175,9 @@ function describeFailure(key: string, { parts, options }: Run, list: List): stri
   ];
 }
 
-function describeMatch(match: Match | undefined, list: List): string {
-  switch (match?.is) {
-    case 'known':
-      return `shows it, but has ${counted(list.size, 'record')} as before`;
-    case 'new':
-      return `has its key with the id ${quoted(match.record.id ?? '')}`;
-    case 'twice':
-      return 'has its key for another record';
-    default:
-      return 'does not show that record';
-  }
+function describeMatch(key: string, run: Run, list: List): string {
+  if (isShown(key, run, list)) return `shows it, but has ${counted(list.size, 'record')} as before`;
+  const match = list.matches.byKey.get(key);
+  if (match?.is === 'new') return `has its key with the id ${quoted(match.record.id ?? '')}`;
+  return match?.is === 'twice' ? 'has its key for another record' : 'does not show that record';
 }

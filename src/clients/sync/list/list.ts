@@ -31,8 +31,6 @@ export class List {
   isMerged = false;
   /** The number of records in the last reading. */
   size = 0;
-  /** The keys whose ids the readings have given. */
-  readonly adopted = new Set<string>();
   readonly #reader: ListReader;
   readonly #parts: Parts;
   #listing: Listing = { records: new Map(), pages: 0, statedTotal: undefined };
@@ -225,7 +223,6 @@ export class List {
       await jobs.read(new Map([[callOf(ledger.records.get(key))!.batchId, undefined]]));
     }
     adoptListed(adoptions, this.#parts);
-    for (const key of adoptions.keys()) this.adopted.add(key);
     return adoptions.size;
   }
 }

@@ -148,12 +148,6 @@ t.test('a lost response ends the trial if the list gives the id', async (t) => {
   await synced(numbered(3), callsFor('POST', numbered(3)), isNew);
 });
 
-t.test('a failed reading leaves the trial undecided, so the run goes on', async (t) => {
-  const { synced, list, shop } = await setup(t);
-  list.before = (_, response) => shop.calls.length === 1 && sendJson(response, 403, {});
-  await synced(numbered(3), callsFor('POST', numbered(3)), isNew);
-});
-
 t.test('a stopped lane keeps the other creates back', async (t) => {
   const { night, synced, shop, upstream } = await setup(t);
   expectError(t, /their lane stops/);

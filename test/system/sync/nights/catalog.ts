@@ -61,8 +61,9 @@ export class Catalog {
 
   /** The SKU as the list shows it. */
   listedKey(sku: string): string {
-    const isRewritten = { 'no key': false, 'even keys': /[02468]$/.test(sku), 'all keys': true };
-    return isRewritten[this.#setting.rewrites] ? `shop-${sku}` : sku;
+    const { rewrites } = this.#setting;
+    if (rewrites === 'no key' || (rewrites !== 'all keys' && !/[02468]$/.test(sku))) return sku;
+    return rewrites === 'escaped keys' ? `&#${sku.codePointAt(0)};${sku.slice(1)}` : `shop-${sku}`;
   }
 
   create(fields: Partial<Fields>, by: Actor): Product {
@@ -117,9 +118,15 @@ export class Catalog {
       return [200, '{}'];
     }
     if (name !== undefined) this.#story.tell('an upsert creates a record');
-    if (!breaksOff) return [201, `{"product":${textOf(this.create(fields, 'a call'))}}`];
+    if (!breaksOff) return [201, this.#answerCreate(this.create(fields, 'a call'))];
     this.#story.tell('the API stores half a record', this.create({ ...fields, title: halfMade }, 'a call').id);
     return [500, '{"message":"internal error"}'];
+  }
+
+  #answerCreate(product: Product): string {
+    if (!this.#setting.omitsIds) return `{"product":${textOf(product)}}`;
+    this.#story.tell('the answer to a create has no id');
+    return '{"created":true}';
   }
 
   #find(name: string): Product | undefined {

@@ -17,8 +17,12 @@ interface Pitfalls {
   readonly mistakes: readonly Mistake[];
   /** Whether each page says how many records the list has. */
   readonly showsTotal: boolean;
-  /** The list shows these SKUs with a prefix. */
-  readonly rewrites: 'no key' | 'even keys' | 'all keys';
+  /** The list shows these SKUs with a prefix, or the even ones escaped for HTML. */
+  readonly rewrites: 'no key' | 'even keys' | 'all keys' | 'escaped keys';
+  readonly listsNewestFirst?: boolean;
+  /** No answer to a create has the id. */
+  readonly omitsIds?: boolean;
+  readonly firstCreate?: (typeof firstCreates)[number] | undefined;
   /** The first run is killed at this moment. */
   readonly firstKill?: number;
   /** So many nights follow the first. undefined: the whole calendar. */
@@ -28,11 +32,14 @@ interface Pitfalls {
 export const pagingMistakes = ['counts pages from 1', 'expects a Link', 'overlooks a cap'] as const;
 /** The first has the key column `id`, and no `--list-key`. */
 export const keyMistakes = ['takes the id for the key', 'takes the title for the key'] as const;
+const firstCreates = ['is suspect', 'meets a captcha', 'loses its response', 'is lost', 'is slow'] as const;
 const deeds = ['edits', 'deletes', 'trashes', 'renames', 'swaps', 'makes', 'doubles', 'remakes'] as const;
 /** The seeds above this one have a list. */
 export const lastSeedWithoutList = 1_000;
 /** The seeds above this one also have wrong options, or an API that rewrites keys. */
 export const lastSeedWithoutPitfalls = 2_000;
+/** The seeds above this one have a first night whose trial has little to go by. */
+export const lastSeedWithPlainTrial = 3_000;
 
 export function diceOf(seed: number, ...parts: number[]): Dice {
   return new Dice(parts.reduce((sum, part) => Math.imul(sum, 1_009) + part, seed) | 0);
@@ -40,6 +47,7 @@ export function diceOf(seed: number, ...parts: number[]): Dice {
 
 export function drawSetting(seed: number): Setting {
   const basics = drawBasics(seed);
+  if (seed > lastSeedWithPlainTrial) return drawHardTrial(basics, diceOf(seed, -5));
   if (seed > lastSeedWithoutPitfalls) return drawPitfalls(basics, diceOf(seed, -3));
   return { ...basics, mistakes: [], showsTotal: false, rewrites: 'no key' };
 }
@@ -110,6 +118,30 @@ function drawPitfalls(basics: ReturnType<typeof drawBasics>, dice: Dice): Settin
     rewrites,
     ...dice.maybe(0.3, { firstKill: dice.int(20, 120) }),
     nights: dice.pick([0, 2, undefined]),
+  };
+}
+
+/** No list states a total. */
+function drawHardTrial(basics: ReturnType<typeof drawBasics>, dice: Dice): Setting {
+  const mistake = dice.pick([...pagingMistakes, 'overlooks a cap', undefined, undefined] as const);
+  const paging = mistake === 'counts pages from 1' ? 'page-1' : dice.pick(['page', 'offset'] as const);
+  const list = { ...basics.list!, paging };
+  const rewrites = dice.pick(['escaped keys', 'no key', 'no key', 'no key'] as const);
+  const existing = list.pageSize + dice.int(2, 3);
+  return {
+    ...basics,
+    upserts: false,
+    ids: rewrites === 'no key' ? basics.ids : 'never reused',
+    rows: existing + dice.int(2, 4),
+    existing,
+    list,
+    mistakes: mistake === undefined ? [] : [mistake],
+    showsTotal: false,
+    rewrites,
+    listsNewestFirst: dice.next() < 0.5,
+    omitsIds: dice.next() < 0.4,
+    firstCreate: dice.pick([...firstCreates, undefined]),
+    nights: dice.pick([0, 0, 2]),
   };
 }
 

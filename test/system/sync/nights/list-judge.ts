@@ -6,17 +6,18 @@
  * - No reading shows a record in the trash, or one that slips between two pages. But a new state reads twice.
  * - Exit code 0 says nothing about what people have changed since the last reading began. If the list lags, a reading begins
  *   at the moment that it shows.
- * - If wrong options hide records, and no total says so, only a new record can reveal it. So one record at a time may be doubled.
+ * - If wrong options hide records, and no total says so, only a new record can reveal it. So each run may double one record.
+ *   Pages that count from 0 are no such excuse.
  */
 import type { Actor, Fields, Product } from './catalog.ts';
-import { type Mistake, pagingMistakes, type Setting } from './draw.ts';
+import type { Mistake, Setting } from './draw.ts';
 import { Judge, type Rows } from './judge.ts';
 
 export class ListJudge extends Judge {
   readonly #setting: Setting;
   /** Those that the command still has. */
   readonly #mistakes: ReadonlySet<Mistake>;
-  /** The record that wrong options have doubled, until it is deleted. */
+  /** The record that wrong options have doubled, until it is deleted or a run has reported its result. */
   #double: Product | undefined;
   #moments = 0;
   #runs = 0;
@@ -60,6 +61,7 @@ export class ListJudge extends Judge {
   /** @param open the SKUs that still have a job. undefined: the run has not said it. */
   onRunEnd(open: readonly string[] | undefined): void {
     if (--this.#runs > 0 || open === undefined) return;
+    this.#double = undefined;
     // The jobs of a lost state are ended only for the keys of the file.
     for (const sku of this.#plans.keys())
       if (!open.includes(sku) && !this.foreign.has(sku) && !this.dormant.has(sku)) this.#plans.set(sku, undefined);
@@ -136,7 +138,7 @@ export class ListJudge extends Judge {
 
   #hidesRecordsSilently(): boolean {
     if (this.#mistakes.has('takes the title for the key')) return true;
-    return !this.#setting.showsTotal && pagingMistakes.some((mistake) => this.#mistakes.has(mistake));
+    return !this.#setting.showsTotal && (this.#mistakes.has('expects a Link') || this.#mistakes.has('overlooks a cap'));
   }
 
   #isUnseen(product: Product, reading = this.now()): boolean {

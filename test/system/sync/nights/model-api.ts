@@ -15,6 +15,14 @@ export const senderHeader = 'x-sku';
 const captchaPage = '<html><head><meta http-equiv="refresh" content="0;/.well-known/sgcaptcha/?r=%2F"></head></html>';
 const unknownPage = '<!DOCTYPE html><html><head><title>Shop</title></head><body><p>One moment</p></body></html>';
 
+const firstCreateEvents = {
+  'is suspect': 'a first create is suspect',
+  'meets a captcha': 'a first create is suspect',
+  'loses its response': 'a first create gets no response',
+  'is lost': 'a first create gets no response',
+  'is slow': 'a first create is slow',
+} as const;
+
 export class ModelApi {
   readonly catalog: Catalog;
   /** It has its own weather, because after a failed reading no call would meet any. */
@@ -25,6 +33,11 @@ export class ModelApi {
   readonly #callsBySubject = new Map<string, number>();
   #weather: Weather = 'fine';
   #callsLeft = 0;
+  /** What the next create meets. */
+  #firstCreate: Setting['firstCreate'];
+  /** Lets a slow create take effect. */
+  #release: (() => void) | undefined;
+  #isRunning = false;
 
   constructor(setting: Setting, story: Story, witness: Witness) {
     this.catalog = new Catalog(setting, story, witness);
@@ -32,6 +45,19 @@ export class ModelApi {
     this.#setting = setting;
     this.#story = story;
     this.#witness = witness;
+    this.#firstCreate = setting.firstCreate;
+  }
+
+  /** Returns whether a create will last until the run has ended. */
+  beginRun(): boolean {
+    this.#isRunning = true;
+    return this.#firstCreate === 'is slow';
+  }
+
+  endRun(): void {
+    this.#isRunning = false;
+    this.#release?.();
+    this.#release = undefined;
   }
 
   /** Only a client that expects ids in JSON can know that an unknown page is no answer. */
@@ -44,7 +70,9 @@ export class ModelApi {
     const { method, url, headers, body } = request;
     const [path, query] = url.split('?');
     const name = path!.split('/')[2];
-    if (method !== 'GET') {
+    if (method === 'POST' && name === undefined && this.#firstCreate !== undefined) {
+      this.#meetFirstCreate(response, request);
+    } else if (method !== 'GET') {
       const sender = String(headers[senderHeader]);
       this.#witness.onCall(sender);
       this.#meetWeather(response, `${method} ${url} for ${sender} ${body}`.trim(), this.#diceFor(sender), (breaksOff) =>
@@ -61,6 +89,19 @@ export class ModelApi {
       this.#story.note(`GET ${url}: ${answer[1]}`);
       send(response, answer);
     }
+  }
+
+  #meetFirstCreate(response: ServerResponse, request: SeenRequest): void {
+    const fate = this.#firstCreate!;
+    const write = () => this.catalog.write(String(request.headers[senderHeader]), request, false);
+    this.#firstCreate = undefined;
+    this.#story.tell(firstCreateEvents[fate], `it ${fate}: ${request.body}`);
+    if (fate === 'is suspect' || fate === 'loses its response') write();
+    if (fate === 'is suspect') sendJson(response, 200, { errors: [{ message: 'the index is behind' }] });
+    else if (fate === 'meets a captcha') response.writeHead(202, { 'content-type': 'text/html' }).end(captchaPage);
+    else if (fate !== 'is slow') response.destroy();
+    else if (this.#isRunning) this.#release = () => send(response, write());
+    else send(response, write());
   }
 
   /** The order in which the calls for different records arrive changes no draw. */

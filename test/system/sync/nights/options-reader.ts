@@ -13,11 +13,13 @@ export class OptionsReader {
   correct({ error, list_error, troubles = [] }: Output): boolean {
     const { story } = this.#site;
     const text = error?.message ?? [list_error, ...troubles.map(({ step }) => step)].join('\n');
-    const hadPaging = /--next|paging/.test(text) && this.#drop(pagingMistakes);
+    const hadPaging = /--next|paging|\{page-1\}/.test(text) && this.#drop(pagingMistakes);
     const hadKey = /--list-key/.test(text) && this.#drop(keyMistakes);
     const hadPassword = /password.*--update-body/s.test(text) && this.#drop(['updates the password']);
     const hadCheck = /--unchecked/.test(text) && this.#uncheckKeys();
     if (hadPaging && /the list says \d+/.test(text)) story.tell('a total reveals wrong paging');
+    if (hadPaging && /page 0 of the list/.test(text)) story.tell('page 0 reveals wrong paging');
+    if (hadCheck && /escaped for HTML/.test(text)) story.tell('an escaped key stops a run');
     if (hadKey) story.tell('a person corrects the key');
     if (hadPassword) story.tell('a person takes the password out of the updates');
     if (/exists twice/.test(text)) {

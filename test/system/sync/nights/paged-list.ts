@@ -1,5 +1,5 @@
 /**
- * The catalog's list, in the order of its ids. It lags, repeats records and fails. It leaves out the trash, and may leave out
+ * The catalog's list, sorted by id. It lags, repeats records and fails. It leaves out the trash, and may leave out
  * archived records. A page has at most its drawn size, whatever limit the request names.
  */
 import type { ServerResponse } from 'node:http';
@@ -19,6 +19,7 @@ export class PagedList {
   onPage: ((isFirst: boolean) => void) | undefined;
   readonly #setting: ListSetting;
   readonly #showsTotal: boolean;
+  readonly #order: 1 | -1;
   readonly #catalog: Catalog;
   readonly #story: Story;
   readonly #judge: ListJudge;
@@ -28,9 +29,10 @@ export class PagedList {
   #fault: ListFault | undefined;
   #requests = 0;
 
-  constructor({ list, showsTotal }: Setting, catalog: Catalog, story: Story, judge: ListJudge) {
+  constructor({ list, showsTotal, listsNewestFirst }: Setting, catalog: Catalog, story: Story, judge: ListJudge) {
     this.#setting = list!;
     this.#showsTotal = showsTotal;
+    this.#order = listsNewestFirst ? -1 : 1;
     this.#catalog = catalog;
     this.#story = story;
     this.#judge = judge;
@@ -104,14 +106,15 @@ export class PagedList {
 
   #offsetIn(query: URLSearchParams): number {
     const { paging, pageSize } = this.#setting;
-    if (query.has('page')) return (Number(query.get('page')) - (paging === 'page' ? 1 : 0)) * pageSize;
+    // If the pages count from 1, page 0 is the first one too.
+    if (query.has('page')) return Math.max(0, Number(query.get('page')) - (paging === 'page' ? 1 : 0)) * pageSize;
     return query.has('start') ? Number(query.get('start')) - 1 : Number(query.get('offset'));
   }
 
   #presentEntries(): Entry[] {
     return [...this.#catalog.products.values()]
       .filter((product) => !this.#judge.isHidden(product))
-      .sort((a, b) => Number(BigInt(a.id) - BigInt(b.id)))
+      .sort((a, b) => this.#order * Number(BigInt(a.id) - BigInt(b.id)))
       .map((product) => ({ product, text: textOf({ ...product, sku: this.#catalog.listedKey(product.sku) }) }));
   }
 

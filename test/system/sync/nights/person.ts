@@ -83,8 +83,10 @@ export class Person {
     const products = [...site.catalog.products.values()];
     site.api.list?.lag(0);
     // `--new` is true only if the list shows all records of the file.
+    // A browser shows an escaped key as it was sent, so only the sync's message reveals it.
+    const knowsRewrites = site.setting.rewrites !== 'escaped keys' || site.unchecked.has('/sku');
     const isUnlisted = (each: Product) =>
-      site.listJudge!.isHidden(each) || site.catalog.listedKey(each.sku) !== each.sku;
+      site.listJudge!.isHidden(each) || (knowsRewrites && site.catalog.listedKey(each.sku) !== each.sku);
     if (site.listJudge && !products.some((each) => site.rows.has(each.sku) && isUnlisted(each))) {
       site.story.tell('a person starts a state from the list');
       this.forgetOldState([]);
@@ -146,6 +148,9 @@ export class Person {
     }
     // The options are right, so the list has changed during its reading.
     if (/the list says \d+/.test(message)) return this.#site.state === undefined ? this.startState() : [];
+    const escaped = [...message.matchAll(/the new key "(\w+)" is another spelling/g)].map(([, key]) => key!);
+    if (escaped.length > 0 && this.#site.state === undefined) return this.startState();
+    if (escaped.length > 0) return this.#adopt([...new Set([...this.#searched, ...escaped])]);
     await this.runCommands(message);
     if (/--recreate/.test(message)) return this.#startAfterOtherState();
     const others = [...message.matchAll(/belongs to "(\w+)"\. .* add a row for that key/g)].map(([, key]) => key!);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { Scope } from '../../../support/scope.ts';
 import type { Dice } from '../../simulation/dice.ts';
 import { Colleague } from './colleague.ts';
-import { diceOf, drawCorrection, drawNight, drawSetting, type Night } from './draw.ts';
+import { diceOf, drawCorrection, drawNight, drawSetting, lastSeedWithPlainTrial, type Night } from './draw.ts';
 import { correctFailingRow } from './failing-row.ts';
 import { Person } from './person.ts';
 import { type OnMoment, type Output, type Service, Site } from './site.ts';
@@ -45,7 +45,8 @@ export class Play {
     for (let nth = 0; nth < setting.rows; nth++) this.#addRow('first');
     for (const sku of [...rows.keys()].slice(0, setting.existing)) catalog.create({ sku, title: 'old' }, 'a person');
     // A person watches the first night, so wrong options meet no other fault than a kill.
-    if (mistakes.size === 0) api.setWeather(drawNight(setting.seed, 0).weather, setting.rows);
+    const isHardTrial = setting.seed > lastSeedWithPlainTrial;
+    if (mistakes.size === 0 && !isHardTrial) api.setWeather(drawNight(setting.seed, 0).weather, setting.rows);
     const flags = await this.#person.startState();
     if (setting.firstKill === undefined) this.#output = await this.site.run(flags);
     else this.#output = await this.#runKilled(flags, setting.firstKill);
@@ -53,6 +54,9 @@ export class Play {
       assert(runs < maxLastRuns, `No printed step corrects a command that ${[...mistakes].join(' and ')}.`);
       await this.#followAndRun();
     }
+    if (isHardTrial) await this.#reachExitCode0();
+    if (isHardTrial && setting.mistakes.length === 0 && setting.rewrites === 'no key')
+      assert(!this.site.story.events.includes('a new record stops a run'), 'A whole list has failed the trial.');
   }
 
   async night(number: number): Promise<void> {
@@ -104,16 +108,20 @@ export class Play {
     api.list?.lag(0);
     this.#remember(await this.site.run());
     this.#colleague.rest();
-    for (let runs = 1; this.#output.exit_code !== 0; runs++) {
-      assert(runs < maxLastRuns, 'The printed steps do not lead to exit code 0.');
-      await this.#followAndRun();
-    }
+    await this.#reachExitCode0();
     const correction = drawCorrection(setting.seed);
     if (correction !== undefined) await correctFailingRow(this.site, correction);
     // Any advice that is left must do no harm.
     await this.#person.advice.follow();
     await this.site.jobsAtRest();
     judge.compare(rows, setting.deletes);
+  }
+
+  async #reachExitCode0(): Promise<void> {
+    for (let runs = 1; this.#output.exit_code !== 0; runs++) {
+      assert(runs < maxLastRuns, 'The printed steps do not lead to exit code 0.');
+      await this.#followAndRun();
+    }
   }
 
   /** A runner begins in an empty folder, and its command always has `--new`. */

@@ -68,6 +68,8 @@ export class Site {
   readonly #statePath: string;
   #apiUrl = '';
   #files = 0;
+  /** For a run that meets a slow create. */
+  #maxWaitS = 2;
 
   constructor(service: Service, setting: Setting) {
     this.service = service;
@@ -128,11 +130,15 @@ export class Site {
       ...[this.#writeSource(), '--upstream', this.upstream, '--state', this.#statePath],
       ...[...this.unchecked].flatMap((member) => ['--unchecked', member]),
       ...[...requestOptions(this.setting, this.mistakes), '--json', ...flags],
+      ...(this.api.beginRun() ? ['--max-wait', `${this.#maxWaitS}s`] : []),
     ];
     this.story.note(`run ${flags.filter((flag) => !flag.endsWith('.csv')).join(' ')} on ${[...rows].join(' ')}`);
     this.listJudge?.onRun(rows, this.api.list!.moment, this.state !== undefined);
     const output = await this.#command(args, onMoment);
     const { exit_code, error, troubles } = output;
+    this.api.endRun();
+    // On a busy machine, the wait can end during the first reading.
+    if (error?.code === 'list_failed') this.#maxWaitS *= 2;
     this.listJudge?.onRunEnd(troubles?.flatMap(({ key, job_id }) => (job_id === null ? [] : key)));
     this.#tellOfList(output);
     const words = error?.message ?? troubles?.map(({ key, trouble }) => `${key} ${trouble}`).join(', ');
@@ -163,6 +169,7 @@ export class Site {
   #tellOfList({ error, list_error, troubles = [] }: Output): void {
     if (error?.code === 'list_failed') this.story.tell('the first reading fails');
     if (list_error?.includes('to test the list')) this.story.tell('a new record stops a run', list_error);
+    else if (list_error?.includes('tests the list')) this.story.tell('a trial has no result', list_error);
     else if (list_error) this.story.tell('a later reading fails', list_error);
     for (const trouble of ['differs', 'unlisted', 'listed_twice', 'id_reused'] as const)
       if (this.listJudge && troubles.some((each) => each.trouble === trouble))

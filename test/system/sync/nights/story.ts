@@ -84,6 +84,17 @@ export const pitfallEvents = [
   'a person corrects a row while its update fails',
 ] as const;
 
+/** Each of these must occur in some story with a hard trial. */
+export const trialEvents = [
+  'page 0 reveals wrong paging',
+  'an escaped key stops a run',
+  'the answer to a create has no id',
+  'a first create is suspect',
+  'a first create gets no response',
+  'a first create is slow',
+  'a trial has no result',
+] as const;
+
 /** These must occur both without a list and with one. */
 export const sharedEvents: readonly Event[] = [
   'a person deletes a record',
@@ -96,7 +107,7 @@ export const sharedEvents: readonly Event[] = [
   'the state is restored',
 ];
 
-export type Event = (typeof events | typeof listEvents | typeof pitfallEvents)[number];
+export type Event = (typeof events | typeof listEvents | typeof pitfallEvents | typeof trialEvents)[number];
 
 export class Story {
   readonly lines: string[] = [];

@@ -51,8 +51,8 @@ export async function openRun(
   const templates = await readTemplates(options);
   const paging = pagingOf(options);
   const requests = new Requests(options, templates);
-  const calls = await openSource(file, options, templates, view.say, signal);
   const stored = await readState(options.state);
+  const calls = await openSource(file, { ...options, knownKeys: stored?.records }, templates, view.say, signal);
   const isFirstNight = stored === undefined || stored.trial !== undefined;
   // A first night shows them together with the doubts about its list, so that `--yes` passes none unseen.
   const fileDoubts = doubtsOfFile(calls, options);

@@ -3,7 +3,7 @@
 import { quoted } from '../../system/errors.ts';
 import { groupBy } from '../../system/group-by.ts';
 import { exactCanonicalJson } from '../../system/json/canonical-json.ts';
-import type { Calls } from '../spreadsheet/calls/calls.ts';
+import type { CallOptions, Calls } from '../spreadsheet/calls/calls.ts';
 import { digestOf } from '../spreadsheet/calls/digest.ts';
 import { Problems, RowProblem } from '../spreadsheet/calls/problems.ts';
 import { templatesIn } from '../spreadsheet/calls/request-template.ts';
@@ -36,7 +36,7 @@ const hashLength = 20;
 /** Checks the whole file, except for its doubts. Throws a UsageError. */
 export async function openSource(
   file: string,
-  options: SyncOptions,
+  options: SyncOptions & Pick<CallOptions, 'knownKeys'>,
   { texts, updateBody, isId }: Templates,
   say: (line: string) => void,
   signal: AbortSignal,

@@ -362,6 +362,15 @@ t.test('a person without a terminal runs a table', async (t) => {
     await sees('2 rows: 0 unchanged, 0 changed, 2 new; 1 call');
     await page.getByRole('button', { name: 'Send them with an empty query' }).click();
     await sees('2 rows: 0 unchanged, 0 changed, 2 new; 2 calls');
+
+    await field('Method').selectOption('PATCH');
+    await field('Path').fill('/people/{id}');
+    await field('Empty cells').selectOption('');
+    await click('Preview the calls');
+    await sees('Row 3: a call has an empty cell');
+    t.ok(await page.getByText('Send 2 calls').isDisabled(), 'an empty cell needs an answer');
+    await page.getByRole('button', { name: 'Send null' }).click();
+    await sees('"tier":null');
     t.same(
       scripts.slice(firstRequest).filter((address) => address.includes('/admin/')),
       [],

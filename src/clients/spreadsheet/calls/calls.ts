@@ -40,6 +40,8 @@ export interface CallOptions extends Reading {
   /** The columns of the file, once it is open. One of them may be named like `a:path`. */
   readonly columnNames?: readonly string[];
   readonly keyColumn?: string | undefined;
+  /** The key cells whose records a sync has. Their spelling must stay, so it is no doubt. */
+  readonly knownKeys?: ReadonlyMap<string, unknown> | undefined;
   /** false: the command never merges rows, so no message offers it. */
   readonly mergeEqual?: boolean | undefined;
   /** Whether the hidden rows of a workbook make calls. Default: all rows do, and hidden rows are a doubt. */

@@ -31,7 +31,7 @@ export type OpenOptions = FileOptions &
     CallOptions,
     'scope' | 'partitionKey' | 'method' | 'updates' | 'path' | 'defaultPath' | 'format' | 'add' | 'hasAllColumns'
   > &
-  Pick<CallOptions, 'otherTemplates'>;
+  Pick<CallOptions, 'otherTemplates' | 'knownKeys'>;
 
 const decimalMarks: Readonly<Record<string, CallOptions['decimal']>> = { point: '.', comma: ',', '.': '.', ',': ',' };
 

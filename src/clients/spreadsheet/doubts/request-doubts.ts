@@ -12,7 +12,7 @@ export function requestChecks(maker: RowItems, options: CallOptions, isTable: bo
   const { method, ids, inUrl, keyColumn, filter } = maker;
   const cellIn = (all: readonly Placeholder[], test: (text: string, at: Placeholder) => boolean) => (item: RowItem) => {
     const found = all.find((each) => test(item.parts.values.text(each), each));
-    return found !== undefined && cellWords(item.parts.values.text(found), found.column);
+    return found && !options.knownKeys?.has(item.keyCell!) && cellWords(item.parts.values.text(found), found.column);
   };
   return new RowChecks([
     {

@@ -28,6 +28,13 @@ t.test('a doubt about the file needs --yes', async (t) => {
   t.match((await night(file, 0, ['PUT mug'], {}, { flags: ['--yes'] })).stderr, /#N\/A/);
 });
 
+t.test('an invisible character is a doubt only in a new key', async (t) => {
+  const { write, refused, run } = await setup(t, { mug: 8 });
+  const file = write('sku,price\nmug,8\n\u200bpot,9\n');
+  await refused(file, /row 3: .*"\\u200bpot"/);
+  t.same([(await run(file, { flags: ['--yes'] })).code, (await run(file)).code], [0, 0]);
+});
+
 t.test('an option that settles a doubt needs no --yes', async (t) => {
   const { write, refused, night } = await setup(t, { mug: 8 });
   const file = write('sku,price,note\nmug,9,NULL\n');

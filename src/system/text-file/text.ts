@@ -38,7 +38,7 @@ const nameEncoding = sentence` Or, if the whole file has another encoding, name 
 
 export async function openText(bytes: Bytes, options: TextOptions = {}): Promise<Text> {
   const named = encodingNamed(options.encoding ?? 'utf-8');
-  const head = await firstBytes(unpacked(bytes), sampleBytes);
+  const head = await headOf(bytes);
   refuseKnownBinary(head);
   const marked = markedEncoding(head);
   const encoding = marked ?? named;
@@ -55,6 +55,11 @@ export async function openText(bytes: Bytes, options: TextOptions = {}): Promise
     gzip: await isGzip(bytes),
     chunks: (onInvalid) => decoded(bytes, encoding, advice, onInvalid),
   };
+}
+
+/** The first bytes of the text. */
+export function headOf(bytes: Bytes): Promise<Uint8Array> {
+  return firstBytes(unpacked(bytes), sampleBytes);
 }
 
 /** `utf-8`: valid, and not only ASCII. Reads up to the first invalid byte. */

@@ -2,7 +2,7 @@
 
 import { quoted } from '../../../../system/errors.ts';
 import { type Bytes, blobBytes } from '../../../../system/text-file/bytes.ts';
-import { utf8Kind } from '../../../../system/text-file/text.ts';
+import { headOf, utf8Kind } from '../../../../system/text-file/text.ts';
 import { callTable } from '../../../spreadsheet/calls/call-table.ts';
 import { resultInput } from '../../../spreadsheet/calls/plan-table.ts';
 import { entriesOf } from '../../../spreadsheet/result/entries.ts';
@@ -48,8 +48,11 @@ export async function download(
   return { table: written, name, notes: [...empty.lines(quoted), ...(table.copyWarnings ?? [])] };
 }
 
-/** Sluice 1.x stored no name for Windows-1252, and took any name for a file in UTF-8. */
+/** Sluice 1.x stored no name for Windows-1252 or UTF-16, and took any name for a file in UTF-8. */
 export async function storedEncoding(bytes: Bytes, stored: string | null): Promise<string | undefined> {
+  // Only UTF-16 has zero bytes, which are the high bytes of its ASCII characters.
+  const zeroAt = stored === null ? (await headOf(bytes)).indexOf(0) : -1;
+  if (zeroAt >= 0) return zeroAt % 2 === 1 ? 'utf-16le' : 'utf-16be';
   const kind = await utf8Kind(bytes);
   if (kind === 'utf-8') return undefined;
   return stored ?? (kind === 'invalid' ? 'windows-1252' : undefined);

@@ -68,7 +68,7 @@ export class EarlierSecrets {
     });
   }
 
-  /** From now on, the doubted secrets count as those of this run. */
+  /** From now on, the doubted secrets count as this run's secrets. */
   async accept(): Promise<void> {
     if (this.#doubted.size === 0) return;
     const versions = versionsOf(this.#plan);

@@ -78,6 +78,8 @@ t.test('a batch file that 1.x has stored opens', async (t) => {
     [gzipSync(western), null],
     [western, 'latin1'],
     [utf16(`\ufeff${tableOf('Zoë')}`), null],
+    [utf16(tableOf('Zoë')), null],
+    [gzipSync(Buffer.from(utf16(tableOf('Zoë'))).swap16()), null],
     [tableOf('Zoë'), null],
     [tableOf('Zoë'), 'latin1'],
   ] as const) {

@@ -96,6 +96,19 @@ export function recordedOrigin(
   };
 }
 
+/** Whether the last run with an output of this name wrote this header, and had another destination, method or path. */
+export function isOfOtherTarget(
+  records: readonly RunRecord[],
+  { columns, name }: { readonly columns: readonly string[]; readonly name: string },
+  options: CallOptions,
+): boolean {
+  const file = shortDigest(name);
+  const run = records.find((each) => each.name === file);
+  if (run?.header.join() !== columnDigests(columns).join()) return false;
+  const { destination, operation } = targetOf(options);
+  return run.destination !== destination || run.operation !== operation;
+}
+
 /** The names in placeholders do not count, because a column can be renamed. */
 function targetOf(options: CallOptions): Pick<RunRecord, 'destination' | 'operation'> {
   const path = pathPattern(options.path ?? options.defaultPath!).literals.join('{}');

@@ -9,6 +9,7 @@ import { patiently } from '../../../library/patience.ts';
 import type { Calls } from '../../calls/calls.ts';
 import { prepareCalls } from '../../calls/prepare-calls.ts';
 import { membersOf } from '../../json/json-object.ts';
+import { isOfOtherTarget } from '../../result/run-record.ts';
 import { dryRunLines } from '../../submission/dry-run.ts';
 import { type Plan, type PlanOptions, planSubmission } from '../../submission/plan-submission.ts';
 import { planLine } from '../../submission/plan-summary.ts';
@@ -126,7 +127,7 @@ async function compare(
     name: batchName(file),
     unfinishedAgain,
     onEarlierAnswer: secrets?.noteAnswer.bind(secrets),
-    shownAtOut: out && planning.calls.kind === 'table' ? () => succeededIn(out, planning) : undefined,
+    shownAtOut: out && planning.calls.kind === 'table' ? () => succeededIn(out, planning, connection) : undefined,
   };
   const client = connection?.client;
   const calls = await prepareCalls({ client, calls: planning.calls, defaults, signal }, planOptions);
@@ -153,12 +154,15 @@ function hasRules({ rule, expect }: RunOptions): boolean {
 }
 
 /** A file that is no result of this command shows nothing. */
-async function* succeededIn(out: string, { file, target, options, signal }: Planning) {
+async function* succeededIn(out: string, { file, target, options, signal }: Planning, connection?: Connection) {
   if (!(await statOf(out))?.isFile() || (await isSameFile(file, out))) return;
   const result = await openCalls(out, readOptions(options, target), signal).catch((error: unknown) => {
     if (!(error instanceof UsageError)) throw error;
   });
   if (result?.shownState === undefined) return;
+  const records = (await connection?.client.listRuns({ signal })) ?? [];
+  if (isOfOtherTarget(records, { columns: result.table!.columns, name: batchName(out) ?? out }, result.options!))
+    return;
   for await (const { index, key } of keyedItems(result.items(), {})) {
     if (result.shownState(index) === 'succeeded') yield { number: result.numberOf(index), key: key! };
   }

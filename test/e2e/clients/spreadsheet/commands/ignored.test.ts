@@ -89,13 +89,11 @@ t.test('run finds the calls of each account again, with the option or the settin
   t.match(await run({ partitionKey: 'd' }), containing('This run sent 1 call'));
 });
 
-t.test('run of the client has process warnings', async (t) => {
+t.test('run of the client names the remedy for a conflict', async (t) => {
   const client = new SluiceClient({ baseUrl: (await setup(t)).url });
-  const warnings = t.capture(process, 'emitWarning');
   const run = async (derive_keys: true | 'with_partition') => {
     for await (const _answer of client.run(items, { defaults: { ...defaults, derive_keys } }));
-    return warnings.args().map(([text]) => String(text));
   };
-  t.match((await run(true)).join('\n'), /^Sluice did not accept item 1 \(conflict: .*"with_partition"/);
-  t.strictSame(await run('with_partition'), []);
+  await t.rejects(run(true), /^Sluice did not accept item 1 \(conflict: .*"with_partition"/);
+  await t.resolves(run('with_partition'));
 });

@@ -117,7 +117,7 @@ t.test('a DELETE is a doubt after a POST has made its record again', async (t) =
   await run(table, remove);
   await run('id,name\n80,bad\n', yes);
   for (const other of [{ path: '/cars' }, { partitionKey: 'other' }, { upstream: await newUpstream() }])
-    await run('id\n80\n', { ...other, ...yes });
+    await run('id\n80\n', other);
   await run('id,quantity,customer_id\n90,80,80\n', {}, 'orders.csv');
   t.same((await run(table, { ...remove, ...strict })).sent, [], 'none of these has made record 80');
   await run('id,contact\n70,x\n9,a@b.example\n', {}, 'new.csv');
@@ -504,10 +504,14 @@ t.test('a result with POSTs that are not known here is a doubt at --out, and is 
   const table = 'name\nAda\nBo\n';
   const { output } = await run(table);
   const upstream = await newUpstream();
-  await t.rejects(run(table, { upstream, strict: true }), /--strict|not known here/);
+  // A run with another service has left neither calls nor a record.
+  const forgetRuns = () => intake.database.query('delete from sluice.run_records', []);
+  await forgetRuns();
+  await t.rejects(run(table, { upstream }), /not known here/);
   const kept = await run(`${output}Cy,,,\n`, { upstream, out: join(t.testdirName, 'out.csv'), yes: true });
   t.same([kept.exitCode, kept.sent], [0, ['POST /c {"name":"Cy"}']]);
   t.equal(kept.output, `${output}Cy,succeeded,200,\n`);
+  await forgetRuns();
   const warned = await run(table, { upstream, ...yes });
   t.match(warned.said.join('\n'), /2, 3.*--out shows a POST as succeeded/);
   t.equal(warned.sent.length, 2);

@@ -249,7 +249,7 @@ t.test('with --key-column, an edit replaces a call that has not succeeded', asyn
   t.match(said.at(-1), /^row 2 .*has succeeded/);
   t.match(await edit('fine'), strictly({ exitCode: 0, last: containing('sent nothing') }));
   t.match(
-    await edit('later', { path: '/notes/{id}', out: join(t.testdirName, 'notes') }),
+    await edit('later', { path: '/notes/{id}' }),
     strictly({ exitCode: 0, last: containing('sent 1 call') }),
     'another operation',
   );
@@ -265,7 +265,7 @@ t.test('a second upstream gets separate answers for every kind of file', async (
   ]) {
     const [{ run }, second] = [await setup(t), await useApi(t)];
     await run(file);
-    const atSecond = { upstream: second.name, out: join(t.testdirName, 'second') };
+    const atSecond = { upstream: second.name };
     t.match(await run(file, atSecond), strictly({ exitCode: 0, last: containing('sent 1 call') }));
     for (const more of [{}, atSecond])
       t.match(await run(file, more), strictly({ exitCode: 0, last: containing('nothing') }));
@@ -376,7 +376,7 @@ const filesForAccounts: Array<[string, string, RunOptions]> = [
 for (const [kind, file, options] of filesForAccounts) {
   t.test(`${kind} gets calls and answers of its own for each partition key`, async (t) => {
     const { api, run } = await setup(t, options);
-    const named = ['A', 'B'].map((partitionKey) => ({ partitionKey, out: join(t.testdirName, partitionKey) }));
+    const named = ['A', 'B'].map((partitionKey) => ({ partitionKey }));
     const accounts = [...named, {}];
     const outputs: string[] = [];
     for (const account of accounts) {
@@ -452,7 +452,7 @@ t.test('a result table as the next input does not repeat its POSTs, but can go t
   await run(output.replace('bad', 'b'));
   t.same(api.calls.slice(2), ['POST /c {"id":"2","say":"b"}']);
   t.match(
-    await run(output.replace(/2,bad.*\n/, ''), { path: '/other', out: join(t.testdirName, 'other') }),
+    await run(output.replace(/2,bad.*\n/, ''), { path: '/other' }),
     strictly({ exitCode: 0, last: containing('sent 1 call;') }),
   );
 });

@@ -18,7 +18,7 @@ export interface ActionProps {
   /** The label of a box that a person must tick in the dialog, if the action destroys data. */
   readonly confirmation?: string | undefined;
   readonly main?: boolean;
-  /** Whose jobs it sends or changes. Default: those of the shown tenant. null: no jobs, or those of all tenants. */
+  /** Whose jobs it sends or changes. Default: the shown tenant. null: no jobs, or the jobs of all tenants. */
   readonly tenant?: string | null | undefined;
 }
 

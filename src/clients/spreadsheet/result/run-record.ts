@@ -96,17 +96,17 @@ export function recordedOrigin(
   };
 }
 
-/** Whether the last run with an output of this name wrote this header, and had another destination, method or path. */
-export function isOfOtherTarget(
+/** The destination, method and path of the last run with an output of this name. undefined: none has written this header. */
+export function lastTarget(
   records: readonly RunRecord[],
   { columns, name }: { readonly columns: readonly string[]; readonly name: string },
   options: CallOptions,
-): boolean {
+): 'same' | 'other' | undefined {
   const file = shortDigest(name);
   const run = records.find((each) => each.name === file);
-  if (run?.header.join() !== columnDigests(columns).join()) return false;
+  if (run?.header.join() !== columnDigests(columns).join()) return undefined;
   const { destination, operation } = targetOf(options);
-  return run.destination !== destination || run.operation !== operation;
+  return run.destination === destination && run.operation === operation ? 'same' : 'other';
 }
 
 /** The names in placeholders do not count, because a column can be renamed. */

@@ -50,8 +50,11 @@ export interface PlanOptions extends GatherOptions, HeldChoices {
   readonly unfinishedAgain?: Uint32Array | undefined;
   /** Is called for each row that gets the answer of an earlier success, instead of a call. */
   readonly onEarlierAnswer?: ((number: number, startedMs: number) => void) | undefined;
-  /** The rows that the result at `--out` shows as succeeded, with the keys that they have as an input. Read only if a POST is new. */
-  readonly shownAtOut?: (() => AsyncIterable<{ readonly number: number; readonly key: string }>) | undefined;
+  /**
+   * The rows that the result at `--out` shows as succeeded, with the keys that they have as an input. Read only if a POST is new.
+   * `isOurs`: the run that wrote it is known, although retention may have deleted its calls.
+   */
+  readonly shownAtOut?: (() => AsyncIterable<{ number: number; key: string; isOurs: boolean }>) | undefined;
 }
 
 export interface Plan {
@@ -345,10 +348,10 @@ async function unknownAtOut(
 ): Promise<Doubt[]> {
   if (rows.comparedAs !== 'POST' || shownAtOut === undefined) return [];
   const unknown = new DoubtfulRows();
-  for await (const { number, key } of shownAtOut()) {
+  for await (const { number, key, isOurs } of shownAtOut()) {
     const index = rows.byKey.get(rowKeyOf(key)!.hash);
     const row = index === undefined ? undefined : rowAt(index);
-    if (row === undefined ? !hasCalls : row.call === undefined && isSent(row.decision)) unknown.add(number);
+    if (row === undefined ? !hasCalls && !isOurs : row.call === undefined && isSent(row.decision)) unknown.add(number);
   }
   // Up to 1.6.0, the rows after a gap got the answers of later rows.
   const lost = hasCalls

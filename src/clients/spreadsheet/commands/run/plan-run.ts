@@ -9,7 +9,7 @@ import { patiently } from '../../../library/patience.ts';
 import type { Calls } from '../../calls/calls.ts';
 import { prepareCalls } from '../../calls/prepare-calls.ts';
 import { membersOf } from '../../json/json-object.ts';
-import { isOfOtherTarget } from '../../result/run-record.ts';
+import { lastTarget } from '../../result/run-record.ts';
 import { dryRunLines } from '../../submission/dry-run.ts';
 import { type Plan, type PlanOptions, planSubmission } from '../../submission/plan-submission.ts';
 import { planLine } from '../../submission/plan-summary.ts';
@@ -20,7 +20,7 @@ import { type AgainNote, againNote } from './again-note.ts';
 import { confirmDoubts } from './doubts.ts';
 import { earlierJobs, judgedLines } from './judge-earlier.ts';
 import { keyedItems } from './keyed-items.ts';
-import type { RunOptions } from './options.ts';
+import { isLocal, type RunOptions } from './options.ts';
 import type { Output } from './output.ts';
 import { ownKeysChooser } from './own-keys.ts';
 import { isSameFile, statOf } from './replace-file.ts';
@@ -84,7 +84,7 @@ async function packedCallsOf({ defaults, target, signal }: Planning, sending: Ca
 /** Returns the lines for stdout. */
 export async function dryRun(planning: Planning): Promise<string[]> {
   const { defaults, target, signal } = planning;
-  const isCompared = hasRows(planning.calls) || planning.options.first !== undefined;
+  const isCompared = hasRows(planning.calls) || planning.options.first !== undefined || isLocal(planning.options);
   const compared = isCompared ? await compareWithoutChanges(planning) : undefined;
   const sending = compared?.plan.sending() ?? planning.calls;
   const { scope, method, path, maskedHeaders: headers } = target;
@@ -156,15 +156,19 @@ function hasRules({ rule, expect }: RunOptions): boolean {
 /** A file that is no result of this command shows nothing. */
 async function* succeededIn(out: string, { file, target, options, signal }: Planning, connection?: Connection) {
   if (!(await statOf(out))?.isFile() || (await isSameFile(file, out))) return;
-  const result = await openCalls(out, readOptions(options, target), signal).catch((error: unknown) => {
-    if (!(error instanceof UsageError)) throw error;
-  });
+  const open = (encoding: string | undefined) =>
+    openCalls(out, { ...readOptions(options, target), encoding }, signal).catch((error: unknown) => {
+      if (!(error instanceof UsageError)) throw error;
+    });
+  // Its encoding need not be that of the input. The states are ASCII, and Windows-1252 reads any bytes.
+  const result = (await open(undefined)) ?? (await open(options.encoding ?? 'windows-1252'));
   if (result?.shownState === undefined) return;
   const records = (await connection?.client.listRuns({ signal })) ?? [];
-  if (isOfOtherTarget(records, { columns: result.table!.columns, name: batchName(out) ?? out }, result.options!))
-    return;
+  const last = lastTarget(records, { columns: result.table!.columns, name: batchName(out) ?? out }, result.options!);
+  if (last === 'other') return;
   for await (const { index, key } of keyedItems(result.items(), {})) {
-    if (result.shownState(index) === 'succeeded') yield { number: result.numberOf(index), key: key! };
+    if (result.shownState(index) === 'succeeded')
+      yield { number: result.numberOf(index), key: key!, isOurs: last === 'same' };
   }
 }
 

@@ -1,4 +1,5 @@
 /** A run without a service neither skips rows for the answers of another account, nor repeats the POSTs of another folder. */
+import { readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { Command } from 'commander';
@@ -8,10 +9,12 @@ import { type RunOptions, runOptions } from '../../../../../../src/clients/sprea
 import { runFile } from '../../../../../../src/clients/spreadsheet/commands/run.ts';
 import { createTestDatabase } from '../../../../../support/database.ts';
 import { listen } from '../../../../../support/listen.ts';
+import { ageBatch, ageEnd, retain } from '../../../../../support/old-rows.ts';
 
 const files = {
   'a.csv': 'name\nAda\nBo\n',
   'b.csv': 'name\nCy\n',
+  'names.csv': 'name\nJürgen\n',
   'rows.ndjson': '{"name":"Ada"}\n{"name":"Bo"}\n',
   'items.ndjson': '{"idempotency_key":"a","body":{"n":1}}\n{"idempotency_key":"b","body":{"n":2}}\n',
   'batch.jsonl': [1, 2].map((n) => `{"custom_id":${n},"method":"POST","url":"/x","body":{"n":${n}}}\n`).join(''),
@@ -25,7 +28,7 @@ async function setup(t: Test, answer = '{}') {
   });
   const to = `http://127.0.0.1:${await listen(t, api)}/x`;
   const folder = t.testdir(files);
-  const { connectionString } = await createTestDatabase(t);
+  const { connectionString, database } = await createTestDatabase(t);
   let said: string[] = [];
   /** Returns the exit code, and the number of calls that the API got. */
   const run = async (file: string, token: string, ...more: string[]) => {
@@ -44,13 +47,15 @@ async function setup(t: Test, answer = '{}') {
       return [2, calls];
     }
   };
-  return { run, said: () => said.join('\n') };
+  return { run, folder, database, said: () => said.join('\n') };
 }
 
 for (const file of ['a.csv', 'items.ndjson']) {
   t.test(`${file}: answers of another token stop each run, until --again sends the rows`, async (t) => {
     const { run, said } = await setup(t);
     t.same(await run(file, 'test'), [0, 2]);
+    await run(file, 'live', '--dry-run');
+    t.match(said(), /another account/, 'a dry run shows what would stop the run');
     t.same(await run(file, 'live'), [2, 0]);
     t.match(said(), /the header x-key has changed.*another account.*--secrets same.*--again.*every POST/);
     t.same(await run(file, 'live'), [2, 0], 'the stopped run has settled nothing');
@@ -84,6 +89,32 @@ for (const file of ['a.csv', 'rows.ndjson', 'items.ndjson', 'batch.jsonl']) {
     t.same(await run(file, 'key', ...elsewhere, '--again'), [0, 2]);
   });
 }
+
+t.test('a result at --out counts also if its encoding is not that of the input', async (t) => {
+  const { run, folder, said } = await setup(t);
+  const out = join(folder, 'out-names.csv');
+  await run('names.csv', 'key');
+  const result = await readFile(out, 'utf8');
+  const elsewhere = ['--database', (await createTestDatabase(t)).connectionString];
+  await writeFile(out, result, 'latin1');
+  t.same(await run('names.csv', 'key', ...elsewhere), [2, 0]);
+  await writeFile(out, result);
+  await writeFile(join(folder, 'names.csv'), files['names.csv'], 'latin1');
+  t.same(await run('names.csv', 'key', ...elsewhere, '--encoding', 'windows-1252'), [2, 0]);
+  t.match(said(), /the result at --out shows a POST as succeeded/);
+});
+
+t.test('after retention, its own result at --out stops only the rows that it shows', async (t) => {
+  const { run, folder, database } = await setup(t);
+  await run('a.csv', 'key');
+  const ids = async (table: string) => database.query<{ id: string }>(`select id from sluice.${table}`);
+  for (const { id } of await ids('batches')) await ageBatch(database, id, '31 days');
+  for (const { id } of await ids('jobs')) await ageEnd(database, id, '31 days');
+  t.match(await retain(database, { retentionDays: 30, keyRetentionDays: 30 }), { jobs: 2 });
+  t.same(await run('a.csv', 'key'), [2, 0]);
+  await writeFile(join(folder, 'a.csv'), files['b.csv']);
+  t.same(await run('a.csv', 'key'), [0, 1]);
+});
 
 t.test('a suspect answer gives the exit code 1, until the printed rule calls it harmless', async (t) => {
   const { run, said } = await setup(t, '{"ok":false}');

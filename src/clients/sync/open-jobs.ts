@@ -13,6 +13,8 @@ type Keys = ReadonlyMap<string, string>;
 
 /** Each takes a request, and in an outage, all say the same. */
 const maxMessages = 100;
+/** As many as an upstream allows by default. In an outage, or with `retry.for_s`, a call can fail for a day. */
+const hopelessFailures = 5;
 
 export class OpenJobs {
   readonly #service: Service;
@@ -62,6 +64,17 @@ export class OpenJobs {
       const attempt = (await patiently(() => findJob(this.#service, job.jobId), this.#service))?.attempts.at(-1);
       this.#jobs.set(key, { ...job, message: attempt?.message ?? attempt?.error ?? null });
     }
+  }
+
+  /** Leaves out the keys whose call keeps failing. */
+  async withoutHopeless(keys: readonly string[]): Promise<string[]> {
+    const left = new Set(keys);
+    for (const key of keys.filter((key) => this.of(key)?.is === 'failing')) {
+      const job = await patiently(() => findJob(this.#service, this.#jobs.get(key)!.jobId), this.#service);
+      const failures = job?.attempts.filter(({ outcome }) => outcome !== null && outcome !== 'throttled') ?? [];
+      if (job?.ended_at === null && failures.length >= hopelessFailures) left.delete(key);
+    }
+    return [...left];
   }
 
   /** Cancels and dismisses the key's job, if it has an open one. false: it is running, or a person was faster. */

@@ -77,18 +77,15 @@ export class Rounds {
     }
   }
 
-  /**
-   * Goes on until no call goes on by itself, or until the deadline has passed. Returns whether it has made or awaited a call.
-   * @param only some of `keysToCreate`, whose creates go ahead of all other calls
-   */
-  async play(watch: BatchWatch, deadline: Deadline, only?: readonly string[]): Promise<boolean> {
+  /** Goes on until no call goes on by itself, or until the deadline has passed. Returns whether it has made or awaited a call. */
+  async play(watch: BatchWatch, deadline: Deadline): Promise<boolean> {
     const { jobs } = this.#parts;
     let hasWaited = false;
     for (let isLast = false; ; ) {
       this.settle();
-      const outcome = await this.#act(isLast, only);
+      const outcome = await this.#act(isLast);
       if (outcome === 'changed') continue;
-      const batches = this.#unfinishedBatches(only ?? this.#parts.ledger.records.keys());
+      const batches = this.#unfinishedBatches(this.#parts.ledger.records.keys());
       if (batches.size === 0 || isLast) return hasWaited;
       hasWaited = true;
       const isHeldBack = outcome === 'held_back';
@@ -104,14 +101,20 @@ export class Rounds {
     return [...this.steps()].flatMap(([key, step]) => (plannedAction(step) === 'create' ? key : []));
   }
 
-  /** Waits until each of their calls has ended, has failed once or is blocked. It sends nothing. */
-  async awaitFirstResults(keys: readonly string[], watch: BatchWatch, deadline: Deadline): Promise<void> {
+  /** Sends these of `keysToCreate` ahead of all other calls. */
+  async create(keys: readonly string[]): Promise<void> {
+    while ((await this.#act(false, keys)) === 'changed');
+  }
+
+  /** Waits until each of their calls has ended, keeps failing or is blocked. It sends nothing. */
+  async awaitResults(keys: readonly string[], watch: BatchWatch, deadline: Deadline): Promise<void> {
     const { jobs } = this.#parts;
-    while (!deadline.hasPassed()) {
-      const going = keys.filter((key) => jobs.of(key)?.is === 'going');
-      if (going.length === 0) break;
-      await jobs.read(await watch.news(this.#unfinishedBatches(going), deadline, true));
-    }
+    do {
+      const batches = this.#unfinishedBatches(await jobs.withoutHopeless(keys));
+      if (batches.size === 0) break;
+      const news = await watch.news(batches, deadline, true);
+      await jobs.read(new Map([...batches.keys()].map((batchId) => [batchId, news.get(batchId)])));
+    } while (!deadline.hasPassed());
     this.settle();
   }
 

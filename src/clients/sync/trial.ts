@@ -57,7 +57,7 @@ export function reviewTrial(run: Run, list: List, sent: SentIds): void {
   else if (state.trial?.paging === paging) endIfProven(run, list, sent);
   else {
     // With other options, a list that is still cut has another number of records too. So what it shows already proves nothing.
-    const keys = state.trial?.keys.filter((key) => !isShown(key, run, list) && !isUnfinished(parts.jobs.of(key))) ?? [];
+    const keys = ownKeys(run, sent).filter((key) => !isShown(key, run, list) && !isUnfinished(parts.jobs.of(key)));
     state.trial = { keys, records: list.size, paging };
   }
   if (state.trial?.keys.length === 0 && rounds.keysToCreate().length <= 1) state.trial = undefined;
@@ -65,7 +65,7 @@ export function reviewTrial(run: Run, list: List, sent: SentIds): void {
 
 /** The query of `--list` may have a secret, so the state keeps only this. */
 function pagingDigest({ list, next, listKey, listItems }: SyncOptions): string {
-  return digestOf(JSON.stringify([list, next, listKey, listItems])).slice(0, 12);
+  return digestOf(JSON.stringify([list, next]) + [listKey, listItems].join('')).slice(0, 12);
 }
 
 export function findSentIds({ state, parts }: Run): SentIds {
@@ -84,13 +84,17 @@ export async function readAgain(run: Run, list: List): Promise<boolean> {
 }
 
 /** A key leaves the trial if it has got a record that its create cannot have made. */
-function endIfProven(run: Run, list: List, sent: SentIds): void {
-  const { state, parts } = run;
-  if (state.trial === undefined) return;
-  const keys = state.trial.keys.filter((key) => {
+function ownKeys({ state, parts }: Run, sent: SentIds): string[] {
+  return (state.trial?.keys ?? []).filter((key) => {
     const record = parts.ledger.records.get(key);
     return isAwaited(record) || (sent.has(key) && [undefined, lastIdOf(record)].includes(sent.get(key)));
   });
+}
+
+function endIfProven(run: Run, list: List, sent: SentIds): void {
+  const { state } = run;
+  if (state.trial === undefined) return;
+  const keys = ownKeys(run, sent);
   const isProven = list.size !== state.trial.records && keys.some((key) => isShown(key, run, list));
   state.trial = isProven ? undefined : { ...state.trial, keys };
 }
@@ -108,8 +112,8 @@ function isShown(key: string, { parts }: Run, list: List): boolean {
 export async function playTrial(run: Run, list: List, watch: BatchWatch, clock: Clock): Promise<TrialStop | undefined> {
   const { state, rounds, parts, deadline, view } = run;
   const tried = new Set<string>();
-  const earlier = state.trial!.keys.filter((key) => parts.jobs.of(key)?.is === 'going');
-  await rounds.awaitFirstResults(earlier, watch, deadline).finally(view.end);
+  const earlier = state.trial!.keys.filter((key) => isUnfinished(parts.jobs.of(key)));
+  await rounds.awaitResults(earlier, watch, deadline).finally(view.end);
   // A bad row can keep failing for a day.
   let keys = earlier.filter((key) => parts.jobs.of(key)?.is !== 'failing' && !wasRefused(key, parts));
   for (;;) {
@@ -124,7 +128,8 @@ export async function playTrial(run: Run, list: List, watch: BatchWatch, clock: 
     for (const key of keys) tried.add(key);
     const allKeys = [...state.trial!.keys.filter((key) => !tried.has(key)), ...tried];
     state.trial = { ...state.trial!, keys: allKeys, records: list.size };
-    await rounds.play(watch, deadline, keys).finally(view.end);
+    await rounds.create(keys);
+    await rounds.awaitResults(keys, watch, deadline).finally(view.end);
   }
 }
 
@@ -144,8 +149,13 @@ async function judge(key: string, keys: string[], run: Run, list: List, clock: C
   const { state, parts, deadline } = run;
   // A create that is held or suspect may have taken effect, and the list then gives its id.
   const mayBeListed = (each: string): boolean => !isUnfinished(parts.jobs.of(each)) && !wasRefused(each, parts);
-  if (![key, ...keys].some(mayBeListed))
-    return withoutResult(key, isUnfinished(parts.jobs.of(key)) ? 'has not ended' : 'has failed');
+  if (![key, ...keys].some(mayBeListed)) {
+    const job = parts.jobs.of(key);
+    return withoutResult(
+      key,
+      job?.is === 'failing' ? 'keeps failing' : isUnfinished(job) ? 'has not ended' : 'has failed',
+    );
+  }
   const pauses = new LagPauses(run, clock);
   do {
     if (!(await readAgain(run, list))) return withoutResult(key, `the list could not be read (${list.failure})`);

@@ -1,5 +1,8 @@
 /** Only a result of its first create lets a new state write more. Without one, the run stops, and the next run goes on. */
+import { readFileSync, writeFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
+import { digestOf } from '../../../../src/clients/spreadsheet/calls/digest.ts';
+import { eventually } from '../../../support/eventually.ts';
 import { containing } from '../../../support/patterns.ts';
 import { sendJson } from '../../../support/recording-api.ts';
 import { isNew, type Listed, useListedShops } from './listed-shop.ts';
@@ -72,6 +75,38 @@ t.test('a first create that fails once is awaited, and no other is sent meanwhil
   await declare({ retry: { max_attempts: 2, base_ms: 1_000, cap_ms: 1_000 } });
   shop.nextFaults.set('p2', 503);
   await night(existing, 5, ['POST p2', 'POST p2'], { p2: 'unlisted' }, isNew);
+});
+
+t.test('a first create that keeps failing ends the run, and the next run takes another row', async (t) => {
+  const { run, shop, declare } = await setup(t, { old: 1 });
+  await declare({ idempotency_header: 'Idempotency-Key', retry: { max_attempts: 1_000, base_ms: 50, cap_ms: 50 } });
+  shop.faults.set('p0', 500);
+  const file = { old: 2, ...numbered(3) };
+  const first = await run(file, isNew);
+  t.strictSame([first.code, ...new Set(shop.calls)], [1, 'POST p0']);
+  t.match(first.stderr, /create of "p0" tests the list, and keeps failing/);
+  const second = run(file);
+  await eventually('the other writes', () => shop.list().join() === 'old 2,p1 1,p2 1');
+  shop.faults.clear();
+  t.equal((await second).code, 0);
+});
+
+t.test('a refused create that --adopt settles does not fail the trial of other options', async (t) => {
+  const { night, synced, list, shop, adopting } = await setup(t, { ...numbered(2, 9), old: 1 });
+  const file = { ...numbered(2), old: 1 };
+  // The update brings them back from the archive.
+  list.view = (records) => records.filter(({ price }) => price !== 9);
+  shop.faults.set('POST', 409);
+  await night(file, 1, ['POST p0', 'POST p1'], { p0: 'refused', p1: 'refused' }, isNew);
+  await synced(file, ['PUT p0', 'PUT p1'], { flags: [...corrected.flags, ...adopting({ p0: '1', p1: '2' })] });
+});
+
+t.test('a failed trial of 1.12.0 doubles no further record', async (t) => {
+  const { run, shop, state } = await setupCut(t, newestTwo);
+  await run(existing, isNew);
+  const released = digestOf(JSON.stringify(['/list', 'link'])).slice(0, 12);
+  writeFileSync(state, readFileSync(state, 'utf8').replace(/"paging":"[^"]+"/, `"paging":"${released}"`));
+  t.strictSame([(await run(existing)).code, shop.calls], [5, ['POST p0']]);
 });
 
 t.test('after a failed reading, nothing else is written until the next run', async (t) => {

@@ -29,6 +29,8 @@ export class EarlierSecrets {
   readonly #skipped = new DoubtfulRows();
   /** The `versions` of the skipped rows' answers. */
   readonly #doubted = new Set<string>();
+  /** Whether a row has an answer for this run's secrets, so that `--again` would repeat its call in the same account. */
+  #hasOwnAnswer = false;
 
   private constructor(database: Database, plan: LocalPlan, periods: readonly Period[]) {
     this.#database = database;
@@ -55,16 +57,22 @@ export class EarlierSecrets {
   /** Notes that the run skips a row, because it has the answer of a call that began at this time. */
   noteAnswer(number: number, startedMs: number): void {
     const period = this.#periods.find(({ untilMs }) => startedMs <= untilMs);
-    if (period === undefined || changedSources(this.#plan, period.versions).length === 0) return;
+    if (period === undefined || changedSources(this.#plan, period.versions).length === 0) {
+      this.#hasOwnAnswer = true;
+      return;
+    }
     this.#doubted.add(period.versions);
     this.#skipped.add(number);
   }
 
   doubts(): Doubt[] {
     const sources = new Set([...this.#doubted].flatMap((versions) => changedSources(this.#plan, versions)));
+    const again = this.#hasOwnAnswer
+      ? 'run a file with only the rows that this account lacks, and with --again. Other rows have been sent with this value'
+      : 'add --again, which repeats every POST';
     return this.#skipped.doubts({
       cause: `not sent, because of an earlier answer. But the value of ${[...sources].join(' or ')} has changed since that run to ${this.#plan.origin}, so the answer may be from another account`,
-      remedy: 'If the account is the same, add --secrets same. If it is another, add --again, which repeats every POST',
+      remedy: `If the account is the same, add --secrets same. If it is another, ${again}`,
     });
   }
 

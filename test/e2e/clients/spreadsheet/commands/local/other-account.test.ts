@@ -15,6 +15,7 @@ const files = {
   'a.csv': 'name\nAda\nBo\n',
   'b.csv': 'name\nCy\n',
   'names.csv': 'name\nJürgen\n',
+  'all.csv': 'name\nAda\nBo\nCy\n',
   'rows.ndjson': '{"name":"Ada"}\n{"name":"Bo"}\n',
   'items.ndjson': '{"idempotency_key":"a","body":{"n":1}}\n{"idempotency_key":"b","body":{"n":2}}\n',
   'batch.jsonl': [1, 2].map((n) => `{"custom_id":${n},"method":"POST","url":"/x","body":{"n":${n}}}\n`).join(''),
@@ -70,6 +71,8 @@ t.test('a run of new rows needs no option, and does not settle the answers of an
   await run('a.csv', 'old');
   t.same(await run('b.csv', 'new'), [0, 1]);
   t.same(await run('b.csv', 'new'), [0, 0]);
+  t.same(await run('all.csv', 'new'), [2, 0]);
+  t.match(said(), /rows 2, 3: .*run a file with only the rows/, '--again alone would repeat the third row');
   await run('a.csv', 'new', '--dry-run', '--secrets', 'same');
   await run('a.csv', 'new', '--dry-run');
   t.match(said(), /another account/);

@@ -61,7 +61,7 @@ class Player {
   async play(step: Step): Promise<void> {
     const rows = await this.#edit(step);
     const options = this.#options(step, rows);
-    const args = [this.#desk.path(this.#input), '--add', 'new_id=/id', ...options];
+    const args = [this.#desk.path(this.#input), '--add', 'new_id=/id', '--empty', 'keep', ...options];
     const { api } = this.#target;
     const dry = await this.#desk.run(this.#engine, [...args, '--dry-run'], this.#target, api.beginRun(null));
     assert.equal(dry.code, 0, `the dry run fails: ${dry.stderr}`);

@@ -34,8 +34,17 @@ t.test('after errors inside a 200, one more command ends with all rows right, an
   const start = (key: string, ...more: string[]) => startIn(t, run.folder, [...command, ...more], { KEY: key }).ended;
 
   t.match((await start(keys[0], '--dry-run')).stdout, /&key=\*\*\*\n/);
-  t.equal((await start(keys[0])).code, 0);
-  const { code, stdout, stderr } = await start(keys[1], '--rule', throttle, '--expect', '/results', '--retry');
+  t.equal((await start(keys[0])).code, 1, 'five answers are suspect');
+  const { code, stdout, stderr } = await start(
+    keys[1],
+    '--rule',
+    throttle,
+    '--expect',
+    '/results',
+    '--retry',
+    '--secrets',
+    'same',
+  );
   t.equal(code, 0);
   t.match(stderr, containing('judged again: 5 calls now failed.'));
   t.match(stdout, containing('This run sent 5 calls; 7 answers came from earlier runs.'));

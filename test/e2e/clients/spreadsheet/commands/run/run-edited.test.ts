@@ -341,7 +341,7 @@ t.test('another write that may have lost its filter is a doubt', async (t) => {
 
 t.test('with --updates, a key in another spelling is a doubt, and --yes sends it', async (t) => {
   const { run } = await setup(t, { keyColumn: 'id', updates: true, path: '/c/{id}' });
-  await run('id,name\n7.0000,Ada\n');
+  await run('id,name\n7.0000,Ada\n', yes);
   const { sent, said } = await run('id,name\n7,Ada\n', yes);
   t.same(sent, ['POST /c/7 {"name":"Ada"}']);
   t.match(said[1], /^Warning: row 2: the key cell is another spelling .*"7" for "7.0000"/);

@@ -2,16 +2,16 @@
  * Remembers with which secrets the answers of earlier runs were made. Another value may belong to another account, for which they
  * do not hold. The definition has the digests of the last run. When they change, they move into a list of periods.
  */
-import { and, eq, max } from 'drizzle-orm';
+import { and, eq, gt } from 'drizzle-orm';
 import type { Database } from '../../../../db/database.ts';
-import { orm } from '../../../../db/orm.ts';
+import { clockTime, isoTime, orm } from '../../../../db/orm.ts';
 import { doneJobs, jobs, runRecords } from '../../../../db/schema.ts';
 import { readStored } from '../../../../engine/io/definitions/stored-definitions.ts';
 import { type Doubt, DoubtfulRows } from '../../doubts/doubt.ts';
 import type { LocalPlan } from './plan.ts';
 
 interface Period {
-  /** The end of its last success. It begins after the period before it. */
+  /** When a run first had other secrets. It begins after the period before it. */
   readonly untilMs: number;
   /** The names of its `SecretVersion`s. */
   readonly versions: string;
@@ -48,8 +48,9 @@ export class EarlierSecrets {
     const before = (await readStored(database, 'upstreams', plan.upstream))?.definition;
     const names = JSON.stringify([before?.headers, before?.account_secrets]).match(/(?:HEADER|QUERY)_[\da-f]{6}/g);
     const versions = [...new Set(names)].join(' ');
-    const untilMs = versions === versionsOf(plan) ? 0 : await lastSuccessMs(database, plan.upstream);
-    if (untilMs > (periods.at(-1)?.untilMs ?? 0)) periods.push({ untilMs, versions });
+    const sinceMs = periods.at(-1)?.untilMs ?? 0;
+    const untilMs = versions === versionsOf(plan) ? undefined : await nowIfAnswered(database, plan.upstream, sinceMs);
+    if (untilMs !== undefined) periods.push({ untilMs, versions });
     if (periods.length > maxPeriods) periods.splice(0, 2, { ...periods[1]!, versions: '' });
     return new EarlierSecrets(database, plan, periods);
   }
@@ -102,12 +103,13 @@ function changedSources({ secretVersions }: LocalPlan, versions: string): string
   );
 }
 
-/** 0: there is none. */
-async function lastSuccessMs(database: Database, upstream: string): Promise<number> {
-  const [last] = await orm(database)
-    .select({ endedAt: max(doneJobs.endedAt) })
+/** The time of the database. undefined: no job has succeeded since then, as with a mistyped token. */
+async function nowIfAnswered(database: Database, upstream: string, sinceMs: number): Promise<number | undefined> {
+  const [found] = await orm(database)
+    .select({ now: isoTime(clockTime) })
     .from(jobs)
     .innerJoin(doneJobs, eq(doneJobs.jobId, jobs.id))
-    .where(and(eq(jobs.upstream, upstream), eq(doneJobs.state, 'succeeded')));
-  return last?.endedAt?.getTime() ?? 0;
+    .where(and(eq(jobs.upstream, upstream), eq(doneJobs.state, 'succeeded'), gt(doneJobs.endedAt, new Date(sinceMs))))
+    .limit(1);
+  return found && Date.parse(found.now);
 }

@@ -97,7 +97,7 @@ export async function settleResult(calls: Calls, search: ResultSearch): Promise<
     doubts: [
       ...calls.doubts.filter((doubt) => !dependsOnColumns(doubt)),
       ...settled.doubts.filter((doubt) => dependsOnColumns(doubt) && !ofUser.includes(doubt.column ?? -1)),
-      ...(own.hasStates ? doubtful.map((at) => columnDoubt(table, at)) : []),
+      ...(own.hasStates ? doubtful.map((at) => columnDoubt(table, at, calls.total)) : []),
     ],
   };
 }
@@ -205,11 +205,15 @@ function originNotes({ origin, isUpdated, dispute }: ResultInput, first: string)
   ];
 }
 
-function columnDoubt({ columns, headerRow }: Table, at: number): Doubt {
-  return {
+function columnDoubt({ columns, headerRow }: Table, at: number, rows: number): Doubt {
+  const doubt = {
     rows: [headerRow],
     count: 1,
     cause: sentence`column ${excerpt(columns[at]!)} is sent as yours, but an earlier ${option('--add')} may have written it`,
     remedy: sentence`Name it with ${option('--add')} again, or choose the columns with ${option('--body')}. If it is yours, move it before the state`,
+  };
+  return {
+    ...doubt,
+    among: (isSent) => (Array.from({ length: rows }).some((_, index) => isSent(index)) ? [doubt] : []),
   };
 }

@@ -25,11 +25,12 @@ export async function packBody(body: Buffer, isConverted = false): Promise<Buffe
 
 /** Up to this size, it is faster to unpack it at once. A longer one could hold up the event loop for 50 ms. */
 const maxAtOnce = 16 * 1024;
-/** Most bodies fit into one piece of this size, and are not copied together from several. */
-const chunkSize = 64 * 1024;
+/** Most bodies grow less. Each one gets a buffer of this many times its packed size, and a longer one is joined from pieces. */
+const usualGrowth = 6;
 
 export async function unpackBody(packed: Buffer): Promise<Buffer> {
-  return packed.length <= maxAtOnce ? inflateRawSync(packed, { chunkSize }) : inflate(packed);
+  if (packed.length > maxAtOnce) return inflate(packed);
+  return inflateRawSync(packed, { chunkSize: constants.Z_MIN_CHUNK + usualGrowth * packed.length });
 }
 
 /**

@@ -129,6 +129,7 @@ const pieceLength = 32;
  * finds every mixture.
  */
 function findEscaped(text: string, secret: string): [start: number, end: number][] {
+  if (!mayContain(text, secret)) return [];
   const characters = Array.from(secret);
   const source = (from: number, length: number) =>
     characters
@@ -155,6 +156,15 @@ function findEscaped(text: string, secret: string): [start: number, end: number]
     first.lastIndex = end > 0 ? end : match.index + 1;
   }
   return found;
+}
+
+/**
+ * A signature is a new secret for each call, and its patterns take longer to compile than the call takes. Encoders rarely escape
+ * letters and digits, so a text that escapes none has each of their runs in the secret as it is.
+ */
+function mayContain(text: string, secret: string): boolean {
+  const runs = secret.match(/[A-Za-z\d]+/g) ?? [];
+  return runs.every((run) => text.includes(run)) || /\\u00(?:3\d|[46][1-9a-f]|[57][\da])/i.test(text);
 }
 
 /** Later letters and digits must be unescaped, as encoders leave them. That keeps the patterns of a long token small. */

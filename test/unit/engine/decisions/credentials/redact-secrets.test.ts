@@ -14,3 +14,13 @@ t.test('a part of a secret that looks like an escape is found at every position'
   const redacted = secrets.map((secret) => redactText(secret.replace('/', '\\/'), longEnough([secret])));
   t.strictSame([...new Set(redacted)], ['********']);
 });
+
+t.test('a text with escapes costs no pattern, unless it may have the secret', async (t) => {
+  const secrets = longEnough(['k3J/9x+Qm2Zp7w==']);
+  const patterns = t.capture(globalThis, 'RegExp', RegExp);
+  const other = '{"url":"https:\\/\\/a.example\\/Zo\\u00eb"}';
+  t.equal(redactText(other, secrets), other);
+  t.equal(patterns().length, 0);
+  for (const escaped of ['k3J\\/9x\\u002BQm2Zp7w==', '\\u006b3J/9x+Qm2Zp7w=='])
+    t.equal(redactText(escaped, secrets), '********');
+});

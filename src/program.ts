@@ -1,28 +1,101 @@
-/** Combines the commands of `sluice`. A command that needs the service imports compose.ts only when it runs. */
+/**
+ * Combines the commands of `sluice`. Only the command that is used gets loaded, because the packages of all commands take much
+ * longer to load than Node takes to start.
+ */
 
 import { Command } from 'commander';
-import { cellsCommand } from './cli/cells.ts';
-import { checkCommand } from './cli/check.ts';
-import { copyKeysCommand } from './cli/copy-keys.ts';
-import { demoCommand } from './cli/demo.ts';
-import { migrateCommand } from './cli/migrate.ts';
-import { presetsCommand } from './cli/presets.ts';
-import { reencryptCommand } from './cli/reencrypt.ts';
-import { serveCommand } from './cli/serve.ts';
-import { explainCommand } from './clients/commands/explain.ts';
-import { failureActionCommand } from './clients/commands/failure-action.ts';
-import { failuresCommand } from './clients/commands/failures.ts';
-import { jobCommand } from './clients/commands/job.ts';
-import { jobsCommand } from './clients/commands/jobs.ts';
-import { resumeCommand } from './clients/commands/resume.ts';
-import { clientHelp, usageCodeOf } from './clients/commands/run-client-command.ts';
-import { watchCommand } from './clients/commands/watch.ts';
-import { answersCommand } from './clients/spreadsheet/commands/answers.ts';
-import { runCommand } from './clients/spreadsheet/commands/run.ts';
-import { submitCommand } from './clients/spreadsheet/commands/submit.ts';
-import { syncCommand } from './clients/sync/command.ts';
+import { usageCodeOf } from './clients/commands/usage-code.ts';
 import { print } from './system/terminal.ts';
 import { version } from './system/version.ts';
+
+type Entry = readonly [description: string, load: () => Promise<Command>];
+
+/** By their heading in the help. */
+const commands: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
+  'Everyday commands:': {
+    run: [
+      'make one call for each row of a file, and write a file with the answers',
+      async () => (await import('./clients/spreadsheet/commands/run.ts')).runCommand(),
+    ],
+    failures: [
+      'show why jobs of a batch did not succeed, the most frequent cause first',
+      async () => (await import('./clients/commands/failures.ts')).failuresCommand(),
+    ],
+    answers: [
+      'print the answers of a batch as lines or as a table',
+      async () => (await import('./clients/spreadsheet/commands/answers.ts')).answersCommand(),
+    ],
+    retry: [
+      'retry the jobs of a batch that did not succeed',
+      async () => (await import('./clients/commands/failure-action.ts')).failureActionCommand('retry'),
+    ],
+    dismiss: [
+      'dismiss the jobs of a batch that did not succeed',
+      async () => (await import('./clients/commands/failure-action.ts')).failureActionCommand('dismiss'),
+    ],
+    sync: [
+      'send an API the changes of a file: create, update and delete its records',
+      async () => (await import('./clients/sync/command.ts')).syncCommand(),
+    ],
+    serve: ['run the service: HTTP API, workers, or both', async () => (await import('./cli/serve.ts')).serveCommand()],
+    demo: [
+      'run the main use case on this machine and prove that the limit held',
+      async () => (await import('./cli/demo.ts')).demoCommand(),
+    ],
+  },
+  'More for batches and jobs:': {
+    submit: [
+      'submit a table or a file of items as a batch, show progress, and count the verdicts',
+      async () => (await import('./clients/spreadsheet/commands/submit.ts')).submitCommand(),
+    ],
+    watch: [
+      'show the progress of a batch until it ends; the exit code tells whether it succeeded',
+      async () => (await import('./clients/commands/watch.ts')).watchCommand(),
+    ],
+    explain: [
+      'show the state of one call, and what it waits for',
+      async () => (await import('./clients/commands/explain.ts')).explainCommand(),
+    ],
+    resume: [
+      'continue a batch that was stopped, for example by a 401',
+      async () => (await import('./clients/commands/resume.ts')).resumeCommand(),
+    ],
+    job: [
+      'retry or dismiss one job, or record that its call went through',
+      async () => (await import('./clients/commands/job.ts')).jobCommand(),
+    ],
+    jobs: [
+      'cancel, retry, dismiss or erase jobs of all batches, by filter',
+      async () => (await import('./clients/commands/jobs.ts')).jobsCommand(),
+    ],
+  },
+  'Setup and maintenance:': {
+    presets: [
+      'list the definitions for well-known APIs, or print one as a configuration file',
+      async () => (await import('./cli/presets.ts')).presetsCommand(),
+    ],
+    check: [
+      'check a configuration file; prints one line per error and exits with 1 if there are any',
+      async () => (await import('./cli/check.ts')).checkCommand(),
+    ],
+    migrate: [
+      'update the tables of the database and exit; several processes may run it at once',
+      async () => (await import('./cli/migrate.ts')).migrateCommand(),
+    ],
+    reencrypt: [
+      'encrypt the stored credentials and tokens again with the first key of SLUICE_ENCRYPTION_KEYS',
+      async () => (await import('./cli/reencrypt.ts')).reencryptCommand(),
+    ],
+    cells: [
+      'print which upstreams must share a database because they share rate limits, one group per line',
+      async () => (await import('./cli/cells.ts')).cellsCommand(),
+    ],
+    'copy-keys': [
+      'copy the idempotency keys and accounts of upstreams to another cell that takes them over',
+      async () => (await import('./cli/copy-keys.ts')).copyKeysCommand(),
+    ],
+  },
+};
 
 const examples = `
 Examples:
@@ -32,39 +105,22 @@ Examples:
   sluice run customers.csv --to 'GET https://api.example.com/customers/{id}'
                                makes a call for each row, without a service
 
-Commands that need a service take its address from --url or SLUICE_URL.
-`;
+Commands that need a service take its address from --url or SLUICE_URL,
+and its key from SLUICE_API_KEY.`;
 
-export function createProgram(): Command {
+/** @param args the arguments after the program's name. A command that they do not name is only listed in the help */
+export async function createProgram(args: readonly string[]): Promise<Command> {
   const program = new Command('sluice')
     .description("Sends your API calls without exceeding the API's rate limit.")
-    .version(version)
-    .commandsGroup('Everyday commands:')
-    .addCommand(runCommand())
-    .addCommand(failuresCommand())
-    .addCommand(answersCommand())
-    .addCommand(failureActionCommand('retry'))
-    .addCommand(failureActionCommand('dismiss'))
-    .addCommand(syncCommand())
-    .addCommand(serveCommand())
-    .addCommand(demoCommand())
-    .commandsGroup('More for batches and jobs:')
-    .addCommand(submitCommand())
-    .addCommand(watchCommand())
-    .addCommand(explainCommand())
-    .addCommand(resumeCommand())
-    .addCommand(jobCommand())
-    .addCommand(jobsCommand())
-    .commandsGroup('Setup and maintenance:')
-    .addCommand(presetsCommand())
-    .addCommand(checkCommand())
-    .addCommand(migrateCommand())
-    .addCommand(reencryptCommand())
-    .addCommand(cellsCommand())
-    .addCommand(copyKeysCommand())
-    .commandsGroup('Help:')
-    .helpCommand(true)
-    .addHelpText('after', examples + clientHelp);
+    .version(version);
+  for (const [heading, entries] of Object.entries(commands)) {
+    program.commandsGroup(heading);
+    for (const [name, [description, load]] of Object.entries(entries)) {
+      const command = args.includes(name) ? await load() : new Command(name);
+      program.addCommand(command.description(description));
+    }
+  }
+  program.commandsGroup('Help:').helpCommand(true).addHelpText('after', examples);
   printAsText(program);
   throwInsteadOfExit(program);
   return program;

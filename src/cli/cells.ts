@@ -11,7 +11,6 @@ import { findIssues } from './check.ts';
 
 export function cellsCommand(): Command {
   return new Command('cells')
-    .description('print which upstreams must share a database because they share rate limits, one group per line')
     .argument('<file>', 'JSON or YAML file, in the shape of SLUICE_CONFIG')
     .action(async (file: string) => {
       const { definitions, issueLines } = await openDefinitionsFile(file);

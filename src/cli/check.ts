@@ -21,7 +21,6 @@ import { print } from '../system/terminal.ts';
 
 export function checkCommand(): Command {
   return new Command('check')
-    .description('check a configuration file; prints one line per error and exits with 1 if there are any')
     .argument('<file>', 'JSON or YAML file, in the shape of SLUICE_CONFIG')
     .option('--skip-secrets', 'do not read secrets, and accept variables that are not set, for example in CI')
     .addOption(new Option('--strict').hideHelp())

@@ -13,7 +13,6 @@ import { version } from '../system/version.ts';
 
 export function copyKeysCommand(): Command {
   return new Command('copy-keys')
-    .description('copy the idempotency keys and accounts of upstreams to another cell that takes them over')
     .argument('<upstreams...>', 'the upstreams that move')
     .requiredOption('--to <url>', 'the database of the cell that takes over')
     .addHelpText(

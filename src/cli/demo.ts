@@ -32,7 +32,6 @@ const exitCodes = { passed: 0, failed: 1, interrupted: interruptedCode } as cons
 
 export function demoCommand(): Command {
   return new Command('demo')
-    .description('run the main use case on this machine and prove that the limit held')
     .option('--replicas <n>', 'processes of the service', integerOption(1, 16), 1)
     .option('--items <n>', 'calls in the main batch', integerOption(1, 10_000), 500)
     .option('--limit <n>', 'starts per second', integerOption(1, 10_000), 50)

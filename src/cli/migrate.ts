@@ -8,7 +8,6 @@ import { print } from '../system/terminal.ts';
 
 export function migrateCommand(): Command {
   return new Command('migrate')
-    .description('update the tables of the database and exit; several processes may run it at once')
     .option(
       '--print-grants <role>',
       'print the privileges that a service with this role needs, as SQL, and change nothing',

@@ -25,7 +25,6 @@ interface PresetOptions {
 
 export function presetsCommand(): Command {
   return new Command('presets')
-    .description('list the definitions for well-known APIs, or print one as a configuration file')
     .argument('[name]', 'the preset to print; its secrets, caveats and sources go to stderr')
     .option('--accounts', 'print it for many customers, each with an account that has its credentials')
     .option('--gateway', 'print it for live calls, with a fifth of each limit reserved for them')

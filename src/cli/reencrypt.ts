@@ -10,7 +10,6 @@ import { print } from '../system/terminal.ts';
 
 export function reencryptCommand(): Command {
   return new Command('reencrypt')
-    .description(`encrypt the stored credentials and tokens again with the first key of ${keysVariable}`)
     .addHelpText(
       'after',
       '\nThe service can keep running, unless it uses the embedded PostgreSQL.\nExits with 0 if no stored value needs another key, else with 1.\n\nEnvironment: as for `sluice serve`',

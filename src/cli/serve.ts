@@ -51,7 +51,6 @@ or SLUICE_CALLBACK_SECRET_FILE to its path. NAME_FILE also works for each name i
 
 export function serveCommand(): Command {
   return new Command('serve')
-    .description('run the service: HTTP API, workers, or both')
     .option('--host <address>', 'address to listen on; overrides HOST')
     .option('--port <number>', 'port to listen on; overrides PORT', integerOption(0, 65_535))
     .addOption(new Option('--strict').hideHelp())

@@ -4,7 +4,7 @@ import t from 'tap';
 import { createProgram } from '../../src/program.ts';
 
 t.test('the help puts the everyday commands first, and each command under a heading', async (t) => {
-  const program = createProgram();
+  const program = await createProgram([]);
   const sections = program.helpInformation().split('\n\n');
   const everyday = sections.findIndex((section) => section.startsWith('Everyday commands:'));
   t.match(sections[everyday - 1], /^Options:/);

@@ -3,7 +3,8 @@ import { createProgram } from '../../src/program.ts';
 import { containing } from '../support/patterns.ts';
 
 t.test('every command explains itself', async (t) => {
-  const { commands } = createProgram();
+  const names = (await createProgram([])).commands.map((command) => command.name());
+  const { commands } = await createProgram(names);
   t.ok(commands.length > 10);
   t.same(
     commands.slice(0, 5).map((command) => command.name()),

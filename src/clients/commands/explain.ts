@@ -25,11 +25,7 @@ Exit codes:
 ${clientHelp}`;
 
 export function explainCommand(): Command {
-  return clientCommand(
-    new Command('explain')
-      .description('show the state of one call, and what it waits for')
-      .argument('<key>', 'idempotency key of the item, or id of the job'),
-  )
+  return clientCommand(new Command('explain').argument('<key>', 'idempotency key of the item, or id of the job'))
     .addHelpText('after', help)
     .action((key: string, service: ServiceOptions) =>
       runClientCommand(async (signal) => {

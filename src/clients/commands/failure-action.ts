@@ -54,7 +54,6 @@ interface ActionOptions extends Filter {
 export function failureActionCommand(action: Action): Command {
   const { done } = actions[action];
   const command = new Command(action)
-    .description(`${action} the jobs of a batch that did not succeed`)
     .option('--like <job>', 'only jobs with the same cause as this job; "sluice failures" names one for each cause')
     .option('--status <status>', 'only jobs whose last response had this HTTP status', httpStatus)
     .addOption(

@@ -21,9 +21,10 @@ Exit codes:
   ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access`;
 
 export function failuresCommand(): Command {
-  const command = new Command('failures')
-    .description('show why jobs of a batch did not succeed, the most frequent cause first')
-    .option('--json', 'write the causes as JSON to stdout, as GET /v1/batches/{batch_id}/failures returns them');
+  const command = new Command('failures').option(
+    '--json',
+    'write the causes as JSON to stdout, as GET /v1/batches/{batch_id}/failures returns them',
+  );
   return batchCommand(command, help, async ({ client, batchId, signal }, { json }: { readonly json?: true }) => {
     const path = `/v1/batches/${encodeURIComponent(batchId)}/failures`;
     const report = await client.call<FailureGroups>('GET', path, { signal });

@@ -10,10 +10,10 @@ import {
   openClient,
   runClientCommand,
   type ServiceOptions,
-  withUsageCode,
 } from './run-client-command.ts';
 import { findJob } from './short-ids.ts';
 import { tenantAdvice } from './tenant-advice.ts';
+import { withUsageCode } from './usage-code.ts';
 
 interface StepOptions extends ServiceOptions {
   readonly answer?: string;
@@ -36,7 +36,6 @@ ${clientHelp}`;
 
 export function jobCommand(): Command {
   return withUsageCode(new Command('job'))
-    .description('retry or dismiss one job, or record that its call went through')
     .addCommand(
       stepCommand('receipt', putReceipt)
         .description('record that the call went through, so that the job succeeds')

@@ -18,10 +18,10 @@ import {
   runClientCommand,
   type ServiceOptions,
   UsageError,
-  withUsageCode,
 } from './run-client-command.ts';
 import { fullBatchId } from './short-ids.ts';
 import { tenantAdvice } from './tenant-advice.ts';
+import { withUsageCode } from './usage-code.ts';
 
 const actions = {
   cancel: {
@@ -68,9 +68,7 @@ Exit codes:
 ${clientHelp}`;
 
 export function jobsCommand(): Command {
-  const jobs = withUsageCode(new Command('jobs')).description(
-    'cancel, retry, dismiss or erase jobs of all batches, by filter',
-  );
+  const jobs = withUsageCode(new Command('jobs'));
   for (const action of Object.keys(actions) as Action[]) jobs.addCommand(actionCommand(action));
   return jobs;
 }

@@ -17,7 +17,7 @@ Exit codes:
   ${exitCodes.refused}    refused: the batch does not exist, or the API key has no access`;
 
 export function resumeCommand(): Command {
-  const command = new Command('resume').description('continue a batch that was stopped, for example by a 401');
+  const command = new Command('resume');
   return batchCommand(command, help, async ({ client, batchId, signal }) => {
     const before = await client.getBatch(batchId, { signal });
     const { status, jobs } = await client.resumeBatch(batchId, { signal });

@@ -10,13 +10,14 @@ import { interruptedCode, listenForInterrupt } from '../../system/interrupt.ts';
 import { onWriteError, print } from '../../system/terminal.ts';
 import { FileError } from '../../system/text-file/file-error.ts';
 import { SluiceClient, SluiceConnectionError, SluiceError } from '../library/index.ts';
+import { usageCode, withUsageCode } from './usage-code.ts';
 
 export const exitCodes = {
   ok: 0,
   /** The command ran, but some items were not successful. */
   notAll: 1,
   /** Wrong arguments, environment or files. */
-  usage: 2,
+  usage: usageCode,
   unreachable: 3,
   refused: 4,
   held: 5,
@@ -62,18 +63,6 @@ export function clientCommand(command: Command): Command {
   return withUsageCode(command)
     .option('--url <url>', 'address of the service (default: SLUICE_URL, else http://127.0.0.1:3000)')
     .option('--tenant <name>', 'act for this tenant; needs an API key with the scope admin');
-}
-
-const commandsWithUsageCode = new WeakSet<Command>();
-
-export function withUsageCode(command: Command): Command {
-  commandsWithUsageCode.add(command);
-  return command;
-}
-
-/** The exit code for wrong arguments. */
-export function usageCodeOf(command: Command): number {
-  return commandsWithUsageCode.has(command) ? exitCodes.usage : 1;
 }
 
 export const clientHelp = `

@@ -23,9 +23,10 @@ Exit codes:
   ${exitCodes.interrupted}  interrupted; the batch continues`;
 
 export function watchCommand(): Command {
-  const command = new Command('watch')
-    .description('show the progress of a batch until it ends; the exit code tells whether it succeeded')
-    .option('--json', 'write the batch as JSON to stdout, as GET /v1/batches/{batch_id} returns it');
+  const command = new Command('watch').option(
+    '--json',
+    'write the batch as JSON to stdout, as GET /v1/batches/{batch_id} returns it',
+  );
   return batchCommand(command, help, async ({ client, batchId, signal }, { json }: { readonly json?: true }) => {
     endWithReader('stderr');
     const batch = await followBatch({ client, batchId, view: openProgressView(), signal });

@@ -24,9 +24,7 @@ Exit codes:
 ${clientHelp}`;
 
 export function syncCommand(): Command {
-  const command = new Command('sync').description(
-    'send an API the changes of a file: create, update and delete its records',
-  );
+  const command = new Command('sync');
   return syncOptions(command).addHelpText('after', help).action(sync);
 }
 

@@ -4,10 +4,11 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
+import { builtFile } from '../../support/built.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { containing, strictly } from '../../support/patterns.ts';
-import { startProgram } from '../../support/program.ts';
+import { startNode, startProgram } from '../../support/program.ts';
 import { startService } from '../../support/service.ts';
 import { startTcpProxy } from '../../support/tcp-proxy.ts';
 
@@ -226,4 +227,13 @@ t.test('with nothing set it brings its own PostgreSQL', async (t) => {
     const migrated = await run(t, folder, ['migrate'], env).ended;
     t.equal(migrated.code, 0, 'so that another command can have it');
   });
+});
+
+t.test('--version and --help load neither the database driver nor the schemas', async (t) => {
+  const heavyPackages = async (...args: string[]) => {
+    const { stderr } = await startNode(t, [builtFile('main.js'), ...args], { env: { NODE_DEBUG: 'esm' } }).ended;
+    return [...new Set(stderr.match(/(?<=node_modules\/)(pg|zod|pino)(?=\/)/g))];
+  };
+  t.same([await heavyPackages('--version'), await heavyPackages('--help')], [[], []]);
+  t.ok((await heavyPackages('serve', '--help')).includes('zod'), 'a command loads what it needs');
 });

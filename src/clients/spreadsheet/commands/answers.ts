@@ -35,7 +35,6 @@ interface AnswersCommandOptions extends Pick<AnswerOptions, 'state' | 'status'> 
 
 export function answersCommand(): Command {
   const command = new Command('answers')
-    .description('print the answers of a batch as lines or as a table')
     .addOption(new Option('--state <state>', 'only jobs in this state').choices(jobStates))
     .option('--status <status>', 'only responses with this HTTP status', httpStatus)
     .option('--csv', 'print a table for a spreadsheet')

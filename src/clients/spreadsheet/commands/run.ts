@@ -57,11 +57,7 @@ const whereToSend = [
 ];
 
 export function runCommand(): Command {
-  return runOptions(
-    new Command('run')
-      .description('make one call for each row of a file, and write a file with the answers')
-      .argument('<file>', 'a table or lines of JSON; - reads stdin'),
-  )
+  return runOptions(new Command('run').argument('<file>', 'a table or lines of JSON; - reads stdin'))
     .addHelpText('after', help)
     .action(runAndPrint);
 }

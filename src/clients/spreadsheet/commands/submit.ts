@@ -83,13 +83,7 @@ interface SubmitOptions extends LineOptions, FileOptions, ServiceOptions {
 
 export function submitCommand(): Command {
   const command = clientCommand(
-    fileOptions(
-      lineOptions(
-        new Command('submit')
-          .description('submit a table or a file of items as a batch, show progress, and count the verdicts')
-          .argument('<file>', 'the file; - for stdin'),
-      ),
-    )
+    fileOptions(lineOptions(new Command('submit').argument('<file>', 'the file; - for stdin')))
       .option('--yes', 'go on despite a doubt, without a question')
       .option('--wait', 'follow the batch to its end')
       .option('--json', 'write the result as JSON to stdout'),

@@ -11,11 +11,11 @@ import { onStage } from '../stage.ts';
 import { heading, missedCriteria, type Result, row } from './report.ts';
 import { runRound } from './round.ts';
 import { type Quota, serversWith } from './servers.ts';
+import type { FleetOptions } from './sluice.ts';
 
-interface Options {
+interface Options extends FleetOptions {
   readonly servers: readonly string[];
   readonly quota: Quota;
-  readonly replicas: number;
   readonly seconds: number;
   readonly runs: number;
   readonly together: number;
@@ -25,10 +25,11 @@ interface Options {
 const defaultQuota: Quota = { limit: 20, per: 1 };
 const serverNames = serversWith(defaultQuota).map(({ name }) => name);
 
-const { servers, quota, replicas, seconds, runs, together, dist } = new Command('bench/limiters/main.ts')
+const { servers, quota, seconds, runs, together, dist, ...fleet } = new Command('bench/limiters/main.ts')
   .option('--servers <names>', 'separated by commas', among(serverNames), serverNames)
   .addOption(new Option('--quota <calls/seconds>', 'of each server').argParser(quotaOf).default(defaultQuota, '20/1'))
   .option('--replicas <n>', 'processes of Sluice', wholeNumber(1), 3)
+  .option('--default-pace', 'leaves `"pace": "even"` out of the definitions', false)
   .option('--seconds <n>', 'length of a run', wholeNumber(1), 60)
   .option('--runs <n>', 'runs at each server; their medians are judged', wholeNumber(1), 1)
   .option('--together <n>', 'runs that go side by side in one fleet', wholeNumber(1), 4)
@@ -49,7 +50,7 @@ await onStage(Math.ceil(minutes + 2 * rounds), async (stage) => {
   const machine = await describeMachine((await stage.createEmptyDatabase('machine')).database);
   console.log(`${machineInWords(machine)}\n${rounds} rounds, ${minutes.toFixed(1)} minutes of calls\n${heading}`);
   while (waiting.length > 0) {
-    for (const result of await runRound(stage, waiting.splice(0, together), replicas, seconds)) {
+    for (const result of await runRound(stage, waiting.splice(0, together), fleet, seconds)) {
       results.push(result);
       console.log(row([result]));
     }

@@ -27,8 +27,10 @@ export const heading = inColumns([
 
 export function row(runs: readonly Result[]): string {
   const cellsOf = (side: Side) => [`${(100 * share(runs, side)).toFixed(1)} %`, String(refused(runs, side))];
-  const lost = Object.keys(losses).map(
-    (part) => `${(100 * median(runs, ({ sluice }) => sluice.lost[part as keyof typeof losses])).toFixed(1)} %`,
+  const lost = Object.keys(losses).map((part) =>
+    isEven(runs)
+      ? `${(100 * median(runs, ({ sluice }) => sluice.lost![part as keyof typeof losses])).toFixed(1)} %`
+      : '',
   );
   const missed = missedCriteria(runs);
   const verdict = missed.length === 0 ? 'pass' : `MISS: ${missed.join('; ')}`;
@@ -42,6 +44,8 @@ export function missedCriteria(runs: readonly Result[]): string[] {
 }
 
 function criteriaOfPace(runs: readonly Result[]): Record<string, boolean> {
+  // The default pace begins only after refusals.
+  if (!isEven(runs)) return {};
   const { quota, hasNoBurst } = runs[0]!.server;
   if (quota.per >= 60) {
     return {
@@ -56,6 +60,10 @@ function criteriaOfPace(runs: readonly Result[]): Record<string, boolean> {
     [`at least ${100 * minRatio} % of the script's calls`]: ratio >= minRatio,
     [`at most ${100 * maxRefused} % refused`]: refusedPart <= maxRefused,
   };
+}
+
+function isEven(runs: readonly Result[]): boolean {
+  return runs[0]!.sluice.lost !== null;
 }
 
 function share(runs: readonly Result[], side: Side): number {

@@ -11,7 +11,7 @@ import { watchCores } from './cores.ts';
 import type { Prepared } from './counts.ts';
 import type { Result } from './report.ts';
 import type { Server } from './servers.ts';
-import { startFleet } from './sluice.ts';
+import { type FleetOptions, startFleet } from './sluice.ts';
 
 /** Keeps the first calls to the servers apart, and also their later periods. */
 const staggerMs = 230;
@@ -19,12 +19,12 @@ const staggerMs = 230;
 export async function runRound(
   stage: Stage,
   servers: readonly Server[],
-  replicas: number,
+  options: FleetOptions,
   seconds: number,
 ): Promise<Result[]> {
   const scope = new OwnScope();
   const close = () => scope.close((error) => console.error('while taking down:', error));
-  const fleet = await startFleet(stage, scope, replicas, servers.length);
+  const fleet = await startFleet(stage, scope, options, servers.length);
   stage.onClose(close);
   const [own, scripts] = await Promise.all([
     Promise.all(servers.map((server) => fleet.prepare(server, seconds))),

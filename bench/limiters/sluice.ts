@@ -12,7 +12,13 @@ import type { Server } from './servers.ts';
 
 export interface SluiceCounts extends Counts {
   readonly failedJobs: number;
-  readonly lost: LostQuota;
+  /** Null at the default pace, which need not be even. */
+  readonly lost: LostQuota | null;
+}
+
+export interface FleetOptions {
+  readonly replicas: number;
+  readonly defaultPace: boolean;
 }
 
 export interface Fleet {
@@ -26,7 +32,12 @@ const batchSize = 1000;
 const spareJobs = 100;
 let fleets = 0;
 
-export async function startFleet(stage: Stage, scope: Scope, replicas: number, servers: number): Promise<Fleet> {
+export async function startFleet(
+  stage: Stage,
+  scope: Scope,
+  { replicas, defaultPace }: FleetOptions,
+  servers: number,
+): Promise<Fleet> {
   const database = await stage.createEmptyDatabase(`limiters_${++fleets}`);
   scope.teardown(() => stage.dropDatabase(database));
   const reserved = Math.ceil(slots / replicas);
@@ -48,7 +59,7 @@ export async function startFleet(stage: Stage, scope: Scope, replicas: number, s
         key_ttl_s: 86_400,
         allow_private_addresses: true,
         retry: { for_s: 86_400 },
-        pace: 'even',
+        ...(!defaultPace && { pace: 'even' }),
       };
       await client.call('PUT', `/admin/upstreams/${name}`, { body });
       await client.admin.queues.put(name, { reserved_slots: reserved, paused: true });
@@ -64,7 +75,7 @@ export async function startFleet(stage: Stage, scope: Scope, replicas: number, s
         async collect() {
           const log = await limiter.stop();
           const failedJobs = await countFailed(client, batchIds);
-          return { ...countsOf(log, seconds), failedJobs, lost: lostQuotaOf(log, server.quota) };
+          return { ...countsOf(log, seconds), failedJobs, lost: defaultPace ? null : lostQuotaOf(log, server.quota) };
         },
       };
     },

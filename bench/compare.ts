@@ -3,6 +3,7 @@
  * compared in pairs. Prints Markdown tables to stdout and the progress to stderr, and writes all figures to bench/results.
  * The npm script starts the benchmark with the Node of `peers`, and every process of the run inherits that Node.
  */
+import type { Bodies } from './calls-to-make.ts';
 import { type Contender, eventRateOf, ratesOf } from './contender.ts';
 import { inWords } from './figures.ts';
 import { readPlan } from './plan.ts';
@@ -13,13 +14,14 @@ import { onStage } from './stage.ts';
 /** A run that takes longer is stuck. */
 const longestMinutes = 60;
 
-const { runs, jobs, rated, sending } = readPlan();
+const { runs, jobs, rated, withBodies, sending } = readPlan();
 
 await onStage(longestMinutes, async (stage) => {
   const { database } = await stage.createEmptyDatabase('machine');
   const machine = await describeMachine(database);
   const measured: Measured = {
     rated: rated.map((contender) => ({ contender, runs: [] })),
+    withBodies: withBodies.map((contender) => ({ contender, runs: [] })),
     sending: sending.map((contender) => ({ contender, runs: [] })),
   };
   let path = '';
@@ -28,11 +30,16 @@ await onStage(longestMinutes, async (stage) => {
       console.error(
         `${Math.round(process.uptime())} s, round ${round + 1} of ${runs}, ${kind === 'previous' ? 'previous ' : ''}${id}: ${text}`,
       );
-    for (const { contender, runs } of inOrderOf(round, measured.rated)) {
-      const rates = await ratesOf(stage, contender, jobs);
-      runs.push(rates);
-      progress(contender, `${inWords(rates.drain.perSecond)} calls/s, ${inWords(rates.intake.perSecond)} items/s`);
-    }
+    const measureRates = async (all: Measured['rated'], count: number, bodies: Bodies) => {
+      for (const { contender, runs } of inOrderOf(round, all)) {
+        const rates = await ratesOf(stage, contender, count, bodies);
+        runs.push(rates);
+        const figures = `${inWords(rates.drain.perSecond)} calls/s, ${inWords(rates.intake.perSecond)} items/s`;
+        progress(contender, `${figures}, ${bodies} bodies`);
+      }
+    };
+    await measureRates(measured.rated, jobs, 'tiny');
+    await measureRates(measured.withBodies, Math.ceil(jobs / 3), 'real');
     for (const { contender, runs } of inOrderOf(round, measured.sending)) {
       const run = await eventRateOf(stage, contender, Math.ceil(jobs / 3));
       runs.push(run);

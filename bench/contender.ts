@@ -6,7 +6,9 @@
 
 import { systemClock as clock } from '../src/system/clock.ts';
 import type { UpstreamProcess } from '../src/testing/practice-api/upstream-process.ts';
+import type { Bodies } from './calls-to-make.ts';
 import { cpuSeconds } from './cpu-time.ts';
+import { realBody } from './real-body.ts';
 import type { Stage } from './stage.ts';
 import type { Store } from './store.ts';
 
@@ -25,7 +27,8 @@ export interface Contender {
   readonly kind: 'sluice' | 'loaded' | 'previous' | 'peer';
   /** What must be installed before it can run. */
   readonly missing?: string | undefined;
-  open(stage: Stage, upstream: UpstreamProcess): Promise<OpenContender>;
+  /** With real bodies, every contender stores the responses. */
+  open(stage: Stage, upstream: UpstreamProcess, bodies: Bodies): Promise<OpenContender>;
 }
 
 export interface OpenContender {
@@ -61,8 +64,8 @@ export interface Rates {
 /** The first thousands of jobs meet code that is not compiled yet. */
 const warmUpShare = 1 / 6;
 
-export function ratesOf(stage: Stage, contender: Contender, jobs: number): Promise<Rates> {
-  return withOpen(stage, contender, async (opened, upstream) => {
+export function ratesOf(stage: Stage, contender: Contender, jobs: number, bodies: Bodies): Promise<Rates> {
+  return withOpen(stage, contender, bodies, async (opened, upstream) => {
     const warmUps = Math.ceil(jobs * warmUpShare);
     await (await opened.prepare('warm', warmUps))();
     await opened.drain(warmUps);
@@ -73,7 +76,7 @@ export function ratesOf(stage: Stage, contender: Contender, jobs: number): Promi
 
 /** From the first submission to the last call. The warm-up is as long as the run, because each event passes through much code. */
 export function eventRateOf(stage: Stage, contender: Contender, events: number): Promise<Phase> {
-  return withOpen(stage, contender, async (opened, upstream) => {
+  return withOpen(stage, contender, 'tiny', async (opened, upstream) => {
     await measureEvents(opened, upstream, 'warm', events);
     return measureEvents(opened, upstream, 'run', events);
   });
@@ -133,10 +136,12 @@ async function countCosts({ pid, store }: OpenContender): Promise<(jobs: number)
 async function withOpen<T>(
   stage: Stage,
   contender: Contender,
+  bodies: Bodies,
   work: (opened: OpenContender, upstream: UpstreamProcess) => Promise<T>,
 ): Promise<T> {
   const upstream = await stage.startUpstream();
-  const opened = await contender.open(stage, upstream);
+  if (bodies === 'real') await upstream.script({ answer: { body: JSON.stringify(realBody()) } });
+  const opened = await contender.open(stage, upstream, bodies);
   const result = await work(opened, upstream);
   await opened.stop();
   await upstream.close();

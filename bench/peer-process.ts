@@ -9,6 +9,8 @@ export interface PeerOptions {
   readonly settings: Readonly<Record<string, number | boolean>>;
   /** Calls in flight. */
   readonly slots: number;
+  /** It stores the body of each response, as text. */
+  readonly keepsResponses?: boolean;
   readonly upstreamUrl: string;
   /** The URL of its PostgreSQL database or of its Redis. */
   readonly storeUrl: string;

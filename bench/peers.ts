@@ -73,15 +73,23 @@ function readPackage(folder: string): { version?: string; dependencies?: Record<
 function asContender({ peer, settings, openStore, ...contender }: Peer): Contender {
   return {
     ...contender,
-    async open(stage, upstream) {
+    async open(stage, upstream, bodies) {
       const store = await openStore(stage);
-      const child = await startPeer({ peer, settings, slots, upstreamUrl: upstream.url, storeUrl: store.url });
+      const keepsResponses = bodies === 'real';
+      const child = await startPeer({
+        peer,
+        settings,
+        slots,
+        keepsResponses,
+        upstreamUrl: upstream.url,
+        storeUrl: store.url,
+      });
       stage.onClose(() => child.close());
       return {
         pid: child.pid,
         store,
         async prepare(label, count) {
-          await child.load(items(label, count));
+          await child.load(items(label, count, bodies));
           return () => child.insert();
         },
         async prepareEvents(label, count) {

@@ -11,6 +11,8 @@ export interface Plan {
   readonly jobs: number;
   /** The contenders of the part `rates`. */
   readonly rated: readonly Contender[];
+  /** The contenders of the part `bodies`, which is `rates` with 2 kB in each direction. */
+  readonly withBodies: readonly Contender[];
   /** The contenders of the part `events`. */
   readonly sending: readonly Contender[];
 }
@@ -23,7 +25,7 @@ interface Flags {
   readonly only?: string[];
 }
 
-const parts = ['rates', 'events'];
+const parts = ['rates', 'bodies', 'events'];
 const fullSizes = { runs: 5, jobs: 30_000, waiting: 1_000_000, keys: 100_000 };
 const quickSizes = { runs: 1, jobs: 2_000, waiting: 10_000, keys: 2_000 };
 /** A rate needs more than a few calls. */
@@ -35,7 +37,11 @@ export function readPlan(): Plan {
   const command = new Command('npm run bench --')
     .option('--quick', 'checks that everything runs; the figures mean nothing')
     .option('--runs <number>', `rounds (default: ${fullSizes.runs})`, wholeNumber(1))
-    .option('--jobs <number>', `jobs of one run (default: ${fullSizes.jobs})`, wholeNumber(minJobs))
+    .option(
+      '--jobs <number>',
+      `jobs of one run; the parts bodies and events take a third (default: ${fullSizes.jobs})`,
+      wholeNumber(minJobs),
+    )
     .option(
       '--previous <path>',
       'a built checkout of another release, which runs beside sluice and window',
@@ -61,8 +67,10 @@ export function readPlan(): Plan {
   }
   const chosen = wanted.filter(({ missing }) => !missing);
   const rated = isChosen('rates', parts) ? chosen : [];
-  const sending = isChosen('events', parts) ? chosen.filter(({ kind }) => kind !== 'loaded') : [];
-  return { ...sizes, rated, sending };
+  const unloaded = chosen.filter(({ kind }) => kind !== 'loaded');
+  const withBodies = isChosen('bodies', parts) ? unloaded : [];
+  const sending = isChosen('events', parts) ? unloaded : [];
+  return { ...sizes, rated, withBodies, sending };
 }
 
 export function wholeNumber(min: number): (text: string) => number {

@@ -11,6 +11,7 @@ interface Series<Run> {
 
 export interface Measured {
   readonly rated: ReadonlyArray<Series<Rates>>;
+  readonly withBodies: ReadonlyArray<Series<Rates>>;
   readonly sending: ReadonlyArray<Series<Phase>>;
 }
 
@@ -20,7 +21,7 @@ const intake = (run: Rates): Phase => run.intake;
 const drain = (run: Rates): Phase => run.drain;
 const whole = (run: Phase): Phase => run;
 
-export function report({ rated, sending }: Measured, machine: Machine, rounds: number): string {
+export function report({ rated, withBodies, sending }: Measured, machine: Machine, rounds: number): string {
   const ofKind = (...kinds: Array<Contender['kind']>) =>
     rated.filter(({ contender }) => kinds.includes(contender.kind));
   const plain = ofKind('sluice').filter(({ contender }) => contender.id === 'sluice');
@@ -33,15 +34,8 @@ export function report({ rated, sending }: Measured, machine: Machine, rounds: n
       ...phaseColumns(whole, 'events per second'),
       ...sending.filter(({ contender }) => contender.kind === 'sluice').map((ours) => ratioOf(ours, whole)),
     ]),
-    table('Calls per second', ofKind('sluice', 'previous', 'peer'), [
-      ['jobs', ({ runs }) => inWords(runs[0]!.jobs)],
-      ...phaseColumns(drain, 'calls per second'),
-      ...ofKind('sluice').map((ours) => ratioOf(ours, drain)),
-    ]),
-    table('Items stored per second', ofKind('sluice', 'previous', 'peer'), [
-      ...phaseColumns(intake, 'items per second'),
-      ...plain.map((ours) => ratioOf(ours, intake)),
-    ]),
+    ...rateTables(ofKind('sluice', 'previous', 'peer'), ''),
+    ...rateTables(withBodies, ', with 2 kB in each direction'),
     table('Sluice with a full database', loaded.length === 0 ? [] : [...plain, ...loaded], [
       ...phaseColumns(drain, 'calls per second'),
       ...plain.map((base) => ratioTo(base, (run) => run.drain.perSecond)),
@@ -50,6 +44,21 @@ export function report({ rated, sending }: Measured, machine: Machine, rounds: n
   ]
     .filter((section) => section !== '')
     .join('\n\n');
+}
+
+function rateTables(rows: Measured['rated'], titleEnd: string): string[] {
+  const own = rows.filter(({ contender }) => contender.kind === 'sluice');
+  return [
+    table(`Calls per second${titleEnd}`, rows, [
+      ['jobs', ({ runs }) => inWords(runs[0]!.jobs)],
+      ...phaseColumns(drain, 'calls per second'),
+      ...own.map((ours) => ratioOf(ours, drain)),
+    ]),
+    table(`Items stored per second${titleEnd}`, rows, [
+      ...phaseColumns(intake, 'items per second'),
+      ...own.filter(({ contender }) => contender.id === 'sluice').map((ours) => ratioOf(ours, intake)),
+    ]),
+  ];
 }
 
 function phaseColumns<Run>(phase: (run: Run) => Phase, rateHeader: string): Array<Column<Run>> {

@@ -5,7 +5,7 @@
 import { basename, join } from 'node:path';
 import { systemClock as clock } from '../src/system/clock.ts';
 import type { UpstreamProcess } from '../src/testing/practice-api/upstream-process.ts';
-import { batches } from './calls-to-make.ts';
+import { type Bodies, batches } from './calls-to-make.ts';
 import { fillClosedLanes, settleDown } from './closed-lanes.ts';
 import { type Contender, type OpenContender, senders, slots } from './contender.ts';
 import { inWords } from './figures.ts';
@@ -63,10 +63,10 @@ function onEmptyDatabase(id: string, name: string, setUp: SetUp, build: Pick<Ser
     id,
     name,
     kind: 'sluice',
-    async open(stage, upstream) {
+    async open(stage, upstream, bodies) {
       const target = await newDatabase(stage);
       const store = await postgresStore(stage, target);
-      return openService(stage, { target, store, upstream, setUp, ownKeys: false, ...build });
+      return openService(stage, { target, store, upstream, setUp, bodies, ownKeys: false, ...build });
     },
   };
 }
@@ -77,7 +77,7 @@ function onFilledDatabase(id: string, name: string, { fill, ownKeys }: { fill: S
     id,
     name,
     kind: 'loaded',
-    async open(stage, upstream) {
+    async open(stage, upstream, bodies) {
       const isFirst = filled === undefined;
       filled ??= await newDatabase(stage);
       const target = filled;
@@ -87,7 +87,7 @@ function onFilledDatabase(id: string, name: string, { fill, ownKeys }: { fill: S
         await fill(url, upstream);
         await settleDown(target);
       };
-      return openService(stage, { target, store, upstream, setUp, ownKeys });
+      return openService(stage, { target, store, upstream, setUp, bodies, ownKeys });
     },
   };
 }
@@ -97,6 +97,7 @@ interface ServiceRun {
   readonly store: Store;
   readonly upstream: UpstreamProcess;
   readonly setUp: SetUp;
+  readonly bodies: Bodies;
   readonly ownKeys: boolean;
   readonly dist?: string;
 }
@@ -116,7 +117,7 @@ async function openService(stage: Stage, run: ServiceRun): Promise<OpenContender
       await setPaused(url, 'api', true);
       // A database that is kept must not get a key twice.
       submissions += 1;
-      const bodies = batches('api', `${label}${submissions}`, count, { ownKeys });
+      const bodies = batches('api', `${label}${submissions}`, count, { bodies: run.bodies, ownKeys });
       return () => postAll(url, bodies);
     },
     async prepareEvents(label, count) {

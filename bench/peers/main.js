@@ -10,7 +10,7 @@ import { eachWith } from './in-flight.js';
 
 /**
  * @typedef {import('../calls-to-make.ts').BenchItem} Item
- * @typedef {(item: Item) => Promise<void>} Handler
+ * @typedef {(item: Item) => Promise<string>} Handler Gives the body of the response.
  * @typedef {(options: import('../peer-process.ts').PeerOptions) => Promise<Peer>} Open
  * @typedef {object} Peer
  * @property {(items: Item[]) => Promise<unknown>} insert
@@ -45,8 +45,9 @@ async function call({ idempotency_key: key, body }) {
     },
     body: JSON.stringify(body),
   });
-  await answer.body.text();
+  const response = await answer.body.text();
   if (answer.statusCode !== 200) throw new Error(`answered ${answer.statusCode}`);
+  return response;
 }
 
 const commands = {
@@ -75,9 +76,10 @@ const commands = {
     await new Promise((resolve, reject) => {
       const handle = async (item) => {
         begin();
-        await call(item);
+        const response = await call(item);
         done += 1;
         if (done === count) resolve();
+        return response;
       };
       opened.start(handle).then(begin, reject);
     });

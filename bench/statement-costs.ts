@@ -11,6 +11,7 @@ export interface StatementCost {
   readonly text: string;
   /** Sent by a client; else a function said it. */
   readonly top: boolean;
+  readonly calls: number;
   /** Milliseconds in all, what it called included. */
   readonly ms: number;
   /** Pages found or read. */
@@ -29,7 +30,7 @@ export async function countStatements({ database }: BenchDatabase, { nested = fa
 /** Of this database since then, most time first. Our own questions are left out. */
 export async function statementCosts({ database, name }: BenchDatabase): Promise<StatementCost[]> {
   const rows = await database.query<StatementCost>(
-    `select regexp_replace(s.query, '\\s+', ' ', 'g') as text, s.toplevel as top,
+    `select regexp_replace(s.query, '\\s+', ' ', 'g') as text, s.toplevel as top, s.calls::float8 as calls,
             s.total_exec_time + s.total_plan_time as ms,
             (s.shared_blks_hit + s.shared_blks_read)::float8 as buffers
        from pg_stat_statements s join pg_database d on d.oid = s.dbid

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { systemClock as clock } from '../../src/system/clock.ts';
-import { adminKey, inSeconds, type Scene } from './scene.ts';
+import { adminKey, type Scene } from './scene.ts';
 
 export interface Cost {
   readonly processorMs: number;
@@ -20,15 +20,15 @@ const meter = `data:text/javascript,${encodeURIComponent(`
     writeSync(2, '\\n' + JSON.stringify({ processorMs: (user + system) / 1000, peakMb: (kibibytes * 1024) / 1e6 }));
   });`)}`;
 
-/** Runs the built program, and prints its cost. Throws unless it exits with 0. */
-export async function measure(scene: Scene, command: string, args: readonly string[]): Promise<Cost> {
-  const program = ['--import', meter, join(scene.stage.dist, 'main.js'), ...command.split(' '), ...args];
+/** Runs the program of a build in the stage's folder. Throws unless it exits with 0. */
+export async function measureCommand(scene: Scene, dist: string, args: readonly string[]): Promise<Cost> {
+  const program = ['--import', meter, join(dist, 'main.js'), ...args];
   const beganMs = clock.monotonicMs();
-  const running = promisify(execFile)(process.execPath, program, { env: { SLUICE_API_KEY: adminKey } });
+  const running = promisify(execFile)(process.execPath, program, {
+    cwd: scene.stage.folder,
+    env: { SLUICE_API_KEY: adminKey },
+  });
   scene.teardown(() => running.child.kill());
   const { stderr } = await running;
-  const cost: Cost = { ...JSON.parse(stderr.split('\n').at(-1)!), wallMs: clock.monotonicMs() - beganMs };
-  const times = `${inSeconds(cost.processorMs)} of processor time in ${inSeconds(cost.wallMs)}`;
-  scene.note(`  ${command}: ${times}, ${cost.peakMb.toFixed(0)} MB`);
-  return cost;
+  return { ...JSON.parse(stderr.split('\n').at(-1)!), wallMs: clock.monotonicMs() - beganMs };
 }

@@ -11,7 +11,7 @@ import type { UpstreamProcess } from '../../src/testing/practice-api/upstream-pr
 import { TestClient } from '../../test/support/client.ts';
 import type { Scope } from '../../test/support/scope.ts';
 import { startTcpProxy } from '../../test/support/tcp-proxy.ts';
-import type { BenchDatabase, Stage } from '../stage.ts';
+import type { BenchDatabase, ServiceOptions, Stage } from '../stage.ts';
 
 /** Flags of the command line. */
 export interface Options {
@@ -24,12 +24,12 @@ export interface Options {
   readonly seconds: number | undefined;
   readonly replicas: number | undefined;
   readonly slots: number | undefined;
+  readonly size: number | undefined;
   readonly jobs: number;
 }
 
-export interface FleetOptions {
+export interface FleetOptions extends ServiceOptions {
   readonly replicas?: number;
-  readonly env?: Readonly<Record<string, string>>;
   /** How long everything takes between the services and PostgreSQL, each way. Default: they are directly connected. */
   readonly distanceMs?: () => number;
 }
@@ -68,13 +68,13 @@ export class Scene implements Scope {
     console.log(`        ${text}`);
   }
 
-  async startFleet({ replicas = 1, env = {}, distanceMs }: FleetOptions = {}): Promise<Fleet> {
+  async startFleet({ replicas = 1, env = {}, distanceMs, ...service }: FleetOptions = {}): Promise<Fleet> {
     this.#databases += 1;
     const target = await this.stage.createEmptyDatabase(`load_${this.#databases}`);
     const near = target.connectionString;
     const way = distanceMs && (await startTcpProxy(this, near, { delayMs: distanceMs }));
     const seen = { ...target, connectionString: way?.connectionString ?? near };
-    const start = () => this.stage.startService(seen, { env: { SLUICE_ADMIN_KEY: adminKey, ...env } });
+    const start = () => this.stage.startService(seen, { ...service, env: { SLUICE_ADMIN_KEY: adminKey, ...env } });
     const services = [await start()];
     services.push(...(await Promise.all(Array.from({ length: replicas - 1 }, start))));
     return {

@@ -115,6 +115,6 @@ export function printCells(cells: readonly string[]): void {
   console.log(`| ${cells.join(' | ')} |`);
 }
 
-function newName(): string {
+export function newName(): string {
   return `n${randomUUID().slice(0, 8)}`;
 }

@@ -1,0 +1,102 @@
+/**
+ * The processor time of an item in each feature that users call, at a usual size and at ten times that size.
+ * This build and another one take turns, so that a slow minute of the machine falls on both.
+ */
+import { join, resolve } from 'node:path';
+import { inWords, pairRatios, spread, spreadInWords } from '../../figures.ts';
+import { countStatements } from '../../statement-costs.ts';
+import type { Options, Scene } from '../scene.ts';
+import { findRow, newName, printCells, printHeader, type Sample } from '../side-by-side.ts';
+import { callRows } from './call-rows.ts';
+import { commandRows } from './command-rows.ts';
+import { gatewayRows } from './gateway-rows.ts';
+import { intakeRows } from './intake-rows.ts';
+import { Meter } from './meter.ts';
+import { MockApi } from './mock-api.ts';
+import { readRows } from './read-rows.ts';
+import type { Build, Row, Work } from './row.ts';
+
+/** One size of a row on one build. */
+interface Series {
+  readonly build: Build;
+  readonly size: number;
+  readonly work: Work;
+  readonly rounds: Sample[];
+}
+
+const allRows = [...intakeRows, ...callRows, ...readRows, ...gatewayRows, ...commandRows];
+/** A round repeats its work until it has used so much processor time, because a few milliseconds are mostly noise. */
+const leastRoundMs = 150;
+
+export async function interfaces(scene: Scene, options: Options): Promise<void> {
+  const rows = options.rows?.split(',').map((name) => findRow(allRows, name)) ?? allRows;
+  const other = resolve(options.beside ?? join(options.previous(), 'dist'));
+  console.log(`Times are processor time for one item. The other build is ${other}, and its figures are in brackets.`);
+  printHeader(['row', 'size', 'µs', 'Node', 'PostgreSQL', 'growth', 'ratio (range)', 'statements', 'also']);
+  for (const row of rows) {
+    const builds = await Promise.all([scene.stage.dist, other].map((dist) => startBuild(scene, dist, row)));
+    await measureRow(row, builds, options);
+    await Promise.all(builds.map((build) => build.stop()));
+    for (const { target } of builds) await scene.stage.dropDatabase(target);
+  }
+}
+
+async function startBuild(scene: Scene, dist: string, { env = {} }: Row): Promise<Build> {
+  const fleet = await scene.startFleet({ dist, env, warns: true });
+  return { ...fleet, scene, dist, api: await MockApi.start(scene) };
+}
+
+async function measureRow(row: Row, builds: readonly Build[], { runs = 3, size: chosen }: Options): Promise<void> {
+  for (const { target } of builds) await countStatements(target);
+  const sizes = row.size === undefined ? [1] : [1, 10].map((factor) => factor * (chosen ?? row.size!));
+  const pairs: Series[][] = [];
+  for (const size of sizes) {
+    const prepare = async (build: Build) => ({
+      build,
+      size,
+      work: await row.prepare(build, size, newName()),
+      rounds: [],
+    });
+    pairs.push(await Promise.all(builds.map(prepare)));
+  }
+  // Node compiles its hot code, and PostgreSQL plans its statements, in a round that does not count.
+  await Promise.all(pairs.at(-1)!.map(measureRound));
+  for (let round = 0; round < runs; round += 1) {
+    const turns = round % 2 === 0 ? pairs.flat() : pairs.flat().toReversed();
+    for (const series of turns) series.rounds.push(await measureRound(series));
+  }
+  for (const pair of pairs) printLine(row, pair, pairs[0]!);
+}
+
+async function measureRound({ build, size, work }: Series): Promise<Sample> {
+  const meter = new Meter(build);
+  for (let repeats = 1; ; repeats += 1) {
+    await work(meter);
+    if (meter.nodeMs + meter.postgresMs < leastRoundMs) continue;
+    const node = (1000 * meter.nodeMs) / (repeats * size);
+    const postgres = (1000 * meter.postgresMs) / (repeats * size);
+    return { total: node + postgres, node, postgres, statements: meter.statements / repeats, ...meter.notes };
+  }
+}
+
+/** @param pair this build and the other one @param usual the same at the usual size */
+function printLine(row: Row, pair: readonly Series[], usual: readonly Series[]): void {
+  const [own, other] = pair as [Series, Series];
+  const values = ({ rounds }: Series, label: string) => rounds.map((round) => round[label]!);
+  const both = (figure: (series: Series, nth: number) => number) =>
+    `${inWords(figure(own, 0))} [${inWords(figure(other, 1))}]`;
+  const medians = (label: string) => both((series) => spread(values(series, label)).median);
+  const ratios = (series: Series, base: Series) => pairRatios(values(series, 'total'), values(base, 'total'));
+  const { total, node, postgres, statements, ...further } = own.rounds[0]!;
+  printCells([
+    row.name,
+    `${inWords(own.size)} ${row.items}`,
+    ...['total', 'node', 'postgres'].map(medians),
+    pair === usual ? '' : both((series, nth) => ratios(series, usual[nth]!).median),
+    spreadInWords(ratios(own, other)),
+    medians('statements'),
+    Object.keys(further)
+      .map((label) => `${label}: ${medians(label)}`)
+      .join(', '),
+  ]);
+}

@@ -1,4 +1,4 @@
-/** Compresses the bodies that a judged call stores. That runs outside the event loop, so it needs no turn (`in-turn.ts`). */
+/** Compresses the bodies that a judged call stores. A long one leaves the event loop, so it needs no turn (`in-turn.ts`). */
 import type { SettleRow } from '../../decisions/outcome/settle-row.ts';
 import { packBody } from '../jobs/packed-body.ts';
 

@@ -5,7 +5,15 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { promisify } from 'node:util';
-import { constants, createInflateRaw, deflateRaw, inflateRaw, inflateRawSync, type ZlibOptions } from 'node:zlib';
+import {
+  constants,
+  createInflateRaw,
+  deflateRaw,
+  deflateRawSync,
+  inflateRaw,
+  inflateRawSync,
+  type ZlibOptions,
+} from 'node:zlib';
 import { excerptBytes, excerptOf } from '../../decisions/outcome/answers/excerpt.ts';
 
 /** PostgreSQL moves longer values out of the row anyway. */
@@ -18,9 +26,16 @@ export function fitsExcerpt(body: Buffer, isConverted: boolean): boolean {
   return !isConverted && body.length <= maxInRow && isUtf8(body) && !body.includes(0);
 }
 
+/** Up to this size, packing a body at once takes the event loop about as long as handing it to the thread pool. */
+const maxPackedAtOnce = 16 * 1024;
+
 /** Returns null if the body fits its excerpt. */
 export async function packBody(body: Buffer, isConverted = false): Promise<Buffer | null> {
-  return fitsExcerpt(body, isConverted) ? null : deflate(body, { level: constants.Z_BEST_SPEED });
+  if (fitsExcerpt(body, isConverted)) return null;
+  const level = constants.Z_BEST_SPEED;
+  if (body.length > maxPackedAtOnce) return deflate(body, { level });
+  // By default, each body would get a new buffer of 16 KiB.
+  return deflateRawSync(body, { level, chunkSize: body.length + constants.Z_MIN_CHUNK });
 }
 
 /** Up to this size, it is faster to unpack it at once. A longer one could hold up the event loop for 50 ms. */

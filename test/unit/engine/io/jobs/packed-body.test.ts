@@ -9,3 +9,9 @@ t.test('an unpacked body holds little more memory than its size, however well it
     t.ok(unpacked.buffer.byteLength <= Math.max(4 * body.length, Buffer.poolSize));
   }
 });
+
+t.test('only a long body waits for the thread pool', async (t) => {
+  const packedAtOnce = (bytes: number) => Promise.race([packBody(Buffer.alloc(bytes, 'a')), 'later']);
+  t.type(await packedAtOnce(3_000), Buffer);
+  t.equal(await packedAtOnce(100_000), 'later');
+});

@@ -119,7 +119,8 @@ begin
 end $$;
 
 -- Most calls end alike, so the worker sends the fields that always differ as arrays. p_shared has the other fields of
--- each call, or null if the call before has the same values.
+-- each call, or null if the call before has the same values. Its `body` only says that the call has a long body, which
+-- gets its number here.
 create function fn.outcomes_of(
   p_shared fn.outcome[], p_jobs uuid[], p_sent_after_ms float8[], p_ended_after_ms float8[], p_excerpts text[],
   p_digests text[], p_headers text[]
@@ -127,6 +128,7 @@ create function fn.outcomes_of(
 declare
   outcomes fn.outcome[] := '{}';
   outcome fn.outcome;
+  bodies int := 0;
 begin
   for i in 1 .. cardinality(p_jobs) loop
     if p_shared[i] is distinct from null then outcome := p_shared[i]; end if;
@@ -136,6 +138,7 @@ begin
     outcome.excerpt := p_excerpts[i];
     outcome.sha256 := p_digests[i];
     outcome.headers := p_headers[i];
+    if outcome.body is not null then bodies := bodies + 1; outcome.body := bodies; end if;
     outcomes := outcomes || outcome;
   end loop;
   return outcomes;
@@ -147,11 +150,10 @@ create function fn.store_bodies(p_worker uuid, p_outcomes fn.outcome[], p_bodies
 language plpgsql as $$
 begin
   insert into sluice.answers (job_id, number, body)
-  select a.job_id, a.number, b.body
-    from unnest(p_bodies) with ordinality b (body, nth)
-    join unnest(p_outcomes) o on o.body = b.nth
+  select a.job_id, a.number, p_bodies[o.body]
+    from unnest(p_outcomes) o
     join sluice.attempts a on a.job_id = any (array[o.job_id]) and a.epoch = o.epoch and a.worker_id = p_worker
-   where a.accepted_status is null  -- its operation, if any, has not ended
+   where o.body is not null and a.accepted_status is null  -- its operation, if any, has not ended
   union all
   -- The bodies of questions. That of a final poll (`concludes`) belongs to the attempt that began the operation.
   select q.job_id, coalesce(accepted.number, fn.number_of_question()), p_bodies[o.body]

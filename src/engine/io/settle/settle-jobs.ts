@@ -209,9 +209,9 @@ async function write(
         before: 'settle.before',
         after: rows.some((row) => row.throttle !== null) ? 'cooldown.after' : 'settle.after',
       } as const);
-  const bodies: Buffer[] = [];
   const jobRows = jobRowsOf(rows);
-  const outcomes = outcomeArrays(jobRows, bodies);
+  const bodies = jobRows.flatMap(({ response }) => (response?.packed ? [response.packed] : []));
+  const outcomes = outcomeArrays(jobRows);
   const [result] = await database.query<Result>(
     `select * from ${fn}.settle($1::jsonb, ${fn}.outcomes_of(
        p_shared => $4::text[]::${fn}.outcome[], p_jobs => $5, p_sent_after_ms => $6, p_ended_after_ms => $7, p_excerpts => $8,
@@ -231,9 +231,9 @@ function returningUpstreams(rows: readonly SettleRow[]): string[] {
   return [...new Set(returning.map(({ upstream }) => upstream))];
 }
 
-/** The arguments of `fn.outcomes_of`. Adds the packed bodies to `bodies`. */
-function outcomeArrays(rows: readonly SettleRow[], bodies: Buffer[]): unknown[] {
-  const shared = rows.map((row) => writeOutcome(row, bodies));
+/** The arguments of `fn.outcomes_of`. */
+function outcomeArrays(rows: readonly SettleRow[]): unknown[] {
+  const shared = rows.map((row) => writeOutcome(row));
   const texts = (values: readonly (string | null)[]) => textArray(values.map((text) => text && withoutNul(text)));
   return [
     textArray(shared.map((text, at) => (text === shared[at - 1] ? null : text))),
@@ -255,8 +255,8 @@ function hasMessage(row: SettleRow): boolean {
 /** For a field that `outcomeArrays` sends by itself. */
 const inOwnArray = () => null;
 
-/** Writes a value of `fn.outcome`. Adds the packed body, if there is one, to `bodies`. */
-const writeOutcome = recordWriter<[row: SettleRow, bodies: Buffer[]]>('outcome', {
+/** Writes a value of `fn.outcome`. */
+const writeOutcome = recordWriter<[row: SettleRow]>('outcome', {
   job_id: inOwnArray,
   epoch: (row) => row.epoch,
   upstream: (row) => row.upstream,
@@ -295,7 +295,7 @@ const writeOutcome = recordWriter<[row: SettleRow, bodies: Buffer[]]>('outcome',
   costs: ({ costs }) => costs && JSON.stringify(costs),
   content_type: ({ response }) => response?.contentType ?? null,
   missing: ({ response }) => response?.missing ?? null,
-  body: ({ response }, bodies) => (response?.packed ? bodies.push(response.packed) : null),
+  body: ({ response }) => (response?.packed ? 1 : null),
   headers: inOwnArray,
   suspect: ({ response }) => (response?.suspect ? storableJson(response.suspect) : null),
   seals: ({ inPack }) => (inPack?.isSealed === inPack?.wasSealed ? null : inPack!.isSealed),

@@ -4,8 +4,9 @@
 
 -- sampled: `state` of fn.lanes_of_jobs. p_is_brief: for a list of batches, which must never read a whole batch.
 -- can_move: a job of the sample needs no person, which saves fn.is_batch_stuck. watched_lanes: for fn.stamp.
+-- known: what fn.obstacles has found for other batches in this statement, so that a list judges the same lanes once.
 create function fn.batch_obstacles(
-  p_batch uuid, p_is_brief boolean, p_now timestamptz,
+  p_batch uuid, p_is_brief boolean, p_now timestamptz, inout known jsonb default '{}',
   out obstacles jsonb, out sampled text, out can_move boolean, out watched_lanes bigint[]
 ) language plpgsql stable set sluice.plan = 'lookups generic' as $$
 declare
@@ -14,6 +15,7 @@ declare
   jobs uuid[] := fn.sample_jobs(p_batch, sample_size);
   sample record := fn.lanes_of_jobs(jobs);
   of_jobs jsonb := '[]';
+  key text;
   stopped record;
   missed fn.lane_ref[];
 begin
@@ -31,7 +33,15 @@ begin
     watched_lanes := fn.with_other_queues(watched_lanes);
   end if;
   of_jobs := of_jobs || fn.failing_among(jobs, p_now);
-  obstacles := fn.obstacles(sample.lanes, batch.tenant, p_now) || of_jobs;
+  -- The key has all that fn.obstacles reads of the job in a fn.lane_ref.
+  key := array(
+    select (l.id, (select fn.passes_stop(s, l.job_id) from sluice.stops s where s.lane_id = l.id),
+            (select true from sluice.parked_jobs p where p.job_id = l.job_id and p.reason = 'unreadable_definition'))
+      from unnest(sample.lanes) l order by l.id)::text;
+  if not known ? key then
+    known := known || jsonb_build_object(key, fn.obstacles(sample.lanes, batch.tenant, p_now));
+  end if;
+  obstacles := (known -> key) || of_jobs;
   can_move := sample.has_free_job
               and not obstacles @? '$[*] ? (@.is == "restored" || @.is == "paused" || @.is == "stop")';
   if batch.total <= sample_size then return; end if;

@@ -12,7 +12,7 @@ $$;
 -- These upstreams and limits: each as a whole, and up to 1,000 partitions for each kind of trouble.
 -- p_key: only this partition; null: all.
 create function fn.troubled_lanes(p_upstreams text[], p_limits text[], p_key text, p_now timestamptz)
-returns fn.lane_ref[] language plpgsql stable set sluice.plan = 'lookups no_bitmaps' as $$
+returns fn.lane_ref[] language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps' as $$
 declare
   k_max constant int := 1000;
   maybe_stopped bigint[] := case

@@ -39,7 +39,7 @@ const usual = {
   snapshotMs: 2_000,
   /** A caller's wait for the count of its batch to begin. */
   countMs: 5_000,
-  /** How long a page of batches may spend on the progress of the unfinished ones. */
+  /** How long a page of batches may spend on counting the unfinished ones. */
   listProgressMs: 250,
   /** The wait for a lock of batches that share a transaction. Perhaps only one needs the lock, so each is then tried alone. */
   sharedLockMs: 500,

@@ -89,6 +89,10 @@ export function batchStatus(batch: {
   return batch.hasUnfinished ? 'processing' : 'completed';
 }
 
+export function hasEnded(status: BatchStatus): status is 'completed' | 'cancelled' {
+  return status === 'completed' || status === 'cancelled';
+}
+
 export function countActive({ jobs }: CountedBatch): number {
   return jobs.scheduled + jobs.ready + jobs.running;
 }

@@ -50,7 +50,13 @@ export interface Count {
 }
 
 interface CountRow extends StoredBatch, Pick<Count, 'stamp' | 'now'> {
-  readonly jobCounts: ReadonlyArray<Omit<JobCount, 'lastEndedAt'> & { readonly lastEndedAt: string | null }>;
+  readonly jobCounts: readonly JsonCount[];
+}
+
+export type JsonCount = Omit<JobCount, 'lastEndedAt'> & { readonly lastEndedAt: string | null };
+
+export function parseCounts(counts: readonly JsonCount[]): JobCount[] {
+  return counts.map((each) => ({ ...each, lastEndedAt: each.lastEndedAt ? new Date(each.lastEndedAt) : null }));
 }
 
 /** In one statement. null: the tenant has no such batch. */
@@ -72,11 +78,7 @@ export async function countBatchJobs(
   );
   if (row === undefined) return null;
   const { jobCounts, stamp, now, ...batch } = row;
-  const counts = jobCounts.map((each) => ({
-    ...each,
-    lastEndedAt: each.lastEndedAt ? new Date(each.lastEndedAt) : null,
-  }));
-  return { batch, counts, stamp, now };
+  return { batch, counts: parseCounts(jobCounts), stamp, now };
 }
 
 /** The counts of several batches, by id. */

@@ -13,7 +13,7 @@ import {
 } from '../../engine/decisions/reports/condition.ts';
 import { hasEta } from '../../engine/decisions/reports/obstacle.ts';
 import { heldByOf } from '../../engine/decisions/reports/states.ts';
-import { readBlownFuse } from '../../engine/io/jobs/stopped-lanes.ts';
+import { readBlownFuses } from '../../engine/io/jobs/stopped-lanes.ts';
 import type { Obstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { BatchProgress } from './batch-progress.ts';
@@ -114,11 +114,12 @@ type Waits = Obstacles & Pick<BatchProgress, 'heldBy' | 'following' | 'waitsForP
 /** What the unfinished jobs wait for. Reads nothing for a batch that has ended. */
 async function readWaits(database: Database, batch: CountedBatch, details: Details): Promise<Waits> {
   const { obstacles, now, following, canMove } = details;
+  const fuses = await readBlownFuses(database, batch.jobs.held > 0 ? [batch.batchId] : []);
   return {
     obstacles,
     now,
     following,
-    heldBy: heldByOf(obstacles) ?? (batch.jobs.held > 0 ? await readBlownFuse(database, batch.batchId) : null),
+    heldBy: heldByOf(obstacles) ?? fuses.get(batch.batchId) ?? null,
     waitsForPerson: batch.status === 'processing' && !canMove && (await isStuck(database, batch)),
   };
 }
@@ -128,24 +129,31 @@ async function readFailures(database: Database, { batchId, jobs }: CountedBatch)
   return (await countUnreplacedFailures(database, [batchId])).get(batchId) ?? noFailures;
 }
 
-function conditionOf({ status, jobs, counts, incomplete }: CountedBatch, waits: Waits, failures: Failures): Condition {
+export function conditionOf(
+  { status, jobs, counts, incomplete }: CountedBatch,
+  waits: Waits,
+  failures: Failures,
+): Condition {
   const { obstacles, now, following } = waits;
   if (status === 'completed' || status === 'cancelled') return endedCondition(status, failures, counts, incomplete);
   if (waits.waitsForPerson) return stuckCondition(jobs, obstacles, now);
   return unfinishedCondition(status, { ...jobs, following }, obstacles, now);
 }
 
+/** A held job waits for a person, and a following one for the API, so the end is unknown. */
+export function mayHaveEta(batch: CountedBatch & Waits): boolean {
+  return batch.jobs.held + batch.following === 0 && countActive(batch) > 0 && hasEta(batch.obstacles);
+}
+
 async function readEta(
   database: Database,
   tenant: string,
-  batch: Omit<BatchProgress, 'eta'>,
+  batch: Omit<BatchProgress, 'eta'> & Waits,
   { stamp, now }: Details,
   reusable: Omit<PollOptions, 'withAdvice'>,
 ): Promise<{ readonly eta: Eta | null } & Pick<Poll, 'estimatedAt' | 'reused'>> {
-  const { batchId, jobs, counts, following, obstacles } = batch;
-  // A held job waits for a person, and a following one for the API, so the end is unknown.
-  if (jobs.held + following > 0 || countActive(batch) === 0 || !hasEta(obstacles))
-    return { eta: null, estimatedAt: now, reused: 'nothing' };
+  const { batchId, counts, obstacles } = batch;
+  if (!mayHaveEta(batch)) return { eta: null, estimatedAt: now, reused: 'nothing' };
   const { last, rivals } = goesOnByItself(batch) ? reusable : {};
   if (last !== undefined && isEtaStillTrue(last, stamp, now)) {
     return { eta: last.poll.progress.eta, estimatedAt: last.poll.estimatedAt, reused: 'eta' };

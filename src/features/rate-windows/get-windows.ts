@@ -6,10 +6,9 @@ import { readPauses } from '../../engine/io/definitions/pauses.ts';
 import { readWindowObstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { listWindowNames, readWindows } from '../../engine/io/windows/read-rate-windows.ts';
 import type { WindowName } from '../../engine/io/windows/steer-rate-windows.ts';
-import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
 import { showPause } from '../definitions/schemas.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
-import { requireLimit } from './require-limit.ts';
+import { requireLimits } from './require-limit.ts';
 import type { RateWindow } from './schemas.ts';
 import { showCooldown, showUsage } from './show-window.ts';
 
@@ -34,10 +33,8 @@ export async function listRateWindows(
 
 /** All tenants share the windows, but `tenant` sees only the ids of its own jobs. */
 async function getWindows(database: Database, tenant: string, names: readonly WindowName[]): Promise<RateWindow[]> {
-  const rules = new Map<string, RateLimit>();
-  for (const { limit } of names) {
-    if (!rules.has(limit)) rules.set(limit, (await requireLimit(database, limit)).definition);
-  }
+  const limits = await requireLimits(database, [...new Set(names.map(({ limit }) => limit))]);
+  const rules = new Map(limits.map(({ name, definition }) => [name, definition]));
   const windows = await readWindows(database, names);
   const pauses = await readPauses(
     database,

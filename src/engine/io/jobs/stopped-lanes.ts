@@ -52,16 +52,18 @@ export async function wasHeldByFuse(database: Database, batchId: string): Promis
 }
 
 /** The response for which such a version holds jobs of this batch, as a stopped lane; null: it holds none any more. */
-export async function readBlownFuse(database: Database, batchId: string): Promise<HeldBy> {
-  const [fuse] = await database.query<NonNullable<HeldBy>>(
-    `select 'stopped' as reason, h.upstream, nullif(h.partition_key, '') as partition_key, f.job_id, f.status, null as message, f.at
+export async function readBlownFuses(database: Database, batchIds: readonly string[]): Promise<Map<string, HeldBy>> {
+  if (batchIds.length === 0) return new Map();
+  const fuses = await database.query<NonNullable<HeldBy> & { id: string }>(
+    `select f.batch_id as id, 'stopped' as reason, h.upstream, nullif(h.partition_key, '') as partition_key, f.job_id, f.status,
+            null as message, f.at
        from sluice.blown_fuses f cross join lateral (
          select j.upstream, j.partition_key from sluice.jobs j join sluice.parked_jobs p on p.job_id = j.id
           where j.batch_id = f.batch_id and p.state = 'held' and p.reason = 'fuse'
           order by j.id = f.job_id desc limit 1) h
-      where f.batch_id = $1`,
-    [batchId],
-    'read-blown-fuse',
+      where f.batch_id = any ($1)`,
+    [batchIds],
+    'read-blown-fuses',
   );
-  return fuse === undefined ? null : { ...fuse, at: new Date(fuse.at).toISOString() };
+  return new Map(fuses.map(({ id, ...fuse }) => [id, { ...fuse, at: new Date(fuse.at).toISOString() }]));
 }

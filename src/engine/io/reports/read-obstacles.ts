@@ -57,18 +57,19 @@ export async function readPlannedObstacles(
   return row!;
 }
 
-/** `isBrief`: from a small sample of its jobs. */
+/** In the order of the batches. `isBrief`: from a small sample of their jobs. */
 export async function readBatchObstacles(
   database: Database,
-  batchId: string,
+  batchIds: readonly string[],
   { isBrief = false } = {},
-): Promise<BatchObstacles> {
-  const [row] = await database.query<BatchObstacles>(
-    `${withClock} select now, o.obstacles, o.sampled from clock cross join lateral ${fn}.batch_obstacles($1, $2, now) o`,
-    [batchId, isBrief],
-    'obstacles-of-batch',
+): Promise<BatchObstacles[]> {
+  const rows = await database.query<BatchObstacles>(
+    `${withClock} select now, o.obstacles, o.sampled from clock cross join unnest($1::uuid[]) with ordinality b (id, index)
+      cross join lateral ${fn}.batch_obstacles(b.id, $2, now) o order by b.index`,
+    [batchIds, isBrief],
+    'obstacles-of-batches',
   );
-  return withDatabaseObstacles(database, row!);
+  return rows.map((row) => withDatabaseObstacles(database, row));
 }
 
 export function withDatabaseObstacles<T extends Obstacles>(database: Database, read: T): T {

@@ -9,6 +9,7 @@ import { readPlannedObstacles } from '../../../engine/io/reports/read-obstacles.
 import type { CostFactors } from '../../../engine/model/definitions/costs.ts';
 import { LongWork } from '../../../system/clock.ts';
 import { groupBy } from '../../../system/group-by.ts';
+import type { CountedBatch } from '../batch-status.ts';
 import { type EtaFacts, projectEnd } from './eta.ts';
 import { packedWork, partOf } from './eta-packs.ts';
 import type { Work } from './eta-turns.ts';
@@ -32,8 +33,25 @@ export async function estimateBatch(
   { tenant, rivals, ...jobs }: EstimatedBatch,
   obstacles: readonly Obstacle[],
 ): Promise<{ readonly eta: Eta | null } & Pick<ReadFacts, 'sharedAt'>> {
-  const facts = await readEtaFacts(database, { tenant, jobs, added: [], totals: [], rivals });
+  const facts = (await readEtaFacts(database, { tenant, jobs: [jobs], added: [], totals: [], rivals }))[0]!();
   return { eta: etaOf({ ...facts, obstacles }), sharedAt: facts.sharedAt };
+}
+
+/** By id, with three statements. If the batches have very many lanes, the last ones are left out. */
+export async function estimateBatches(
+  database: Database,
+  tenant: string,
+  batches: ReadonlyArray<CountedBatch & Pick<EtaFacts, 'obstacles'>>,
+): Promise<Map<string, Eta | null>> {
+  const etas = new Map<string, Eta | null>();
+  if (batches.length === 0) return etas;
+  const jobs = batches.map(({ batchId, counts }) => ({ batchId, items: counts.total }));
+  const work = new LongWork();
+  for (const [at, facts] of (await readEtaFacts(database, { tenant, jobs, added: [], totals: [] })).entries()) {
+    etas.set(batches[at]!.batchId, etaOf({ ...facts(), obstacles: batches[at]!.obstacles }));
+    await work.rest();
+  }
+  return etas;
 }
 
 /** A batch that is not stored. */
@@ -48,12 +66,13 @@ export interface PlannedBatch {
 }
 
 export async function estimateSubmission(database: Database, batch: PlannedBatch): Promise<Eta | null> {
-  const facts = await readEtaFacts(database, {
+  const [factsOf] = await readEtaFacts(database, {
     tenant: batch.tenant,
     jobs: { ids: batch.jobIds },
     added: likelyLast(await byLane(batch, (job) => job.partitionKey ?? '')),
     totals: likelyLast(await byLane(batch, () => '')),
   });
+  const facts = factsOf!();
   const { obstacles } = await readPlannedObstacles(database, batch.tenant, facts.lanes);
   return etaOf({ ...facts, obstacles });
 }

@@ -10,6 +10,7 @@ import { rateLimitJson } from '../../../engine/io/definitions/stored-definitions
 import { windowSizeJson } from '../../../engine/io/windows/account-sizes.ts';
 import { windowStateJson } from '../../../engine/io/windows/read-rate-windows.ts';
 import type { CostFactors } from '../../../engine/model/definitions/costs.ts';
+import { groupBy } from '../../../system/group-by.ts';
 import type { BatchLane, BusyLane, EtaFacts, EtaLimit, ScheduledWork } from './eta.ts';
 import { estimateCalls, type LaneSample, packedWork, partOf } from './eta-packs.ts';
 import { sumOf, type Work } from './eta-turns.ts';
@@ -33,10 +34,12 @@ const sharing = { maxOwnLanes: 4, minLanes: 100 };
 /** The number of recent calls whose duration is read. */
 const recentCalls = 200;
 
-/** Asks about a stored batch, or about existing jobs and the jobs that a dry run would add. */
+/** Asks about stored batches, or about existing jobs and the jobs that a dry run would add. */
 export interface EtaQuestion {
   readonly tenant: string;
-  readonly jobs: { readonly batchId: string; readonly items: number } | { readonly ids: readonly string[] };
+  readonly jobs:
+    | ReadonlyArray<{ readonly batchId: string; readonly items: number }>
+    | { readonly ids: readonly string[] };
   /** The lanes that may end last. */
   readonly added: readonly AddedWork[];
   /** The added jobs by queue and upstream. If there are many such pairs, only some of them. */
@@ -54,39 +57,73 @@ export interface ReadFacts extends Omit<EtaFacts, 'obstacles'> {
 export type AddedWork = Work &
   Pick<BatchLane, 'queue' | 'upstream' | 'partitionKey' | 'costFactors' | 'jobsPerCall' | 'scheduled'>;
 
-export async function readEtaFacts(database: Database, question: EtaQuestion): Promise<ReadFacts> {
-  const { tenant, added } = question;
-  const jobsLeft = await readLeft(database, question);
-  const isSmall = 'items' in question.jobs && question.jobs.items <= maxItems;
-  const rivals = isSmall && jobsLeft.lanes.length <= sharing.maxOwnLanes ? question.rivals : undefined;
-  const shared = rivals?.recall(tenant, jobsLeft);
-  const others = { max: shared === undefined ? maxLanes : 0, maxAlike: isSmall ? maxAlikeLanes : maxLanes };
-  const { left, waiting } = inCalls(jobsLeft, await readLanes(database, tenant, jobsLeft.lanes, added, others));
-  if (shared === undefined && waiting.reduce((sum, lane) => sum + lane.standsFor, 0) >= sharing.minLanes) {
-    rivals?.remember(tenant, { at: left.at, version: left.version, lanes: waiting });
-  }
-  const own = ownLanes(tenant, waiting, left, added);
-  const { limits, rules, ...state } = await readRules(database, own);
-  const withLimits = <Lane extends Pick<BusyLane, 'queue' | 'upstream'>>(lane: Lane) => ({
-    ...lane,
-    limits: limits
-      .filter(({ upstreams, queues }) => upstreams.includes(lane.upstream) || queues.includes(lane.queue))
-      .map(({ name }) => name),
+/**
+ * For each batch, a function that puts its facts together, because those of a whole page could fill the memory. Batches
+ * are left out from the end if they have more than `maxLanes` lanes together.
+ */
+export async function readEtaFacts(database: Database, question: EtaQuestion): Promise<Array<() => ReadFacts>> {
+  const { tenant, added, jobs } = question;
+  let laneCount = 0;
+  const lefts = (await readLeft(database, question)).filter(({ lanes }) => {
+    laneCount += lanes.length;
+    return laneCount <= maxLanes;
   });
-  return {
-    ...state,
-    lanes: own.map((lane, at) => withLimits({ ...lane, ...rules[at]! })),
-    sharedAt: shared?.at,
-    busy: withSharedLanes(waiting, shared?.lanes ?? [])
-      .filter(({ isClosed }) => !isClosed)
-      .map(withLimits)
-      .flatMap(withAlikeLanes),
-    totals: [...question.totals, ...scaledSample(waiting, left)].map(withLimits),
-    limits: new Map(limits.map((limit) => [limit.name, limit])),
-    orders: left.orders,
-    running: left.running,
-    observed: left.observed,
-  };
+  const moment = lefts[0]!;
+  const isSmall = !('ids' in jobs) && jobs.every(({ items }) => items <= maxItems);
+  const rivals = isSmall && laneCount <= sharing.maxOwnLanes ? question.rivals : undefined;
+  const shared = rivals?.recall(tenant, moment);
+  const others = { max: shared === undefined ? maxLanes : 0, maxAlike: isSmall ? maxAlikeLanes : maxLanes };
+  const rows = await readLanes(database, tenant, lefts, added, others);
+  const rowsOf = groupBy(rows, ({ batch }) => batch);
+  // To a batch that has no job in it, a lane of another batch is a busy lane like any other.
+  const asRivals = rows.map((row) => ({ ...row, ahead: null }));
+  const eachOnce = inCalls({ ...moment, lanes: [] }, [...byId(asRivals.toReversed()).values()].reverse()).waiting;
+  const batches = lefts.map((jobsLeft, at) => {
+    const { left, waiting: mine } = inCalls(jobsLeft, rowsOf.get(at) ?? []);
+    const ownById = byId(mine);
+    const waiting = eachOnce.map((lane) => ownById.get(lane.id) ?? lane);
+    return { left, waiting, own: ownLanes(tenant, waiting, left, added) };
+  });
+  const { waiting: read } = batches[0]!;
+  if (shared === undefined && read.reduce((sum, lane) => sum + lane.standsFor, 0) >= sharing.minLanes) {
+    rivals?.remember(tenant, { at: moment.at, version: moment.version, lanes: read });
+  }
+  const named = new Map(batches.flatMap(({ own }) => own.map((lane) => [nameOf(lane), lane] as const)));
+  const { limits: allLimits, rules, ...state } = await readRules(database, [...named.values()]);
+  const rulesOf = new Map([...named.keys()].map((name, at) => [name, rules[at]!]));
+  return batches.map(({ left, waiting, own }) => () => {
+    const limits = allLimits.filter((limit) => own.some((lane) => covers(limit, lane)));
+    const withLimits = <Lane extends Pick<BusyLane, 'queue' | 'upstream'>>(lane: Lane) => ({
+      ...lane,
+      limits: limits.filter((limit) => covers(limit, lane)).map(({ name }) => name),
+    });
+    return {
+      ...state,
+      lanes: own.map((lane) => withLimits({ ...lane, ...rulesOf.get(nameOf(lane))! })),
+      sharedAt: shared?.at,
+      busy: withSharedLanes(waiting, shared?.lanes ?? [])
+        .filter(({ isClosed }) => !isClosed)
+        .map(withLimits)
+        .flatMap(withAlikeLanes),
+      totals: [...question.totals, ...scaledSample(waiting, left)].map(withLimits),
+      limits: new Map(limits.map((limit) => [limit.name, limit])),
+      orders: left.orders,
+      running: left.running,
+      observed: left.observed,
+    };
+  });
+}
+
+function byId(lanes: readonly WaitingLane[]): Map<number, WaitingLane> {
+  return new Map(lanes.map((lane) => [lane.id, lane]));
+}
+
+function nameOf({ queue, upstream, partitionKey }: Pick<BusyLane, 'queue' | 'upstream' | 'partitionKey'>): string {
+  return `${queue}/${upstream}/${partitionKey}`;
+}
+
+function covers({ upstreams, queues }: Rules['limits'][number], lane: Pick<BusyLane, 'queue' | 'upstream'>): boolean {
+  return upstreams.includes(lane.upstream) || queues.includes(lane.queue);
 }
 
 /** A shared lane that is also one of `own` still stands for those like it. */
@@ -116,34 +153,37 @@ interface LeftRow {
   readonly scheduled: ScheduledWork | null;
 }
 
-async function readLeft(database: Database, { jobs }: EtaQuestion): Promise<Left> {
-  const scale = 'items' in jobs ? Math.max(1, Math.ceil(jobs.items / maxItems)) : 1;
-  const [left] = await database.query<Left>(
-    `with s as materialized (select case when $1::uuid is null then $2::uuid[] else ${fn}.sample_jobs($1, $3) end as ids),
+/** In the order of the batches. */
+function readLeft(database: Database, { jobs }: EtaQuestion): Promise<Left[]> {
+  const batches = 'ids' in jobs ? [{ batchId: null, items: 1 }] : jobs;
+  return database.query<Left>(
+    `select x.* from unnest($1::uuid[], $5::int[]) with ordinality b (id, scale, nth) cross join lateral (
+     with s as materialized (select case when b.id is null then $2::uuid[] else ${fn}.sample_jobs(b.id, $3) end as ids),
      l as materialized (select x.* from s cross join lateral ${fn}.jobs_left(s.ids) x where x.lane_id is not null)
      select ${fn}.at_us(${fn}.clock_us()) as at, (select v.version from sluice.definition_version v) as version,
             to_json(array(
-              select json_build_object('lane_id', l.lane_id, 'ready', l.ready * $5, 'last_rank', l.last_rank, 'last_seq', l.last_seq,
-                       'scheduled', case when l.scheduled > 0 then json_build_object('count', l.scheduled * $5, 'cost', l.scheduled_cost * $5,
+              select json_build_object('lane_id', l.lane_id, 'ready', l.ready * b.scale, 'last_rank', l.last_rank, 'last_seq', l.last_seq,
+                       'scheduled', case when l.scheduled > 0 then json_build_object(
+                                           'count', l.scheduled * b.scale, 'cost', l.scheduled_cost * b.scale,
                                            'firstUs', ${fn}.us_of(l.first_due), 'lastUs', ${fn}.us_of(l.last_due)) end)
                 from l where l.ready + l.scheduled > 0 order by l.ready + l.scheduled desc limit $3)) as lanes,
             to_json(array(select w from ${fn}.order_waits(s.ids, $8) w)) as orders,
-            (select coalesce(sum(l.running), 0)::int * $5 from l) as running,
+            (select coalesce(sum(l.running), 0)::int * b.scale from l) as running,
             json_build_object('callsPerJob', (select greatest(1, (sum(l.calls) + $6) / (sum(l.jobs) + $6)) from l), 'callMs', p.call_ms,
-                              'perSecond', case when p.ended >= $7 and p.seconds > 0 then p.ended * $5 / p.seconds end) as observed
-       from s cross join lateral ${fn}.recent_speed(s.ids, $4) p`,
+                              'perSecond', case when p.ended >= $7 and p.seconds > 0 then p.ended * b.scale / p.seconds end) as observed
+       from s cross join lateral ${fn}.recent_speed(s.ids, $4) p) x order by b.nth`,
     [
-      ...('ids' in jobs ? [null, jobs.ids] : [jobs.batchId, []]),
+      batches.map(({ batchId }) => batchId),
+      'ids' in jobs ? jobs.ids : [],
       maxItems,
       recentCalls,
-      scale,
+      batches.map(({ items }) => Math.max(1, Math.ceil(items / maxItems))),
       assumedCalls,
       fewestEnded,
       maxRows,
     ],
     'jobs-left',
   );
-  return left!;
 }
 
 /** This many jobs that need one call are added, because one failure among the first few calls says little. */
@@ -184,17 +224,18 @@ function inCalls(left: Left, lanes: readonly WaitingLane[]): { left: Left; waiti
   return { left: { ...left, lanes: [...rows.values()] }, waiting };
 }
 
-/** The lanes of the batch and other busy lanes, with their waiting jobs. */
+/** The lanes of the batches, once for each `batch` (its index), and other busy lanes, with their waiting jobs. */
 function readLanes(
   database: Database,
   tenant: string,
-  left: readonly LeftRow[],
+  lefts: readonly Left[],
   added: readonly AddedWork[],
   others: { readonly max: number; readonly maxAlike: number },
-): Promise<WaitingLane[]> {
-  return database.query<WaitingLane>(
+): Promise<Array<WaitingLane & { readonly batch: number | null }>> {
+  const left = lefts.flatMap(({ lanes }, batch) => lanes.map((row) => ({ ...row, batch })));
+  return database.query(
     `with own as materialized (
-       select * from unnest($1::bigint[], $2::int[], $3::bigint[]) o(id, rank, seq)),
+       select * from unnest($1::bigint[], $2::int[], $3::bigint[], $12::int[]) o(id, rank, seq, batch)),
      other as materialized (
        select b.id, (b.lanes - b.nth) / $11::int + 1 as stands_for
          from (select l.id, count(*) over (partition by l.group_id, l.tenant) as lanes,
@@ -211,7 +252,7 @@ function readLanes(
        union select b.id from other b),
      cap as materialized (select greatest(50, $9 / greatest(1, count(*)))::int as rows,
                                  greatest(8, $10::int / greatest(1, count(*)))::int as sampled from lane)
-     select l.id, g.queue, g.upstream, l.partition_key as "partitionKey", l.tenant, w.n as count, w.cost,
+     select o.batch, l.id, g.queue, g.upstream, l.partition_key as "partitionKey", l.tenant, w.n as count, w.cost,
             coalesce(b.stands_for, 1)::int as "standsFor",
             ${fn}.weight_of((select q.definition from sluice.queues q where q.name = g.queue)) as weight,
             (l.closed_by <> 'empty' and l.opens_at = 'infinity' or g.closed_by <> 'rest' and g.opens_at = 'infinity'
@@ -232,7 +273,8 @@ function readLanes(
        left join lateral (select * from ${fn}.lane_work(l.id, o.rank, o.seq, cap.rows) where o.seq is not null offset 0) a on true
       cross join lateral ${fn}.sample_for_packs(
               g, l.id, row(o.rank, o.seq)::${fn}.position, coalesce(a.n, w.n), cap.rows,
-              case when o.id is null then cap.sampled else greatest(cap.sampled, $10::int / greatest(1, cardinality($1))) end) s (jobs)`,
+              case when o.id is null then cap.sampled else greatest(cap.sampled, $10::int / (select greatest(1, count(distinct id))::int from own)) end)
+            s (jobs)`,
     [
       left.map((row) => row.lane_id),
       left.map((row) => row.last_rank),
@@ -245,6 +287,7 @@ function readLanes(
       maxRows,
       maxSampled,
       others.maxAlike,
+      left.map((row) => row.batch),
     ],
     'busy-lanes',
   );
@@ -271,7 +314,6 @@ function ownLanes(
   added: readonly AddedWork[],
 ): OwnLane[] {
   const own = new Map<string, OwnLane>();
-  const nameOf = ({ queue, upstream, partitionKey }: AddedWork | WaitingLane) => `${queue}/${upstream}/${partitionKey}`;
   const lefts = new Map(lanes.map((lane) => [lane.lane_id, lane]));
   for (const lane of waiting) {
     const left = lefts.get(lane.id);

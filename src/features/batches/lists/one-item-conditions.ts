@@ -7,7 +7,7 @@ import { fn } from '../../../db/functions.ts';
 import { stuckCondition, unfinishedCondition } from '../../../engine/decisions/reports/condition.ts';
 import type { Obstacle } from '../../../engine/decisions/reports/obstacle.ts';
 import { heldByOf } from '../../../engine/decisions/reports/states.ts';
-import { type Obstacles, readBatchObstacles } from '../../../engine/io/reports/read-obstacles.ts';
+import { readBatchObstacles } from '../../../engine/io/reports/read-obstacles.ts';
 import type { ListedJob } from '../../jobs/lists.ts';
 import { activeStates, noJobs } from '../batch-status.ts';
 import { type BatchProgress, noObstacles } from '../get-batch.ts';
@@ -34,14 +34,16 @@ export async function readOneItemConditions(
     [active.map(({ job }) => job.jobId)],
     'obstacle-keys',
   );
-  const shared = new Map<string, Obstacles>();
+  const examples = new Map<string, string>();
+  for (const [at, { batchId, job }] of active.entries()) {
+    if (job.state !== 'running' && !examples.has(keys[at]!.key)) examples.set(keys[at]!.key, batchId);
+  }
+  const reads = await readBatchObstacles(database, [...examples.values()], { isBrief: true });
+  const shared = new Map([...examples.keys()].map((key, at) => [key, reads[at]!]));
   for (const [at, { batchId, job }] of active.entries()) {
     const { key, failing, isStuck, now } = keys[at]!;
-    if (job.state !== 'running' && !shared.has(key)) {
-      const read = await readBatchObstacles(database, batchId, { isBrief: true });
-      // null: the job has started meanwhile, and says nothing about the others.
-      if (read.sampled !== null) shared.set(key, read);
-    }
+    // The example has started meanwhile, and says nothing about the others.
+    if (job.state !== 'running' && shared.get(key)!.sampled === null) continue;
     const ofLane = (job.state === 'running' ? null : shared.get(key)) ?? noObstacles;
     const obstacles = [...ofLane.obstacles.filter(({ is }) => is !== 'failing'), ...failing];
     const jobs = { ...noJobs, [job.state]: 1, following: Number(job.reason === 'following') };

@@ -247,7 +247,7 @@ export class TargetWorld {
     const { database } = this.#store;
     const unfinished = await this.#unfinished();
     for (const { lane, batchId } of new Map(unfinished.map((job) => [job.lane, job])).values()) {
-      if (heldByOf((await readBatchObstacles(database, batchId)).obstacles) === null) continue;
+      if (heldByOf((await readBatchObstacles(database, [batchId]))[0]!.obstacles) === null) continue;
       this.fleet.note(`a person resumes ${lane}`);
       const bad = unfinished.filter((job) => job.lane === lane && job.of.bad?.status === 401);
       await cancelJobs(

@@ -1,0 +1,81 @@
+/** What a poll would say about the unfinished batches of a page, with a fixed number of statements. */
+import type { Database } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import { type Condition, type Failures, sampledCondition } from '../../../engine/decisions/reports/condition.ts';
+import type { Obstacle } from '../../../engine/decisions/reports/obstacle.ts';
+import { type HeldBy, heldByOf } from '../../../engine/decisions/reports/states.ts';
+import { readBlownFuses } from '../../../engine/io/jobs/stopped-lanes.ts';
+import { withClock, withDatabaseObstacles } from '../../../engine/io/reports/read-obstacles.ts';
+import { type BatchStatus, hasEnded, withCounts } from '../batch-status.ts';
+import { type JsonCount, parseCounts } from '../count-batch-jobs.ts';
+import { estimateBatches } from '../estimates/estimate.ts';
+import { type BatchProgress, conditionOf, mayHaveEta } from '../get-batch.ts';
+import type { StoredBatch } from '../read-batches.ts';
+
+export interface ListedProgress {
+  readonly condition: Condition;
+  /** null: the page had no time left to find out. */
+  readonly waitsForPerson: boolean | null;
+  readonly heldBy: HeldBy;
+  /** null: the batch is unfinished, and the page had no time left to count it. */
+  readonly progress: Pick<BatchProgress, 'progress' | 'eta'> | null;
+}
+
+interface Row {
+  readonly id: string;
+  readonly now: Date;
+  /** null: the time was up, so there is only a sample. */
+  readonly counts: readonly JsonCount[] | null;
+  /** null: no job waits. */
+  readonly obstacles: readonly Obstacle[] | null;
+  readonly sampled: string | null;
+  readonly following: number;
+  readonly isStuck: boolean;
+}
+
+/** By id. It leaves out deleted batches, and ended ones that it does not get to within `countMs`. */
+export async function readProgress(
+  database: Database,
+  tenant: string,
+  batches: ReadonlyArray<StoredBatch & { readonly status: BatchStatus; readonly failures: Failures }>,
+  countMs: number,
+): Promise<Map<string, ListedProgress>> {
+  const listed = new Map<string, ListedProgress>();
+  if (batches.length === 0) return listed;
+  const rows = await database.query<Row>(
+    `${withClock}
+     select now, b.id, b.obstacles, b.sampled, b.following, b.is_stuck as "isStuck", b.counts
+       from clock cross join lateral ${fn}.listed_batches($1, $2, $3, now) b`,
+    [batches.map(({ batchId }) => batchId), batches.map(({ status }) => hasEnded(status)), countMs],
+    'listed-batches',
+  );
+  const byId = new Map(batches.map((batch) => [batch.batchId, batch]));
+  const counted = rows.flatMap(({ id, now, counts, following, ...row }) => {
+    const batch = byId.get(id)!;
+    const obstacles = row.obstacles ? withDatabaseObstacles(database, { now, obstacles: row.obstacles }).obstacles : [];
+    const heldBy = heldByOf(obstacles);
+    if (counts === null) {
+      const status = batch.status === 'incomplete' ? 'incomplete' : 'processing';
+      const condition = sampledCondition(status, row.sampled === 'due', obstacles, now);
+      listed.set(id, { condition, waitsForPerson: null, heldBy, progress: null });
+      return [];
+    }
+    const read = withCounts(batch, parseCounts(counts));
+    const waitsForPerson = read.status === 'processing' && row.isStuck;
+    return { ...read, failures: batch.failures, obstacles, now, following, heldBy, waitsForPerson };
+  });
+  const fuses = await readBlownFuses(
+    database,
+    counted.flatMap(({ batchId, jobs }) => (jobs.held > 0 ? batchId : [])),
+  );
+  const etas = await estimateBatches(database, tenant, counted.filter(mayHaveEta));
+  for (const batch of counted) {
+    listed.set(batch.batchId, {
+      condition: conditionOf(batch, batch, batch.failures),
+      waitsForPerson: batch.waitsForPerson,
+      heldBy: batch.heldBy ?? fuses.get(batch.batchId) ?? null,
+      progress: { progress: batch.progress, eta: etas.get(batch.batchId) ?? null },
+    });
+  }
+  return listed;
+}

@@ -17,8 +17,7 @@ export interface StreamLine {
   readonly labelledSha256?: (() => string | undefined) | undefined;
   /** Approximate size in memory. */
   readonly bytes: number;
-  /** Parses the line. Stored lines need only their SHA-256, so this runs on demand. */
-  item(): SubmittedItem;
+  readonly item: SubmittedItem;
 }
 
 const maxLines = 1_000;

@@ -26,6 +26,7 @@ import { hasLabel } from '../../system/request/item-label.ts';
 import { crowdedItem } from './crowded-members.ts';
 import { withMetadata } from './item-metadata.ts';
 import { itemSchema, type SentDefaults, type SentItem } from './schemas.ts';
+import type { WrittenBody } from './written-body.ts';
 
 /** What all items of a batch share. */
 export interface ItemContext {
@@ -33,7 +34,7 @@ export interface ItemContext {
   readonly deriveKeys: DeriveKeys;
   readonly defaults: SentDefaults;
   /** The `body` of the defaults as it was written. */
-  readonly defaultBody?: WrittenJson | undefined;
+  readonly defaultBody?: WrittenBody | undefined;
 }
 
 type Body = FingerprintedRequest['body'];
@@ -50,7 +51,7 @@ const maxPointer = 512;
  */
 export function readItem(
   sent: unknown,
-  written: WrittenJson | undefined,
+  written: WrittenBody | undefined,
   index: number,
   context: ItemContext,
   metadata?: WrittenJson,
@@ -66,7 +67,7 @@ export function readItem(
 
 function checkItem(
   sent: unknown,
-  written: WrittenJson | undefined,
+  written: WrittenBody | undefined,
   index: number,
   context: ItemContext,
 ): SubmittedItem {
@@ -84,7 +85,7 @@ function checkItem(
 /** An item whose shape is right. */
 function checkSound(
   item: SentItem,
-  written: WrittenJson | undefined,
+  written: WrittenBody | undefined,
   pointer: string,
   context: ItemContext,
 ): SubmittedItem {
@@ -103,7 +104,14 @@ function checkSound(
   const method = item.method ?? defaults.method ?? 'POST';
   const lowerHeaders = headers === undefined ? null : lowerCased(headers);
   const json = body !== null && 'json' in body ? (written ?? context.defaultBody) : undefined;
-  const request = { upstream: upstream!, method, path: path!, headers: lowerHeaders, body };
+  const request = {
+    upstream: upstream!,
+    method,
+    path: path!,
+    headers: lowerHeaders,
+    body,
+    canonicalBody: json?.canonical,
+  };
   const print = fingerprint(
     json === undefined || json.rounding === 'none' ? request : { ...request, exactBody: json.text },
   );

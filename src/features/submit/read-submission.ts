@@ -15,6 +15,7 @@ import {
 import { encodingProblem, invalidJsonProblem } from '../../http/invalid-json.ts';
 import { batchLimits, limitProblem } from '../../http/json-limits.ts';
 import { ProblemError } from '../../system/errors.ts';
+import { canonicalWithMember } from '../../system/json/canonical-json.ts';
 import { JsonReader, type WrittenJson, writtenMember } from '../../system/json/json-reader.ts';
 import { checkShape, issuesInWords } from '../../system/json/schema-issues.ts';
 import { usualEnvelope } from '../../system/request/absent-members.ts';
@@ -24,6 +25,7 @@ import { writtenMetadata } from './item-metadata.ts';
 import { readCallback } from './read-callback.ts';
 import { type ItemContext, prototypeIssue, readItem } from './read-item.ts';
 import { envelopeSchema } from './schemas.ts';
+import { type WrittenBody, withCanonical } from './written-body.ts';
 
 /** Each item gets a copy of the defaults. Without this limit, a request of 16 MiB could grow to 160 GB. */
 const maxDefaultsBytes = 32 * 1_048_576;
@@ -54,8 +56,13 @@ export function readSubmission(text: string): ReadSubmission {
   return withItems(read);
 }
 
+/** Counts an item, and each of its headers, costs and errors. */
+export function countParts(item: SubmittedItem): number {
+  return 1 + namesIn(item).length + item.issues.length;
+}
+
 /** The names of the headers and costs of an item. */
-export function namesIn({ job, terms }: SubmittedItem): string[] {
+function namesIn({ job, terms }: SubmittedItem): string[] {
   const { headers, costs } = job ?? terms ?? {};
   return [...Object.keys(headers ?? {}), ...Object.keys(costs ?? {})];
 }
@@ -90,7 +97,7 @@ function readEnvelope(text: string) {
   if (items.length > maxItems) {
     throw new ProblemError('too_many_items', `the batch has ${items.length} items, the limit is ${maxItems}`);
   }
-  const { bodies, metadata, defaultBody } = writtenBodies(text, items);
+  const { bodies, metadata, defaultBody } = writtenBodies(text, items, defaults);
   const defaultsText = JSON.stringify({ ...defaults, body: undefined }) + (defaultBody?.text ?? '');
   const defaultsBytes = Buffer.byteLength(defaultsText) * items.length;
   if (defaultsBytes > maxDefaultsBytes) {
@@ -110,11 +117,12 @@ function readEnvelope(text: string) {
     },
     fingerprint() {
       const losesDigits = [defaultBody, ...bodies, ...metadata].some((body) => body && body.rounding !== 'none');
-      const asSent = requestFingerprint(text, value, losesDigits);
+      const canonical = (batch: unknown) => canonicalBatch(batch as { items: unknown[] }, bodies);
+      const asSent = requestFingerprint(text, value, losesDigits, canonical);
       const compared = batchWithoutLabels({ text, value }, items);
       if (compared.value === value) return asSent;
       return {
-        ...requestFingerprint(compared.text, compared.value, losesDigits),
+        ...requestFingerprint(compared.text, compared.value, losesDigits, canonical),
         labelledFingerprint: asSent.fingerprint,
       };
     },
@@ -123,7 +131,7 @@ function readEnvelope(text: string) {
 }
 
 /** Each `body` and `metadata`. If members have the same name, the last one counts, as in `JSON.parse`. */
-function writtenBodies(text: string, items: readonly unknown[]) {
+function writtenBodies(text: string, items: readonly unknown[], defaults: unknown) {
   const reader = new JsonReader(text);
   let bodies: Array<WrittenJson | undefined> = [];
   const metadata: Array<WrittenJson | undefined> = [];
@@ -139,7 +147,17 @@ function writtenBodies(text: string, items: readonly unknown[]) {
     } else if (name === 'defaults') defaultBody = writtenMember(reader, 'body');
     else reader.written();
   });
-  return { bodies, metadata, defaultBody };
+  return {
+    bodies: bodies.map((body, index) => withCanonical(body, items[index])),
+    metadata,
+    defaultBody: withCanonical(defaultBody, defaults),
+  };
+}
+
+/** The same as `canonicalJson`, without sorting the bodies of the items again. */
+function canonicalBatch(batch: { items: unknown[] }, bodies: ReadonlyArray<WrittenBody | undefined>): string {
+  const items = batch.items.map((item, index) => canonicalWithMember(item, 'body', bodies[index]?.canonical));
+  return canonicalWithMember(batch, 'items', `[${items.join(',')}]`);
 }
 
 /** If a batch has more errors, each further item reports only its first one. */

@@ -7,7 +7,7 @@ import { ProblemError } from '../../system/errors.ts';
 import { type AnswerForm, writeAnswer } from '../answer-text/answer-lines.ts';
 import { movableMemory } from './movable-memory.ts';
 import { type LineContext, readLine } from './ndjson/read-line.ts';
-import { namesIn, readSubmission, textOf } from './read-submission.ts';
+import { countParts, readSubmission, textOf } from './read-submission.ts';
 
 /**
  * Items, headers, costs and errors per message. The main event loop needs about 20 ms to receive this many. With smaller
@@ -32,13 +32,13 @@ const functions = {
   /** Empty: there are no more. */
   nextItems(): readonly SubmittedItem[] {
     let count = 0;
-    for (let parts = 0; count < left.length && parts < maxParts; count += 1) parts += partsOf(left[count]!);
+    for (let parts = 0; count < left.length && parts < maxParts; count += 1) parts += countParts(left[count]!);
     return left.splice(0, count);
   },
 
   line(bytes: Uint8Array, index: number, context: LineContext) {
     const line = readLine({ kind: 'line', bytes: Buffer.from(bytes.buffer) }, index, context);
-    return { ...line, labelledSha256: line.labelledSha256?.(), item: line.item() };
+    return { ...line, labelledSha256: line.labelledSha256?.() };
   },
 
   examineBody,
@@ -49,10 +49,6 @@ const functions = {
     return writeAnswer({ ...answer, body: body && Buffer.from(body.buffer, body.byteOffset, body.length) }, form);
   },
 };
-
-function partsOf(item: SubmittedItem): number {
-  return 1 + namesIn(item).length + item.issues.length;
-}
 
 export type Functions = typeof functions;
 export interface Call {

@@ -8,8 +8,7 @@
  */
 
 import { DatabaseUnavailableError } from '../../db/database.ts';
-import type { ItemVerdict, SubmittedItem } from '../../engine/decisions/items/submission.ts';
-import { LongWork } from '../../system/clock.ts';
+import type { ItemVerdict } from '../../engine/decisions/items/submission.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { WakeSignal } from '../../system/wake-signal.ts';
 import { type BatchProgress, getBatch } from '../batches/get-batch.ts';
@@ -152,7 +151,6 @@ export class StreamIntake {
     const { tenant, correlationId } = this.#stream;
     const first = this.#count;
     if (!held) throw mismatch(`the batch was ended with ${stored} lines, and this stream has more`);
-    const items = await itemsOf(lines);
     const appended = await appendToBatch(database, {
       batchId,
       tenant,
@@ -160,7 +158,7 @@ export class StreamIntake {
       holder,
       holdSeconds,
       first,
-      items,
+      items: lines.map(({ item }) => item),
       lines: lines.map(({ sha256 }) => sha256),
     });
     if (appended.kind !== 'appended') throw appended.kind === 'cancelled' ? cancelled() : notHeld();
@@ -211,10 +209,6 @@ export class StreamIntake {
       }
     }
   }
-}
-
-function itemsOf(lines: readonly StreamLine[]): Promise<SubmittedItem[]> {
-  return new LongWork().map(lines, (line) => line.item());
 }
 
 function mismatch(detail: string): ProblemError {

@@ -48,7 +48,7 @@ export class SubmissionReader {
     return this.#threads.lend(tenant, async (ask) => {
       const copy = new Uint8Array(bytes);
       const line = await ask('line', [copy, index, context], [copy.buffer]);
-      return { ...line, labelledSha256: () => line.labelledSha256, item: () => this.#withThread(tenant, line.item) };
+      return { ...line, labelledSha256: () => line.labelledSha256, item: this.#withThread(tenant, line.item) };
     });
   }
 

@@ -7,14 +7,25 @@
  */
 import { exactNumber } from './exact-number.ts';
 import { JsonReader } from './json-reader.ts';
+import { isObject } from './members.ts';
 
 /**
  * Throws a RangeError for a number that is not finite (RFC 8785 section 3.2.2.3). Recurses once per level, so the caller
  * must limit the nesting (`exceededLimit`).
  */
 export function canonicalJson(value: unknown): string {
-  if (isSorted(value)) return JSON.stringify(value);
-  return joined((add) => write(value, add));
+  return JSON.stringify(sorted(value));
+}
+
+/** The same as `canonicalJson`, without sorting one member again. @param form of that member; undefined: not known */
+export function canonicalWithMember(value: unknown, known: string, form: string | undefined): string {
+  if (form === undefined || !isObject(value)) return canonicalJson(value);
+  const others = Object.entries(value).filter(([name]) => name !== known);
+  const inside = (members: typeof others) =>
+    members.length === 0 ? '' : canonicalJson(Object.fromEntries(members)).slice(1, -1);
+  const before = inside(others.filter(([name]) => name < known));
+  const after = inside(others.filter(([name]) => name > known));
+  return `{${before && `${before},`}${JSON.stringify(known)}:${form}${after && `,${after}`}}`;
 }
 
 /** The canonical form of a well-formed text. It differs from `canonicalJson` only where a double would lose digits. */
@@ -50,35 +61,24 @@ function joined(produce: (add: (piece: string) => void) => void): string {
   return text + pieces.join('');
 }
 
-/** Whether JSON.stringify gives the canonical text. It is several times as fast as `write`. */
-function isSorted(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return typeof value !== 'number' || Number.isFinite(value);
-  if (Array.isArray(value)) return value.every(isSorted);
+/** A copy with its members in order. All else JSON.stringify writes canonically: shortest doubles, -0 as 0, and the escapes. */
+function sorted(value: unknown): unknown {
+  if (typeof value === 'number' && !Number.isFinite(value)) throw new RangeError(`${value} has no form in JSON`);
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(sorted);
   const members = value as Record<string, unknown>;
-  return Object.keys(members).every(
-    (name, at, names) => (at === 0 || names[at - 1]! < name) && isSorted(members[name]),
-  );
+  // Without a comparison function, sort compares code units.
+  const names = Object.keys(members).sort();
+  if (names.some(isSpecialName)) {
+    return new Proxy(members, { ownKeys: () => names, get: (_, name: string) => sorted(members[name]) });
+  }
+  const copy: Record<string, unknown> = {};
+  for (const name of names) copy[name] = sorted(members[name]);
+  return copy;
 }
 
-function write(value: unknown, add: (piece: string) => void): void {
-  if (typeof value === 'number' && !Number.isFinite(value)) throw new RangeError(`${value} has no form in JSON`);
-  // For values without members, JSON.stringify is canonical: shortest doubles, -0 as 0, and the same escapes.
-  if (typeof value !== 'object' || value === null) add(JSON.stringify(value));
-  else if (Array.isArray(value)) {
-    add('[');
-    value.forEach((element, at) => {
-      if (at > 0) add(',');
-      write(element, add);
-    });
-    add(']');
-  } else {
-    add('{');
-    // Without a comparison function, sort compares code units.
-    const names = Object.keys(value).sort();
-    names.forEach((name, at) => {
-      add(`${at > 0 ? ',' : ''}${JSON.stringify(name)}:`);
-      write((value as Record<string, unknown>)[name], add);
-    });
-    add('}');
-  }
+/** An object lists integer names first, by their value. Assigning to `__proto__` adds no member. */
+function isSpecialName(name: string): boolean {
+  const first = name.charCodeAt(0);
+  return (first >= 0x30 && first <= 0x39) || name === '__proto__';
 }

@@ -30,18 +30,21 @@ export interface FingerprintedRequest {
   readonly body: { readonly json: unknown } | { readonly text: string } | { readonly base64: string } | null;
   /** The text of a JSON body whose value has lost digits. */
   readonly exactBody?: string | undefined;
+  /** The `canonicalJson` of a JSON body, if it is known. */
+  readonly canonicalBody?: string | undefined;
 }
 
 /**
  * Hex SHA-256 of the RFC 8785 form of `{upstream, method, path, headers, body | body_text | body_base64}`. Missing members
  * and empty headers are left out.
  */
-export function fingerprint({ upstream, method, path, headers, body, exactBody }: FingerprintedRequest): string {
+export function fingerprint(request: FingerprintedRequest): string {
+  const { upstream, method, path, headers, body, exactBody, canonicalBody } = request;
   // The members are in their canonical order, because this runs for every item.
   let form = '{';
   if (body !== null) {
     if ('json' in body)
-      form += `"body":${exactBody === undefined ? canonicalJson(body.json) : exactCanonicalJson(exactBody)},`;
+      form += `"body":${exactBody === undefined ? (canonicalBody ?? canonicalJson(body.json)) : exactCanonicalJson(exactBody)},`;
     else form += 'text' in body ? `"body_text":${canonicalJson(body.text)},` : `"body_base64":"${body.base64}",`;
   }
   if (headers !== null && Object.keys(headers).length > 0) form += `"headers":${canonicalJson(headers)},`;
@@ -62,10 +65,16 @@ export interface RequestFingerprint {
  * Uses the RFC 8785 form, so that the spelling does not matter. Stored requests with a number beyond 2^53-1 have the hash of
  * their text, so such requests keep it.
  * @param losesDigits a body has a number that loses digits as a double
+ * @param canonical returns the `canonicalJson` of the value
  */
-export function requestFingerprint(text: string, value: unknown, losesDigits: boolean): RequestFingerprint {
+export function requestFingerprint(
+  text: string,
+  value: unknown,
+  losesDigits: boolean,
+  canonical: (value: unknown) => string = canonicalJson,
+): RequestFingerprint {
   if (holdsLargeNumber(value)) return { fingerprint: sha256(text) };
-  const ofDoubles = sha256(canonicalJson(value));
+  const ofDoubles = sha256(canonical(value));
   if (!losesDigits) return { fingerprint: ofDoubles };
   return { fingerprint: sha256(exactCanonicalJson(text)), roundedFingerprint: ofDoubles };
 }

@@ -8,11 +8,11 @@ import { LongWork } from '../../../system/clock.ts';
 import type { StreamLine } from '../line-chunks.ts';
 import type { IncomingStream } from '../open-batch.ts';
 import type { SubmissionReader } from '../submission-reader.ts';
-import { type LineContext, readLine, sizeOf } from './read-line.ts';
+import { type LineContext, readLine } from './read-line.ts';
 import { LineSplitter, maxLineBytes, type RawLine } from './split-lines.ts';
 
-/** A longer line could take over 25 ms to read. */
-const maxAtOnce = 32 * 1024;
+/** A longer line is read in a thread, because it could block the event loop for over 50 ms. A usual one takes 2 ms. */
+const maxAtOnce = 64 * 1024;
 /** A stream can wait longer than a single request. */
 const longestMemoryWaitMs = 60_000;
 /**
@@ -34,7 +34,7 @@ export async function* readLines(
   /** The memory that is taken for the unfinished line. */
   let reserved = 0;
   const read = (raw: RawLine) =>
-    raw.kind === 'line' && sizeOf(raw) > maxAtOnce
+    raw.kind === 'line' && raw.bytes.length > maxAtOnce
       ? reader.readLine(tenant, raw.bytes, index++, context)
       : readLine(raw, index++, context);
   const take = async (bytes: number) => {
@@ -56,14 +56,14 @@ export async function* readLines(
     }
     let lines: StreamLine[] = [];
     for (const raw of splitter.push(piece as Buffer)) {
-      const size = sizeOf(raw);
-      if (!tryTake(size)) {
+      const line = await read(raw);
+      if (!tryTake(line.bytes)) {
         // The lines so far are stored meanwhile, which gives memory back.
         yield lines;
         lines = [];
-        await take(size);
+        await take(line.bytes);
       }
-      lines.push(await read(raw));
+      lines.push(line);
       await work.rest();
     }
     markLineEnd(request, splitter.isBetweenLines);
@@ -77,7 +77,8 @@ export async function* readLines(
     }
   }
   for (const raw of splitter.end()) {
-    if (!tryTake(sizeOf(raw))) await take(sizeOf(raw));
-    yield [await read(raw)];
+    const line = await read(raw);
+    if (!tryTake(line.bytes)) await take(line.bytes);
+    yield [line];
   }
 }

@@ -62,7 +62,7 @@ t.test('a batch and a line have the hashes that they have without labels, in eve
         const read = readSubmission(write({ derive_keys: true, defaults, items: [item, only, item] }));
         const { fingerprint, roundedFingerprint } = read.fingerprint();
         const line = readLine({ kind: 'line', bytes: Buffer.from(write(item)) }, 0, context);
-        const keys = [read.submission.items[0]!.key, line.item().key];
+        const keys = [read.submission.items[0]!.key, line.item.key];
         return [fingerprint, roundedFingerprint, line.sha256, line.roundedSha256, ...keys];
       };
       const [method, body] = ['PUT', { n: 'N', label: 'of the body' }];

@@ -21,7 +21,7 @@ function read(item: object, defaults: object = target) {
 
 function lineOf(text: string) {
   const context = { queue: 'default', deriveKeys: true, defaults: target };
-  return readLine({ kind: 'line', bytes: Buffer.from(text) }, 0, context).item();
+  return readLine({ kind: 'line', bytes: Buffer.from(text) }, 0, context).item;
 }
 
 function refusalOf(text: string): string {

@@ -5,7 +5,7 @@ import { systemClock } from '../../../../src/system/clock.ts';
 import { eventually } from '../../../support/eventually.ts';
 
 function line(name: string, bytes = 10): StreamLine {
-  return { sha256: name, bytes, item: () => ({ key: null, keySource: null, job: null, issues: [] }) };
+  return { sha256: name, bytes, item: { key: null, keySource: null, job: null, issues: [] } };
 }
 
 const lines = (count: number, bytes?: number) => Array.from({ length: count }, (_, i) => line(`${i}`, bytes));

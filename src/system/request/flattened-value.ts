@@ -8,12 +8,18 @@ const objectStart = /^@\{[\w .@-]+=/;
 
 /** The path to the first such value; null: there is none. A longer text that only mentions one does not count. */
 export function findFlattenedValue(value: unknown): string[] | null {
-  if (typeof value === 'string')
-    return typeName.test(value) || (objectStart.test(value) && value.endsWith('}')) ? [] : null;
+  if (typeof value === 'string') return isFlattened(value) ? [] : null;
   if (typeof value !== 'object' || value === null) return null;
-  for (const name of Array.isArray(value) ? value.keys() : Object.keys(value)) {
-    const path = findFlattenedValue((value as Record<string, unknown>)[name]);
-    if (path !== null) return [String(name), ...path];
+  // Reading each member by its name takes twice as long.
+  const members = Array.isArray(value) ? value : Object.values(value);
+  for (let at = 0; at < members.length; at++) {
+    const path = findFlattenedValue(members[at]);
+    if (path !== null) return [Array.isArray(value) ? String(at) : Object.keys(value)[at]!, ...path];
   }
   return null;
+}
+
+function isFlattened(text: string): boolean {
+  if (text[0] === 'S') return typeName.test(text);
+  return text[0] === '@' && objectStart.test(text) && text.endsWith('}');
 }

@@ -54,7 +54,7 @@ export function previousContenders(checkout: string): Contender[] {
   ];
 }
 
-export function declareFreeWindow(serviceUrl: string): Promise<void> {
+function declareFreeWindow(serviceUrl: string): Promise<void> {
   return declareRateLimit(serviceUrl, 'far-above', { limit: 1_000_000, per: 1, upstreams: ['api'] });
 }
 

@@ -4,10 +4,10 @@
  */
 import { randomBytes } from 'node:crypto';
 import { systemClock as clock } from '../../src/system/clock.ts';
-import { type BatchAnswer, numberedItems, TestClient } from '../../test/support/client.ts';
+import { type BatchAnswer, numberedItems } from '../../test/support/client.ts';
 import { residentMb } from './resident-memory.ts';
 import { adminKey, type Options, type Scene, waitForCalls } from './scene.ts';
-import { describe, findRow, printCells, printHeader, type Sample } from './side-by-side.ts';
+import { type Sample, sideBySide } from './side-by-side.ts';
 
 const tenants = 40;
 /** 12 MiB for each tenant. */
@@ -19,30 +19,27 @@ const allRows = [
   { name: 'heap-256', nodeOptions: '--max-old-space-size=256' },
 ];
 
-export async function largeSubmissions(scene: Scene, { rows, runs = 1, beside }: Options): Promise<void> {
-  const builds = beside === undefined ? [scene.stage.dist] : [scene.stage.dist, beside];
+export function largeSubmissions(scene: Scene, options: Options): Promise<void> {
   const text = randomBytes(0.75 * batch.bodyBytes).toString('base64');
   const items = numberedItems('item', batch.items).map((item) => ({ ...item, body: { text } }));
   const body = new Blob([JSON.stringify({ defaults: { upstream: 'api', method: 'POST', path: '/charges' }, items })]);
-  printHeader(['row', 'median (range) of', 'this build', ...(beside === undefined ? [] : ['other build'])]);
-  for (const { name, nodeOptions } of rows?.split(',').map((row) => findRow(allRows, row)) ?? allRows) {
-    const sides = builds.map((dist) => ({ dist, samples: [] as Sample[] }));
-    for (let round = 0; round < runs; round += 1) {
-      for (const { dist, samples } of sides) samples.push(await measure(scene, dist, nodeOptions, body));
-    }
-    for (const label of Object.keys(sides[0]!.samples[0]!)) {
-      printCells([name, label, ...sides.map(({ samples }) => describe(samples.map((sample) => sample[label]!)))]);
-    }
-  }
+  const rows = allRows.map(({ name, nodeOptions }) => ({
+    name,
+    measure: (dist: string) => measure(scene, dist, nodeOptions, body),
+  }));
+  return sideBySide(scene, options, rows);
 }
 
 async function measure(scene: Scene, dist: string, nodeOptions: string, body: Blob): Promise<Sample> {
-  const target = await scene.stage.createEmptyDatabase('large_submissions');
-  const env = { SLUICE_ADMIN_KEY: adminKey, NODE_OPTIONS: nodeOptions };
-  const replica = await scene.stage.startService(target, { dist, env, warns: true });
+  const { client, replicas, target } = await scene.startFleet({
+    dist,
+    env: { NODE_OPTIONS: nodeOptions },
+    warns: true,
+  });
+  const replica = replicas[0]!;
   const teams = Array.from({ length: tenants }, (_, nth) => `team-${nth}`);
   const definition = { timeout_ms: 60_000, tenants: teams };
-  const upstream = await scene.startUpstream(new TestClient(replica.url, adminKey), 'api', definition);
+  const upstream = await scene.startUpstream(client, 'api', definition);
 
   const startMs = clock.monotonicMs();
   const submissions = teams.map((team) => submit(replica.url, team, body));

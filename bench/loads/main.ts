@@ -55,7 +55,6 @@ const command = new Command('npm run bench -- load')
     'length of a round of small-database (default: 30 to 300), polls (10) or idle (300)',
     wholeNumber(1),
   )
-  .option('--replicas <number>', 'replicas of a table (default: 3)', wholeNumber(1))
   .option('--size <number>', 'the usual size of the rows of interfaces (default: their own)', wholeNumber(1))
   .option('--jobs <number>', 'jobs of disk, small-batches and open-snapshot', wholeNumber(1), 20_000)
   .option('--keys <number>', 'records of open-snapshot', wholeNumber(1), 5_000)

@@ -14,12 +14,10 @@ export interface Polling {
 export interface Poll {
   readonly endedMs: number;
   readonly tookMs: number;
-  /** `moved`: the batch's `jobs` differ from this client's last response. */
-  readonly outcome: 'failed' | 'moved' | 'still';
+  readonly hasFailed: boolean;
 }
 
 interface Progress {
-  readonly jobs: object;
   readonly conclusion: string | null;
 }
 
@@ -32,19 +30,12 @@ export function startPolling(batchIds: readonly string[], polling: Polling): () 
   const clients = batchIds.map(async (firstId, nth) => {
     const connection = new Client(url, { headersTimeout: 30_000 });
     let batchId = firstId;
-    let lastJobs: string | undefined;
     await clock.sleep((nth * pauseMs) / batchIds.length, stopping.signal);
     while (!stopping.signal.aborted) {
       const startMs = clock.monotonicMs();
       const batch = await readBatch(connection, apiKey, batchId).catch(() => undefined);
       const endedMs = clock.monotonicMs();
-      let outcome: Poll['outcome'] = 'failed';
-      if (batch !== undefined) {
-        const jobs = JSON.stringify(batch.jobs);
-        outcome = lastJobs === undefined || jobs === lastJobs ? 'still' : 'moved';
-        lastJobs = jobs;
-      }
-      polls.push({ endedMs, tookMs: endedMs - startMs, outcome });
+      polls.push({ endedMs, tookMs: endedMs - startMs, hasFailed: batch === undefined });
       if (batch?.conclusion && submitNext) batchId = await submitNext(nth);
       await clock.sleep(pauseMs, stopping.signal);
     }

@@ -22,7 +22,6 @@ export interface Options {
   readonly beside: string | undefined;
   readonly rows: string | undefined;
   readonly seconds: number | undefined;
-  readonly replicas: number | undefined;
   readonly slots: number | undefined;
   readonly size: number | undefined;
   readonly jobs: number;

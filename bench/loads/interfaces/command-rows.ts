@@ -15,6 +15,7 @@ const firstPageSize = 5_000;
 export const commandRows: Row[] = [
   { name: 'run', items: 'rows', size: 100, prepare: prepareRun },
   { name: 'sync', items: `records, of which ${changedRows} change`, size: 2_000, prepare: prepareSync },
+  { name: 'sync-dry-run', items: 'records', size: 2_000, prepare: prepareDryRun },
   { name: 'sync-list', items: `unchanged records in pages of ${pageSize}`, size: 200, prepare: prepareList },
   { name: 'version', items: 'start', prepare: async () => (meter) => meter.measureCommand(['--version']) },
   { name: 'help', items: 'start', prepare: async () => (meter) => meter.measureCommand(['--help']) },
@@ -45,6 +46,11 @@ async function prepareSync(build: Build, size: number, id: string): Promise<Work
     await meter.measureCommand(args);
     expectCount('calls', build.api.calls, Math.min(size, changedRows));
   };
+}
+
+async function prepareDryRun(build: Build, size: number, id: string): Promise<Work> {
+  const { args } = await syncFirstNight(build, size, id);
+  return (meter) => meter.measureCommand([...args, '--dry-run']);
 }
 
 async function prepareList(build: Build, size: number, id: string): Promise<Work> {

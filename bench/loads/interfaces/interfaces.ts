@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { inWords, pairRatios, spread, spreadInWords } from '../../figures.ts';
 import { countStatements } from '../../statement-costs.ts';
 import type { Options, Scene } from '../scene.ts';
-import { findRow, newName, printCells, printHeader, type Sample } from '../side-by-side.ts';
+import { findRow, printCells, printHeader, type Sample } from '../side-by-side.ts';
 import { callRows } from './call-rows.ts';
 import { commandRows } from './command-rows.ts';
 import { gatewayRows } from './gateway-rows.ts';
@@ -54,7 +54,7 @@ async function measureRow(row: Row, builds: readonly Build[], { runs = 3, size: 
     const prepare = async (build: Build) => ({
       build,
       size,
-      work: await row.prepare(build, size, newName()),
+      work: await row.prepare(build, size, `n${crypto.randomUUID().slice(0, 8)}`),
       rounds: [],
     });
     pairs.push(await Promise.all(builds.map(prepare)));

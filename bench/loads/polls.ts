@@ -1,6 +1,6 @@
 /**
  * Clients with an API key poll their batches, which wait behind a backlog. One replica has the README's definitions.
- * A poll's cost is the processor time of the replica's sessions, less their time without polls.
+ * A poll's cost is the processor time of PostgreSQL, less its time without polls.
  */
 import { randomUUID } from 'node:crypto';
 import { systemClock as clock } from '../../src/system/clock.ts';
@@ -8,7 +8,7 @@ import type { UpstreamProcess } from '../../src/testing/practice-api/upstream-pr
 import { numberedItems, TestClient } from '../../test/support/client.ts';
 import { cpuSeconds } from '../cpu-time.ts';
 import { percentile } from '../figures.ts';
-import { limitToPartOfCore } from '../part-of-core.ts';
+import { findServer, limitToPartOfCore } from '../part-of-core.ts';
 import { type Poll, startPolling } from './polling-clients.ts';
 import { type Fleet, type Options, type Scene, waitForCalls } from './scene.ts';
 import { type Sample, sideBySide } from './side-by-side.ts';
@@ -60,7 +60,7 @@ export function polls(scene: Scene, options: Options): Promise<void> {
 async function measure(scene: Scene, dist: string, each: Case, lengthMs: number): Promise<Sample> {
   const { roundTripMs, coreShare } = each;
   const distance = roundTripMs === undefined ? {} : { distanceMs: () => roundTripMs / 2 };
-  const fleet = await scene.startFleet({ dist, env: { PGAPPNAME: 'worker' }, warns: true, ...distance });
+  const fleet = await scene.startFleet({ dist, warns: true, ...distance });
   const setting = { ...fleet, upstream: await scene.stage.startUpstream() };
   const { apiKey, submit, batchIds } = await prepare(setting, each);
 
@@ -122,29 +122,15 @@ interface Span {
   readonly calls: number;
 }
 
-/** Reads the sessions each second, because a session that has closed no longer shows its time. */
 async function measureSpan({ target, upstream }: Setting, lengthMs: number): Promise<Span> {
-  const seconds = new Map<number, number>();
-  const readPostgresMs = async (): Promise<number> => {
-    const sessions = await target.database.query<{ pid: number }>(
-      `select pid from pg_stat_activity where datname = current_database() and application_name = 'worker'`,
-    );
-    await Promise.all(
-      sessions.map(async ({ pid }) => seconds.set(pid, Math.max(await cpuSeconds(pid), seconds.get(pid) ?? 0))),
-    );
-    return 1000 * [...seconds.values()].reduce((sum, used) => sum + used, 0);
-  };
+  const server = await findServer(target);
+  const readPostgresMs = async () => 1000 * (await cpuSeconds(server, { withChildren: true }));
   const beforeMs = await readPostgresMs();
   const callsBefore = await upstream.count();
   const fromMs = clock.monotonicMs();
-  let postgresMs = 0;
-  let ms = 0;
-  while (ms < lengthMs) {
-    await clock.sleep(Math.min(1000, lengthMs - ms));
-    postgresMs = (await readPostgresMs()) - beforeMs;
-    ms = clock.monotonicMs() - fromMs;
-  }
-  return { fromMs, ms, postgresMs, calls: (await upstream.count()) - callsBefore };
+  await clock.sleep(lengthMs);
+  const postgresMs = (await readPostgresMs()) - beforeMs;
+  return { fromMs, ms: clock.monotonicMs() - fromMs, postgresMs, calls: (await upstream.count()) - callsBefore };
 }
 
 function summarize({ perMinute }: Case, ended: readonly Poll[], polled: Span, unpolled: Span): Sample {

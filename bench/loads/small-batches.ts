@@ -13,8 +13,9 @@ import { TestClient } from '../../test/support/client.ts';
 import { definitionDependencies } from '../../test/support/definitions.ts';
 import { multiplyBatches } from '../../test/support/multiply-batches.ts';
 import { retain } from '../../test/support/old-rows.ts';
-import { cpuSeconds, parentOf } from '../cpu-time.ts';
+import { cpuSeconds } from '../cpu-time.ts';
 import { inWords } from '../figures.ts';
+import { findServer } from '../part-of-core.ts';
 import type { BenchDatabase } from '../stage.ts';
 import { countStatements, statementCosts } from '../statement-costs.ts';
 import { adminKey, inSeconds, type Options, type Scene, waitForCalls } from './scene.ts';
@@ -166,8 +167,7 @@ async function endJobs({ database }: BenchDatabase, workerId: string, count: num
 
 /** The average of `times` runs. `statements`: the slowest ones. */
 async function costOf(target: BenchDatabase, times: number, work: () => Promise<unknown>, servicePid?: number) {
-  const [session] = await target.database.query<{ pid: number }>('select pg_backend_pid() as pid');
-  const server = await parentOf(session!.pid);
+  const server = await findServer(target);
   const used = async () =>
     (await cpuSeconds(server, { withChildren: true })) + (servicePid === undefined ? 0 : await cpuSeconds(servicePid));
   await countStatements(target);

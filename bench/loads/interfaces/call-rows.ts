@@ -32,8 +32,8 @@ const rules = Array.from({ length: 16 }, (_, code) => ({
 }));
 
 export const callRows = [
-  callRow('calls-tiny', { size: 300, body: tinyOrder }),
-  callRow('calls-2kb', { size: 200, body: () => order(2_000), respond: () => response }),
+  callRow('calls-tiny', { size: 500, body: tinyOrder }),
+  callRow('calls-2kb', { size: 400, body: () => order(2_000), respond: () => response }),
   {
     ...callRow('calls-signed', {
       size: 100,

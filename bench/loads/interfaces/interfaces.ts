@@ -27,6 +27,7 @@ interface Series {
 const allRows = [...intakeRows, ...callRows, ...readRows, ...gatewayRows, ...commandRows];
 /** A round repeats its work until it has used so much processor time, because a few milliseconds are mostly noise. */
 const leastRoundMs = 150;
+const leastWarmUpMs = 750;
 
 export async function interfaces(scene: Scene, options: Options): Promise<void> {
   const rows = options.rows?.split(',').map((name) => findRow(allRows, name)) ?? allRows;
@@ -60,19 +61,19 @@ async function measureRow(row: Row, builds: readonly Build[], { runs = 3, size: 
     pairs.push(await Promise.all(builds.map(prepare)));
   }
   // Node compiles its hot code, and PostgreSQL plans its statements, in a round that does not count.
-  await Promise.all(pairs.at(-1)!.map(measureRound));
+  await Promise.all(pairs.at(-1)!.map((series) => measureRound(series, leastWarmUpMs)));
   for (let round = 0; round < runs; round += 1) {
     const turns = round % 2 === 0 ? pairs.flat() : pairs.flat().toReversed();
-    for (const series of turns) series.rounds.push(await measureRound(series));
+    for (const series of turns) series.rounds.push(await measureRound(series, leastRoundMs));
   }
   for (const pair of pairs) printLine(row, pair, pairs[0]!);
 }
 
-async function measureRound({ build, size, work }: Series): Promise<Sample> {
+async function measureRound({ build, size, work }: Series, leastMs: number): Promise<Sample> {
   const meter = new Meter(build);
   for (let repeats = 1; ; repeats += 1) {
     await work(meter);
-    if (meter.nodeMs + meter.postgresMs < leastRoundMs) continue;
+    if (meter.nodeMs + meter.postgresMs < leastMs) continue;
     const node = (1000 * meter.nodeMs) / (repeats * size);
     const postgres = (1000 * meter.postgresMs) / (repeats * size);
     return { total: node + postgres, node, postgres, statements: meter.statements / repeats, ...meter.notes };

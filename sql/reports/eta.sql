@@ -30,7 +30,7 @@ create function fn.jobs_left(p_jobs uuid[])
 returns table (lane_id bigint, ready bigint, last_rank int, last_seq bigint, scheduled bigint, scheduled_cost bigint,
                first_due timestamptz, last_due timestamptz, running bigint, jobs bigint, calls bigint)
 language plpgsql stable
-set sluice.plan = 'lookups'
+set sluice.plan = 'lookups generic'
 as $$
 #variable_conflict use_column
 declare
@@ -66,7 +66,7 @@ end $$;
 -- For each ordering key of these jobs, the unfinished jobs before the last of them, as `OrderWait`
 -- (src/features/batches/estimates/eta.ts). Reads about p_max jobs in all, and estimates the rest from their positions.
 create function fn.order_waits(p_jobs uuid[], p_max int) returns table (jobs bigint, "dueUs" bigint, "isStuck" boolean)
-language plpgsql stable set sluice.plan = 'lookups' as $$
+language plpgsql stable set sluice.plan = 'lookups generic' as $$
 begin
   return query
     with own as materialized (
@@ -89,7 +89,7 @@ end $$;
 -- The recent speed of these jobs: how many ended, within how many seconds, and how long their last calls took.
 create function fn.recent_speed(p_jobs uuid[], p_max int)
 returns table (ended bigint, seconds float8, call_ms float8) language plpgsql stable
-set sluice.plan = 'lookups' as $$
+set sluice.plan = 'lookups generic' as $$
 begin
   return query
     select count(*), coalesce(extract(epoch from fn.at_us(fn.clock_us()) - min(x.ended_at)), 0)::float8,

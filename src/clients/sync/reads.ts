@@ -42,8 +42,11 @@ const priority = 1;
 const maxItems = 100;
 /** Of a batch that takes long, so many jobs are read each second. */
 const watchedJobs = 3;
-/** Pages are read one after another, so a poll comes soon after a read's end. A long poll would add about 250 ms to each. */
-const pauses = { firstMs: 10, growth: 1.3, maxMs: 1_000 };
+/**
+ * Pages are read one after another, so a look comes soon after a read's end. A long poll would add about 250 ms to each.
+ * Before a pause of `pollMs`, a look only asks for the answers, because a poll also estimates the end and the reasons to wait.
+ */
+const pauses = { firstMs: 10, growth: 1.3, pollMs: 100, maxMs: 1_000 };
 /** Reads go on for so long after `--max-wait`, so that a short list works with any wait. */
 const graceMs = 3_000;
 const late = { is: 'late', status: null, message: '--max-wait has ended the wait' } satisfies Read;
@@ -119,26 +122,46 @@ export class Reads {
     const options = { idempotencyKey: randomUUID(), signal };
     const { batch_id, items: verdicts } = await patiently(() => client.submitBatch(batch, options), this.#service);
     const jobIds = verdicts.slice(0, watchedJobs).flatMap(({ job_id }) => job_id ?? []);
-    const unended = await patiently(() => this.#awaitEnd(batch_id, jobIds, onFailure), this.#service);
     const reads = verdicts.map(
       ({ errors }): Read => ({ is: 'failed', status: null, message: errors?.[0]?.message ?? null }),
     );
-    for await (const line of client.answerLines(batch_id, { signal })) {
-      const { index, state } = line.answer;
-      const isWaiting = state === 'scheduled' || state === 'ready' || state === 'running';
-      reads[index] = isWaiting && unended !== undefined ? unended : describeRead(line, this.#goneStatus);
-      // Its end would take one more request.
-      if (index === paths.length - 1) break;
-    }
+    let after: number | undefined;
+    /** Returns whether it has all reads. Without `unended`, it stops at the first unfinished one. */
+    const collect = async (unended?: Read): Promise<boolean> => {
+      if (after === paths.length - 1) return true;
+      for await (const line of client.answerLines(batch_id, { after, signal, patienceMs: 0 })) {
+        const { index, state } = line.answer;
+        const isWaiting = state === 'scheduled' || state === 'ready' || state === 'running';
+        if (isWaiting && unended === undefined) return false;
+        reads[index] = isWaiting ? unended! : describeRead(line, this.#goneStatus);
+        after = index;
+        // Its end would take one more request.
+        if (index === paths.length - 1) break;
+      }
+      return true;
+    };
+    await patiently(async () => {
+      // If a person retries a read between the poll and its answer, the wait goes on.
+      while (!(await collect(await this.#awaitEnd(batch_id, jobIds, onFailure, collect))));
+    }, this.#service);
     return reads;
   }
 
   /** Returns what an unfinished read of the batch counts as. undefined: all have ended. */
-  async #awaitEnd(batchId: string, jobIds: readonly string[] = [], onFailure?: OnFailure): Promise<Read | undefined> {
+  async #awaitEnd(
+    batchId: string,
+    jobIds: readonly string[] = [],
+    onFailure?: OnFailure,
+    hasAllAnswers?: () => Promise<boolean>,
+  ): Promise<Read | undefined> {
     const { client, signal } = this.#service;
     this.#deadline.start();
     for (let pauseMs = pauses.firstMs; ; pauseMs *= pauses.growth) {
       await systemClock.sleep(Math.min(pauseMs, pauses.maxMs), signal);
+      if (hasAllAnswers !== undefined && pauseMs < pauses.pollMs) {
+        if (await hasAllAnswers()) return undefined;
+        continue;
+      }
       const poll = await client.getBatch(batchId, { signal });
       const { scheduled, ready, running } = poll.jobs;
       if (scheduled + ready + running === 0) return undefined;

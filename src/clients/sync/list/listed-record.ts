@@ -5,7 +5,7 @@ import { pointerTo } from '../members.ts';
 import type { SyncOptions } from '../options.ts';
 import type { Parts } from '../parts.ts';
 import { compareValues, type Difference, type Exclusions, unwrap } from './equal-values.ts';
-import { type JsonObject, parseExactly, textOf } from './exact-json.ts';
+import { type Json, type JsonObject, parseExactly, textOf } from './exact-json.ts';
 import { ListError } from './list-error.ts';
 import { fillsOf } from './listed-members.ts';
 import { type ListedRecord, rowKeyFor } from './match-keys.ts';
@@ -17,6 +17,7 @@ interface RecordReader extends Pick<Parts, 'source' | 'ledger' | 'requests'> {
 }
 
 const none: readonly Difference[] = [];
+const sampleBodies = new WeakMap<Parts['source'], Json>();
 
 /** As a user writes it. A record may spell the member differently. */
 export function keyPlaceOf({ listKey, keyColumn }: SyncOptions): string {
@@ -35,8 +36,7 @@ export function toListed(record: JsonObject, { source, ledger, requests, options
   const rowKey = knownKey === undefined ? undefined : rowKeyFor(knownKey, source);
   const unchecked = options.unchecked ?? [];
   if (rowKey === undefined) {
-    const [anyRow] = source.rows.values();
-    const { wrapper } = unwrap(parseExactly(requests.updateBodyOf(anyRow!.request!)), record);
+    const { wrapper } = unwrap(sampleBodyOf(source, requests), record);
     const contradictions =
       key === undefined ? none : contradictionsOf(record, id, { key, keyPointer, unchecked }, requests);
     return {
@@ -53,6 +53,13 @@ export function toListed(record: JsonObject, { source, ledger, requests, options
   const body = parseExactly(requests.updateBodyOf(source.rows.get(rowKey)!.request!, id));
   const comparison = compareValues(body, record, { key: rowKey, keyPointer, unchecked });
   return { key, id, isMatchedById, comparison, fills: fillsOf(record, comparison.wrapper, source.members) };
+}
+
+/** The update of any row. A run reads its file once. */
+function sampleBodyOf(source: Parts['source'], requests: Parts['requests']): Json {
+  const [anyRow] = source.rows.values();
+  if (!sampleBodies.has(source)) sampleBodies.set(source, parseExactly(requests.updateBodyOf(anyRow!.request!)));
+  return sampleBodies.get(source)!;
 }
 
 function contradictionsOf(

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import t from 'tap';
 import { strictly } from '../../../../support/patterns.ts';
 import { byLink, isNew, useListedShops } from '../listed-shop.ts';
-import { usualFlags } from '../shop-nights.ts';
+import { isSubmission, usualFlags } from '../shop-nights.ts';
 
 const { setup, setupKnown } = await useListedShops();
 const prices = { mug: 8, pot: 30, cup: 4 };
@@ -28,6 +28,22 @@ for (const [flags, paths, layout] of [
     t.equal(list.paths.join(' '), paths, 'a run without calls reads once');
   });
 }
+
+t.test('the answer to a page is asked for without a poll before it', async (t) => {
+  const { synced } = await setup(t, prices);
+  const requests: string[] = [];
+  await synced(prices, [], {
+    ...isNew,
+    fetch(input, init) {
+      requests.push(isSubmission(input, init) ? 'submit' : new URL(String(input)).pathname.split('/').at(-1)!);
+      return fetch(input, init);
+    },
+  });
+  t.strictSame(
+    requests.filter((_, at) => requests[at - 1] === 'submit'),
+    ['answers', 'answers'],
+  );
+});
 
 t.test('--next none reads one page, which may have as many records as X-Total-Count says', async (t) => {
   const { list, synced } = await setup(t, { mug: 8, pot: 30 });

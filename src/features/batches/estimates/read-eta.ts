@@ -58,7 +58,7 @@ export type AddedWork = Work &
   Pick<BatchLane, 'queue' | 'upstream' | 'partitionKey' | 'costFactors' | 'jobsPerCall' | 'scheduled'>;
 
 /**
- * For each batch, a function that puts its facts together, because those of a whole page could fill the memory. Batches
+ * For each batch, a function that puts its facts together, because the facts of a page could fill the memory. Batches
  * are left out from the end if they have more than `maxLanes` lanes together.
  */
 export async function readEtaFacts(database: Database, question: EtaQuestion): Promise<Array<() => ReadFacts>> {

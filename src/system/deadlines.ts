@@ -41,6 +41,8 @@ const usual = {
   countMs: 5_000,
   /** How long a page of batches may spend on counting the unfinished ones. */
   listProgressMs: 250,
+  /** How long it may spend on reading their jobs for the estimates, and again on computing these. */
+  listEstimatesMs: 125,
   /** The wait for a lock of batches that share a transaction. Perhaps only one needs the lock, so each is then tried alone. */
   sharedLockMs: 500,
   /** If storing the tickets of live calls takes this long, PostgreSQL counts as unavailable. */

@@ -7,7 +7,7 @@ import type { Obstacle } from '../../../engine/decisions/reports/obstacle.ts';
 import { groupName, type LaneGroup } from '../../../engine/io/definitions/lane-groups.ts';
 import { readPlannedObstacles } from '../../../engine/io/reports/read-obstacles.ts';
 import type { CostFactors } from '../../../engine/model/definitions/costs.ts';
-import { LongWork } from '../../../system/clock.ts';
+import { LongWork, systemClock } from '../../../system/clock.ts';
 import { groupBy } from '../../../system/group-by.ts';
 import type { CountedBatch } from '../batch-status.ts';
 import { type EtaFacts, projectEnd } from './eta.ts';
@@ -37,18 +37,22 @@ export async function estimateBatch(
   return { eta: etaOf({ ...facts, obstacles }), sharedAt: facts.sharedAt };
 }
 
-/** By id, with three statements. If the batches have very many lanes, the last ones are left out. */
+/** By id, with three statements. The last batches are left out if there are very many lanes, or if a step takes `maxMs`. */
 export async function estimateBatches(
   database: Database,
   tenant: string,
   batches: ReadonlyArray<CountedBatch & Pick<EtaFacts, 'obstacles'>>,
+  maxMs: number,
 ): Promise<Map<string, Eta | null>> {
   const etas = new Map<string, Eta | null>();
   if (batches.length === 0) return etas;
   const jobs = batches.map(({ batchId, counts }) => ({ batchId, items: counts.total }));
+  const read = await readEtaFacts(database, { tenant, jobs, added: [], totals: [], maxMs });
+  const endMs = systemClock.monotonicMs() + maxMs;
   const work = new LongWork();
-  for (const [at, facts] of (await readEtaFacts(database, { tenant, jobs, added: [], totals: [] })).entries()) {
+  for (const [at, facts] of read.entries()) {
     etas.set(batches[at]!.batchId, etaOf({ ...facts(), obstacles: batches[at]!.obstacles }));
+    if (systemClock.monotonicMs() >= endMs) break;
     await work.rest();
   }
   return etas;

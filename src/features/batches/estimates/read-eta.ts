@@ -22,6 +22,8 @@ const maxItems = 200;
 const maxRows = 2_000;
 /** The waiting jobs whose bodies are read to foresee packs, in all lanes together, and again in those lanes that the batch has. */
 const maxSampled = 200;
+/** The same for all batches of a page together. */
+const maxSampledForPage = 1_000;
 /** The busy lanes of all tenants. */
 const maxLanes = 1_000;
 /**
@@ -46,6 +48,8 @@ export interface EtaQuestion {
   readonly totals: readonly AddedWork[];
   /** undefined: everything is read anew. */
   readonly rivals?: RecentRivals<WaitingLane> | undefined;
+  /** After this time, the jobs of no further batch are read. The first batch needs none. */
+  readonly maxMs?: number;
 }
 
 export interface ReadFacts extends Omit<EtaFacts, 'obstacles'> {
@@ -59,7 +63,7 @@ export type AddedWork = Work &
 
 /**
  * For each batch, a function that puts its facts together, because the facts of a page could fill the memory. Batches
- * are left out from the end if they have more than `maxLanes` lanes together.
+ * are left out from the end if they have more than `maxLanes` lanes together, or after `maxMs`.
  */
 export async function readEtaFacts(database: Database, question: EtaQuestion): Promise<Array<() => ReadFacts>> {
   const { tenant, added, jobs } = question;
@@ -154,7 +158,7 @@ interface LeftRow {
 }
 
 /** In the order of the batches. */
-function readLeft(database: Database, { jobs }: EtaQuestion): Promise<Left[]> {
+function readLeft(database: Database, { jobs, maxMs = 0 }: EtaQuestion): Promise<Left[]> {
   const batches = 'ids' in jobs ? [{ batchId: null, items: 1 }] : jobs;
   return database.query<Left>(
     `select x.* from unnest($1::uuid[], $5::int[]) with ordinality b (id, scale, nth) cross join lateral (
@@ -171,7 +175,8 @@ function readLeft(database: Database, { jobs }: EtaQuestion): Promise<Left[]> {
             (select coalesce(sum(l.running), 0)::int * b.scale from l) as running,
             json_build_object('callsPerJob', (select greatest(1, (sum(l.calls) + $6) / (sum(l.jobs) + $6)) from l), 'callMs', p.call_ms,
                               'perSecond', case when p.ended >= $7 and p.seconds > 0 then p.ended * b.scale / p.seconds end) as observed
-       from s cross join lateral ${fn}.recent_speed(s.ids, $4) p) x order by b.nth`,
+       from s cross join lateral ${fn}.recent_speed(s.ids, $4) p) x
+      where b.nth = 1 or clock_timestamp() < statement_timestamp() + $9::float8 * interval '1 millisecond' order by b.nth`,
     [
       batches.map(({ batchId }) => batchId),
       'ids' in jobs ? jobs.ids : [],
@@ -181,6 +186,7 @@ function readLeft(database: Database, { jobs }: EtaQuestion): Promise<Left[]> {
       assumedCalls,
       fewestEnded,
       maxRows,
+      maxMs,
     ],
     'jobs-left',
   );
@@ -233,6 +239,8 @@ function readLanes(
   others: { readonly max: number; readonly maxAlike: number },
 ): Promise<Array<WaitingLane & { readonly batch: number | null }>> {
   const left = lefts.flatMap(({ lanes }, batch) => lanes.map((row) => ({ ...row, batch })));
+  const laneCount = new Set(left.map((row) => row.lane_id)).size;
+  const ownSampled = Math.min(maxSampled / Math.max(1, laneCount), maxSampledForPage / left.length);
   return database.query(
     `with own as materialized (
        select * from unnest($1::bigint[], $2::int[], $3::bigint[], $12::int[]) o(id, rank, seq, batch)),
@@ -273,8 +281,7 @@ function readLanes(
        left join lateral (select * from ${fn}.lane_work(l.id, o.rank, o.seq, cap.rows) where o.seq is not null offset 0) a on true
       cross join lateral ${fn}.sample_for_packs(
               g, l.id, row(o.rank, o.seq)::${fn}.position, coalesce(a.n, w.n), cap.rows,
-              case when o.id is null then cap.sampled else greatest(cap.sampled, $10::int / (select greatest(1, count(distinct id))::int from own)) end)
-            s (jobs)`,
+              case when o.id is null then cap.sampled else greatest(8, $13::int) end) s (jobs)`,
     [
       left.map((row) => row.lane_id),
       left.map((row) => row.last_rank),
@@ -288,6 +295,7 @@ function readLanes(
       maxSampled,
       others.maxAlike,
       left.map((row) => row.batch),
+      Math.floor(ownSampled),
     ],
     'busy-lanes',
   );

@@ -1,13 +1,14 @@
 /** What a poll would say about the unfinished batches of a page, with a fixed number of statements. */
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
-import { type Condition, type Failures, sampledCondition } from '../../../engine/decisions/reports/condition.ts';
+import { type Condition, sampledCondition } from '../../../engine/decisions/reports/condition.ts';
 import type { Obstacle } from '../../../engine/decisions/reports/obstacle.ts';
 import { type HeldBy, heldByOf } from '../../../engine/decisions/reports/states.ts';
 import { readBlownFuses } from '../../../engine/io/jobs/stopped-lanes.ts';
 import { withClock, withDatabaseObstacles } from '../../../engine/io/reports/read-obstacles.ts';
+import { deadlines } from '../../../system/deadlines.ts';
 import { type BatchStatus, hasEnded, withCounts } from '../batch-status.ts';
-import { type JsonCount, parseCounts } from '../count-batch-jobs.ts';
+import { countUnreplacedFailures, type JsonCount, noFailures, parseCounts } from '../count-batch-jobs.ts';
 import { estimateBatches } from '../estimates/estimate.ts';
 import { type BatchProgress, conditionOf, mayHaveEta } from '../get-batch.ts';
 import type { StoredBatch } from '../read-batches.ts';
@@ -37,7 +38,7 @@ interface Row {
 export async function readProgress(
   database: Database,
   tenant: string,
-  batches: ReadonlyArray<StoredBatch & { readonly status: BatchStatus; readonly failures: Failures }>,
+  batches: ReadonlyArray<StoredBatch & { readonly status: BatchStatus }>,
   countMs: number,
 ): Promise<Map<string, ListedProgress>> {
   const listed = new Map<string, ListedProgress>();
@@ -62,16 +63,21 @@ export async function readProgress(
     }
     const read = withCounts(batch, parseCounts(counts));
     const waitsForPerson = read.status === 'processing' && row.isStuck;
-    return { ...read, failures: batch.failures, obstacles, now, following, heldBy, waitsForPerson };
+    return { ...read, obstacles, now, following, heldBy, waitsForPerson };
   });
   const fuses = await readBlownFuses(
     database,
     counted.flatMap(({ batchId, jobs }) => (jobs.held > 0 ? batchId : [])),
   );
-  const etas = await estimateBatches(database, tenant, counted.filter(mayHaveEta));
+  // A batch may have ended since the page was read.
+  const failures = await countUnreplacedFailures(
+    database,
+    counted.flatMap(({ batchId, status, jobs }) => (hasEnded(status) && jobs.failed + jobs.expired > 0 ? batchId : [])),
+  );
+  const etas = await estimateBatches(database, tenant, counted.filter(mayHaveEta), deadlines.listEstimatesMs);
   for (const batch of counted) {
     listed.set(batch.batchId, {
-      condition: conditionOf(batch, batch, batch.failures),
+      condition: conditionOf(batch, batch, failures.get(batch.batchId) ?? noFailures),
       waitsForPerson: batch.waitsForPerson,
       heldBy: batch.heldBy ?? fuses.get(batch.batchId) ?? null,
       progress: { progress: batch.progress, eta: etas.get(batch.batchId) ?? null },

@@ -10,8 +10,8 @@ export const shortestSecret = 8;
 export const blot = '*'.repeat(shortestSecret);
 const asterisk = 0x2a;
 const backslash = 0x5c;
-/** The most bytes that a body needs for one byte of a secret: an escape of JSON, such as `\u002B`, in UTF-16. */
-export const longestEscape = 12;
+/** The most bytes that a body needs for one byte of a secret: an escape of JSON within JSON, such as `\\u002B`, in UTF-16. */
+export const longestEscape = 14;
 
 /**
  * The texts to look for, longest first: one may be part of another, and must not break it up before it is found. A secret is
@@ -175,7 +175,7 @@ const htmlNames: Readonly<Record<string, string>> = { '&': 'amp', '<': 'lt', '>'
 function characterPattern(character: string, at: number): string {
   if (at >= maxEscapedLetters && /\w/.test(character)) return character;
   const anyCase = (letter: string) => `[${letter}${letter.toUpperCase()}]`;
-  const ways = escapesOf(character).map((way) => way.replace(/[a-f]/g, anyCase).replace('\\', '\\\\'));
+  const ways = escapesOf(character).map((way) => way.replace(/[a-f]/g, anyCase).replaceAll('\\', '\\\\'));
   return `(?:${ways.join('|')}|\\u${hexOf(character)})`;
 }
 
@@ -186,7 +186,9 @@ export function escapesOf(character: string): string[] {
   if (isPlain(character)) return ways;
   ways.push(`%${hex.slice(2)}`, `&#x${hex.slice(2)};`, `&#${code};`, `&#0${code};`);
   if (character in htmlNames) ways.push(`&${htmlNames[character]};`);
-  if (character === '/') ways.push('\\/');
+  // An API may repeat JSON inside a JSON string, which escapes its backslashes.
+  ways.push(`\\\\u${hex}`);
+  if (character === '/') ways.push('\\/', '\\\\/', '\\\\\\/');
   return ways;
 }
 

@@ -24,3 +24,12 @@ t.test('a text with escapes costs no pattern, unless it may have the secret', as
   for (const escaped of ['k3J\\/9x\\u002BQm2Zp7w==', '\\u006b3J/9x+Qm2Zp7w=='])
     t.equal(redactText(escaped, secrets), '********');
 });
+
+t.test('a secret is found in JSON that stands inside a JSON string', async (t) => {
+  const secret = 'tk_Zq9/Wv7+Lm3xRt/8Kp==';
+  for (const once of [secret.replaceAll('/', '\\/'), secret.replaceAll('+', '\\u002B')]) {
+    const twice = JSON.stringify(once);
+    for (const text of [twice, twice.replaceAll('/', '\\/')])
+      t.equal(redactText(text, longEnough([secret])), '"********"');
+  }
+});

@@ -18,7 +18,7 @@ export interface Doubt {
   readonly isWithheld?: true;
   /** Its rows write different values to one record. That depends on which columns are sent. */
   readonly isConflict?: true;
-  /** What is left of the doubt if only the rows with these indexes are sent. Default: all of it. */
+  /** What is left of the doubt if only the rows with these indexes are sent. Default: the whole doubt. */
   readonly among?: (isSent: (index: number) => boolean) => Doubt[];
 }
 

@@ -1,18 +1,18 @@
 # PostgreSQL, three replicas of Sluice, Prometheus with the alerts, and Grafana with the dashboard.
 #
-# First write .env, as "Run several replicas" in docs/guides/deployment.md shows. Then run:
+# First write .env, as docs/guides/deployment.md#three-replicas-with-monitoring shows. Then run:
 #
 #   docker compose up -d --build
 #
 # Everything listens on this machine only: Sluice on the ports 3000 to 3002, Prometheus on 9090, Grafana on 3003.
 services:
   postgres:
-    # PostgreSQL 18 needs another volume and path: see "Move that database to PostgreSQL 18" in docs/guides/deployment.md.
+    # PostgreSQL 18 needs another volume and path: see docs/reference/hosting.md#move-the-compose-database-to-postgresql-18.
     image: postgres:17
     environment:
       POSTGRES_USER: sluice
       POSTGRES_DB: sluice
-      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?write it into .env, see docs/guides/deployment.md. An existing database needs its old password}
+      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?write it into .env, see docs/guides/deployment.md#three-replicas-with-monitoring. An existing database needs its old password}
     volumes:
       - postgres:/var/lib/postgresql/data
     healthcheck:
@@ -26,8 +26,8 @@ services:
     # No `image`: builds that share a tag can fail with "already exists". Each replica gets its own tag, and they share the layers.
     build: .
     environment:
-      DATABASE_URL: postgresql://sluice:${POSTGRES_PASSWORD:?write it into .env, see docs/guides/deployment.md. An existing database needs its old password}@postgres:5432/sluice
-      SLUICE_ADMIN_KEY: ${SLUICE_ADMIN_KEY:?write it into .env, see docs/guides/deployment.md}
+      DATABASE_URL: postgresql://sluice:${POSTGRES_PASSWORD:?write it into .env, see docs/guides/deployment.md#three-replicas-with-monitoring. An existing database needs its old password}@postgres:5432/sluice
+      SLUICE_ADMIN_KEY: ${SLUICE_ADMIN_KEY:?write it into .env, see docs/guides/deployment.md#three-replicas-with-monitoring}
       # Needed to store credentials (docs/reference/encryption.md). Without a value here, it is passed on only if it is set.
       SLUICE_ENCRYPTION_KEYS:
       # Names of variables that headers of upstreams may use. Add these variables to this list, too.
@@ -84,7 +84,7 @@ services:
   grafana:
     image: grafana/grafana:13.2.7
     environment:
-      GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:?write it into .env, see docs/guides/deployment.md}
+      GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:?write it into .env, see docs/guides/deployment.md#three-replicas-with-monitoring}
     volumes:
       - ./deploy/grafana/datasource.yml:/etc/grafana/provisioning/datasources/sluice.yml:ro
       - ./deploy/grafana/provider.yml:/etc/grafana/provisioning/dashboards/sluice.yml:ro

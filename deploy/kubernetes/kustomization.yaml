@@ -1,4 +1,4 @@
-# Sluice on Kubernetes: processes for the API, and workers that scale with the calls in flight. docs/guides/deployment.md explains it.
+# Sluice on Kubernetes: processes for the API, and workers that scale with the calls in flight. docs/guides/deployment.md#run-on-kubernetes explains it.
 #
 #   kubectl apply -f deploy/kubernetes/database.yaml
 #   kubectl create secret generic sluice --from-literal=admin-key="$(openssl rand -hex 32)"

@@ -1,8 +1,8 @@
-/** The program of docs/reference/advice.md as written, with a test's network and clock. */
+/** The program of examples/advice/finish.mjs as written, with a test's network and clock. */
 import { runInNewContext } from 'node:vm';
-import { fences, readDocument, section } from './documents.ts';
+import { readDocument } from './documents.ts';
 
-export const program = fences(section(readDocument('docs/reference/advice.md'), '## A whole program'))[0]!.text;
+const program = readDocument('examples/advice/finish.mjs').replace(/^export /m, '');
 
 /** The functions that the manual asks its reader for. */
 export interface User {

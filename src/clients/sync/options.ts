@@ -88,7 +88,7 @@ export function syncOptions(command: Command): Command {
     .option('--max-missing <count>', 'the most records that may be deleted or gone', integerOption(0, 1e9))
     .addOption(new Option('--gone-status <status>', 'means a missing record, as 404 and 410 do').choices(goneStatuses))
     .addOption(new Option('--spelling <what>', 'another spelling of a known key is a new record').choices(['new']))
-    .option('--yes', 'send despite a doubt about the file')
+    .option('--yes', 'send despite an objection to the file')
     .option('--max-wait <time>', 'end the wait after this time, such as 2h; the calls go on', parseWait)
     .option('--partition-key <key>', 'the account')
     .option('--queue <name>', 'the queue of the calls')

@@ -69,7 +69,7 @@ export async function healthPlugin(app: FastifyInstance, deps: ReadinessOptions 
         operationId: 'getMetrics',
         summary: 'Read the metrics',
         description:
-          "In Prometheus' text format. docs/reference/operations.md describes each metric. The metrics cover all tenants, so the key must be of the tenant `default`, or also have the scope `admin`. The figures of the whole service come from a snapshot, so they cost nothing to read. This also answers while PostgreSQL is unavailable.",
+          "In Prometheus' text format. docs/reference/operations.md#metrics describes each metric. The metrics cover all tenants, so the key must be of the tenant `default`, or also have the scope `admin`. The figures of the whole service come from a snapshot, so they cost nothing to read. This also answers while PostgreSQL is unavailable.",
         tags: ['health'],
         produces: ['text/plain'],
         response: { 200: z.string().describe('The metrics of this process and of the service') },

@@ -32,7 +32,7 @@ export const rateWindowSchema = z
     condition: conditionSchema,
     algorithm: z
       .enum(algorithmNames)
-      .describe('How starts are counted. docs/reference/limits.md compares the algorithms'),
+      .describe('How starts are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms'),
     capacity: z.number().int().nullable().describe('The limit, or the size of the bucket; null: no start limit'),
     per: z.number().int().describe('Seconds'),
     used: z.number().int().describe('Cost that counts now'),

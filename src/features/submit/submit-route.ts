@@ -24,7 +24,8 @@ const description = [
   '**Check `counts`:** the response is a 202 even if items are `rejected` or in `conflict`, and those are never sent. ' +
     'Then poll `GET /v1/batches/{batch_id}`.',
   'A batch can have 10,000 items and 16 MiB. Send more as a stream: `application/x-ndjson`, with one item per line. ' +
-    'A JSON batch needs no parameter. docs/reference/batches.md explains streams, dry runs and equal requests.',
+    'A JSON batch needs no parameter. See docs/reference/streams.md for streams, ' +
+    'docs/reference/batches.md#submit-a-batch for dry runs, and docs/reference/batches.md#idempotency-keys for equal requests.',
 ].join('\n\n');
 
 export function submitRoute(app: FastifyInstance, deps: JsonHandlerDependencies & StreamHandlerDependencies): void {

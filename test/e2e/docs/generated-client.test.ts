@@ -36,12 +36,14 @@ async function compileAndRun(t: Test, generate: string, program: string): Promis
 }
 
 t.test("the manual's example compiles without a cast, and makes the five requests", async (t) => {
-  const [command, example, printed] = fences(
+  const [command, printed] = fences(
     section(readDocument('docs/reference/client.md'), '## Generate your own client'),
   ).map(({ text }) => withRealAddresses(text, service.url, upstream.url));
+  const program = readDocument('examples/generated-client/openapi-fetch.ts');
+  const example = withRealAddresses(program, service.url, upstream.url);
   t.notMatch(example, /\bas\b|\bany\b|[\w)\]]!|@ts-/, 'nothing overrules the compiler');
   const generate = command!.match(/^npx (openapi-typescript .*)$/m)![1]!;
-  t.equal(await compileAndRun(t, generate, example!), printed);
+  t.equal(await compileAndRun(t, generate, example), printed);
 });
 
 t.test('a program for the types without options compiles, submits a batch and reads its items', async (t) => {

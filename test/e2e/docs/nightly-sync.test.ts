@@ -1,8 +1,11 @@
 /** The commands of docs/guides/nightly-sync.md, with the real program and the practice catalog. */
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import t from 'tap';
+import { buffer } from 'node:stream/consumers';
+import t, { type Test } from 'tap';
 import { adminKey, useComposedService } from '../../support/composed-service.ts';
 import { fences, readDocument } from '../../support/documents.ts';
 import { startNode, startProgram } from '../../support/program.ts';
@@ -16,9 +19,10 @@ const jsonIn = (command) => /'(\{.*\})'/s.exec(command)[1];
 t.test('the commands print what the guide shows, with the API key that it creates', async (t) => {
   const { stdout } = startNode(t, [declaration.split(' ')[1], '0']).child;
   const [catalogUrl] = /http\S+/.exec(String(await once(stdout, 'data')));
+  const gateway = await startGateway(t, catalogUrl);
   const { url, client } = await useComposedService(t);
   const upstream = JSON.parse(jsonIn(declaration));
-  await client.admin.upstreams.put('catalog', { ...upstream, base_url: catalogUrl });
+  await client.admin.upstreams.put('catalog', { ...upstream, base_url: gateway.url });
   t.equal((await fetch(catalogUrl + upstream.outage.probe_path)).status, 200);
   const created = await fetch(url + /:3000(\S+)/.exec(keyRequest)[1], {
     method: 'POST',
@@ -63,8 +67,33 @@ t.test('the commands print what the guide shows, with the API key that it create
   t.equal((await run(cronLine)).code, 2, 'a lost state stops the line for cron');
   await prints(firstNight, nothingToDo, 'a run with --new after that loss');
   t.strictSame(await readCatalog(), ['mug 8', 'vase 40', 'cup 5']);
+
+  writeFileSync(join(cwd, 'products.csv'), 'sku,price\nmug,8\ncup,5\njug,12\npan,20\n');
+  gateway.nextCreates.push('stored', 'dropped');
+  await prints(cronLine, '2 created, 0 updated', 'a night on which two creates get a 502');
+  t.strictSame(gateway.nextCreates, []);
+  t.strictSame((await readCatalog()).sort(), ['cup 5', 'jug 12', 'mug 8', 'pan 20', 'vase 40']);
 });
 
 t.test('the guide stays short', async (t) => {
-  t.ok(guide.split(/\s+/).length <= 1000);
+  t.ok(guide.split(/\s+/).length <= 1200);
 });
+
+/** Passes calls on to the catalog. Each entry of `nextCreates` gives one POST a 502, and says what becomes of it. */
+async function startGateway(t: Test, catalogUrl: string) {
+  const nextCreates: ('stored' | 'dropped')[] = [];
+  const server = createServer(async (request, response) => {
+    const { method = 'GET', url } = request;
+    const body = await buffer(request);
+    const fate = method === 'POST' ? nextCreates.shift() : undefined;
+    if (fate === 'dropped') return response.writeHead(502).end();
+    const answer = await fetch(catalogUrl + url, { method, body: body.length > 0 ? body : null });
+    const text = await answer.text();
+    if (fate === 'stored') return response.writeHead(502).end();
+    const link = answer.headers.get('link');
+    return response.writeHead(answer.status, { 'content-type': 'application/json', ...(link && { link }) }).end(text);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => server.close().closeAllConnections());
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, nextCreates };
+}

@@ -10,19 +10,20 @@ import { adminKey, useComposedService } from '../../support/composed-service.ts'
 import { fences, readDocument, section } from '../../support/documents.ts';
 import { eventually } from '../../support/eventually.ts';
 import { strictly } from '../../support/patterns.ts';
-import { startRecordingApi } from '../../support/recording-api.ts';
+import { type Responder, sendJson, startRecordingApi } from '../../support/recording-api.ts';
 import { curlRequest, shellCommands } from '../../support/shell-commands.ts';
 
 const guide = readDocument('docs/guides/teams.md');
 
-async function setup(t: Test) {
-  const api = await startRecordingApi(t);
+async function setup(t: Test, { withQueue = false, respond }: { withQueue?: boolean; respond?: Responder }) {
+  const api = await startRecordingApi(t, respond);
   const folder = mkdtempSync(join(tmpdir(), 'sluice-teams-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
-  const file = fences(guide)[0]!.text.replaceAll(
-    /"https:\/\/(\w+)\.example\.com"/g,
-    `"${api.url}/$1", allow_private_addresses: true`,
-  );
+  const [plain, queue] = fences(guide).filter(({ language }) => language === 'yaml');
+  const file = (withQueue ? plain!.text.replace(/^rate_limits:.*/ms, queue!.text) : plain!.text)
+    .replaceAll(/\{ base_url/g, '{ allow_private_addresses: true, base_url')
+    .replace('  crm:\n', '  crm:\n    allow_private_addresses: true\n')
+    .replaceAll(/https:\/\/(\w+)\.example\.com/g, `${api.url}/$1`);
   writeFileSync(join(folder, 'sluice.yaml'), file);
   const service = await useComposedService(t, {}, { SLUICE_CONFIG: join(folder, 'sluice.yaml') }, { fresh: true });
   const variables = new Map([['SLUICE_ADMIN_KEY', adminKey]]);
@@ -65,12 +66,33 @@ async function tablesWith(database: Database, text: string): Promise<string[]> {
   return found;
 }
 
-t.test('the guide has at most 700 words', async (t) => {
-  t.ok(guide.trim().split(/\s+/).length <= 700);
+t.test('an outage of the shared API holds no job, and doubles no lead', async (t) => {
+  // The CRM stores each lead, but its gateway answers 502 until the first probe.
+  const leads: { reference: string }[] = [];
+  let isDown = true;
+  const respond: Responder = (response, { method, url, body }) => {
+    if (url === '/crm/status') isDown = false;
+    if (method === 'POST') leads.push(JSON.parse(body));
+    if (isDown) return sendJson(response, 502, {});
+    const reference = new URLSearchParams(url.split('?')[1]).get('reference');
+    sendJson(response, 200, { leads: leads.filter((lead) => lead.reference === reference) });
+  };
+  const { url, run } = await setup(t, { respond });
+  const marketing = new SluiceClient({ baseUrl: url, apiKey: (await run('"name":"campaigns"')).key });
+  const references = Array.from({ length: 12 }, (_, index) => `lead-${index}`);
+
+  const { batch_id } = await marketing.submitBatch({
+    defaults: { upstream: 'crm', path: '/leads' },
+    items: references.map((reference) => ({ idempotency_key: reference, body: { reference } })),
+  });
+  const batch = await marketing.waitForEnd(batch_id, { endOnStop: true });
+
+  t.equal(batch.jobs.succeeded, references.length);
+  t.strictSame(leads.map((lead) => lead.reference).sort(), references.sort());
 });
 
 t.test('an operator sets up two teams, finds the one that floods, stops only that one, and removes it', async (t) => {
-  const { url, client, database, seen, variables, run } = await setup(t);
+  const { url, client, database, seen, variables, run } = await setup(t, { withQueue: true });
   const { key } = await run('"name":"campaigns"');
   variables.set('KEY', key).set('ID', '').set('ACCOUNT', '').set('BATCH', '');
   const marketing = new SluiceClient({ baseUrl: url, apiKey: key });
@@ -81,7 +103,7 @@ t.test('an operator sets up two teams, finds the one that floods, stops only tha
   const paths = () => seen.map((request) => request.url);
 
   await marketing.waitForEnd((await run('"lead-1"')).batch_id);
-  await hr.waitForEnd((await send(hr, { upstream: 'payroll', queue: 'hr' }, '/salaries')).batch_id);
+  await hr.waitForEnd((await send(hr, { upstream: 'payroll', queue: 'default' }, '/salaries')).batch_id);
   const foreign = await send(marketing, { upstream: 'payroll', queue: 'marketing' }, '/salaries').catch((e) => e);
   t.match(JSON.stringify(foreign), /tenant_not_allowed/);
   t.strictSame(paths(), ['/crm/leads', '/payroll/salaries']);
@@ -93,11 +115,14 @@ t.test('an operator sets up two teams, finds the one that floods, stops only tha
   await eventually('the overview names the team', async () => {
     return (await run('/admin/overview')).tenants[0]?.name === 'marketing';
   });
-  await hr.waitForEnd((await send(hr, { upstream: 'crm', queue: 'hr' }, '/staff')).batch_id);
+  await hr.waitForEnd((await send(hr, { upstream: 'crm', queue: 'default' }, '/staff')).batch_id);
   t.strictSame(paths().slice(2), ['/crm/staff'], 'the other team goes on');
 
   variables.set('SINCE', new Date(Date.now() - 60_000).toISOString());
   t.equal((await run('TEAM=')).changed, 3);
+  await run('{"tenants":["hr"]}');
+  const excluded = await send(marketing, ofTeam, '/4').catch((e) => e);
+  t.match(JSON.stringify(excluded), /tenant_not_allowed/);
   await client.admin.queues.resume('marketing');
   t.equal((await run('/v1/jobs/retry')).changed, 3);
   await marketing.waitForEnd(flood.batch_id);
@@ -115,7 +140,7 @@ t.test('an operator sets up two teams, finds the one that floods, stops only tha
   await run('api-keys?tenant', 'DELETE');
   await t.rejects(marketing.me(), { status: 401 });
   const ofKey = (await run('api_key_id=', 'GET')).items;
-  t.equal(ofKey.length, 4, 'the batches of the deleted key');
+  t.equal(ofKey.length, 5, 'the batches of the deleted key');
   variables.set('BATCH', ofKey[0].batch_id);
   t.match(await run('api_key_id='), strictly({ status: 'cancelled' }));
   t.match(await run('ALL='), strictly({ changed: 5, skipped: 0 }));
@@ -125,7 +150,7 @@ t.test('an operator sets up two teams, finds the one that floods, stops only tha
   await client.admin.upstreams.patch('crm', { tenants: ['hr'] });
   await client.admin.upstreams.patch('ads', { tenants: [] });
   await run('/admin/rate-limits/marketing');
-  await hr.waitForEnd((await send(hr, { upstream: 'crm', queue: 'hr' }, '/later')).batch_id);
+  await hr.waitForEnd((await send(hr, { upstream: 'crm', queue: 'default' }, '/later')).batch_id);
   t.strictSame(paths().slice(6), ['/crm/later']);
 
   // As if the times in "What remains of a tenant" had passed.

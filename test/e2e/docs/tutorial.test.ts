@@ -15,10 +15,11 @@ t.test('the guides', async (t) => {
 
   await t.test('batches', async (t) => {
     const reader = await WalkThrough.start(t, service);
-    const [steps = '', checklist = ''] = readDocument('docs/guides/batches.md').split('## Use your own API');
-    t.equal(await reader.run(fences(steps)), 7, 'answers were compared');
+    const steps = fences(readDocument('docs/guides/batches.md'));
+    const importPage = fences(section(readDocument('docs/reference/batches.md'), '## Example: an import page'));
+    t.equal(await reader.run([...steps, ...importPage]), 7, 'answers were compared');
 
-    const settings = fences(checklist);
+    const settings = fences(section(readDocument('docs/guides/your-api.md'), '## Special cases'));
     t.ok(settings.length > 0, 'the checklist shows settings');
     for (const { text } of settings) {
       const patch = `curl -X PATCH http://127.0.0.1:3000/admin/upstreams/billing -H 'Content-Type: application/json' -d '${text}'`;
@@ -30,8 +31,8 @@ t.test('the guides', async (t) => {
     const reader = await WalkThrough.start(t, service);
     const page = readDocument('docs/guides/spreadsheet.md');
     t.equal(await reader.run(fences(page.slice(0, page.indexOf('## Correct rows')))), 3, 'outputs were compared');
-    const result = await reader.readFile('result.csv');
-    await reader.writeFile('result.csv', result.replace('alan.example.com', 'alan@example.com'));
+    const result = await reader.readFile('output.csv');
+    await reader.writeFile('output.csv', result.replace('alan.example.com', 'alan@example.com'));
     t.equal(await reader.run(fences(section(page, '## Correct rows'))), 1);
   });
 });

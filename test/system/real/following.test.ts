@@ -4,7 +4,7 @@
  * A proxy records the calls and delays some responses, but changes none.
  */
 
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -185,8 +185,9 @@ t.test('`sluice run` with bad rows exits with 1, and its table agrees with the i
 
   t.equal(code, 1, 'the exit code', { stderr });
   t.strictSame(await search.storedIds(), ids.filter(isGood).sort());
+  const rows = readFileSync(join(run.folder, 'output.csv'), 'utf8').trimEnd().split('\n').slice(1);
   t.strictSame(
-    run.result().map((line) => [line.split(',')[0], line.match(/,(succeeded|failed),/)?.[1], /is invalid/.test(line)]),
+    rows.map((line) => [line.split(',')[0], line.match(/,(succeeded|failed),/)?.[1], /is invalid/.test(line)]),
     ids.map((id) => [id, isGood(id) ? 'succeeded' : 'failed', !isGood(id)]),
   );
   t.equal((await search.tasks()).length, ids.length, 'no row was sent twice');

@@ -1,4 +1,4 @@
-/** The Python of docs/guides/other-languages.md works against a real service. Needs python3. */
+/** The programs of examples/python work against a real service, as docs/guides/other-languages.md shows. Needs python3. */
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
 import { signWebhook } from '../../../src/engine/decisions/credentials/types/standard-webhooks.ts';
@@ -17,11 +17,24 @@ t.test('the guide with Python', async (t) => {
 
   const page = readDocument('docs/guides/other-languages.md');
   // test/e2e/docs/examples.test.ts runs the last section.
-  const [start, ...programs] = fences(page.slice(0, page.indexOf('## Use plain HTTP')));
+  const [start, ...blocks] = fences(
+    page.slice(0, page.indexOf('## Use plain HTTP')).replaceAll('examples/python/', ''),
+  );
+  const programs = ['sluice.py', 'batch.py', 'callback.py'].map((name) => ({
+    language: 'python',
+    text: `# ${name}\n${readDocument(`examples/python/${name}`)}`,
+  }));
+  for (const { text } of blocks.filter(({ language }) => language === 'python')) {
+    t.ok(
+      programs.some((program) => program.text.includes(text)),
+      'the page shows a part of a program, unchanged',
+    );
+  }
+  const steps = blocks.filter(({ language }) => language !== 'python');
   // The other lines of the first block create the secret and start the service.
   const startPracticeApi = { language: 'sh', text: `${start!.text.split('\n')[0]}\n` };
   await reader.writeFile('callback-secret', `${secret}\n`);
-  t.equal(await reader.run([startPracticeApi, ...programs]), 2, 'the output of each program was compared');
+  t.equal(await reader.run([startPracticeApi, ...programs, ...steps]), 2, 'the output of each program was compared');
 
   const body = '{"event":"ended"}';
   const signed = (by: string, atMs: number) => signWebhook([by], { body, id: () => 'id', nowMs: () => atMs }).headers;

@@ -2,11 +2,12 @@
 import t from 'tap';
 import { readDocument } from '../../support/documents.ts';
 
-t.test('the guide shows the main files of the example, unchanged', async (t) => {
-  const shown = readDocument('docs/guides/application.md').matchAll(/This is `([\w.]+)`:\n\n```\w+\n(.*?)^```$/gms);
-  const names = ['sluice.yaml', 'schema.sql', 'store.mjs', 'reader.mjs'];
+t.test('the guide shows the main files of the example or their cores, unchanged', async (t) => {
+  const block = /This is (?:the core of \[)?`([\w.]+)`[^\n]*:\n\n```\w+\n(.*?)^```$/gms;
+  const shown = [...readDocument('docs/guides/application.md').matchAll(block)];
   t.strictSame(
-    Object.fromEntries([...shown].map(([, name, text]) => [name, text])),
-    Object.fromEntries(names.map((name) => [name, readDocument(`examples/contacts/${name}`)])),
+    shown.map(([, name]) => name),
+    ['sluice.yaml', 'schema.sql', 'store.mjs', 'reader.mjs'],
   );
+  for (const [, name, text] of shown) t.ok(readDocument(`examples/contacts/${name}`).includes(text!), name);
 });

@@ -4341,7 +4341,7 @@ export interface RateLimit {
    */
   per: number;
   /**
-   * How starts are counted. docs/reference/limits.md compares the algorithms
+   * How starts are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms
    * @default "sliding_window"
    */
   algorithm:
@@ -4467,7 +4467,7 @@ export interface RateLimitDefinitionInput {
    */
   per?: number;
   /**
-   * How starts are counted. docs/reference/limits.md compares the algorithms
+   * How starts are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms
    * @default "sliding_window"
    */
   algorithm?:
@@ -4583,7 +4583,7 @@ export interface RateLimitPatchInput {
    * @max 2678400
    */
   per?: number | null;
-  /** How starts are counted. docs/reference/limits.md compares the algorithms */
+  /** How starts are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms */
   algorithm?:
     | "sliding_window"
     | "fixed_window"
@@ -4671,7 +4671,7 @@ export interface RateWindow {
   state: "open" | "exhausted" | "cooling" | "probing" | "paused";
   /** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
   condition: Condition;
-  /** How starts are counted. docs/reference/limits.md compares the algorithms */
+  /** How starts are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms */
   algorithm:
     | "sliding_window"
     | "fixed_window"

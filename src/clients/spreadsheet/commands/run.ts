@@ -38,12 +38,12 @@ input or in the result, and run that file. A POST that has succeeded is not sent
 
 After any interruption, run the same command again. It continues where it stopped and sends nothing twice.
 
-The plan, doubts and progress go to stderr, the result to stdout.
+The plan, objections and progress go to stderr, the result to stdout.
 
 Exit codes:
   ${exitCodes.ok}    every row has a complete answer in the output
   ${exitCodes.notAll}    a row was refused or not sent, a call did not succeed, or an answer is suspect, incomplete or missing
-  ${exitCodes.usage}    wrong arguments or environment; a file cannot be read or written, or is larger than a proxy allows; or a doubt stopped the run
+  ${exitCodes.usage}    wrong arguments or environment; a file cannot be read or written, or is larger than a proxy allows; or an objection stopped the run
   ${exitCodes.unreachable}    the service did not respond for 5 minutes, or none was found at the default address in 30 seconds; or a proxy has dropped rows
   ${exitCodes.refused}    refused: the API key has no access, or the rows differ from the batch that has their key
   ${exitCodes.held}    the remaining calls are held or stopped, or the first 10 calls all failed

@@ -67,7 +67,7 @@ Exit codes:
   ${exitCodes.notAll}    a line was rejected or is a conflict; with --wait: or a job failed, is suspect, was cancelled or expired,
        or Sluice has closed the broken stream
   ${exitCodes.usage}    wrong arguments or environment; or the file cannot be read, is empty, or has a row that cannot be sent; or it is
-       larger than a proxy allows; or a doubt stopped it
+       larger than a proxy allows; or an objection stopped it
   ${exitCodes.unreachable}    the service could not be reached, the connection broke too often, or a proxy has dropped lines
   ${exitCodes.refused}    refused: the API key has no access, or the lines differ from the ones stored under this --key; with --wait: or the lines are
        all stored, and only following them is refused
@@ -84,7 +84,7 @@ interface SubmitOptions extends LineOptions, FileOptions, ServiceOptions {
 export function submitCommand(): Command {
   const command = clientCommand(
     fileOptions(lineOptions(new Command('submit').argument('<file>', 'the file; - for stdin')))
-      .option('--yes', 'go on despite a doubt, without a question')
+      .option('--yes', 'go on despite an objection, without a question')
       .option('--wait', 'follow the batch to its end')
       .option('--json', 'write the result as JSON to stdout'),
   );

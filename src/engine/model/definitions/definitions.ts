@@ -278,7 +278,7 @@ export const rateLimitSchema = z.strictObject({
   algorithm: z
     .enum(algorithmNames)
     .default('sliding_window')
-    .describe('How starts are counted. docs/reference/limits.md compares the algorithms'),
+    .describe('How starts are counted. docs/reference/limits.md#choose-the-algorithm compares the algorithms'),
   ...algorithmFields,
   slack_ms: z
     .number()

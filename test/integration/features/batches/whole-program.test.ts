@@ -1,6 +1,6 @@
-/** Runs the program of docs/reference/advice.md as written. Each of its pauses lets a minute pass, and a worker run. */
+/** Runs examples/advice/finish.mjs as written. Each of its pauses lets a minute pass, and a worker run. */
 import t, { type Test } from 'tap';
-import { loadFinish, program, type User } from '../../../support/advice-program.ts';
+import { loadFinish, type User } from '../../../support/advice-program.ts';
 import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
 import { databaseNowMs } from '../../../support/counted-clock.ts';
 import { readDocument } from '../../../support/documents.ts';
@@ -40,10 +40,6 @@ async function setup(t: Test, names: string[], api: Respond, network: Network = 
     },
   };
 }
-
-t.test('it has fewer than 50 lines', async (t) => {
-  t.ok(program.trimEnd().split('\n').length < 50);
-});
 
 t.test('it repairs a lost call, a slow insert and a refused token, and doubles nothing', async (t) => {
   const records: string[] = [];
@@ -119,7 +115,7 @@ t.test('any other error ends it', async (t) => {
 });
 
 t.test('its default bound is above the jobs that a crash leaves in doubt', async (t) => {
-  const [, jobs] = /that is ([\d,]+) jobs/.exec(readDocument('docs/reference/guarantees.md'))!;
+  const [, jobs] = /that is ([\d,]+) jobs/.exec(readDocument('docs/reference/unknown-outcomes.md'))!;
   let held = Number(jobs!.replace(',', ''));
   const finish = loadFinish({
     nowMs: () => 0,

@@ -109,7 +109,7 @@ export const gatewayCases: Record<string, SlowCase> = Object.fromEntries(
 
 /**
  * The first burst of three replicas outlasts the early probes, and a probe that gets a 524 holds its job. So the next probe waits
- * for up to 90 s. "Slow APIs" in docs/reference/targets.md states this figure.
+ * for up to 90 s. "Slow APIs" in docs/internals/targets.md states this figure.
  */
 export function withStatedLimit(slow: SlowCase, replicas: number): SlowCase {
   return slow === gatewayCases['524 after 10 s of 15'] && replicas === 3 ? { ...slow, leastUsed: 0.7 } : slow;

@@ -34,8 +34,8 @@ export function runOptions(command: Command): Command {
     .option('--to <request>', "'[METHOD] URL' of the calls, with {column} for a cell; needs no service")
     .option('--out <file>', 'the file of answers; a result that is run again can name itself')
     .option('--add <name=pointer>', 'a column from each answer, like id=/data/id or url=header:location', addColumn)
-    .option('--strict', 'at any doubt, such as hidden rows, exit with 2 without a question')
-    .option('--yes', 'go on despite a doubt, without a question')
+    .option('--strict', 'at any objection, such as hidden rows, exit with 2 without a question')
+    .option('--yes', 'go on despite an objection, without a question')
     .addOption(
       new Option('--columns <rows>', 'whether rows that gained or lost columns are the same rows').choices([
         'same',

@@ -113,7 +113,7 @@ t.test('after retention, its own result at --out stops only the rows that it sho
   const ids = async (table: string) => database.query<{ id: string }>(`select id from sluice.${table}`);
   for (const { id } of await ids('batches')) await ageBatch(database, id, '31 days');
   for (const { id } of await ids('jobs')) await ageEnd(database, id, '31 days');
-  t.match(await retain(database, { retentionDays: 30, keyRetentionDays: 30 }), { jobs: 2 });
+  t.equal((await retain(database, { retentionDays: 30, keyRetentionDays: 30 })).jobs, 2);
   t.same(await run('a.csv', 'key'), [2, 0]);
   await writeFile(join(folder, 'a.csv'), files['b.csv']);
   t.same(await run('a.csv', 'key'), [0, 1]);

@@ -1,0 +1,53 @@
+/**
+ * Follows the advice of a batch until the batch has ended or needs a person.
+ * docs/reference/advice.md describes the four functions that `finish` takes.
+ */
+
+// Returns undefined after a 5xx, a 429 or a broken connection.
+async function send({ method = 'GET', path, headers, body }) {
+  // If the service requires an API key, add Authorization: 'Bearer …'.
+  const options = { method, headers: { 'Content-Type': 'application/json', ...headers }, body: JSON.stringify(body) };
+  const response = await fetch(`http://127.0.0.1:3000${path}`, options).catch(() => undefined);
+  const text = await response?.text().catch(() => undefined);
+  if (text === undefined || response.status >= 500 || response.status === 429) return undefined;
+  if (!response.ok) throw new Error(text);
+  return JSON.parse(text);
+}
+
+/** Returns the last poll. */
+export async function finish(batchId, { tookEffect, replacedKey, isFixed, isWanted }, requestsLeft = 5000) {
+  async function isAbsent(key) {
+    if ((await tookEffect(key)) !== false) return false;
+    const oldKey = await replacedKey(key);
+    return !oldKey || isAbsent(oldKey);
+  }
+  async function holds({ when, idempotency_key: key }, advice) {
+    switch (when) {
+      case null: return true;
+      case 'cause_fixed': return isFixed(key, advice);
+      case 'still_wanted': return isWanted(key);
+      case 'not_wanted': return !(await isWanted(key));
+      case 'record_exists': return (await tookEffect(key)) === true;
+      case 'record_absent': return isAbsent(key);
+      case 'record_absent_and_still_wanted': return (await isAbsent(key)) && isWanted(key);
+      case 'record_absent_and_cause_fixed': return (await isAbsent(key)) && isFixed(key, advice);
+      default: return false;
+    }
+  }
+  const timesSent = new Map();
+  while (true) {
+    const poll = await send({ path: `/v1/batches/${batchId}` });
+    if (poll?.conclusion === 'action_required') {
+      const due = poll.advised_requests.filter((each) => !each.search_after || Date.parse(each.search_after) <= Date.now());
+      let chosen;
+      for (const each of due) if (!chosen && (await holds(each, poll.advice))) chosen = each;
+      if (chosen) {
+        const id = JSON.stringify([chosen.path, chosen.body]);
+        const times = timesSent.get(id) ?? 0;
+        if (requestsLeft-- <= 0 || times === 20) return poll;
+        if (await send(chosen)) timesSent.set(id, times + 1);
+      } else if (due.length === poll.advised_requests.length) return poll;
+    } else if (poll?.conclusion) return poll;
+    await new Promise((resolve) => setTimeout(resolve, 5000));
+  }
+}

@@ -57,16 +57,10 @@ export function withoutCode(text: string): string {
   return text.replaceAll(/^```.*?^```$/gms, '');
 }
 
-/** The anchors that GitHub gives to headings, and those that keep the links to a former heading working. */
+/** The anchors that GitHub gives to headings. */
 export function anchors(text: string): Set<string> {
-  const findAll = (pattern: RegExp) => [...withoutCode(text).matchAll(pattern)].map(([, found = '']) => found);
-  const ofHeadings = findAll(/^#+ (.*)$/gm).map((heading) =>
-    heading
-      .toLowerCase()
-      .replaceAll(/[^\w\- ]/g, '')
-      .replaceAll(' ', '-'),
-  );
-  return new Set([...ofHeadings, ...findAll(/<a id="([\w-]+)">/g)]);
+  const headings = [...withoutCode(text).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => heading.toLowerCase());
+  return new Set(headings.map((heading) => heading.replaceAll(/[^\w\- ]/g, '').replaceAll(' ', '-')));
 }
 
 /** Replaces only whole ports of the manual, because a real port such as 40005 begins like the practice API's. */

@@ -47,7 +47,7 @@ export function fileOptions(command: Command): Command {
     .addOption(new Option('--empty-query <what>', 'send a write whose query has empty cells').choices(['send']))
     .addOption(new Option('--same-url <what>', 'send rows that add different values to one URL').choices(['send']))
     .addOption(
-      new Option('--apostrophes <what>', "the ' that Sluice has put into a result's cell").choices(['remove', 'keep']),
+      new Option('--apostrophes <what>', "the ' that Sluice has put into an output's cell").choices(['remove', 'keep']),
     )
     .option('--key-column <column>', 'the column that identifies a row')
     .option('--merge-equal', 'send one call for rows with the same POST')

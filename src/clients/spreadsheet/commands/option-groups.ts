@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 
 const groups: Readonly<Record<string, readonly string[]>> = {
   'The calls:': ['to', 'preset', 'header', 'body', 'empty', 'empty-query', 'same-url', 'apostrophes', 'merge-equal'],
-  'The result:': ['out', 'add', 'wait', 'json'],
+  'The output:': ['out', 'add', 'wait', 'json'],
   'Before sending:': ['dry-run', 'first', 'strict', 'yes'],
   'Running a table again:': [
     'key-column',

@@ -34,7 +34,7 @@ The file is a table (CSV or xlsx), lines of JSON, or the batch lines of OpenAI o
 with the columns state, status and message. Any other output has one line of JSON for each line, in the order of arrival.
 
 Each run compares the rows with earlier runs, prints its plan, and sends only new and changed rows. You can correct rows in the
-input or in the result, and run that file. A POST that has succeeded is not sent again; --key-column recognises its row after an edit.
+input or in the output, and run that file. A POST that has succeeded is not sent again; --key-column recognises its row after an edit.
 
 After any interruption, run the same command again. It continues where it stopped and sends nothing twice.
 

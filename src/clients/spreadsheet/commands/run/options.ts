@@ -32,7 +32,7 @@ export interface RunOptions extends LineOptions, FileOptions, LocalFlags, Servic
 export function runOptions(command: Command): Command {
   command
     .option('--to <request>', "'[METHOD] URL' of the calls, with {column} for a cell; needs no service")
-    .option('--out <file>', 'the file of answers; a result that is run again can name itself')
+    .option('--out <file>', 'the file of answers; an output that is run again can name itself')
     .option('--add <name=pointer>', 'a column from each answer, like id=/data/id or url=header:location', addColumn)
     .option('--strict', 'at any objection, such as hidden rows, exit with 2 without a question')
     .option('--yes', 'go on despite an objection, without a question')

@@ -23,22 +23,33 @@ export async function finish(batchId, { tookEffect, replacedKey, isFixed, isWant
   }
   async function holds({ when, idempotency_key: key }, advice) {
     switch (when) {
-      case null: return true;
-      case 'cause_fixed': return isFixed(key, advice);
-      case 'still_wanted': return isWanted(key);
-      case 'not_wanted': return !(await isWanted(key));
-      case 'record_exists': return (await tookEffect(key)) === true;
-      case 'record_absent': return isAbsent(key);
-      case 'record_absent_and_still_wanted': return (await isAbsent(key)) && isWanted(key);
-      case 'record_absent_and_cause_fixed': return (await isAbsent(key)) && isFixed(key, advice);
-      default: return false;
+      case null:
+        return true;
+      case 'cause_fixed':
+        return isFixed(key, advice);
+      case 'still_wanted':
+        return isWanted(key);
+      case 'not_wanted':
+        return !(await isWanted(key));
+      case 'record_exists':
+        return (await tookEffect(key)) === true;
+      case 'record_absent':
+        return isAbsent(key);
+      case 'record_absent_and_still_wanted':
+        return (await isAbsent(key)) && isWanted(key);
+      case 'record_absent_and_cause_fixed':
+        return (await isAbsent(key)) && isFixed(key, advice);
+      default:
+        return false;
     }
   }
   const timesSent = new Map();
   while (true) {
     const poll = await send({ path: `/v1/batches/${batchId}` });
     if (poll?.conclusion === 'action_required') {
-      const due = poll.advised_requests.filter((each) => !each.search_after || Date.parse(each.search_after) <= Date.now());
+      const due = poll.advised_requests.filter(
+        (each) => !each.search_after || Date.parse(each.search_after) <= Date.now(),
+      );
       let chosen;
       for (const each of due) if (!chosen && (await holds(each, poll.advice))) chosen = each;
       if (chosen) {

@@ -24,6 +24,7 @@ export async function unknownLines(out: string, sending: PlannedSubmission): Pro
     const isPost = (fields.method ?? defaults.method ?? 'POST') === 'POST';
     if (isPost && key !== null) posts.set(hashOf(idOfKey(key)), index);
   }
+  if (posts.size === 0) return [];
   const shown = new DoubtfulRows();
   for await (const text of textLines(createReadStream(out))) {
     const line = Object(parseJson(text));

@@ -3,13 +3,14 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Rule } from '../../../src/testing/practice-api/answers.ts';
 import type { TestClient } from '../client.ts';
-import { adminKey } from './recordings.ts';
+import { adminKey, openedFields } from './recordings.ts';
 
 /** Partition keys at the upstream `shops`. The first has no account. */
 export const accountKeys = ['none', 'header', 'secret', 'basic', 'oauth'] as const;
 export const fileBytes = Buffer.from('id;größe\r\n1;5\r\n', 'latin1');
 export const format3Reads = ['/admin/upstreams/shops/accounts', '/admin/upstreams/filed/accounts'];
 
+const withAccounts = { accounts: 'optional', account_secrets: ['SHOP_TOKEN', 'TOKEN_URL'] };
 const secret = (name: string) => `\${${name}}`;
 const header = (value: string) => ({ type: 'header', name: 'authorization', value });
 
@@ -38,12 +39,12 @@ export const format3Rules: readonly Rule[] = [
 ];
 
 /** Also writes the config file into `folder`. @param filedLimit the size of its two rate limits */
-export function format3Env(folder: string, url: string, filedLimit = 5): Record<string, string> {
+export function format3Env(release: string, folder: string, url: string, filedLimit = 5): Record<string, string> {
   const limit = { limit: filedLimit, per: 60, upstreams: ['filed'] };
   // The files of the recordings before 1.12.0 lacked this header, so their entry gains it in the upgrade.
   const filed = { base_url: url, allow_private_addresses: true, idempotency_header: 'Idempotency-Key' };
   const file = {
-    upstreams: { filed },
+    upstreams: { filed: { ...filed, ...openedFields(release, { ...withAccounts, key_ttl_s: 86_400 }) } },
     rate_limits: { 'as-filed': limit, changed: limit },
     accounts: { filed: { shop: { credentials: header(secret('SHOP_TOKEN')) } } },
   };
@@ -58,7 +59,7 @@ export function format3Env(folder: string, url: string, filedLimit = 5): Record<
   };
 }
 
-export async function declareFormat3(admin: TestClient, url: string): Promise<void> {
+export async function declareFormat3(release: string, admin: TestClient, url: string): Promise<void> {
   await admin.putRateLimit('changed', { limit: 99, per: 60, upstreams: ['filed'] });
   await admin.putUpstream('paced', url);
   await admin.putUpstream('down', url, { outage: { failures: 3 } });
@@ -66,7 +67,10 @@ export async function declareFormat3(admin: TestClient, url: string): Promise<vo
   await admin.call('PUT', '/admin/queues/later', { body: { paused: true } });
   await admin.call('PUT', '/admin/queues/down', { body: {} });
 
-  await admin.putUpstream('shops', url, { credentials: header('token-of-the-upstream') });
+  await admin.putUpstream('shops', url, {
+    credentials: header('token-of-the-upstream'),
+    ...openedFields(release, { ...withAccounts, tenants: ['default', 'acme'] }),
+  });
   await admin.putRateLimit('per-shop', { limit: 10, per: 3600, by_partition: true, upstreams: ['shops'] });
   const client = { token_url: secret('TOKEN_URL'), client_id: 'client', client_secret: 'secret-of-the-client' };
   const accounts = {

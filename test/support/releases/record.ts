@@ -22,6 +22,7 @@ import {
   hasFormat5,
   hasQuestions,
   hasTenants,
+  openedFields,
   type Recording,
   recordedUpstream,
   type Submission,
@@ -63,12 +64,12 @@ await onStage(5, async (stage) => {
   const env = {
     SLUICE_ADMIN_KEY: adminKey,
     SLUICE_LEASE_SECONDS: '3',
-    ...(isFormat3 ? format3Env(stage.folder, upstream.url) : {}),
+    ...(isFormat3 ? format3Env(release, stage.folder, upstream.url) : {}),
   };
   const service = await stage.startService(target, { env, warns: true });
   const admin = new TestClient(service.url, adminKey);
   await declare(admin, upstream.url);
-  if (isFormat3) await declareFormat3(admin, upstream.url);
+  if (isFormat3) await declareFormat3(release, admin, upstream.url);
   if (hasOpenWork) await declareOpenWork(admin, upstream.url);
   const { id, key } = await admin.admin.apiKeys.create({ name: 'shop', tenant: 'acme', scopes: ['submit', 'read'] });
   const submissions = await fill(admin, key);
@@ -98,7 +99,11 @@ await onStage(5, async (stage) => {
 
 async function declare(admin: TestClient, url: string): Promise<void> {
   const stops = release === '0b6f7a3' ? { fuse: { statuses: [401, 403] } } : { rules: [{ status: 403, then: 'stop' }] };
-  for (const name of ['api', 'busy', 'limited', 'refusing']) await admin.putUpstream(name, url, { timeout_ms: 60_000 });
+  await admin.putUpstream('api', url, {
+    timeout_ms: 60_000,
+    ...openedFields(release, { tenants: ['default', 'acme'] }),
+  });
+  for (const name of ['busy', 'limited', 'refusing']) await admin.putUpstream(name, url, { timeout_ms: 60_000 });
   await admin.putUpstream('strict', url, stops);
   await admin.putUpstream('keyless', url, { idempotency_header: null });
   await admin.putUpstream('paused', url, { paused: true, headers: { 'x-version': '2' } });

@@ -35,6 +35,10 @@ export const hasQuestions = (release: string) => hasFormat5(release) && !['eb8b6
 export const hasTenants = (release: string) =>
   !releases.slice(0, releases.indexOf('d862c587')).some((earlier) => earlier === release);
 
+/** These fields of an upstream from 2.0.0 on, which closes them by default. Earlier releases need none of them. */
+export const openedFields = (release: string, fields: object) =>
+  releases.slice(0, releases.indexOf('d862c587') + 1).some((earlier) => earlier === release) ? {} : fields;
+
 /** Stands for the address of the upstream. */
 export const recordedUpstream = 'http://upstream.invalid';
 export const adminKey = 'admin-key-of-the-recordings';

@@ -96,7 +96,7 @@ async function checkUpgrade(t: Test, release: string, databaseUrl: string) {
   await installFunctions(t, release, databaseUrl);
   const isFormat3 = hasFormat3(release);
   const folder = t.testdir();
-  const env = { SLUICE_ADMIN_KEY: adminKey, ...(isFormat3 ? format3Env(folder, upstream.url) : {}) };
+  const env = { SLUICE_ADMIN_KEY: adminKey, ...(isFormat3 ? format3Env(release, folder, upstream.url) : {}) };
   const { url, client } = await startComposedService(t, serviceUrl(databaseUrl), { ...env, SLUICE_ROLES: 'api' });
   const jobs = reads.filter(({ path }) => /^\/v1\/jobs\/[^/]+$/.test(path)).map(({ body }) => body as Job);
 
@@ -134,7 +134,7 @@ async function checkUpgrade(t: Test, release: string, databaseUrl: string) {
   });
 
   // The next start finds an edit of both limits in the config file.
-  if (isFormat3) format3Env(folder, upstream.url, 7);
+  if (isFormat3) format3Env(release, folder, upstream.url, 7);
   await startComposedService(t, serviceUrl(databaseUrl), env);
   await t.test('its waiting jobs stay behind their causes, and then are sent once', async (t) => {
     const idOf = (key: string) => jobs.find((job) => job.idempotency_key === key)!.job_id;

@@ -4,6 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import '../../tools/install.js';
+import { removeRepeats } from './repeats.js';
 
 const { generateApi } = await import('../../tools/exports/swagger-typescript-api.js');
 const typesFile = new URL('../../src/clients/library/generated/api-types.ts', import.meta.url);
@@ -29,6 +30,7 @@ const spec = JSON.parse(readFileSync(new URL('../../openapi/openapi.json', impor
 );
 // The document allows a string too, for the sake of other generators.
 spec.components.schemas.DryRunAnswer.properties.batch_id.const = null;
+const complete = removeRepeats(spec.components.schemas);
 
 const { files } = await generateApi({
   spec,
@@ -46,7 +48,7 @@ const text = `/**
  * Types of the API, generated from openapi/openapi.json. Do not edit them: change the schemas of the routes, then run
  * \`npm run openapi\`.
  */
-${files[0].fileContent}`;
+${complete(files[0].fileContent)}`;
 
 if (!process.argv.includes('--check')) writeFileSync(typesFile, text);
 else if (readFileSync(typesFile, 'utf8') !== text) {

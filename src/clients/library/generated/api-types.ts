@@ -143,276 +143,7 @@ export interface AccountPatchInput {
     >
   > | null;
   /** null removes them */
-  credentials?:
-    | (
-        | {
-            /** A header with a fixed value */
-            type?: "header" | null;
-            /**
-             * The name of the header
-             * @minLength 1
-             * @maxLength 256
-             */
-            name?: string | null;
-            /**
-             * Its whole value, such as `Bearer …`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            value?: string | null;
-          }
-        | {
-            /** A fixed token in the Authorization header (RFC 6750) */
-            type?: "bearer" | null;
-            /**
-             * The token, without `Bearer`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            token?: string | null;
-          }
-        | {
-            /** A parameter of the URL with a fixed value */
-            type?: "query" | null;
-            /**
-             * The name of the parameter
-             * @minLength 1
-             * @maxLength 256
-             */
-            name?: string | null;
-            /**
-             * Its value, not percent-encoded
-             * @minLength 1
-             * @maxLength 8192
-             */
-            value?: string | null;
-          }
-        | {
-            /** HTTP Basic authentication (RFC 7617) */
-            type?: "basic" | null;
-            /**
-             * The user name, without a colon
-             * @maxLength 8192
-             */
-            username?: string | null;
-            /**
-             * The password; empty if the API takes its key as the user name
-             * @maxLength 8192
-             */
-            password?: string | null;
-          }
-        | {
-            /** Sluice fetches access tokens with the secret of a client */
-            type?: "oauth2_client_credentials" | null;
-            /**
-             * The token endpoint. The same addresses are allowed as for `base_url`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            token_url?: string | null;
-            /**
-             * The id of the OAuth client
-             * @minLength 1
-             * @maxLength 8192
-             */
-            client_id?: string | null;
-            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
-            client_auth?: "basic" | "body" | null;
-            /** The format of the body of the token request */
-            token_request?: "form" | "json" | null;
-            /** More parameters of the token request, such as `audience` */
-            params?: Partial<Record<string, string | null>> | null;
-            /**
-             * The header that carries the access token
-             * @minLength 1
-             * @maxLength 256
-             */
-            header?: string | null;
-            /**
-             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
-             * @maxLength 8192
-             */
-            prefix?: string | null;
-            /**
-             * The scopes to ask for, separated by spaces
-             * @maxLength 8192
-             */
-            scope?: string | null;
-            /**
-             * The secret of the OAuth client
-             * @minLength 1
-             * @maxLength 8192
-             */
-            client_secret?: string | null;
-          }
-        | {
-            /** Sluice fetches access tokens with a refresh token */
-            type?: "oauth2_refresh_token" | null;
-            /**
-             * The token endpoint. The same addresses are allowed as for `base_url`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            token_url?: string | null;
-            /**
-             * The id of the OAuth client
-             * @minLength 1
-             * @maxLength 8192
-             */
-            client_id?: string | null;
-            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
-            client_auth?: "basic" | "body" | null;
-            /** The format of the body of the token request */
-            token_request?: "form" | "json" | null;
-            /** More parameters of the token request, such as `audience` */
-            params?: Partial<Record<string, string | null>> | null;
-            /**
-             * The header that carries the access token
-             * @minLength 1
-             * @maxLength 256
-             */
-            header?: string | null;
-            /**
-             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
-             * @maxLength 8192
-             */
-            prefix?: string | null;
-            /**
-             * The scopes to ask for, separated by spaces
-             * @maxLength 8192
-             */
-            scope?: string | null;
-            /**
-             * The secret of the OAuth client; a public client has none
-             * @maxLength 8192
-             */
-            client_secret?: string | null;
-            /**
-             * The refresh token. If the provider rotates it, Sluice stores the new one
-             * @minLength 1
-             * @maxLength 8192
-             */
-            refresh_token?: string | null;
-          }
-        | {
-            /** Sluice fetches access tokens with a signed assertion (RFC 7523) */
-            type?: "oauth2_jwt_bearer" | null;
-            /**
-             * The token endpoint. The same addresses are allowed as for `base_url`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            token_url?: string | null;
-            /**
-             * The id of the OAuth client, if the provider wants it beside the assertion
-             * @minLength 1
-             * @maxLength 8192
-             */
-            client_id?: string | null;
-            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
-            client_auth?: "basic" | "body" | null;
-            /** The format of the body of the token request */
-            token_request?: "form" | "json" | null;
-            /** More parameters of the token request, such as `audience` */
-            params?: Partial<Record<string, string | null>> | null;
-            /**
-             * The header that carries the access token
-             * @minLength 1
-             * @maxLength 256
-             */
-            header?: string | null;
-            /**
-             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
-             * @maxLength 8192
-             */
-            prefix?: string | null;
-            /**
-             * The scopes to ask for, separated by spaces
-             * @maxLength 8192
-             */
-            scope?: string | null;
-            /**
-             * The claim `iss`: the address of a service account, or the id of a client
-             * @minLength 1
-             * @maxLength 8192
-             */
-            issuer?: string | null;
-            /**
-             * The RSA key that signs the assertion with RS256, as PEM without a passphrase
-             * @minLength 1
-             * @maxLength 8192
-             */
-            private_key?: string | null;
-            /**
-             * The claim `sub`: the user to act for
-             * @minLength 1
-             * @maxLength 8192
-             */
-            subject?: string | null;
-            /**
-             * The claim `aud`. Default: `token_url`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            audience?: string | null;
-            /**
-             * The secret of that client
-             * @minLength 1
-             * @maxLength 8192
-             */
-            client_secret?: string | null;
-          }
-        | {
-            /** Sluice signs each call with AWS Signature Version 4 */
-            type?: "aws_sigv4" | null;
-            /**
-             * The id of the access key
-             * @minLength 1
-             * @maxLength 8192
-             */
-            access_key_id?: string | null;
-            /**
-             * The secret of the access key
-             * @minLength 1
-             * @maxLength 8192
-             */
-            secret_access_key?: string | null;
-            /**
-             * The token of temporary credentials
-             * @maxLength 8192
-             */
-            session_token?: string | null;
-            /**
-             * The region of the endpoint, such as `us-east-1`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            region?: string | null;
-            /**
-             * The signing name of the service, such as `s3` or `ses`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            service?: string | null;
-          }
-        | {
-            /** Sluice signs each call as in Standard Webhooks */
-            type?: "standard_webhooks" | null;
-            /**
-             * `whsec_` and 16 to 64 bytes in base64
-             * @minLength 1
-             * @maxLength 8192
-             */
-            secret?: string | null;
-            /**
-             * Adds a second signature, while the receiver changes to `secret`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            previous_secret?: string | null;
-          }
-      )
-    | null;
+  credentials?: CredentialsPatch | null;
 }
 
 /** An action that the advice names */
@@ -641,18 +372,7 @@ export interface BatchAnswer {
   /** The request was sent before under the same Idempotency-Key; this is the first answer again */
   replayed: boolean;
   /** Items by verdict */
-  counts: {
-    /** All of them */
-    total: number;
-    /** Stored; they will run */
-    accepted: number;
-    /** The key was already used for the same request */
-    duplicate: number;
-    /** The key was already used for a different request */
-    conflict: number;
-    /** Refused; `errors` says why */
-    rejected: number;
-  };
+  counts: ItemCounts;
   /** For people: a duplicate may need its own call, as after a change of `base_url`, or an accepted item may apply a call twice, as after its key has expired. Absent if there are none */
   warnings?: string[];
   /** In the order of the items sent */
@@ -696,14 +416,7 @@ export interface BatchAnswer {
       | "ordering_key"
     )[];
     /** The errors; empty or absent if there are none */
-    errors?: {
-      /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
-      pointer?: string;
-      /** Stable, for programs */
-      code: string;
-      /** For people */
-      message: string;
-    }[];
+    errors?: ItemError[];
   }[];
 }
 
@@ -983,14 +696,7 @@ export interface BatchItem {
     | "ordering_key"
   )[];
   /** The errors; empty or absent if there are none */
-  errors: {
-    /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
-    pointer?: string;
-    /** Stable, for programs */
-    code: string;
-    /** For people */
-    message: string;
-  }[];
+  errors: ItemError[];
 }
 
 /** How many jobs changed to each state; a dry run only counts them */
@@ -1051,61 +757,9 @@ export interface BatchProgress {
   /** As given with the batch; null: none was */
   correlation_id: string | null;
   /** Items by verdict */
-  counts: {
-    /** All of them */
-    total: number;
-    /** Stored; they will run */
-    accepted: number;
-    /** The key was already used for the same request */
-    duplicate: number;
-    /** The key was already used for a different request */
-    conflict: number;
-    /** Refused; `errors` says why */
-    rejected: number;
-  };
+  counts: ItemCounts;
   /** Jobs behind its accepted and duplicate items, by state */
-  jobs: {
-    /**
-     * Waits for its `run_at`, or for its next attempt
-     * @min 0
-     */
-    scheduled: number;
-    /**
-     * May run as soon as windows and slots allow
-     * @min 0
-     */
-    ready: number;
-    /**
-     * A worker has it
-     * @min 0
-     */
-    running: number;
-    /**
-     * Done
-     * @min 0
-     */
-    succeeded: number;
-    /**
-     * Ended without success
-     * @min 0
-     */
-    failed: number;
-    /**
-     * A person has to decide
-     * @min 0
-     */
-    held: number;
-    /**
-     * Cancelled by a person
-     * @min 0
-     */
-    cancelled: number;
-    /**
-     * `expires_at` passed before a start
-     * @min 0
-     */
-    expired: number;
-  };
+  jobs: JobCounts;
   /** Responses that ended its jobs */
   answers: {
     /**
@@ -1270,18 +924,7 @@ export interface BatchSummary {
   /** As given with the batch; null: none was */
   correlation_id: string | null;
   /** Items by verdict */
-  counts: {
-    /** All of them */
-    total: number;
-    /** Stored; they will run */
-    accepted: number;
-    /** The key was already used for the same request */
-    duplicate: number;
-    /** The key was already used for a different request */
-    conflict: number;
-    /** Refused; `errors` says why */
-    rejected: number;
-  };
+  counts: ItemCounts;
   /**
    * Ended jobs out of all. null: many batches are unfinished, and this page did not get to this one
    * @min 0
@@ -1765,223 +1408,7 @@ export interface Dismissed {
 }
 
 /** A job, and the result of dismissing it */
-export interface DismissedJob {
-  /**
-   * Id of the job
-   * @format uuid
-   */
-  job_id: string;
-  /**
-   * The batch that created the job
-   * @format uuid
-   */
-  batch_id: string;
-  /** The key that identifies the call */
-  idempotency_key: string;
-  /** Who made the key */
-  key_source: "given" | "derived";
-  /** As given with the item that created the job; null: none was */
-  metadata: Record<string, unknown> | null;
-  /** As given with the item that created the job; null: none was */
-  label: string | null;
-  /** The queue it is in */
-  queue: string;
-  /** The upstream it calls */
-  upstream: string;
-  /** A label for counting quota, such as an account; null: none */
-  partition_key: string | null;
-  /** The record that the call changes; null: the job keeps no order */
-  ordering_key: string | null;
-  /** The call carries the whole new value of its record */
-  supersede: boolean;
-  /** HTTP method of the call */
-  method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
-  /** Path of the call, after the base URL of the upstream */
-  path: string;
-  /** The headers of the item. Values are masked, except for a few harmless headers */
-  headers: Partial<Record<string, string>>;
-  /** As it was written. Absent where there is none, or where it is `body_text` or `body_base64` */
-  body?: unknown;
-  /** The body, where it was given as text */
-  body_text?: string;
-  /** The body, where it was given as base64 */
-  body_base64?: string;
-  /** Its state */
-  state:
-    | "scheduled"
-    | "ready"
-    | "running"
-    | "succeeded"
-    | "failed"
-    | "held"
-    | "cancelled"
-    | "expired";
-  /** Why it failed or is held. `following`: the API has accepted its call, and is working on it */
-  reason: string | null;
-  /** A finished call of the job, or of a job that it replaces, may have taken effect, and nothing has decided it. A cancel, an expiry or a dismissal does not end the doubt */
-  in_doubt: boolean;
-  /** Its retry polls its operation again, and does not repeat its call. Absent: false */
-  retry_polls?: boolean;
-  /** Higher first within a lane */
-  priority: number;
-  /** Units that the job uses from each rate limit that covers it */
-  cost: number;
-  /** Costs by rate limit that override `cost`, as submitted or estimated; null: none */
-  costs: Partial<Record<string, number>> | null;
-  /** Sent as `Sluice-Payload-Version`; null: none */
-  payload_version: string | null;
-  /** As given with the batch; null: none was */
-  correlation_id: string | null;
-  /**
-   * Not before this time; null: at once
-   * @format date-time
-   */
-  run_at: string | null;
-  /**
-   * Not started after this time; null: no such time
-   * @format date-time
-   */
-  expires_at: string | null;
-  /**
-   * When it may run next; null where it runs, has ended, is held or paused
-   * @format date-time
-   */
-  next_eligible_at: string | null;
-  /**
-   * Set while the job runs
-   * @format date-time
-   */
-  lease_expires_at: string | null;
-  /** The job's own, else the upstream's */
-  max_attempts: number | null;
-  /** Attempts spent; throttled answers spend none. With `retry.for_s`, it can exceed `max_attempts` */
-  attempts_used: number;
-  /** Throttled answers, which spend no attempt */
-  throttles: number;
-  /**
-   * When the first call began that may have had an effect; null: no such call has ended
-   * @format date-time
-   */
-  first_sent_at: string | null;
-  /**
-   * When its first failed call began; null: none has failed, or the job is held or has ended
-   * @format date-time
-   */
-  failing_since: string | null;
-  /**
-   * `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count
-   * @format date-time
-   */
-  gives_up_at: string | null;
-  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
-  evidence: "response" | "receipt" | "reconciled" | null;
-  /** The job has succeeded, but its response looks like an error; else null */
-  suspect: Suspect | null;
-  /** The answer that ended it */
-  response: {
-    /** HTTP status of the answer */
-    status: number;
-    /** Selected headers of the response, by name in lower case */
-    headers: Partial<Record<string, string>>;
-    /** First 64 KiB of the answer; null: none is kept, or the response to its pack has no element for the job */
-    excerpt: string | null;
-    /** The answer was longer than the stored excerpt */
-    truncated: boolean;
-    /** SHA-256 of the response bytes that were read, in hex; null: none were read */
-    sha256: string | null;
-    /** The upstream's own message: a member such as `/error/message`, and up to three listed errors with their fields, else the answer's first 200 characters; null: there was none */
-    message: string | null;
-  } | null;
-  /**
-   * When it was stored
-   * @format date-time
-   */
-  created_at: string;
-  /**
-   * When it ended; null: it has not
-   * @format date-time
-   */
-  ended_at: string | null;
-  /**
-   * When a person dismissed the job. It is then no longer a dead letter. null: not dismissed
-   * @format date-time
-   */
-  dismissed_at: string | null;
-  /**
-   * When the request and the answers of the job were erased; null: they were not
-   * @format date-time
-   */
-  erased_at: string | null;
-  /**
-   * The job that was submitted in its place (`replaces`); this one is never sent again. null: none
-   * @format uuid
-   */
-  replaced_by: string | null;
-  /**
-   * The job with a newer value that has cancelled this one; null: none
-   * @format uuid
-   */
-  superseded_by: string | null;
-  /** The job has not succeeded, and a retry is refused because a later job of its ordering key is running or may have taken effect. false for a replaced or superseded job */
-  overtaken: boolean;
-  /**
-   * That later job; null: there is none, or retention has deleted it
-   * @format uuid
-   */
-  overtaken_by: string | null;
-  /** Its last attempt that has ended; null: none has */
-  last_call: {
-    /** HTTP status of the response; null: there was none */
-    status: number | null;
-    /** From sending the request to the end of the attempt; null: it was not sent, or the time is unknown */
-    duration_ms: number | null;
-    /**
-     * When the attempt ended
-     * @format date-time
-     */
-    ended_at: string;
-    /** The API's own id of the request, from a response header whose name ends with `request-id`; null: none is stored */
-    request_id: string | null;
-  } | null;
-  /** The value of its idempotency header, only while its upstream has `key_format`. If its latest call was a pack, this is the pack's key */
-  outbound_key?: string;
-  /** Where it polls its operation, below `base_url`. An address that is not allowed is in the `error` of its last attempt */
-  operation_path?: string;
-  /**
-   * The job before it in its ordering key; null: none
-   * @format uuid
-   */
-  previous_job_id: string | null;
-  /**
-   * The job after it in its ordering key; null: none
-   * @format uuid
-   */
-  next_job_id: string | null;
-  /** Every call made for it, in order, unless `last_attempts` limits them */
-  attempts: Attempt[];
-  /** Calls that asked the upstream whether an attempt took effect. They spend no attempts */
-  reconciliations: {
-    /**
-     * When it happened
-     * @format date-time
-     */
-    at: string;
-    /** null: no answer came */
-    status: number | null;
-    /** `applied` ends the job, and `absent` sends the call again. The `rules` of a lookup can find a record `failed`, `held` or `unfinished`. A poll finds its operation `working` or `ended`. Otherwise, Sluice asks again */
-    verdict:
-      | "applied"
-      | "absent"
-      | "throttled"
-      | "unclear"
-      | "working"
-      | "ended"
-      | "failed"
-      | "held"
-      | "unfinished";
-    /** Why it has not ended the doubt */
-    error?: string;
-  }[];
+export interface DismissedJob extends Job {
   /** 1 if this request dismissed the job, or would without `dry_run`; else 0 */
   dismissed: number;
   /** 1 if the job was already dismissed; else 0 */
@@ -1989,35 +1416,11 @@ export interface DismissedJob {
 }
 
 /** The verdicts that a batch would get, and when it would be done */
-export interface DryRunAnswer {
+export interface DryRunAnswer extends Omit<BatchAnswer, "batch_id" | "replayed" | "items"> {
   /** There is none: nothing was stored */
   batch_id: null;
-  /** `completed`: the batch has no unfinished job, for example because all items were rejected; `counts` has the verdicts */
-  status: "processing" | "completed";
-  /**
-   * When it was stored
-   * @format date-time
-   */
-  created_at: string;
-  /** As given with the batch; null: none was */
-  correlation_id: string | null;
   /** A dry run is never a replay */
   replayed: false;
-  /** Items by verdict */
-  counts: {
-    /** All of them */
-    total: number;
-    /** Stored; they will run */
-    accepted: number;
-    /** The key was already used for the same request */
-    duplicate: number;
-    /** The key was already used for a different request */
-    conflict: number;
-    /** Refused; `errors` says why */
-    rejected: number;
-  };
-  /** For people: a duplicate may need its own call, as after a change of `base_url`, or an accepted item may apply a call twice, as after its key has expired. Absent if there are none */
-  warnings?: string[];
   /** In the order of the items sent */
   items: {
     /** Position in the batch, from 0 */
@@ -2059,14 +1462,7 @@ export interface DryRunAnswer {
       | "ordering_key"
     )[];
     /** The errors; empty or absent if there are none */
-    errors?: {
-      /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
-      pointer?: string;
-      /** Stable, for programs */
-      code: string;
-      /** For people */
-      message: string;
-    }[];
+    errors?: ItemError[];
   }[];
   /** Nothing was stored */
   dry_run: true;
@@ -2084,91 +1480,9 @@ export interface DryRunAnswer {
 }
 
 /** The body of the callback for a batch that has ended again after a retry */
-export interface EndedAgainCallback {
+export interface EndedAgainCallback extends Omit<EndedCallback, "event"> {
   /** Why Sluice calls */
   event: "ended_again";
-  /**
-   * Id of the batch
-   * @format uuid
-   */
-  batch_id: string;
-  /** The tenant of the batch; absent: the tenant `default` */
-  tenant?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and the `conclusion` of a poll says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
-  status: "incomplete" | "processing" | "completed" | "cancelled";
-  /**
-   * When it was stored
-   * @format date-time
-   */
-  created_at: string;
-  /**
-   * When the last of its jobs ended
-   * @format date-time
-   */
-  completed_at: string | null;
-  /** As given with the batch; null: none was */
-  correlation_id: string | null;
-  /** Items by verdict */
-  counts: {
-    /** All of them */
-    total: number;
-    /** Stored; they will run */
-    accepted: number;
-    /** The key was already used for the same request */
-    duplicate: number;
-    /** The key was already used for a different request */
-    conflict: number;
-    /** Refused; `errors` says why */
-    rejected: number;
-  };
-  /** Jobs behind its accepted and duplicate items, by state */
-  jobs: {
-    /**
-     * Waits for its `run_at`, or for its next attempt
-     * @min 0
-     */
-    scheduled: number;
-    /**
-     * May run as soon as windows and slots allow
-     * @min 0
-     */
-    ready: number;
-    /**
-     * A worker has it
-     * @min 0
-     */
-    running: number;
-    /**
-     * Done
-     * @min 0
-     */
-    succeeded: number;
-    /**
-     * Ended without success
-     * @min 0
-     */
-    failed: number;
-    /**
-     * A person has to decide
-     * @min 0
-     */
-    held: number;
-    /**
-     * Cancelled by a person
-     * @min 0
-     */
-    cancelled: number;
-    /**
-     * `expires_at` passed before a start
-     * @min 0
-     */
-    expired: number;
-  };
-  /**
-   * Succeeded jobs whose response looks like an error. `/failures` lists them in groups
-   * @min 0
-   */
-  suspects: number;
 }
 
 /** The body of the callback for a batch that is completed or cancelled */
@@ -2197,61 +1511,9 @@ export interface EndedCallback {
   /** As given with the batch; null: none was */
   correlation_id: string | null;
   /** Items by verdict */
-  counts: {
-    /** All of them */
-    total: number;
-    /** Stored; they will run */
-    accepted: number;
-    /** The key was already used for the same request */
-    duplicate: number;
-    /** The key was already used for a different request */
-    conflict: number;
-    /** Refused; `errors` says why */
-    rejected: number;
-  };
+  counts: ItemCounts;
   /** Jobs behind its accepted and duplicate items, by state */
-  jobs: {
-    /**
-     * Waits for its `run_at`, or for its next attempt
-     * @min 0
-     */
-    scheduled: number;
-    /**
-     * May run as soon as windows and slots allow
-     * @min 0
-     */
-    ready: number;
-    /**
-     * A worker has it
-     * @min 0
-     */
-    running: number;
-    /**
-     * Done
-     * @min 0
-     */
-    succeeded: number;
-    /**
-     * Ended without success
-     * @min 0
-     */
-    failed: number;
-    /**
-     * A person has to decide
-     * @min 0
-     */
-    held: number;
-    /**
-     * Cancelled by a person
-     * @min 0
-     */
-    cancelled: number;
-    /**
-     * `expires_at` passed before a start
-     * @min 0
-     */
-    expired: number;
-  };
+  jobs: JobCounts;
   /**
    * Succeeded jobs whose response looks like an error. `/failures` lists them in groups
    * @min 0
@@ -2483,116 +1745,7 @@ export interface FailureGroup {
   /** Some of the jobs were cancelled after a call that may have taken effect, and a retry can apply them twice. Absent: false */
   cancelled_in_doubt?: boolean;
   /** The response states a rate limit or has a Retry-After. Or many jobs failed with this 4xx status while others succeeded, and the message names no other cause. If that is how the API refuses calls that come too soon, add this rule to the upstream. For the challenge of a bot filter, it is a `stop` rule. null: nothing suggests a rule */
-  rule: {
-    /** The method of the request, or a list of methods. A lookup, a poll and `probe_path` use GET */
-    method?:
-      | "GET"
-      | "POST"
-      | "PUT"
-      | "PATCH"
-      | "DELETE"
-      | "HEAD"
-      | "OPTIONS"
-      | ("GET" | "POST" | "PUT" | "PATCH" | "DELETE" | "HEAD" | "OPTIONS")[];
-    /** A status, a class such as `"5xx"`, or a list of them */
-    status?: (number | string) | (number | string)[];
-    /** Values by header name. `*` at the end of a value matches any remainder */
-    header?: Partial<Record<string, string>>;
-    /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-    body?: Partial<
-      Record<
-        string,
-        | string
-        | number
-        | boolean
-        | null
-        | {
-            /** Whether the value is missing, null, `""`, `[]` or `{}` */
-            empty: boolean;
-          }
-      >
-    >;
-    /**
-     * A text in the body, in the same letter case. The body need not be JSON
-     * @minLength 1
-     * @maxLength 1000
-     */
-    contains?: string;
-    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
-    then:
-      | "success"
-      | "fail"
-      | "retry"
-      | "unavailable"
-      | "throttle"
-      | "stop"
-      | "hold"
-      | "follow";
-    /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
-    follow?: {
-      /**
-       * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
-       * @maxLength 2000
-       */
-      get: string;
-      /**
-       * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
-       * @min 0.01
-       * @max 86400
-       * @default 1
-       */
-      every_s: number;
-      /**
-       * If a poll after so many seconds does not decide, the job is held
-       * @exclusiveMin 0
-       * @max 2592000
-       * @default 3600
-       */
-      for_s: number;
-      /**
-       * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
-       * @maxItems 50
-       */
-      rules: {
-        /** A status, a class such as `"5xx"`, or a list of them */
-        status?: (number | string) | (number | string)[];
-        /** Values by header name. `*` at the end of a value matches any remainder */
-        header?: Partial<Record<string, string>>;
-        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-        body?: Partial<
-          Record<
-            string,
-            | string
-            | number
-            | boolean
-            | null
-            | {
-                /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                empty: boolean;
-              }
-          >
-        >;
-        /**
-         * A text in the body, in the same letter case. The body need not be JSON
-         * @minLength 1
-         * @maxLength 1000
-         */
-        contains?: string;
-        /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
-        then: "success" | "fail" | "hold" | "retry";
-      }[];
-    };
-    /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
-    retry_after?: number | string;
-    /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
-    retry_after_ms?: number | string;
-    /**
-     * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
-     * @min 1
-     * @max 900
-     */
-    probe_s?: number;
-  } | null;
+  rule: Rule | null;
 }
 
 /** Failures by cause */
@@ -2648,19 +1801,7 @@ export interface HeldBy {
     /** Values by header name. `*` at the end of a value matches any remainder */
     header?: Partial<Record<string, string>>;
     /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-    body?: Partial<
-      Record<
-        string,
-        | string
-        | number
-        | boolean
-        | null
-        | {
-            /** Whether the value is missing, null, `""`, `[]` or `{}` */
-            empty: boolean;
-          }
-      >
-    >;
+    body?: Partial<Record<string, ExpectedValue>>;
     /**
      * A text in the body, in the same letter case. The body need not be JSON
      * @minLength 1
@@ -2678,59 +1819,7 @@ export interface HeldBy {
       | "hold"
       | "follow";
     /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
-    follow?: {
-      /**
-       * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
-       * @maxLength 2000
-       */
-      get: string;
-      /**
-       * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
-       * @min 0.01
-       * @max 86400
-       * @default 1
-       */
-      every_s: number;
-      /**
-       * If a poll after so many seconds does not decide, the job is held
-       * @exclusiveMin 0
-       * @max 2592000
-       * @default 3600
-       */
-      for_s: number;
-      /**
-       * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
-       * @maxItems 50
-       */
-      rules: {
-        /** A status, a class such as `"5xx"`, or a list of them */
-        status?: (number | string) | (number | string)[];
-        /** Values by header name. `*` at the end of a value matches any remainder */
-        header?: Partial<Record<string, string>>;
-        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-        body?: Partial<
-          Record<
-            string,
-            | string
-            | number
-            | boolean
-            | null
-            | {
-                /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                empty: boolean;
-              }
-          >
-        >;
-        /**
-         * A text in the body, in the same letter case. The body need not be JSON
-         * @minLength 1
-         * @maxLength 1000
-         */
-        contains?: string;
-        /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
-        then: "success" | "fail" | "hold" | "retry";
-      }[];
-    };
+    follow?: Follow;
     /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
     retry_after?: number | string;
     /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
@@ -2844,39 +1933,7 @@ export interface History {
 }
 
 /** The call behind an accepted item */
-export interface Job {
-  /**
-   * Id of the job
-   * @format uuid
-   */
-  job_id: string;
-  /**
-   * The batch that created the job
-   * @format uuid
-   */
-  batch_id: string;
-  /** The key that identifies the call */
-  idempotency_key: string;
-  /** Who made the key */
-  key_source: "given" | "derived";
-  /** As given with the item that created the job; null: none was */
-  metadata: Record<string, unknown> | null;
-  /** As given with the item that created the job; null: none was */
-  label: string | null;
-  /** The queue it is in */
-  queue: string;
-  /** The upstream it calls */
-  upstream: string;
-  /** A label for counting quota, such as an account; null: none */
-  partition_key: string | null;
-  /** The record that the call changes; null: the job keeps no order */
-  ordering_key: string | null;
-  /** The call carries the whole new value of its record */
-  supersede: boolean;
-  /** HTTP method of the call */
-  method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
-  /** Path of the call, after the base URL of the upstream */
-  path: string;
+export interface Job extends Omit<JobSummary, "response"> {
   /** The headers of the item. Values are masked, except for a few harmless headers */
   headers: Partial<Record<string, string>>;
   /** As it was written. Absent where there is none, or where it is `body_text` or `body_base64` */
@@ -2885,77 +1942,6 @@ export interface Job {
   body_text?: string;
   /** The body, where it was given as base64 */
   body_base64?: string;
-  /** Its state */
-  state:
-    | "scheduled"
-    | "ready"
-    | "running"
-    | "succeeded"
-    | "failed"
-    | "held"
-    | "cancelled"
-    | "expired";
-  /** Why it failed or is held. `following`: the API has accepted its call, and is working on it */
-  reason: string | null;
-  /** A finished call of the job, or of a job that it replaces, may have taken effect, and nothing has decided it. A cancel, an expiry or a dismissal does not end the doubt */
-  in_doubt: boolean;
-  /** Its retry polls its operation again, and does not repeat its call. Absent: false */
-  retry_polls?: boolean;
-  /** Higher first within a lane */
-  priority: number;
-  /** Units that the job uses from each rate limit that covers it */
-  cost: number;
-  /** Costs by rate limit that override `cost`, as submitted or estimated; null: none */
-  costs: Partial<Record<string, number>> | null;
-  /** Sent as `Sluice-Payload-Version`; null: none */
-  payload_version: string | null;
-  /** As given with the batch; null: none was */
-  correlation_id: string | null;
-  /**
-   * Not before this time; null: at once
-   * @format date-time
-   */
-  run_at: string | null;
-  /**
-   * Not started after this time; null: no such time
-   * @format date-time
-   */
-  expires_at: string | null;
-  /**
-   * When it may run next; null where it runs, has ended, is held or paused
-   * @format date-time
-   */
-  next_eligible_at: string | null;
-  /**
-   * Set while the job runs
-   * @format date-time
-   */
-  lease_expires_at: string | null;
-  /** The job's own, else the upstream's */
-  max_attempts: number | null;
-  /** Attempts spent; throttled answers spend none. With `retry.for_s`, it can exceed `max_attempts` */
-  attempts_used: number;
-  /** Throttled answers, which spend no attempt */
-  throttles: number;
-  /**
-   * When the first call began that may have had an effect; null: no such call has ended
-   * @format date-time
-   */
-  first_sent_at: string | null;
-  /**
-   * When its first failed call began; null: none has failed, or the job is held or has ended
-   * @format date-time
-   */
-  failing_since: string | null;
-  /**
-   * `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count
-   * @format date-time
-   */
-  gives_up_at: string | null;
-  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
-  evidence: "response" | "receipt" | "reconciled" | null;
-  /** The job has succeeded, but its response looks like an error; else null */
-  suspect: Suspect | null;
   /** The answer that ended it */
   response: {
     /** HTTP status of the answer */
@@ -2970,57 +1956,6 @@ export interface Job {
     sha256: string | null;
     /** The upstream's own message: a member such as `/error/message`, and up to three listed errors with their fields, else the answer's first 200 characters; null: there was none */
     message: string | null;
-  } | null;
-  /**
-   * When it was stored
-   * @format date-time
-   */
-  created_at: string;
-  /**
-   * When it ended; null: it has not
-   * @format date-time
-   */
-  ended_at: string | null;
-  /**
-   * When a person dismissed the job. It is then no longer a dead letter. null: not dismissed
-   * @format date-time
-   */
-  dismissed_at: string | null;
-  /**
-   * When the request and the answers of the job were erased; null: they were not
-   * @format date-time
-   */
-  erased_at: string | null;
-  /**
-   * The job that was submitted in its place (`replaces`); this one is never sent again. null: none
-   * @format uuid
-   */
-  replaced_by: string | null;
-  /**
-   * The job with a newer value that has cancelled this one; null: none
-   * @format uuid
-   */
-  superseded_by: string | null;
-  /** The job has not succeeded, and a retry is refused because a later job of its ordering key is running or may have taken effect. false for a replaced or superseded job */
-  overtaken: boolean;
-  /**
-   * That later job; null: there is none, or retention has deleted it
-   * @format uuid
-   */
-  overtaken_by: string | null;
-  /** Its last attempt that has ended; null: none has */
-  last_call: {
-    /** HTTP status of the response; null: there was none */
-    status: number | null;
-    /** From sending the request to the end of the attempt; null: it was not sent, or the time is unknown */
-    duration_ms: number | null;
-    /**
-     * When the attempt ended
-     * @format date-time
-     */
-    ended_at: string;
-    /** The API's own id of the request, from a response header whose name ends with `request-id`; null: none is stored */
-    request_id: string | null;
   } | null;
   /** The value of its idempotency header, only while its upstream has `key_format`. If its latest call was a pack, this is the pack's key */
   outbound_key?: string;
@@ -3391,92 +2326,7 @@ export interface JobsChanged {
 }
 
 /** Which jobs to erase */
-export interface JobsErasureInput {
-  /** The filters of `GET /v1/jobs`. A job must pass them all. At least one is required */
-  filter: {
-    /**
-     * Only jobs whose id ends with these 8 digits, with or without `#`
-     * @pattern ^#?[0-9a-fA-F]{8}$
-     */
-    short_id?: string;
-    /** Only jobs in this state */
-    state?:
-      | "scheduled"
-      | "ready"
-      | "running"
-      | "succeeded"
-      | "failed"
-      | "held"
-      | "cancelled"
-      | "expired";
-    /** Only jobs with this `reason`, such as `attempts_exhausted` */
-    reason?: string;
-    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice */
-    in_doubt?: boolean;
-    /** Only jobs of this queue */
-    queue?: string;
-    /** Only jobs of this upstream */
-    upstream?: string;
-    /**
-     * Only jobs that this batch created
-     * @format uuid
-     */
-    batch_id?: string;
-    /** Only jobs with this key. Several jobs match if the key expired and was used again */
-    idempotency_key?: string;
-    /** Only jobs of batches with this correlation id */
-    correlation_id?: string;
-    /**
-     * Only jobs whose last call got this HTTP status
-     * @min 100
-     * @max 599
-     */
-    status?: number;
-    /** Only jobs with this partition key */
-    partition_key?: string;
-    /**
-     * Only jobs whose `path` contains this text. Case matters, and no character is a wildcard
-     * @minLength 1
-     */
-    path_contains?: string;
-    /** Only jobs with this ordering key */
-    ordering_key?: string;
-    /** Only jobs whose `metadata` has all members of this object, which has at most 4,096 characters as JSON. For a number above 2^53, give it as JSON text */
-    metadata?: Partial<Record<string, unknown>> | string;
-    /**
-     * Only the jobs of this pack, as `pack_id` of an attempt names it
-     * @format uuid
-     */
-    pack_id?: string;
-    /**
-     * Only jobs created at or after this time, such as `2026-12-01T00:00:00Z`
-     * @format date-time
-     */
-    since?: string;
-    /**
-     * Only jobs created before this time
-     * @format date-time
-     */
-    until?: string;
-    /**
-     * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
-     * @format date-time
-     */
-    ended_since?: string;
-    /**
-     * Only jobs that ended or became held before this time
-     * @format date-time
-     */
-    ended_until?: string;
-  };
-  /**
-   * Only count
-   * @default false
-   */
-  dry_run?: boolean;
-  /** `next_cursor` of the response before, for the same `filter` and `dry_run` */
-  cursor?: string | null;
-}
+export interface JobsErasureInput extends JobsActionInput {}
 
 /** Which jobs to retry */
 export interface JobsRetryInput {
@@ -3561,64 +2411,7 @@ export interface JobsRetryInput {
 }
 
 /** An account in a list */
-export interface ListedAccount {
-  /** Name of its upstream */
-  upstream: string;
-  /** The partition key of its items */
-  partition_key: string;
-  /**
-   * The only tenant whose items may name the account. Default: `default`, or the tenant of an application's key
-   * @default "default"
-   * @pattern ^[a-z0-9][a-z0-9._-]{0,62}$
-   */
-  tenant: string;
-  /**
-   * Replaces the upstream's; null: that of the upstream
-   * @format uri
-   * @default null
-   */
-  base_url: string | null;
-  /**
-   * Sent with every call, and replace the upstream's headers of the same names. Stored and shown as written
-   * @default {}
-   */
-  headers: Partial<Record<string, string>>;
-  /**
-   * The sizes that rate limits with `by_partition` have for this account, by their names
-   * @default {}
-   */
-  limits: Partial<
-    Record<
-      string,
-      {
-        /**
-         * Starts per period; 0 pauses the account. Default: that of the rate limit
-         * @min 0
-         * @max 2147483647
-         */
-        limit?: number;
-        /**
-         * For `token_bucket`: the size of the bucket. Default: that of the rate limit
-         * @min 0
-         * @max 2147483647
-         */
-        burst?: number;
-      }
-    >
-  >;
-  /** null: there are none */
-  credentials: CredentialsState | null;
-  /** `application`: a key with the scope `accounts`. `both`: an operator has changed its values since. In both cases, `${…}` is plain text, and calls get none of the upstream's headers, credentials or client certificate. Absent: an operator */
-  written_by?: "application" | "both";
-  /** A config file that has a `revision` overwrites it only with a higher one */
-  revision: number;
-  /**
-   * When it was last changed
-   * @format date-time
-   */
-  updated_at: string;
-  /** For people: how this change can do harm, and the cure. Only in the response to a PUT, PATCH, pause or resume */
-  warnings?: string[];
+export interface ListedAccount extends Account {
   /** Why the account cannot send; null: it can. Only with the parameter `trouble` or `order=troubled_first` */
   trouble?: {
     /** `refused`: the token endpoint has refused the grant or the credentials. `stopped`: the API refuses its calls. `no_token`: the token endpoint fails, and Sluice tries again while jobs wait. `outage`: the API is down for the account or its host, and no call has succeeded since. `blocked`: a held job blocks its FIFO lane. `failing`: a job has spent its attempts and is still tried, and no call of the account has succeeded since */
@@ -3721,86 +2514,9 @@ export interface Me {
 }
 
 /** The body of the callback for a batch whose jobs have begun to wait for a person */
-export interface NeedsActionCallback {
+export interface NeedsActionCallback extends Omit<EndedCallback, "event" | "suspects"> {
   /** Why Sluice calls */
   event: "needs_action";
-  /**
-   * Id of the batch
-   * @format uuid
-   */
-  batch_id: string;
-  /** The tenant of the batch; absent: the tenant `default` */
-  tenant?: string;
-  /** `incomplete`: the stream has not ended, so more items may come. `completed`: all jobs have ended, and the `conclusion` of a poll says whether all went well; a `held` job has not ended. `cancelled`: the batch was cancelled, and none of the jobs that it created is scheduled, ready or running */
-  status: "incomplete" | "processing" | "completed" | "cancelled";
-  /**
-   * When it was stored
-   * @format date-time
-   */
-  created_at: string;
-  /**
-   * When the last of its jobs ended
-   * @format date-time
-   */
-  completed_at: string | null;
-  /** As given with the batch; null: none was */
-  correlation_id: string | null;
-  /** Items by verdict */
-  counts: {
-    /** All of them */
-    total: number;
-    /** Stored; they will run */
-    accepted: number;
-    /** The key was already used for the same request */
-    duplicate: number;
-    /** The key was already used for a different request */
-    conflict: number;
-    /** Refused; `errors` says why */
-    rejected: number;
-  };
-  /** Jobs behind its accepted and duplicate items, by state */
-  jobs: {
-    /**
-     * Waits for its `run_at`, or for its next attempt
-     * @min 0
-     */
-    scheduled: number;
-    /**
-     * May run as soon as windows and slots allow
-     * @min 0
-     */
-    ready: number;
-    /**
-     * A worker has it
-     * @min 0
-     */
-    running: number;
-    /**
-     * Done
-     * @min 0
-     */
-    succeeded: number;
-    /**
-     * Ended without success
-     * @min 0
-     */
-    failed: number;
-    /**
-     * A person has to decide
-     * @min 0
-     */
-    held: number;
-    /**
-     * Cancelled by a person
-     * @min 0
-     */
-    cancelled: number;
-    /**
-     * `expires_at` passed before a start
-     * @min 0
-     */
-    expired: number;
-  };
   /** Why jobs of the batch wait for a person now, the new causes first */
   causes: {
     /** `stopped`: the API refuses the calls of a lane. `needs_consent`: the token endpoint has refused the grant or the credentials. `held`: a person must retry or dismiss jobs */
@@ -3826,23 +2542,7 @@ export interface NeedsActionCallback {
 }
 
 /** A key that was just made; `key` is shown this once */
-export interface NewApiKey {
-  /**
-   * Names the key in the log (`key_id`), in its batches (`api_key_id`) and in this API; it is no secret
-   * @format uuid
-   */
-  id: string;
-  /** As it was given */
-  name: string;
-  /** Whose batches, jobs, keys and receipts it works on; a tenant sees only its own. Same syntax as names of definitions */
-  tenant: string;
-  /** The permissions of the key. No scope implies another. `submit`: submit and manage jobs, also by receipts; `read`: read batches and jobs, and in the tenant `default` also `/metrics`; `receipts`: only put receipts; `admin`: everything under `/admin`; `accounts`: manage the accounts of its tenant; `erase`: erase jobs */
-  scopes: ("submit" | "read" | "receipts" | "admin" | "accounts" | "erase")[];
-  /**
-   * When it was made
-   * @format date-time
-   */
-  created_at: string;
+export interface NewApiKey extends ApiKey {
   /** Send it as `Authorization: Bearer …`. Shown this once: only its hash is kept */
   key: string;
 }
@@ -4200,14 +2900,7 @@ export interface Problem {
   /** Stable, for programs */
   code: string;
   /** The errors in the request, at most 100 */
-  errors: {
-    /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
-    pointer?: string;
-    /** Stable, for programs */
-    code: string;
-    /** For people */
-    message: string;
-  }[];
+  errors: ItemError[];
   /** Names this request in the log */
   request_id: string;
   /** With a 409: the state of the job or batch that prevents the action. With `upstream_unavailable`: `stopped`, `paused` or `unreachable` */
@@ -4260,17 +2953,7 @@ export interface Queue {
    */
   updated_at: string;
   /** Who has paused it, and why; null: it is not paused, or unknown */
-  pause: {
-    /**
-     * Since when
-     * @format date-time
-     */
-    at: string;
-    /** Name of the API key, or `config file`; null: a request without a key */
-    by: string | null;
-    /** As it was given; null: none was */
-    reason: string | null;
-  } | null;
+  pause: Pause | null;
   /** For people: how this change can do harm, and the cure. Only in the response to a PUT, PATCH, pause or resume */
   warnings?: string[];
 }
@@ -4731,17 +3414,7 @@ export interface RateWindow {
   /** How long an admission may be used */
   permit_ms: number;
   /** Who has paused it, and why; null: it is not paused, or unknown */
-  pause: {
-    /**
-     * Since when
-     * @format date-time
-     */
-    at: string;
-    /** Name of the API key, or `config file`; null: a request without a key */
-    by: string | null;
-    /** As it was given; null: none was */
-    reason: string | null;
-  } | null;
+  pause: Pause | null;
   /** The last period, step by step. Present only when you read a single window of a `sliding_window` */
   history?: {
     /**
@@ -4903,69 +3576,7 @@ export interface Receipt {
 }
 
 /** Which dead letters to retry: either `filter` or `job_ids` */
-export interface RedriveInput {
-  /** All dead letters that match. Without a filter, or with an empty one, `all` must be true */
-  filter?: {
-    /** Only jobs in this state */
-    state?: "failed" | "held";
-    /** Only jobs with this `reason`, as `attempts_exhausted` or `outcome_unknown` */
-    reason?: string;
-    /** Only jobs of this upstream */
-    upstream?: string;
-    /** Only jobs of this queue */
-    queue?: string;
-    /**
-     * Only jobs that this batch created
-     * @format uuid
-     */
-    batch_id?: string;
-    /**
-     * Only the jobs of this pack, as `pack_id` of an attempt names it
-     * @format uuid
-     */
-    pack_id?: string;
-    /**
-     * Only jobs that ended or became held at or after this time, such as `2026-12-01T12:00:00Z`
-     * @format date-time
-     */
-    ended_since?: string;
-    /**
-     * Only jobs that ended or became held before this time
-     * @format date-time
-     */
-    ended_until?: string;
-    /**
-     * Only jobs whose last response had this HTTP status
-     * @min 100
-     * @max 999
-     */
-    status?: number;
-    /** Only jobs with this `in_doubt`. A retry with true can apply their calls twice */
-    in_doubt?: boolean;
-    /**
-     * Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now
-     * @format uuid
-     */
-    like_job?: string;
-    /** Only jobs whose retry under the same key is proven to apply no call twice. It skips a job behind another dead letter of its ordering key, or behind an unsafe one of its FIFO lane. It takes a held pack only together with `pack_id` */
-    safe_to_retry?: true;
-  };
-  /**
-   * These jobs, if they are dead letters
-   * @maxItems 10000
-   * @minItems 1
-   */
-  job_ids?: string[];
-  /**
-   * Selects all dead letters, if there is no filter
-   * @default false
-   */
-  all?: boolean;
-  /**
-   * Only count
-   * @default false
-   */
-  dry_run?: boolean;
+export interface RedriveInput extends DismissDeadLettersInput {
   /** Let the upstream's `lookups` decide: a found record ends the job, a proven absence sends its call, and any other result holds it. Takes only jobs in doubt that get a lookup */
   look_only?: boolean;
   /**
@@ -5095,38 +3706,7 @@ export interface ResultPage {
 }
 
 /** Which calls wrote a result table. The client makes and compares the digests */
-export interface RunRecord {
-  /**
-   * Digest of the origin or upstream, and the account
-   * @pattern ^[0-9a-f]{12}$
-   */
-  destination: string;
-  /**
-   * Digest of the method and the path template
-   * @pattern ^[0-9a-f]{12}$
-   */
-  operation: string;
-  /**
-   * Digest of the name of the output
-   * @pattern ^[0-9a-f]{12}$
-   */
-  name: string;
-  /**
-   * Digests of the column names of the output
-   * @maxItems 200
-   */
-  header: string[];
-  /**
-   * The column in which the run wrote its states
-   * @pattern ^[0-9a-f]{12}$
-   */
-  state: string;
-  /**
-   * The columns that have values from its answers
-   * @maxItems 200
-   */
-  added: string[];
-}
+export interface RunRecord extends RunRecordInput {}
 
 /** Which calls wrote a result table. The client makes and compares the digests */
 export interface RunRecordInput {
@@ -5377,14 +3957,7 @@ export type StreamAnswer =
         | "ordering_key"
       )[];
       /** The errors; empty or absent if there are none */
-      errors?: {
-        /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
-        pointer?: string;
-        /** Stable, for programs */
-        code: string;
-        /** For people */
-        message: string;
-      }[];
+      errors?: ItemError[];
       /** The line was stored before; this is its first verdict again */
       replayed?: true;
       /** Never sent. A stream has it in `Sluice-Batch-Id` */
@@ -5551,19 +4124,7 @@ export interface SuspectGroup {
     /** Values by header name. `*` at the end of a value matches any remainder */
     header?: Partial<Record<string, string>>;
     /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-    body?: Partial<
-      Record<
-        string,
-        | string
-        | number
-        | boolean
-        | null
-        | {
-            /** Whether the value is missing, null, `""`, `[]` or `{}` */
-            empty: boolean;
-          }
-      >
-    >;
+    body?: Partial<Record<string, ExpectedValue>>;
     /**
      * A text in the body, in the same letter case. The body need not be JSON
      * @minLength 1
@@ -5581,59 +4142,7 @@ export interface SuspectGroup {
       | "hold"
       | "follow";
     /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
-    follow?: {
-      /**
-       * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
-       * @maxLength 2000
-       */
-      get: string;
-      /**
-       * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
-       * @min 0.01
-       * @max 86400
-       * @default 1
-       */
-      every_s: number;
-      /**
-       * If a poll after so many seconds does not decide, the job is held
-       * @exclusiveMin 0
-       * @max 2592000
-       * @default 3600
-       */
-      for_s: number;
-      /**
-       * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
-       * @maxItems 50
-       */
-      rules: {
-        /** A status, a class such as `"5xx"`, or a list of them */
-        status?: (number | string) | (number | string)[];
-        /** Values by header name. `*` at the end of a value matches any remainder */
-        header?: Partial<Record<string, string>>;
-        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-        body?: Partial<
-          Record<
-            string,
-            | string
-            | number
-            | boolean
-            | null
-            | {
-                /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                empty: boolean;
-              }
-          >
-        >;
-        /**
-         * A text in the body, in the same letter case. The body need not be JSON
-         * @minLength 1
-         * @maxLength 1000
-         */
-        contains?: string;
-        /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
-        then: "success" | "fail" | "hold" | "retry";
-      }[];
-    };
+    follow?: Follow;
     /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
     retry_after?: number | string;
     /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
@@ -5787,116 +4296,7 @@ export interface Upstream {
    * @maxItems 50
    * @default []
    */
-  rules: {
-    /** The method of the request, or a list of methods. A lookup, a poll and `probe_path` use GET */
-    method?:
-      | "GET"
-      | "POST"
-      | "PUT"
-      | "PATCH"
-      | "DELETE"
-      | "HEAD"
-      | "OPTIONS"
-      | ("GET" | "POST" | "PUT" | "PATCH" | "DELETE" | "HEAD" | "OPTIONS")[];
-    /** A status, a class such as `"5xx"`, or a list of them */
-    status?: (number | string) | (number | string)[];
-    /** Values by header name. `*` at the end of a value matches any remainder */
-    header?: Partial<Record<string, string>>;
-    /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-    body?: Partial<
-      Record<
-        string,
-        | string
-        | number
-        | boolean
-        | null
-        | {
-            /** Whether the value is missing, null, `""`, `[]` or `{}` */
-            empty: boolean;
-          }
-      >
-    >;
-    /**
-     * A text in the body, in the same letter case. The body need not be JSON
-     * @minLength 1
-     * @maxLength 1000
-     */
-    contains?: string;
-    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
-    then:
-      | "success"
-      | "fail"
-      | "retry"
-      | "unavailable"
-      | "throttle"
-      | "stop"
-      | "hold"
-      | "follow";
-    /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
-    follow?: {
-      /**
-       * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
-       * @maxLength 2000
-       */
-      get: string;
-      /**
-       * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
-       * @min 0.01
-       * @max 86400
-       * @default 1
-       */
-      every_s: number;
-      /**
-       * If a poll after so many seconds does not decide, the job is held
-       * @exclusiveMin 0
-       * @max 2592000
-       * @default 3600
-       */
-      for_s: number;
-      /**
-       * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
-       * @maxItems 50
-       */
-      rules: {
-        /** A status, a class such as `"5xx"`, or a list of them */
-        status?: (number | string) | (number | string)[];
-        /** Values by header name. `*` at the end of a value matches any remainder */
-        header?: Partial<Record<string, string>>;
-        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-        body?: Partial<
-          Record<
-            string,
-            | string
-            | number
-            | boolean
-            | null
-            | {
-                /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                empty: boolean;
-              }
-          >
-        >;
-        /**
-         * A text in the body, in the same letter case. The body need not be JSON
-         * @minLength 1
-         * @maxLength 1000
-         */
-        contains?: string;
-        /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
-        then: "success" | "fail" | "hold" | "retry";
-      }[];
-    };
-    /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
-    retry_after?: number | string;
-    /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
-    retry_after_ms?: number | string;
-    /**
-     * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
-     * @min 1
-     * @max 900
-     */
-    probe_s?: number;
-  }[];
+  rules: Rule[];
   /**
    * Bulk endpoints. Sluice joins waiting jobs for one of them into one call, and gives each job its own result
    * @maxItems 50
@@ -5992,19 +4392,7 @@ export interface Upstream {
        */
       rules?: {
         /** Conditions on one element, as in a rule of the upstream */
-        body: Partial<
-          Record<
-            string,
-            | string
-            | number
-            | boolean
-            | null
-            | {
-                /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                empty: boolean;
-              }
-          >
-        >;
+        body: Partial<Record<string, ExpectedValue>>;
         /** What an element that meets all conditions means */
         then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
         /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
@@ -6070,19 +4458,7 @@ export interface Upstream {
      */
     path: string;
     /** Conditions on the job's body, as in a rule. Use them if one path both creates and updates */
-    body?: Partial<
-      Record<
-        string,
-        | string
-        | number
-        | boolean
-        | null
-        | {
-            /** Whether the value is missing, null, `""`, `[]` or `{}` */
-            empty: boolean;
-          }
-      >
-    >;
+    body?: Partial<Record<string, ExpectedValue>>;
     /**
      * Points to the unique reference of the record in the job's body
      * @maxLength 512
@@ -6112,19 +4488,7 @@ export interface Upstream {
      */
     rules?: {
       /** Conditions on the record, as in a rule of the upstream */
-      body?: Partial<
-        Record<
-          string,
-          | string
-          | number
-          | boolean
-          | null
-          | {
-              /** Whether the value is missing, null, `""`, `[]` or `{}` */
-              empty: boolean;
-            }
-        >
-      >;
+      body?: Partial<Record<string, ExpectedValue>>;
       /** What a record that meets all conditions means for its job */
       then: "success" | "fail" | "hold";
     }[];
@@ -6150,68 +4514,12 @@ export interface Upstream {
      * @minItems 1
      * @default [200]
      */
-    applied_when: (
-      | number
-      | {
-          /** A status, a class such as `"5xx"`, or a list of them */
-          status?: (number | string) | (number | string)[];
-          /** Values by header name. `*` at the end of a value matches any remainder */
-          header?: Partial<Record<string, string>>;
-          /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-          body?: Partial<
-            Record<
-              string,
-              | string
-              | number
-              | boolean
-              | null
-              | {
-                  /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                  empty: boolean;
-                }
-            >
-          >;
-          /**
-           * A text in the body, in the same letter case. The body need not be JSON
-           * @minLength 1
-           * @maxLength 1000
-           */
-          contains?: string;
-        }
-    )[];
+    applied_when: ReconcileMatch[];
     /**
      * Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. List only what proves that, because a search can lag. The conditions of both lists are tried before their bare statuses
      * @default []
      */
-    absent_when: (
-      | number
-      | {
-          /** A status, a class such as `"5xx"`, or a list of them */
-          status?: (number | string) | (number | string)[];
-          /** Values by header name. `*` at the end of a value matches any remainder */
-          header?: Partial<Record<string, string>>;
-          /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-          body?: Partial<
-            Record<
-              string,
-              | string
-              | number
-              | boolean
-              | null
-              | {
-                  /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                  empty: boolean;
-                }
-            >
-          >;
-          /**
-           * A text in the body, in the same letter case. The body need not be JSON
-           * @minLength 1
-           * @maxLength 1000
-           */
-          contains?: string;
-        }
-    )[];
+    absent_when: ReconcileMatch[];
   } | null;
   /**
    * `auto`: if the API refuses calls for which the limits had room, Sluice spreads the calls evenly, at the highest rate that the API accepts. `even`: also spreads them from the first call on, at the rate of the tightest limit of a minute or less. With both, an API that becomes slow gets fewer calls at once. `off`: only limits and cooldowns apply
@@ -6354,17 +4662,7 @@ export interface Upstream {
   /** The state of an upstream, a limit or a batch, with its cause. All routes compute it by one rule */
   condition: Condition;
   /** Who has paused it, and why; null: it is not paused, or unknown */
-  pause: {
-    /**
-     * Since when
-     * @format date-time
-     */
-    at: string;
-    /** Name of the API key, or `config file`; null: a request without a key */
-    by: string | null;
-    /** As it was given; null: none was */
-    reason: string | null;
-  } | null;
+  pause: Pause | null;
   /** Current cooldowns after a 429 or 503, for the whole upstream or for a partition */
   cooldowns: Cooldown[];
   /** Current paces, for the whole upstream or for a partition, at most 1,000 */
@@ -6500,241 +4798,12 @@ export interface UpstreamDefinitionInput {
    * @maxItems 50
    * @default []
    */
-  rules?: {
-    /** The method of the request, or a list of methods. A lookup, a poll and `probe_path` use GET */
-    method?:
-      | "GET"
-      | "POST"
-      | "PUT"
-      | "PATCH"
-      | "DELETE"
-      | "HEAD"
-      | "OPTIONS"
-      | ("GET" | "POST" | "PUT" | "PATCH" | "DELETE" | "HEAD" | "OPTIONS")[];
-    /** A status, a class such as `"5xx"`, or a list of them */
-    status?: (number | string) | (number | string)[];
-    /** Values by header name. `*` at the end of a value matches any remainder */
-    header?: Partial<Record<string, string>>;
-    /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-    body?: Partial<
-      Record<
-        string,
-        | string
-        | number
-        | boolean
-        | null
-        | {
-            /** Whether the value is missing, null, `""`, `[]` or `{}` */
-            empty: boolean;
-          }
-      >
-    >;
-    /**
-     * A text in the body, in the same letter case. The body need not be JSON
-     * @minLength 1
-     * @maxLength 1000
-     */
-    contains?: string;
-    /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
-    then:
-      | "success"
-      | "fail"
-      | "retry"
-      | "unavailable"
-      | "throttle"
-      | "stop"
-      | "hold"
-      | "follow";
-    /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
-    follow?: {
-      /**
-       * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
-       * @maxLength 2000
-       */
-      get: string;
-      /**
-       * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
-       * @min 0.01
-       * @max 86400
-       * @default 1
-       */
-      every_s?: number;
-      /**
-       * If a poll after so many seconds does not decide, the job is held
-       * @exclusiveMin 0
-       * @max 2592000
-       * @default 3600
-       */
-      for_s?: number;
-      /**
-       * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
-       * @maxItems 50
-       */
-      rules: {
-        /** A status, a class such as `"5xx"`, or a list of them */
-        status?: (number | string) | (number | string)[];
-        /** Values by header name. `*` at the end of a value matches any remainder */
-        header?: Partial<Record<string, string>>;
-        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-        body?: Partial<
-          Record<
-            string,
-            | string
-            | number
-            | boolean
-            | null
-            | {
-                /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                empty: boolean;
-              }
-          >
-        >;
-        /**
-         * A text in the body, in the same letter case. The body need not be JSON
-         * @minLength 1
-         * @maxLength 1000
-         */
-        contains?: string;
-        /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
-        then: "success" | "fail" | "hold" | "retry";
-      }[];
-    };
-    /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
-    retry_after?: number | string;
-    /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
-    retry_after_ms?: number | string;
-    /**
-     * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
-     * @min 1
-     * @max 900
-     */
-    probe_s?: number;
-  }[];
+  rules?: RuleInput[];
   /**
    * Bulk endpoints. Sluice joins waiting jobs for one of them into one call, and gives each job its own result
    * @maxItems 50
    */
-  packs?: {
-    /** The method of the bulk endpoint */
-    method: "POST" | "PUT" | "PATCH" | "DELETE";
-    /**
-     * The job's whole path, without its query. `*` matches any text within one segment
-     * @maxLength 200
-     * @pattern ^/[^?#\s]*$
-     */
-    path: string;
-    /**
-     * Points to the array in `body`; `""` is the whole body. A job can share a call if the array has one element
-     * @maxLength 512
-     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-     */
-    items: string;
-    /**
-     * The most elements in one call
-     * @min 1
-     * @max 2048
-     */
-    max_items: number;
-    /**
-     * The longest body of a call with several elements
-     * @min 1
-     * @max 16777216
-     * @default 1000000
-     */
-    max_bytes?: number;
-    /**
-     * Points to the text or number that identifies an element. No call has the same value twice
-     * @maxLength 512
-     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-     */
-    key?: string;
-    /** An item whose element has no value at `key` is an ordinary call. Default: it is rejected */
-    without_key?: "alone";
-    /**
-     * An element does no harm if the API gets it twice, as with an upsert
-     * @default false
-     */
-    repeatable?: boolean;
-    /**
-     * The statuses at which `results` decides. Default: any 2xx
-     * @maxItems 100
-     * @minItems 1
-     */
-    statuses?: number[];
-    /**
-     * The lists in the response that have the results of the elements
-     * @maxItems 10
-     * @default []
-     */
-    results?: {
-      /**
-       * Points to an array in the response. `""` is the whole body
-       * @maxLength 512
-       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-       */
-      list: string;
-      /**
-       * Points to the value in an element that repeats the job's `key`. A segment `*` matches any member or index
-       * @maxLength 512
-       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-       */
-      key?: string;
-      /**
-       * Points to the value in the job's element that `key` repeats. Default: the `key` of the entry
-       * @maxLength 512
-       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-       */
-      request_key?: string;
-      /**
-       * Points to the job's position in the request, from 0. Without `key` and `index`, an element has the position of its job
-       * @maxLength 512
-       * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-       */
-      index?: string;
-      /**
-       * For a list by position: pointers to values that a result repeats from its job's element. If a result has another job's value, all jobs are in doubt
-       * @maxItems 10
-       * @minItems 1
-       */
-      echoes?: string[];
-      /** What an element means. `retry`, `throttle` and `split` say that the API has not applied it. `split` sends it in a smaller pack, and fails a job that was alone */
-      then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
-      /**
-       * The first rule that matches wins over `then`
-       * @maxItems 20
-       */
-      rules?: {
-        /** Conditions on one element, as in a rule of the upstream */
-        body: Partial<
-          Record<
-            string,
-            | string
-            | number
-            | boolean
-            | null
-            | {
-                /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                empty: boolean;
-              }
-          >
-        >;
-        /** What an element that meets all conditions means */
-        then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
-        /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
-        retry_after?: number | string;
-        /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
-        retry_after_ms?: number | string;
-      }[];
-    }[];
-    /** A job that no list names succeeds. Default: it is in doubt */
-    unlisted?: "success";
-    /**
-     * Statuses with which the API refuses the whole call and applies nothing. Sluice then sends smaller packs, as it does after a 413
-     * @maxItems 100
-     * @default []
-     */
-    split_on?: number[];
-  }[];
+  packs?: PackInput[];
   /**
    * What to do when a call was sent and its answer never seen; null: hold for POST and PATCH without an idempotency header, else resend
    * @default null
@@ -6773,81 +4842,7 @@ export interface UpstreamDefinitionInput {
    * If a create may have taken effect, Sluice searches for its record instead of holding the job, and at a retry. The first entry that matches applies
    * @maxItems 50
    */
-  lookups?: {
-    /** The method of the calls that create a record */
-    method: "POST" | "PUT";
-    /**
-     * The job's whole path, without its query. `*` matches any text within one segment
-     * @maxLength 200
-     * @pattern ^/[^?#\s]*$
-     */
-    path: string;
-    /** Conditions on the job's body, as in a rule. Use them if one path both creates and updates */
-    body?: Partial<
-      Record<
-        string,
-        | string
-        | number
-        | boolean
-        | null
-        | {
-            /** Whether the value is missing, null, `""`, `[]` or `{}` */
-            empty: boolean;
-          }
-      >
-    >;
-    /**
-     * Points to the unique reference of the record in the job's body
-     * @maxLength 512
-     * @pattern ^(?:/(?:[^~/]|~[01])*)+$
-     */
-    key: string;
-    /**
-     * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, `{1}` is what the first `*` in `path` matched, and `{query:name}` is a parameter in the query of the call
-     * @maxLength 2000
-     */
-    get: string;
-    /**
-     * Points to the array of records in the response; `""` is the whole body. Default: the response is one record
-     * @maxLength 512
-     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-     */
-    list?: string;
-    /**
-     * Points to the reference in a record. Default: `key`
-     * @maxLength 512
-     * @pattern ^(?:/(?:[^~/]|~[01])*)+$
-     */
-    record_key?: string;
-    /**
-     * For an API that also stores failed or unfinished records. The first rule that matches the found record decides. If none matches, Sluice searches again. Default: any record is a success
-     * @maxItems 50
-     */
-    rules?: {
-      /** Conditions on the record, as in a rule of the upstream */
-      body?: Partial<
-        Record<
-          string,
-          | string
-          | number
-          | boolean
-          | null
-          | {
-              /** Whether the value is missing, null, `""`, `[]` or `{}` */
-              empty: boolean;
-            }
-        >
-      >;
-      /** What a record that meets all conditions means for its job */
-      then: "success" | "fail" | "hold";
-    }[];
-    /**
-     * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 300. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
-     * @min 0
-     * @max 2592000
-     */
-    absent_after_s?: number;
-  }[];
+  lookups?: LookupInput[];
   /**
    * The older form of `lookups`, which judges every call that no lookup matches. If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job
    * @default null
@@ -6863,68 +4858,12 @@ export interface UpstreamDefinitionInput {
      * @minItems 1
      * @default [200]
      */
-    applied_when?: (
-      | number
-      | {
-          /** A status, a class such as `"5xx"`, or a list of them */
-          status?: (number | string) | (number | string)[];
-          /** Values by header name. `*` at the end of a value matches any remainder */
-          header?: Partial<Record<string, string>>;
-          /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-          body?: Partial<
-            Record<
-              string,
-              | string
-              | number
-              | boolean
-              | null
-              | {
-                  /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                  empty: boolean;
-                }
-            >
-          >;
-          /**
-           * A text in the body, in the same letter case. The body need not be JSON
-           * @minLength 1
-           * @maxLength 1000
-           */
-          contains?: string;
-        }
-    )[];
+    applied_when?: ReconcileMatchInput[];
     /**
      * Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. List only what proves that, because a search can lag. The conditions of both lists are tried before their bare statuses
      * @default []
      */
-    absent_when?: (
-      | number
-      | {
-          /** A status, a class such as `"5xx"`, or a list of them */
-          status?: (number | string) | (number | string)[];
-          /** Values by header name. `*` at the end of a value matches any remainder */
-          header?: Partial<Record<string, string>>;
-          /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-          body?: Partial<
-            Record<
-              string,
-              | string
-              | number
-              | boolean
-              | null
-              | {
-                  /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                  empty: boolean;
-                }
-            >
-          >;
-          /**
-           * A text in the body, in the same letter case. The body need not be JSON
-           * @minLength 1
-           * @maxLength 1000
-           */
-          contains?: string;
-        }
-    )[];
+    absent_when?: ReconcileMatchInput[];
   } | null;
   /**
    * `auto`: if the API refuses calls for which the limits had room, Sluice spreads the calls evenly, at the highest rate that the API accepts. `even`: also spreads them from the first call on, at the rate of the tightest limit of a minute or less. With both, an API that becomes slow gets fewer calls at once. `off`: only limits and cooldowns apply
@@ -7138,253 +5077,12 @@ export interface UpstreamPatchInput {
    * Rules that override the usual meaning of a status. The first rule that matches decides
    * @maxItems 50
    */
-  rules?:
-    | {
-        /** The method of the request, or a list of methods. A lookup, a poll and `probe_path` use GET */
-        method?:
-          | "GET"
-          | "POST"
-          | "PUT"
-          | "PATCH"
-          | "DELETE"
-          | "HEAD"
-          | "OPTIONS"
-          | (
-              | "GET"
-              | "POST"
-              | "PUT"
-              | "PATCH"
-              | "DELETE"
-              | "HEAD"
-              | "OPTIONS"
-            )[];
-        /** A status, a class such as `"5xx"`, or a list of them */
-        status?: (number | string) | (number | string)[];
-        /** Values by header name. `*` at the end of a value matches any remainder */
-        header?: Partial<Record<string, string>>;
-        /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-        body?: Partial<
-          Record<
-            string,
-            | string
-            | number
-            | boolean
-            | null
-            | {
-                /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                empty: boolean;
-              }
-          >
-        >;
-        /**
-         * A text in the body, in the same letter case. The body need not be JSON
-         * @minLength 1
-         * @maxLength 1000
-         */
-        contains?: string;
-        /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
-        then:
-          | "success"
-          | "fail"
-          | "retry"
-          | "unavailable"
-          | "throttle"
-          | "stop"
-          | "hold"
-          | "follow";
-        /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
-        follow?: {
-          /**
-           * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
-           * @maxLength 2000
-           */
-          get: string;
-          /**
-           * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
-           * @min 0.01
-           * @max 86400
-           * @default 1
-           */
-          every_s?: number;
-          /**
-           * If a poll after so many seconds does not decide, the job is held
-           * @exclusiveMin 0
-           * @max 2592000
-           * @default 3600
-           */
-          for_s?: number;
-          /**
-           * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
-           * @maxItems 50
-           */
-          rules: {
-            /** A status, a class such as `"5xx"`, or a list of them */
-            status?: (number | string) | (number | string)[];
-            /** Values by header name. `*` at the end of a value matches any remainder */
-            header?: Partial<Record<string, string>>;
-            /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-            body?: Partial<
-              Record<
-                string,
-                | string
-                | number
-                | boolean
-                | null
-                | {
-                    /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                    empty: boolean;
-                  }
-              >
-            >;
-            /**
-             * A text in the body, in the same letter case. The body need not be JSON
-             * @minLength 1
-             * @maxLength 1000
-             */
-            contains?: string;
-            /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
-            then: "success" | "fail" | "hold" | "retry";
-          }[];
-        };
-        /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
-        retry_after?: number | string;
-        /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
-        retry_after_ms?: number | string;
-        /**
-         * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
-         * @min 1
-         * @max 900
-         */
-        probe_s?: number;
-      }[]
-    | null;
+  rules?: RuleInput[] | null;
   /**
    * Bulk endpoints. Sluice joins waiting jobs for one of them into one call, and gives each job its own result
    * @maxItems 50
    */
-  packs?:
-    | {
-        /** The method of the bulk endpoint */
-        method: "POST" | "PUT" | "PATCH" | "DELETE";
-        /**
-         * The job's whole path, without its query. `*` matches any text within one segment
-         * @maxLength 200
-         * @pattern ^/[^?#\s]*$
-         */
-        path: string;
-        /**
-         * Points to the array in `body`; `""` is the whole body. A job can share a call if the array has one element
-         * @maxLength 512
-         * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-         */
-        items: string;
-        /**
-         * The most elements in one call
-         * @min 1
-         * @max 2048
-         */
-        max_items: number;
-        /**
-         * The longest body of a call with several elements
-         * @min 1
-         * @max 16777216
-         * @default 1000000
-         */
-        max_bytes?: number;
-        /**
-         * Points to the text or number that identifies an element. No call has the same value twice
-         * @maxLength 512
-         * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-         */
-        key?: string;
-        /** An item whose element has no value at `key` is an ordinary call. Default: it is rejected */
-        without_key?: "alone";
-        /**
-         * An element does no harm if the API gets it twice, as with an upsert
-         * @default false
-         */
-        repeatable?: boolean;
-        /**
-         * The statuses at which `results` decides. Default: any 2xx
-         * @maxItems 100
-         * @minItems 1
-         */
-        statuses?: number[];
-        /**
-         * The lists in the response that have the results of the elements
-         * @maxItems 10
-         * @default []
-         */
-        results?: {
-          /**
-           * Points to an array in the response. `""` is the whole body
-           * @maxLength 512
-           * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-           */
-          list: string;
-          /**
-           * Points to the value in an element that repeats the job's `key`. A segment `*` matches any member or index
-           * @maxLength 512
-           * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-           */
-          key?: string;
-          /**
-           * Points to the value in the job's element that `key` repeats. Default: the `key` of the entry
-           * @maxLength 512
-           * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-           */
-          request_key?: string;
-          /**
-           * Points to the job's position in the request, from 0. Without `key` and `index`, an element has the position of its job
-           * @maxLength 512
-           * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-           */
-          index?: string;
-          /**
-           * For a list by position: pointers to values that a result repeats from its job's element. If a result has another job's value, all jobs are in doubt
-           * @maxItems 10
-           * @minItems 1
-           */
-          echoes?: string[];
-          /** What an element means. `retry`, `throttle` and `split` say that the API has not applied it. `split` sends it in a smaller pack, and fails a job that was alone */
-          then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
-          /**
-           * The first rule that matches wins over `then`
-           * @maxItems 20
-           */
-          rules?: {
-            /** Conditions on one element, as in a rule of the upstream */
-            body: Partial<
-              Record<
-                string,
-                | string
-                | number
-                | boolean
-                | null
-                | {
-                    /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                    empty: boolean;
-                  }
-              >
-            >;
-            /** What an element that meets all conditions means */
-            then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
-            /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
-            retry_after?: number | string;
-            /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
-            retry_after_ms?: number | string;
-          }[];
-        }[];
-        /** A job that no list names succeeds. Default: it is in doubt */
-        unlisted?: "success";
-        /**
-         * Statuses with which the API refuses the whole call and applies nothing. Sluice then sends smaller packs, as it does after a 413
-         * @maxItems 100
-         * @default []
-         */
-        split_on?: number[];
-      }[]
-    | null;
+  packs?: PackInput[] | null;
   /** What to do when a call was sent and its answer never seen; null: hold for POST and PATCH without an idempotency header, else resend */
   on_unknown?: "resend" | "hold" | null;
   /** Defines when failures (5xx, timeout, no connection) count as an outage. Sluice then stops calling until a probe succeeds, and refunds the attempts of the jobs; null: no outage detection. Default: {"failures":10,"within_s":30,"max_s":86400} */
@@ -7417,83 +5115,7 @@ export interface UpstreamPatchInput {
    * If a create may have taken effect, Sluice searches for its record instead of holding the job, and at a retry. The first entry that matches applies
    * @maxItems 50
    */
-  lookups?:
-    | {
-        /** The method of the calls that create a record */
-        method: "POST" | "PUT";
-        /**
-         * The job's whole path, without its query. `*` matches any text within one segment
-         * @maxLength 200
-         * @pattern ^/[^?#\s]*$
-         */
-        path: string;
-        /** Conditions on the job's body, as in a rule. Use them if one path both creates and updates */
-        body?: Partial<
-          Record<
-            string,
-            | string
-            | number
-            | boolean
-            | null
-            | {
-                /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                empty: boolean;
-              }
-          >
-        >;
-        /**
-         * Points to the unique reference of the record in the job's body
-         * @maxLength 512
-         * @pattern ^(?:/(?:[^~/]|~[01])*)+$
-         */
-        key: string;
-        /**
-         * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, `{1}` is what the first `*` in `path` matched, and `{query:name}` is a parameter in the query of the call
-         * @maxLength 2000
-         */
-        get: string;
-        /**
-         * Points to the array of records in the response; `""` is the whole body. Default: the response is one record
-         * @maxLength 512
-         * @pattern ^(?:/(?:[^~/]|~[01])*)*$
-         */
-        list?: string;
-        /**
-         * Points to the reference in a record. Default: `key`
-         * @maxLength 512
-         * @pattern ^(?:/(?:[^~/]|~[01])*)+$
-         */
-        record_key?: string;
-        /**
-         * For an API that also stores failed or unfinished records. The first rule that matches the found record decides. If none matches, Sluice searches again. Default: any record is a success
-         * @maxItems 50
-         */
-        rules?: {
-          /** Conditions on the record, as in a rule of the upstream */
-          body?: Partial<
-            Record<
-              string,
-              | string
-              | number
-              | boolean
-              | null
-              | {
-                  /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                  empty: boolean;
-                }
-            >
-          >;
-          /** What a record that meets all conditions means for its job */
-          then: "success" | "fail" | "hold";
-        }[];
-        /**
-         * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 300. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
-         * @min 0
-         * @max 2592000
-         */
-        absent_after_s?: number;
-      }[]
-    | null;
+  lookups?: LookupInput[] | null;
   /** The older form of `lookups`, which judges every call that no lookup matches. If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job */
   reconcile?: {
     /**
@@ -7505,69 +5127,9 @@ export interface UpstreamPatchInput {
      * Statuses, or conditions as in a rule, that mean the call took effect, so the job succeeds. A bare status does not match an empty JSON list
      * @minItems 1
      */
-    applied_when?:
-      | (
-          | number
-          | {
-              /** A status, a class such as `"5xx"`, or a list of them */
-              status?: (number | string) | (number | string)[];
-              /** Values by header name. `*` at the end of a value matches any remainder */
-              header?: Partial<Record<string, string>>;
-              /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-              body?: Partial<
-                Record<
-                  string,
-                  | string
-                  | number
-                  | boolean
-                  | null
-                  | {
-                      /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                      empty: boolean;
-                    }
-                >
-              >;
-              /**
-               * A text in the body, in the same letter case. The body need not be JSON
-               * @minLength 1
-               * @maxLength 1000
-               */
-              contains?: string;
-            }
-        )[]
-      | null;
+    applied_when?: ReconcileMatchInput[] | null;
     /** Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. List only what proves that, because a search can lag. The conditions of both lists are tried before their bare statuses */
-    absent_when?:
-      | (
-          | number
-          | {
-              /** A status, a class such as `"5xx"`, or a list of them */
-              status?: (number | string) | (number | string)[];
-              /** Values by header name. `*` at the end of a value matches any remainder */
-              header?: Partial<Record<string, string>>;
-              /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-              body?: Partial<
-                Record<
-                  string,
-                  | string
-                  | number
-                  | boolean
-                  | null
-                  | {
-                      /** Whether the value is missing, null, `""`, `[]` or `{}` */
-                      empty: boolean;
-                    }
-                >
-              >;
-              /**
-               * A text in the body, in the same letter case. The body need not be JSON
-               * @minLength 1
-               * @maxLength 1000
-               */
-              contains?: string;
-            }
-        )[]
-      | null;
+    absent_when?: ReconcileMatchInput[] | null;
   } | null;
   /** `auto`: if the API refuses calls for which the limits had room, Sluice spreads the calls evenly, at the highest rate that the API accepts. `even`: also spreads them from the first call on, at the rate of the tightest limit of a minute or less. With both, an API that becomes slow gets fewer calls at once. `off`: only limits and cooldowns apply */
   pace?: "auto" | "even" | "off" | null;
@@ -7662,276 +5224,7 @@ export interface UpstreamPatchInput {
   /** Calls may go to loopback, private, link-local and metadata addresses */
   allow_private_addresses?: boolean | null;
   /** null removes them */
-  credentials?:
-    | (
-        | {
-            /** A header with a fixed value */
-            type?: "header" | null;
-            /**
-             * The name of the header
-             * @minLength 1
-             * @maxLength 256
-             */
-            name?: string | null;
-            /**
-             * Its whole value, such as `Bearer …`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            value?: string | null;
-          }
-        | {
-            /** A fixed token in the Authorization header (RFC 6750) */
-            type?: "bearer" | null;
-            /**
-             * The token, without `Bearer`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            token?: string | null;
-          }
-        | {
-            /** A parameter of the URL with a fixed value */
-            type?: "query" | null;
-            /**
-             * The name of the parameter
-             * @minLength 1
-             * @maxLength 256
-             */
-            name?: string | null;
-            /**
-             * Its value, not percent-encoded
-             * @minLength 1
-             * @maxLength 8192
-             */
-            value?: string | null;
-          }
-        | {
-            /** HTTP Basic authentication (RFC 7617) */
-            type?: "basic" | null;
-            /**
-             * The user name, without a colon
-             * @maxLength 8192
-             */
-            username?: string | null;
-            /**
-             * The password; empty if the API takes its key as the user name
-             * @maxLength 8192
-             */
-            password?: string | null;
-          }
-        | {
-            /** Sluice fetches access tokens with the secret of a client */
-            type?: "oauth2_client_credentials" | null;
-            /**
-             * The token endpoint. The same addresses are allowed as for `base_url`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            token_url?: string | null;
-            /**
-             * The id of the OAuth client
-             * @minLength 1
-             * @maxLength 8192
-             */
-            client_id?: string | null;
-            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
-            client_auth?: "basic" | "body" | null;
-            /** The format of the body of the token request */
-            token_request?: "form" | "json" | null;
-            /** More parameters of the token request, such as `audience` */
-            params?: Partial<Record<string, string | null>> | null;
-            /**
-             * The header that carries the access token
-             * @minLength 1
-             * @maxLength 256
-             */
-            header?: string | null;
-            /**
-             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
-             * @maxLength 8192
-             */
-            prefix?: string | null;
-            /**
-             * The scopes to ask for, separated by spaces
-             * @maxLength 8192
-             */
-            scope?: string | null;
-            /**
-             * The secret of the OAuth client
-             * @minLength 1
-             * @maxLength 8192
-             */
-            client_secret?: string | null;
-          }
-        | {
-            /** Sluice fetches access tokens with a refresh token */
-            type?: "oauth2_refresh_token" | null;
-            /**
-             * The token endpoint. The same addresses are allowed as for `base_url`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            token_url?: string | null;
-            /**
-             * The id of the OAuth client
-             * @minLength 1
-             * @maxLength 8192
-             */
-            client_id?: string | null;
-            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
-            client_auth?: "basic" | "body" | null;
-            /** The format of the body of the token request */
-            token_request?: "form" | "json" | null;
-            /** More parameters of the token request, such as `audience` */
-            params?: Partial<Record<string, string | null>> | null;
-            /**
-             * The header that carries the access token
-             * @minLength 1
-             * @maxLength 256
-             */
-            header?: string | null;
-            /**
-             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
-             * @maxLength 8192
-             */
-            prefix?: string | null;
-            /**
-             * The scopes to ask for, separated by spaces
-             * @maxLength 8192
-             */
-            scope?: string | null;
-            /**
-             * The secret of the OAuth client; a public client has none
-             * @maxLength 8192
-             */
-            client_secret?: string | null;
-            /**
-             * The refresh token. If the provider rotates it, Sluice stores the new one
-             * @minLength 1
-             * @maxLength 8192
-             */
-            refresh_token?: string | null;
-          }
-        | {
-            /** Sluice fetches access tokens with a signed assertion (RFC 7523) */
-            type?: "oauth2_jwt_bearer" | null;
-            /**
-             * The token endpoint. The same addresses are allowed as for `base_url`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            token_url?: string | null;
-            /**
-             * The id of the OAuth client, if the provider wants it beside the assertion
-             * @minLength 1
-             * @maxLength 8192
-             */
-            client_id?: string | null;
-            /** Where the token request has the id and the secret: in its Authorization header, or in its body */
-            client_auth?: "basic" | "body" | null;
-            /** The format of the body of the token request */
-            token_request?: "form" | "json" | null;
-            /** More parameters of the token request, such as `audience` */
-            params?: Partial<Record<string, string | null>> | null;
-            /**
-             * The header that carries the access token
-             * @minLength 1
-             * @maxLength 256
-             */
-            header?: string | null;
-            /**
-             * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
-             * @maxLength 8192
-             */
-            prefix?: string | null;
-            /**
-             * The scopes to ask for, separated by spaces
-             * @maxLength 8192
-             */
-            scope?: string | null;
-            /**
-             * The claim `iss`: the address of a service account, or the id of a client
-             * @minLength 1
-             * @maxLength 8192
-             */
-            issuer?: string | null;
-            /**
-             * The RSA key that signs the assertion with RS256, as PEM without a passphrase
-             * @minLength 1
-             * @maxLength 8192
-             */
-            private_key?: string | null;
-            /**
-             * The claim `sub`: the user to act for
-             * @minLength 1
-             * @maxLength 8192
-             */
-            subject?: string | null;
-            /**
-             * The claim `aud`. Default: `token_url`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            audience?: string | null;
-            /**
-             * The secret of that client
-             * @minLength 1
-             * @maxLength 8192
-             */
-            client_secret?: string | null;
-          }
-        | {
-            /** Sluice signs each call with AWS Signature Version 4 */
-            type?: "aws_sigv4" | null;
-            /**
-             * The id of the access key
-             * @minLength 1
-             * @maxLength 8192
-             */
-            access_key_id?: string | null;
-            /**
-             * The secret of the access key
-             * @minLength 1
-             * @maxLength 8192
-             */
-            secret_access_key?: string | null;
-            /**
-             * The token of temporary credentials
-             * @maxLength 8192
-             */
-            session_token?: string | null;
-            /**
-             * The region of the endpoint, such as `us-east-1`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            region?: string | null;
-            /**
-             * The signing name of the service, such as `s3` or `ses`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            service?: string | null;
-          }
-        | {
-            /** Sluice signs each call as in Standard Webhooks */
-            type?: "standard_webhooks" | null;
-            /**
-             * `whsec_` and 16 to 64 bytes in base64
-             * @minLength 1
-             * @maxLength 8192
-             */
-            secret?: string | null;
-            /**
-             * Adds a second signature, while the receiver changes to `secret`
-             * @minLength 1
-             * @maxLength 8192
-             */
-            previous_secret?: string | null;
-          }
-      )
-    | null;
+  credentials?: CredentialsPatch | null;
 }
 
 /** A live worker process */
@@ -8012,6 +5305,747 @@ export interface Worker {
     pack_size?: number;
   }[];
 }
+
+type ExpectedValue =
+  | string
+  | number
+  | boolean
+  | null
+  | {
+      /** Whether the value is missing, null, `""`, `[]` or `{}` */
+      empty: boolean;
+    };
+
+type ExpectedValueInput =
+  | string
+  | number
+  | boolean
+  | null
+  | {
+      /** Whether the value is missing, null, `""`, `[]` or `{}` */
+      empty: boolean;
+    };
+
+/** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
+type Follow = {
+  /**
+   * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
+   * @maxLength 2000
+   */
+  get: string;
+  /**
+   * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
+   * @min 0.01
+   * @max 86400
+   * @default 1
+   */
+  every_s: number;
+  /**
+   * If a poll after so many seconds does not decide, the job is held
+   * @exclusiveMin 0
+   * @max 2592000
+   * @default 3600
+   */
+  for_s: number;
+  /**
+   * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
+   * @maxItems 50
+   */
+  rules: {
+    /** A status, a class such as `"5xx"`, or a list of them */
+    status?: (number | string) | (number | string)[];
+    /** Values by header name. `*` at the end of a value matches any remainder */
+    header?: Partial<Record<string, string>>;
+    /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+    body?: Partial<Record<string, ExpectedValue>>;
+    /**
+     * A text in the body, in the same letter case. The body need not be JSON
+     * @minLength 1
+     * @maxLength 1000
+     */
+    contains?: string;
+    /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
+    then: "success" | "fail" | "hold" | "retry";
+  }[];
+};
+
+type Rule = {
+  /** The method of the request, or a list of methods. A lookup, a poll and `probe_path` use GET */
+  method?:
+    | "GET"
+    | "POST"
+    | "PUT"
+    | "PATCH"
+    | "DELETE"
+    | "HEAD"
+    | "OPTIONS"
+    | ("GET" | "POST" | "PUT" | "PATCH" | "DELETE" | "HEAD" | "OPTIONS")[];
+  /** A status, a class such as `"5xx"`, or a list of them */
+  status?: (number | string) | (number | string)[];
+  /** Values by header name. `*` at the end of a value matches any remainder */
+  header?: Partial<Record<string, string>>;
+  /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+  body?: Partial<Record<string, ExpectedValue>>;
+  /**
+   * A text in the body, in the same letter case. The body need not be JSON
+   * @minLength 1
+   * @maxLength 1000
+   */
+  contains?: string;
+  /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
+  then:
+    | "success"
+    | "fail"
+    | "retry"
+    | "unavailable"
+    | "throttle"
+    | "stop"
+    | "hold"
+    | "follow";
+  /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
+  follow?: Follow;
+  /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
+  retry_after?: number | string;
+  /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
+  retry_after_ms?: number | string;
+  /**
+   * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
+   * @min 1
+   * @max 900
+   */
+  probe_s?: number;
+};
+
+type RuleInput = {
+  /** The method of the request, or a list of methods. A lookup, a poll and `probe_path` use GET */
+  method?:
+    | "GET"
+    | "POST"
+    | "PUT"
+    | "PATCH"
+    | "DELETE"
+    | "HEAD"
+    | "OPTIONS"
+    | ("GET" | "POST" | "PUT" | "PATCH" | "DELETE" | "HEAD" | "OPTIONS")[];
+  /** A status, a class such as `"5xx"`, or a list of them */
+  status?: (number | string) | (number | string)[];
+  /** Values by header name. `*` at the end of a value matches any remainder */
+  header?: Partial<Record<string, string>>;
+  /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+  body?: Partial<Record<string, ExpectedValueInput>>;
+  /**
+   * A text in the body, in the same letter case. The body need not be JSON
+   * @minLength 1
+   * @maxLength 1000
+   */
+  contains?: string;
+  /** What a response that meets all conditions means. `unavailable`: the API is down, and has not handled the call. `follow`: the API has accepted the call, and does the work later */
+  then:
+    | "success"
+    | "fail"
+    | "retry"
+    | "unavailable"
+    | "throttle"
+    | "stop"
+    | "hold"
+    | "follow";
+  /** For `follow`: how to ask for the result. Without `status`, such a rule matches only a 2xx */
+  follow?: {
+    /**
+     * The path of the operation. `{/pointer}` and `{header:name}` are values of the accepting response. One such value alone is a URL, which must lie under `base_url`
+     * @maxLength 2000
+     */
+    get: string;
+    /**
+     * The shortest pause between two polls. Otherwise, it is a quarter of the age of the operation, up to five minutes
+     * @min 0.01
+     * @max 86400
+     * @default 1
+     */
+    every_s?: number;
+    /**
+     * If a poll after so many seconds does not decide, the job is held
+     * @exclusiveMin 0
+     * @max 2592000
+     * @default 3600
+     */
+    for_s?: number;
+    /**
+     * The first rule that matches a poll decides. Without `status`, it matches only a 2xx. If none matches, Sluice polls again
+     * @maxItems 50
+     */
+    rules: {
+      /** A status, a class such as `"5xx"`, or a list of them */
+      status?: (number | string) | (number | string)[];
+      /** Values by header name. `*` at the end of a value matches any remainder */
+      header?: Partial<Record<string, string>>;
+      /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+      body?: Partial<Record<string, ExpectedValueInput>>;
+      /**
+       * A text in the body, in the same letter case. The body need not be JSON
+       * @minLength 1
+       * @maxLength 1000
+       */
+      contains?: string;
+      /** How the operation has ended. `retry`: it has applied nothing, so the call spends an attempt and is made again */
+      then: "success" | "fail" | "hold" | "retry";
+    }[];
+  };
+  /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
+  retry_after?: number | string;
+  /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
+  retry_after_ms?: number | string;
+  /**
+   * For `stop`: the seconds until one job tries again. The wait then doubles. Default: wait for a person
+   * @min 1
+   * @max 900
+   */
+  probe_s?: number;
+};
+
+type PackInput = {
+  /** The method of the bulk endpoint */
+  method: "POST" | "PUT" | "PATCH" | "DELETE";
+  /**
+   * The job's whole path, without its query. `*` matches any text within one segment
+   * @maxLength 200
+   * @pattern ^/[^?#\s]*$
+   */
+  path: string;
+  /**
+   * Points to the array in `body`; `""` is the whole body. A job can share a call if the array has one element
+   * @maxLength 512
+   * @pattern ^(?:/(?:[^~/]|~[01])*)*$
+   */
+  items: string;
+  /**
+   * The most elements in one call
+   * @min 1
+   * @max 2048
+   */
+  max_items: number;
+  /**
+   * The longest body of a call with several elements
+   * @min 1
+   * @max 16777216
+   * @default 1000000
+   */
+  max_bytes?: number;
+  /**
+   * Points to the text or number that identifies an element. No call has the same value twice
+   * @maxLength 512
+   * @pattern ^(?:/(?:[^~/]|~[01])*)*$
+   */
+  key?: string;
+  /** An item whose element has no value at `key` is an ordinary call. Default: it is rejected */
+  without_key?: "alone";
+  /**
+   * An element does no harm if the API gets it twice, as with an upsert
+   * @default false
+   */
+  repeatable?: boolean;
+  /**
+   * The statuses at which `results` decides. Default: any 2xx
+   * @maxItems 100
+   * @minItems 1
+   */
+  statuses?: number[];
+  /**
+   * The lists in the response that have the results of the elements
+   * @maxItems 10
+   * @default []
+   */
+  results?: {
+    /**
+     * Points to an array in the response. `""` is the whole body
+     * @maxLength 512
+     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
+     */
+    list: string;
+    /**
+     * Points to the value in an element that repeats the job's `key`. A segment `*` matches any member or index
+     * @maxLength 512
+     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
+     */
+    key?: string;
+    /**
+     * Points to the value in the job's element that `key` repeats. Default: the `key` of the entry
+     * @maxLength 512
+     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
+     */
+    request_key?: string;
+    /**
+     * Points to the job's position in the request, from 0. Without `key` and `index`, an element has the position of its job
+     * @maxLength 512
+     * @pattern ^(?:/(?:[^~/]|~[01])*)*$
+     */
+    index?: string;
+    /**
+     * For a list by position: pointers to values that a result repeats from its job's element. If a result has another job's value, all jobs are in doubt
+     * @maxItems 10
+     * @minItems 1
+     */
+    echoes?: string[];
+    /** What an element means. `retry`, `throttle` and `split` say that the API has not applied it. `split` sends it in a smaller pack, and fails a job that was alone */
+    then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
+    /**
+     * The first rule that matches wins over `then`
+     * @maxItems 20
+     */
+    rules?: {
+      /** Conditions on one element, as in a rule of the upstream */
+      body: Partial<Record<string, ExpectedValueInput>>;
+      /** What an element that meets all conditions means */
+      then: "success" | "fail" | "retry" | "throttle" | "hold" | "split";
+      /** For `throttle`, `retry` and `unavailable`: how long to wait, in seconds, or where the response says it, in seconds or with a unit such as `5s` */
+      retry_after?: number | string;
+      /** Like `retry_after`, in milliseconds. If it gives a wait, `retry_after` is not used */
+      retry_after_ms?: number | string;
+    }[];
+  }[];
+  /** A job that no list names succeeds. Default: it is in doubt */
+  unlisted?: "success";
+  /**
+   * Statuses with which the API refuses the whole call and applies nothing. Sluice then sends smaller packs, as it does after a 413
+   * @maxItems 100
+   * @default []
+   */
+  split_on?: number[];
+};
+
+type LookupInput = {
+  /** The method of the calls that create a record */
+  method: "POST" | "PUT";
+  /**
+   * The job's whole path, without its query. `*` matches any text within one segment
+   * @maxLength 200
+   * @pattern ^/[^?#\s]*$
+   */
+  path: string;
+  /** Conditions on the job's body, as in a rule. Use them if one path both creates and updates */
+  body?: Partial<Record<string, ExpectedValueInput>>;
+  /**
+   * Points to the unique reference of the record in the job's body
+   * @maxLength 512
+   * @pattern ^(?:/(?:[^~/]|~[01])*)+$
+   */
+  key: string;
+  /**
+   * The path that finds the record, also a closed or archived one. `{key}` is the reference, percent-encoded, `{1}` is what the first `*` in `path` matched, and `{query:name}` is a parameter in the query of the call
+   * @maxLength 2000
+   */
+  get: string;
+  /**
+   * Points to the array of records in the response; `""` is the whole body. Default: the response is one record
+   * @maxLength 512
+   * @pattern ^(?:/(?:[^~/]|~[01])*)*$
+   */
+  list?: string;
+  /**
+   * Points to the reference in a record. Default: `key`
+   * @maxLength 512
+   * @pattern ^(?:/(?:[^~/]|~[01])*)+$
+   */
+  record_key?: string;
+  /**
+   * For an API that also stores failed or unfinished records. The first rule that matches the found record decides. If none matches, Sluice searches again. Default: any record is a success
+   * @maxItems 50
+   */
+  rules?: {
+    /** Conditions on the record, as in a rule of the upstream */
+    body?: Partial<Record<string, ExpectedValueInput>>;
+    /** What a record that meets all conditions means for its job */
+    then: "success" | "fail" | "hold";
+  }[];
+  /**
+   * If the record is missing so long after the call, the job is sent again. Choose a time in which the API surely ends a call and its search shows the record, such as 300. Default: a missing record proves nothing, and the job is held after about ten searches, until you retry it
+   * @min 0
+   * @max 2592000
+   */
+  absent_after_s?: number;
+};
+
+type ReconcileMatch =
+  | number
+  | {
+      /** A status, a class such as `"5xx"`, or a list of them */
+      status?: (number | string) | (number | string)[];
+      /** Values by header name. `*` at the end of a value matches any remainder */
+      header?: Partial<Record<string, string>>;
+      /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+      body?: Partial<Record<string, ExpectedValue>>;
+      /**
+       * A text in the body, in the same letter case. The body need not be JSON
+       * @minLength 1
+       * @maxLength 1000
+       */
+      contains?: string;
+    };
+
+type ReconcileMatchInput =
+  | number
+  | {
+      /** A status, a class such as `"5xx"`, or a list of them */
+      status?: (number | string) | (number | string)[];
+      /** Values by header name. `*` at the end of a value matches any remainder */
+      header?: Partial<Record<string, string>>;
+      /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
+      body?: Partial<Record<string, ExpectedValueInput>>;
+      /**
+       * A text in the body, in the same letter case. The body need not be JSON
+       * @minLength 1
+       * @maxLength 1000
+       */
+      contains?: string;
+    };
+
+/** Merged into the stored credentials. A new `type` keeps only the members that it has too */
+type CredentialsPatch =
+  | {
+      /** A header with a fixed value */
+      type?: "header" | null;
+      /**
+       * The name of the header
+       * @minLength 1
+       * @maxLength 256
+       */
+      name?: string | null;
+      /**
+       * Its whole value, such as `Bearer …`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      value?: string | null;
+    }
+  | {
+      /** A fixed token in the Authorization header (RFC 6750) */
+      type?: "bearer" | null;
+      /**
+       * The token, without `Bearer`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      token?: string | null;
+    }
+  | {
+      /** A parameter of the URL with a fixed value */
+      type?: "query" | null;
+      /**
+       * The name of the parameter
+       * @minLength 1
+       * @maxLength 256
+       */
+      name?: string | null;
+      /**
+       * Its value, not percent-encoded
+       * @minLength 1
+       * @maxLength 8192
+       */
+      value?: string | null;
+    }
+  | {
+      /** HTTP Basic authentication (RFC 7617) */
+      type?: "basic" | null;
+      /**
+       * The user name, without a colon
+       * @maxLength 8192
+       */
+      username?: string | null;
+      /**
+       * The password; empty if the API takes its key as the user name
+       * @maxLength 8192
+       */
+      password?: string | null;
+    }
+  | {
+      /** Sluice fetches access tokens with the secret of a client */
+      type?: "oauth2_client_credentials" | null;
+      /**
+       * The token endpoint. The same addresses are allowed as for `base_url`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      token_url?: string | null;
+      /**
+       * The id of the OAuth client
+       * @minLength 1
+       * @maxLength 8192
+       */
+      client_id?: string | null;
+      /** Where the token request has the id and the secret: in its Authorization header, or in its body */
+      client_auth?: "basic" | "body" | null;
+      /** The format of the body of the token request */
+      token_request?: "form" | "json" | null;
+      /** More parameters of the token request, such as `audience` */
+      params?: Partial<Record<string, string | null>> | null;
+      /**
+       * The header that carries the access token
+       * @minLength 1
+       * @maxLength 256
+       */
+      header?: string | null;
+      /**
+       * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+       * @maxLength 8192
+       */
+      prefix?: string | null;
+      /**
+       * The scopes to ask for, separated by spaces
+       * @maxLength 8192
+       */
+      scope?: string | null;
+      /**
+       * The secret of the OAuth client
+       * @minLength 1
+       * @maxLength 8192
+       */
+      client_secret?: string | null;
+    }
+  | {
+      /** Sluice fetches access tokens with a refresh token */
+      type?: "oauth2_refresh_token" | null;
+      /**
+       * The token endpoint. The same addresses are allowed as for `base_url`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      token_url?: string | null;
+      /**
+       * The id of the OAuth client
+       * @minLength 1
+       * @maxLength 8192
+       */
+      client_id?: string | null;
+      /** Where the token request has the id and the secret: in its Authorization header, or in its body */
+      client_auth?: "basic" | "body" | null;
+      /** The format of the body of the token request */
+      token_request?: "form" | "json" | null;
+      /** More parameters of the token request, such as `audience` */
+      params?: Partial<Record<string, string | null>> | null;
+      /**
+       * The header that carries the access token
+       * @minLength 1
+       * @maxLength 256
+       */
+      header?: string | null;
+      /**
+       * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+       * @maxLength 8192
+       */
+      prefix?: string | null;
+      /**
+       * The scopes to ask for, separated by spaces
+       * @maxLength 8192
+       */
+      scope?: string | null;
+      /**
+       * The secret of the OAuth client; a public client has none
+       * @maxLength 8192
+       */
+      client_secret?: string | null;
+      /**
+       * The refresh token. If the provider rotates it, Sluice stores the new one
+       * @minLength 1
+       * @maxLength 8192
+       */
+      refresh_token?: string | null;
+    }
+  | {
+      /** Sluice fetches access tokens with a signed assertion (RFC 7523) */
+      type?: "oauth2_jwt_bearer" | null;
+      /**
+       * The token endpoint. The same addresses are allowed as for `base_url`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      token_url?: string | null;
+      /**
+       * The id of the OAuth client, if the provider wants it beside the assertion
+       * @minLength 1
+       * @maxLength 8192
+       */
+      client_id?: string | null;
+      /** Where the token request has the id and the secret: in its Authorization header, or in its body */
+      client_auth?: "basic" | "body" | null;
+      /** The format of the body of the token request */
+      token_request?: "form" | "json" | null;
+      /** More parameters of the token request, such as `audience` */
+      params?: Partial<Record<string, string | null>> | null;
+      /**
+       * The header that carries the access token
+       * @minLength 1
+       * @maxLength 256
+       */
+      header?: string | null;
+      /**
+       * The text before the token, with its space. Default: `Bearer ` in `authorization`, and else none
+       * @maxLength 8192
+       */
+      prefix?: string | null;
+      /**
+       * The scopes to ask for, separated by spaces
+       * @maxLength 8192
+       */
+      scope?: string | null;
+      /**
+       * The claim `iss`: the address of a service account, or the id of a client
+       * @minLength 1
+       * @maxLength 8192
+       */
+      issuer?: string | null;
+      /**
+       * The RSA key that signs the assertion with RS256, as PEM without a passphrase
+       * @minLength 1
+       * @maxLength 8192
+       */
+      private_key?: string | null;
+      /**
+       * The claim `sub`: the user to act for
+       * @minLength 1
+       * @maxLength 8192
+       */
+      subject?: string | null;
+      /**
+       * The claim `aud`. Default: `token_url`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      audience?: string | null;
+      /**
+       * The secret of that client
+       * @minLength 1
+       * @maxLength 8192
+       */
+      client_secret?: string | null;
+    }
+  | {
+      /** Sluice signs each call with AWS Signature Version 4 */
+      type?: "aws_sigv4" | null;
+      /**
+       * The id of the access key
+       * @minLength 1
+       * @maxLength 8192
+       */
+      access_key_id?: string | null;
+      /**
+       * The secret of the access key
+       * @minLength 1
+       * @maxLength 8192
+       */
+      secret_access_key?: string | null;
+      /**
+       * The token of temporary credentials
+       * @maxLength 8192
+       */
+      session_token?: string | null;
+      /**
+       * The region of the endpoint, such as `us-east-1`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      region?: string | null;
+      /**
+       * The signing name of the service, such as `s3` or `ses`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      service?: string | null;
+    }
+  | {
+      /** Sluice signs each call as in Standard Webhooks */
+      type?: "standard_webhooks" | null;
+      /**
+       * `whsec_` and 16 to 64 bytes in base64
+       * @minLength 1
+       * @maxLength 8192
+       */
+      secret?: string | null;
+      /**
+       * Adds a second signature, while the receiver changes to `secret`
+       * @minLength 1
+       * @maxLength 8192
+       */
+      previous_secret?: string | null;
+    };
+
+/** Items by verdict */
+type ItemCounts = {
+  /** All of them */
+  total: number;
+  /** Stored; they will run */
+  accepted: number;
+  /** The key was already used for the same request */
+  duplicate: number;
+  /** The key was already used for a different request */
+  conflict: number;
+  /** Refused; `errors` says why */
+  rejected: number;
+};
+
+type ItemError = {
+  /** JSON pointer (RFC 6901) into the request; absent if the error concerns the whole request */
+  pointer?: string;
+  /** Stable, for programs */
+  code: string;
+  /** For people */
+  message: string;
+};
+
+/** Jobs behind its accepted and duplicate items, by state */
+type JobCounts = {
+  /**
+   * Waits for its `run_at`, or for its next attempt
+   * @min 0
+   */
+  scheduled: number;
+  /**
+   * May run as soon as windows and slots allow
+   * @min 0
+   */
+  ready: number;
+  /**
+   * A worker has it
+   * @min 0
+   */
+  running: number;
+  /**
+   * Done
+   * @min 0
+   */
+  succeeded: number;
+  /**
+   * Ended without success
+   * @min 0
+   */
+  failed: number;
+  /**
+   * A person has to decide
+   * @min 0
+   */
+  held: number;
+  /**
+   * Cancelled by a person
+   * @min 0
+   */
+  cancelled: number;
+  /**
+   * `expires_at` passed before a start
+   * @min 0
+   */
+  expired: number;
+};
+
+type Pause = {
+  /**
+   * Since when
+   * @format date-time
+   */
+  at: string;
+  /** Name of the API key, or `config file`; null: a request without a key */
+  by: string | null;
+  /** As it was given; null: none was */
+  reason: string | null;
+};
 
 /** It answers */
 export interface GetLivenessData {

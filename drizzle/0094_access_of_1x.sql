@@ -2,16 +2,20 @@
 -- `updated_at` stays, because the calls go on as before.
 
 -- Without `tenants`, every tenant could call an upstream. It now admits those that have used it, and `default`.
--- The lanes of live calls have the tenant `acme/live`, or `acme/github/live` if a route of `github` has led them to another upstream.
+-- Live calls have the tenant `acme/live`, or `acme/github/live` if a route of `github` has led them to another upstream.
 DO $$
 DECLARE
   most constant int := 1000;
   listed record;
 BEGIN
   FOR listed IN
-    WITH uses (upstream, tenant) AS (
-      SELECT CASE WHEN l.tenant LIKE '%/%/live' THEN split_part(l.tenant, '/', 2) ELSE g.upstream END, split_part(l.tenant, '/', 1)
-        FROM sluice.lanes l JOIN sluice.lane_groups g ON g.id = l.group_id
+    WITH callers (upstream, tenant) AS (
+      SELECT g.upstream, l.tenant FROM sluice.lanes l JOIN sluice.lane_groups g ON g.id = l.group_id
+      -- An idle lane is deleted after a minute.
+      UNION (SELECT DISTINCT j.upstream, j.tenant FROM sluice.jobs j)
+    ), uses (upstream, tenant) AS (
+      SELECT CASE WHEN c.tenant LIKE '%/%/live' THEN split_part(c.tenant, '/', 2) ELSE c.upstream END, split_part(c.tenant, '/', 1)
+        FROM callers c
       UNION SELECT a.upstream, a.tenant FROM sluice.accounts a WHERE a.partition_key <> ''
       UNION SELECT e.upstream, b.tenant FROM sluice.batch_ends e JOIN sluice.batches b ON b.id = e.batch_id
       UNION SELECT c.upstream, b.tenant FROM sluice.action_callbacks c JOIN sluice.batches b ON b.id = c.batch_id

@@ -19,6 +19,13 @@ function rowsOf(client: pg.Client) {
          insert into sluice.lanes (group_id, tenant, partition_key) select id, unnest($2::text[]), '' from g`,
         [upstream, tenants],
       ),
+    /** Their lanes are gone, as a minute after their last calls. */
+    jobs: (upstream: string, tenants: readonly string[]) =>
+      client.query(
+        `insert into sluice.jobs (id, tenant, batch_id, lane_id, rank, seq, queue, upstream, idempotency_key, key_source, method, path)
+         select gen_random_uuid(), unnest($2::text[]), gen_random_uuid(), 0, 0, 0, 'default', $1, 'key', 'given', 'POST', '/'`,
+        [upstream, tenants],
+      ),
     account: (upstream: string, key: string, tenant = 'default', baseUrl: string | null = null) =>
       client.query('insert into sluice.accounts (upstream, partition_key, tenant, base_url) values ($1, $2, $3, $4)', [
         upstream,
@@ -43,6 +50,7 @@ t.test('an upstream admits `default` and the tenants that have used it', async (
   const expected = {
     unused: ['default'],
     jobs: ['default', 'ads', 'hr'],
+    idle: ['default', 'nightly', 'web'],
     live: ['default', 'acme'],
     routing: ['default', 'acme'],
     routed: ['default'],
@@ -56,10 +64,11 @@ t.test('an upstream admits `default` and the tenants that have used it', async (
   const lines: string[] = [];
   const logger = testLogger('warn', { write: (line) => void lines.push(JSON.parse(line).msg) });
   const fill = async (client: pg.Client) => {
-    const { upstream, lanes, account, batch } = rowsOf(client);
+    const { upstream, lanes, jobs, account, batch } = rowsOf(client);
     const stated = { named: { tenants: ['hr'] }, closed: { tenants: [] } };
     for (const name of Object.keys(expected)) await upstream(name, storedBy1x(stated[name]));
     await lanes('jobs', ['hr', 'default', 'ads']);
+    await jobs('idle', ['nightly', 'nightly', 'web/live']);
     await lanes('live', ['acme/live', 'default/live']);
     await lanes('routed', ['acme/routing/live']);
     await lanes('full', numbered(999));
@@ -80,7 +89,7 @@ t.test('an upstream admits `default` and the tenants that have used it', async (
     t.strictSame((await getDefinition(deps, 'upstreams', name)).definition.tenants, tenants, name);
   }
   const logged = lines.map((line) => /^the upstream (\S+) now has "tenants"/.exec(line)?.[1]);
-  t.strictSame(logged.sort(), ['crowded', 'full', 'jobs', 'live', 'receiver', 'routing', 'shops']);
+  t.strictSame(logged.sort(), ['crowded', 'full', 'idle', 'jobs', 'live', 'receiver', 'routing', 'shops']);
   t.match(lines.join('\n'), /the upstream jobs now has "tenants": \["default", "ads", "hr"\]/);
 });
 

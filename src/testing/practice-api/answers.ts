@@ -19,10 +19,8 @@ export interface Answer {
   readonly delayMs?: number;
   /** The answer waits (after the effect) until the gate of this name is released. */
   readonly gate?: string;
-  /** The body goes out one byte at a time, this many milliseconds apart. */
-  readonly dripMs?: number;
-  /** `endless`: the body never stops; `stalled`: the head is sent and then nothing. */
-  readonly ending?: 'whole' | 'endless' | 'stalled';
+  /** `stalled`: the head is sent and then nothing. */
+  readonly ending?: 'stalled';
   /** The connection is reset: without an effect, after the effect but before a byte of the answer, or in mid-body. */
   readonly reset?: 'before_effect' | 'after_effect' | 'in_body';
   /** Written to the socket in place of a well-formed answer; then the connection ends. */

@@ -28,8 +28,6 @@ function obey(command: Command): unknown {
       return upstream.unscript();
     case 'setFaults':
       return upstream.setFaults(command.mix);
-    case 'setQuota':
-      return upstream.setQuota(command.quota);
     case 'release':
       return upstream.release(command.gate);
   }

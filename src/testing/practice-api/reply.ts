@@ -1,5 +1,5 @@
 /**
- * Puts an answer on the wire, well or badly: raw header lines, a dripping or endless body, a reset at a given point. Decides
+ * Puts an answer on the wire, well or badly: raw header lines, a stalled body, a reset at a given point. Decides
  * nothing about effects. Never throws: a caller that hangs up ends it.
  */
 import type { ServerResponse } from 'node:http';
@@ -13,14 +13,12 @@ export interface Content {
   readonly body: string;
 }
 
-const endlessChunk = Buffer.alloc(16 * 1024, 'x');
-
 /** Resets the connection: the caller sees ECONNRESET, not an orderly end. */
 export function resetConnection(response: ServerResponse): void {
   response.socket?.resetAndDestroy();
 }
 
-/** Resolves when the last byte was handed over or the connection is gone. `closing` ends drips and endless bodies. */
+/** Resolves when the last byte was handed over or the connection is gone. */
 export async function sendReply(
   response: ServerResponse,
   content: Content,
@@ -33,7 +31,7 @@ export async function sendReply(
     return;
   }
   const body = Buffer.from(content.body);
-  const whole = (wire.ending ?? 'whole') === 'whole';
+  const whole = wire.ending === undefined;
   const named = new Set(content.headers.map(([name]) => name.toLowerCase()));
   const lines = content.headers.flat();
   if (!named.has('content-type')) lines.push('Content-Type', 'application/json');
@@ -54,30 +52,5 @@ export async function sendReply(
     response.flushHeaders();
     return;
   }
-  if (wire.ending === 'endless') return sendForEver(response, closing);
-  if (wire.dripMs !== undefined) return drip(response, body, wire.dripMs, clock, closing);
   response.end(body);
-}
-
-async function drip(response: ServerResponse, body: Buffer, everyMs: number, clock: Clock, closing: AbortSignal) {
-  for (const byte of body) {
-    if (response.destroyed || closing.aborted) return;
-    response.write(Buffer.of(byte));
-    await clock.sleep(everyMs, closing);
-  }
-  response.end();
-}
-
-async function sendForEver(response: ServerResponse, closing: AbortSignal) {
-  while (!response.destroyed && !closing.aborted) {
-    if (response.write(endlessChunk)) continue;
-    // A caller that does not read must not fill this process's memory.
-    await new Promise<void>((resolve) => {
-      const goOn = () => {
-        response.off('drain', goOn).off('close', goOn);
-        resolve();
-      };
-      response.on('drain', goOn).on('close', goOn);
-    });
-  }
 }

@@ -35,8 +35,6 @@ export interface ArrivedRequest {
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
   /** As UTF-8; empty where the simulator runs lean. */
   body: string;
-  /** Number of the connection it came on, from 1. */
-  readonly connection: number;
   outcome: RequestOutcome;
   /** The records that a call to the bulk endpoint has applied. */
   applied?: readonly BulkRecord[];
@@ -66,7 +64,6 @@ export interface LogSummary {
   readonly reset: number;
   readonly pending: number;
   readonly doubles: number;
-  readonly connections: number;
 }
 
 export class RequestLog {
@@ -137,7 +134,6 @@ export class RequestLog {
       reset: count('reset'),
       pending: count('pending'),
       doubles: this.doubles().length,
-      connections: new Set(this.requests.map((request) => request.connection)).size,
     };
   }
 

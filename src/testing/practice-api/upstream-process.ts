@@ -6,7 +6,6 @@ import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { monotonicOriginMs } from '../../system/clock.ts';
 import type { FaultMix, Rule } from './answers.ts';
-import type { Quota } from './quota.ts';
 import { type ArrivedRequest, RequestLog } from './request-log.ts';
 import type { UpstreamOptions } from './upstream.ts';
 
@@ -16,7 +15,6 @@ export type Command = { readonly id: number } & (
   | { readonly call: 'script'; readonly rules: readonly Rule[] }
   | { readonly call: 'unscript' }
   | { readonly call: 'setFaults'; readonly mix: FaultMix }
-  | { readonly call: 'setQuota'; readonly quota: Quota | null }
   | { readonly call: 'release'; readonly gate: string }
 );
 
@@ -46,7 +44,6 @@ export interface UpstreamProcess {
   script(...rules: Rule[]): Promise<void>;
   unscript(): Promise<void>;
   setFaults(mix: FaultMix): Promise<void>;
-  setQuota(quota: Quota | null): Promise<void>;
   release(gate: string): Promise<void>;
   /** Resolves when the process has ended. */
   close(): Promise<void>;
@@ -105,9 +102,6 @@ export async function startUpstreamProcess(options: UpstreamOptions = {}): Promi
     },
     async setFaults(mix) {
       await ask({ call: 'setFaults', mix });
-    },
-    async setQuota(quota) {
-      await ask({ call: 'setQuota', quota });
     },
     async release(gate) {
       await ask({ call: 'release', gate });

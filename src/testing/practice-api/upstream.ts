@@ -69,12 +69,10 @@ export class Upstream {
   readonly #workers: Workers;
   #rules: ActiveRule[] = [];
   #faults: FaultMix;
-  #quota: QuotaKeeper | null = null;
+  readonly #quota: QuotaKeeper | undefined;
   readonly #stored: KeyStore<Content>;
   readonly #guard: KeyGuard;
   readonly #callsByKey = new Map<string, number>();
-  readonly #connections = new WeakMap<object, number>();
-  #connectionCount = 0;
   #effectCount = 0;
   readonly #gates = new Map<string, AbortController>();
   readonly #watchers = new Set<() => void>();
@@ -89,13 +87,11 @@ export class Upstream {
     this.#guard = new KeyGuard(options.keys);
     this.#workers = new Workers(options.workers ?? { count: Number.POSITIVE_INFINITY });
     this.#faults = options.faults ?? {};
-    this.setQuota(options.quota ?? null);
+    if (options.quota) this.#quota = new QuotaKeeper(options.quota);
     this.script(...(options.rules ?? []));
     this.#server = createServer({ keepAliveTimeout: 60_000 }, (request, response) => this.#receive(request, response));
     if (options.watchesBacklog) this.#backlog = new BacklogWatch(this.#server, clock, this.#closing.signal);
     this.#server.on('connection', (socket) => {
-      this.#connectionCount += 1;
-      this.#connections.set(socket, this.#connectionCount);
       // A reset by the caller is an ordinary event here; unhandled it would end the process.
       socket.on('error', () => socket.destroy());
     });
@@ -125,11 +121,6 @@ export class Upstream {
 
   setFaults(mix: FaultMix): void {
     this.#faults = mix;
-  }
-
-  /** Starts to count anew. */
-  setQuota(quota: Quota | null): void {
-    this.#quota = quota === null ? null : new QuotaKeeper(quota);
   }
 
   /** Releases every answer that waits at this gate, now and later. */
@@ -211,7 +202,6 @@ export class Upstream {
       attempt: attempt === null ? null : Number(attempt),
       headers: this.#options.lean ? {} : request.headers,
       body: '',
-      connection: this.#connections.get(request.socket) ?? 0,
       outcome: 'pending',
       status: null,
       answeredMs: null,
@@ -236,14 +226,14 @@ export class Upstream {
     const content = this.#act(arrived, answer, overQuota !== null);
     this.#changed();
     const isSlow = answer.delayMs !== undefined || answer.gate !== undefined;
-    const work = isSlow ? this.#workers.run((stretch) => this.#work(answer, stretch)) : Promise.resolve();
+    const work = isSlow ? this.#workers.run(() => this.#work(answer)) : Promise.resolve();
     if (overQuota === null) this.#guard.track(arrived, content, work);
     if (isSlow && (await this.#outlastsGateway(work))) return this.#reply(arrived, response, gatewayTimeout);
     return this.#reply(arrived, response, content, answer);
   }
 
-  async #work(answer: Answer, stretch: number): Promise<void> {
-    if (answer.delayMs !== undefined) await this.#clock.sleep(answer.delayMs * stretch, this.#closing.signal);
+  async #work(answer: Answer): Promise<void> {
+    if (answer.delayMs !== undefined) await this.#clock.sleep(answer.delayMs, this.#closing.signal);
     if (answer.gate !== undefined) await this.#pass(answer.gate);
   }
 

@@ -160,39 +160,11 @@ t.test('a gate holds the answer, not the effect, until it is released', async (t
   t.equal((await held).status, 200);
 });
 
-t.test('a body can drip, never end, or never come', async (t) => {
-  const failOnLeak = ({ name, message }: Error) => name === 'MaxListenersExceededWarning' && t.fail(message);
-  process.on('warning', failOnLeak);
-  t.teardown(() => process.off('warning', failOnLeak));
-  const upstream = await useUpstream(t, {
-    rules: [
-      { path: '/drip', answer: { body: 'abc', dripMs: 5 } },
-      { path: '/endless', answer: { ending: 'endless' } },
-      { path: '/stalled', answer: { ending: 'stalled' } },
-    ],
-  });
-  t.match(await call(`${upstream.url}/drip`, 'k1'), strictly({ status: 200, body: 'abc' }));
-  for (const [path, least] of [
-    ['/endless', 1_000_000],
-    ['/stalled', 0],
-  ] as const) {
-    await new Promise<void>((resolve, reject) => {
-      const outgoing = request(`${upstream.url}${path}`, { agent: false }, (answer) => {
-        let bytes = 0;
-        t.equal(answer.statusCode, 200, `${path}: the head arrives`);
-        const seen = (part: Buffer) => {
-          bytes += part.length;
-          if (bytes >= least) outgoing.destroy();
-        };
-        answer.on('data', seen);
-        answer.on('close', resolve);
-        answer.on('error', () => {});
-        if (least === 0) outgoing.destroy();
-      });
-      outgoing.on('error', (error) => (outgoing.destroyed ? undefined : reject(error)));
-      outgoing.end();
-    });
-  }
+t.test('a stalled response has a head, and its body never ends', async (t) => {
+  const upstream = await useUpstream(t, { rules: [{ answer: { ending: 'stalled' } }] });
+  const response = await fetch(upstream.url);
+  t.equal(response.status, 200);
+  await Promise.all([t.rejects(response.text()), upstream.close()]);
 });
 
 t.test('the quota refuses what is over it, with the time until there is room, and counts no refusal', async (t) => {
@@ -203,8 +175,6 @@ t.test('the quota refuses what is over it, with the time until there is room, an
   const [first, , refused] = upstream.log.requests;
   t.equal(refused!.retryAfterSeconds, 60 - Math.floor((refused!.arrivedMs - first!.arrivedMs) / 1000));
   t.match(upstream.summary(), strictly({ effects: 2, overQuota: 2 }));
-  upstream.setQuota(null);
-  t.equal((await call(upstream.url, 'k2')).status, 200, 'a refusal had stored nothing');
 });
 
 t.test('the same seed gives every call the same fate, whatever the order of arrival', async (t) => {
@@ -281,13 +251,11 @@ t.test('in a process of its own: same rules, same books', async (t) => {
   await upstream.unscript();
   await upstream.setFaults({ failed: 1 });
   t.equal((await call(upstream.url, 'k3')).status, 500);
-  await upstream.setQuota({ limit: 0, perMs: 1000 });
-  t.equal((await call(upstream.url, 'k4')).status, 429);
   const log = await upstream.log();
-  t.equal(await upstream.count(), 5);
+  t.equal(await upstream.count(), 4);
   t.same(
     log.requests.map(({ outcome }) => outcome),
-    ['throttled', 'effect', 'refused', 'refused', 'over_quota'],
+    ['throttled', 'effect', 'refused', 'refused'],
   );
   t.equal(log.effects('k1'), 1);
   t.equal(log.requests[0]?.headers['sluice-job-id'], 'j1');

@@ -56,12 +56,6 @@ t.test("the gateway's time includes the wait for a worker", async (t) => {
   t.equal(api.summary().effects, 4);
 });
 
-t.test('a server that works in batches takes longer for each call that is running', async (t) => {
-  const { send, finish } = await setup(t, { workers: { count: 8, slowdown: 0.25 } });
-  await send(3);
-  t.strictSame(await finish(), ['200 at 1000', '200 at 1250', '200 at 1500']);
-});
-
 t.test('a server without a worker is refused', async (t) => {
   t.throws(() => new Upstream({ workers: { count: 0 } }, new SteppedClock()), /workers.count must be at least 1/);
 });

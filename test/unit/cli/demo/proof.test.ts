@@ -17,7 +17,6 @@ function arrived(fields: Partial<ArrivedRequest>): ArrivedRequest {
     attempt: 1,
     headers: {},
     body: '',
-    connection: 1,
     outcome: 'effect',
     status: 200,
     answeredMs: 0,

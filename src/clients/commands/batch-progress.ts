@@ -79,21 +79,22 @@ function flowOf({ condition }: BatchProgress, nowMs: number, isIdle: boolean): F
 }
 
 /**
- * Says a cause when it changes in more than a count or the seconds of a time, or when it returns after jobs have gone on.
+ * Says a cause when it is new in more than a count or the seconds of a time, or when it returns after jobs have gone on.
  * A pace comes and goes all the time, so it is said once, and again if its cause gains a sentence with a remedy.
  */
 function causesIn(view: ProgressView): (condition: BatchProgress['condition'], flow: Flow, ended: number) => void {
   const slowKinds = new Set<string>();
-  let last = { words: '', ended: 0 };
+  // The causes of several batches take turns.
+  const said = new Set<string>();
+  let lastEnded = 0;
   return (condition, flow, ended) => {
     if (flow === 'none') {
       const words = condition.cause!.replace(/[\d,]+ (jobs?|accounts)[^.]*|(?<=:\d\d):\d\d(?= UTC)/g, '');
-      if (words !== last.words) view.say(condition.cause!);
-      last = { words, ended };
-      return;
-    }
-    if (ended !== last.ended) last = { words: '', ended };
-    if (flow === 'usual') return;
+      if (!said.has(words)) view.say(condition.cause!);
+      said.add(words);
+    } else if (ended !== lastEnded) said.clear();
+    lastEnded = ended;
+    if (flow !== 'slow') return;
     const kind = `${condition.state} ${condition.cause!.split('. ').length}`;
     if (slowKinds.has(kind)) return;
     slowKinds.add(kind);

@@ -3,7 +3,7 @@
  * reserved for the result.
  */
 
-import { systemClock } from '../../system/clock.ts';
+import { type Clock, systemClock } from '../../system/clock.ts';
 import { type Bar, isTerminal, openBar, printProgress, redrawLine } from '../../system/terminal.ts';
 
 export interface ProgressView {
@@ -15,6 +15,8 @@ export interface ProgressView {
 }
 
 const plainEveryMs = 2_000;
+/** A wait can last a day, and its log may become a mail. */
+const unchangedEveryMs = 60_000;
 const liveEveryMs = 100;
 
 export function openProgressView(): ProgressView {
@@ -45,16 +47,18 @@ function liveView(): ProgressView {
   };
 }
 
-function plainView(): ProgressView {
-  let nextMs = systemClock.monotonicMs() + plainEveryMs;
+export function plainView(clock: Clock = systemClock, print: (line: string) => void = printProgress): ProgressView {
+  let last = { line: '', atMs: clock.monotonicMs() };
   return {
     show(done, total, rest) {
-      const nowMs = systemClock.monotonicMs();
-      if (nowMs < nextMs) return;
-      nextMs = nowMs + plainEveryMs;
-      printProgress(`  ${done}${total === null ? '' : `/${total}`}  ${rest}`.trimEnd());
+      const nowMs = clock.monotonicMs();
+      if (nowMs < last.atMs + plainEveryMs) return;
+      const line = `  ${done}${total === null ? '' : `/${total}`}  ${rest}`.trimEnd();
+      if (line === last.line && nowMs < last.atMs + unchangedEveryMs) return;
+      last = { line, atMs: nowMs };
+      print(line);
     },
-    say: printProgress,
+    say: print,
     end: () => undefined,
   };
 }

@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { progressIn } from '../../../../src/clients/commands/batch-progress.ts';
+import { plainView } from '../../../../src/clients/commands/progress-view.ts';
 import type { BatchProgress } from '../../../../src/clients/library/index.ts';
 import { ownNames } from '../../../../src/clients/spreadsheet/commands/run/own-names.ts';
 import { runFile } from '../../../../src/clients/spreadsheet/commands/run.ts';
@@ -116,6 +117,18 @@ t.test('short waits, changing numbers and the steps of a pace fill no log', (t) 
   t.end();
 });
 
+t.test('a wait of an hour for two batches says each cause once, and their counts once a minute', (t) => {
+  const { said, see } = setup();
+  let [nowMs, lines] = [0, 0];
+  const view = plainView({ ...systemClock, monotonicMs: () => nowMs }, () => lines++);
+  for (; nowMs < 3_600_000; nowMs += 1_000) {
+    for (const cause of ['Failing since 00:10.', 'Failing since 00:11.']) see('waiting', cause);
+    view.show(0, 2, 'waiting');
+  }
+  t.same([said.length, lines], [2, 60]);
+  t.end();
+});
+
 t.test('an even pace is not said, and the seconds of a time repeat no cause', (t) => {
   const { said, see } = setup();
   see('processing', 'Calls to api are spread evenly at 10 per second.');
@@ -147,5 +160,11 @@ t.test('a run without a service names only options that were given', (t) => {
   );
   const remedies = `${evenPaceRemedy('run-ab')} ${endpointRemedy({ endpoint: null, shares_cooldown: false })}`;
   t.equal(ownNames(target, {})(`Slowed. ${remedies}`), "Slowed. --pace even can avoid the API's refusals.");
+  const cancel = 'or cancel the refused jobs if only their requests are wrong.';
+  for (const step of [
+    'Sluice tries again at 00:10 UTC. Resume the batch to try at once',
+    'No other job can try. Correct the cause and resume the batch',
+  ])
+    t.equal(ownNames(target, {})(`It refuses all calls. ${step}, ${cancel}`), 'It refuses all calls.');
   t.end();
 });

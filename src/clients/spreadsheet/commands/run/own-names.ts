@@ -17,6 +17,8 @@ export function ownNames(
       .replace(`Setting "pace": "even" on ${upstream}`, '--pace even')
       // A run has only one endpoint, and makes its own limits.
       .replace(` ${endpointRemedy({ endpoint: null, shares_cooldown: false })}`, '')
+      // A run ends at a stop, and its result names the next step.
+      .replace(/ (Sluice tries again|No other job can try).*resume the batch.*/i, '')
       .replace(names, (_name, limit?: string) => (!limit ? scope : limit === '-in-flight' ? inFlight : '--rate'))
       .replace(`${untrustedCertificate}.`, `$& ${certificateAdvice}`);
 }

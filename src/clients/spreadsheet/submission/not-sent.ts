@@ -25,7 +25,12 @@ const alone = sentence`To send it anyway, run a table with only such rows, with 
 const check = sentence`Check that at the API, and then ${addOption('--held-done')} or ${terminalOption('--retry-held')}`;
 
 export const notSentWords: Readonly<Record<NotSent, Words>> = {
-  edited: { state: 'rejected', isEdit: true, cause: 'the call before the edit has succeeded', remedy: alone },
+  edited: {
+    state: 'rejected',
+    isEdit: true,
+    cause: 'the call before the edit has succeeded or is suspect',
+    remedy: alone,
+  },
   running: {
     state: 'rejected',
     isEdit: true,

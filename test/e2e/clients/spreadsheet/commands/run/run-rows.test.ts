@@ -246,7 +246,7 @@ t.test('with --key-column, an edit replaces a call that has not succeeded', asyn
     await edit('later'),
     strictly({ exitCode: 1, output: /,rejected,,.*not sent.*has succeeded/, last: containing('sent nothing') }),
   );
-  t.match(said.at(-1), /^row 2 .*has succeeded/);
+  t.match(said.at(-1), /^row 2 .*has succeeded or is suspect/);
   t.match(await edit('fine'), strictly({ exitCode: 0, last: containing('sent nothing') }));
   t.match(
     await edit('later', { path: '/notes/{id}' }),

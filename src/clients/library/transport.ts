@@ -55,6 +55,8 @@ export interface RequestStream {
 /** nginx's default limit on bodies. */
 const usualBodyLimit = 1_048_576;
 const defaultUrl = 'http://127.0.0.1:3000';
+/** Sluice writes these responses itself. Live calls and answers come from an API. */
+const ownPath = /^\/(?:v1|admin)\/(?!jobs\/[^/]+\/answer\b)/;
 /** Statuses of temporary failures: 429 and 503 from the service, the others from a proxy. */
 export const passingStatuses: ReadonlySet<number> = new Set([429, 502, 503, ...gatewayTimeouts]);
 
@@ -163,7 +165,8 @@ export class Transport {
 
   async call<T>(method: string, path: string, request: ApiRequest = {}): Promise<T> {
     const { status, headers, body } = await this.send<T>(method, path, request);
-    if (status < 200 || status > 299) throw errorOf(`${method} ${path}`, status, headers, body);
+    const isPage = typeof body === 'string' && ownPath.test(path) && /^\s*</.test(body);
+    if (status < 200 || status > 299 || isPage) throw errorOf(`${method} ${path}`, status, headers, body);
     return body;
   }
 
@@ -177,11 +180,9 @@ export class Transport {
   async readBody(method: string, path: string, response: Response, signal?: AbortSignal): Promise<unknown> {
     try {
       const text = await response.text();
-      // Sluice writes only valid JSON, so anything else under that type was cut off. Live calls and answers come from an API.
+      // Sluice writes only valid JSON, so anything else under that type was cut off.
       const isJson = response.ok && response.headers.get('content-type')?.startsWith('application/json');
-      return isJson && text !== '' && /^\/(?:v1|admin)\/(?!jobs\/[^/]+\/answer\b)/.test(path)
-        ? JSON.parse(text)
-        : parsed(text);
+      return isJson && text !== '' && ownPath.test(path) ? JSON.parse(text) : parsed(text);
     } catch (error) {
       signal?.throwIfAborted();
       throw this.connectionError(`${method} ${path}`, error);

@@ -90,6 +90,19 @@ t.test('a table is submitted with its templates, and a dry run before it stores 
   t.same(items.map(({ path }) => path).sort(), ['/c/007', '/c/a%2Fb']);
 });
 
+t.test('a server that is not Sluice and answers 200 is named, and a dry run does without it', async (t) => {
+  const { run, file } = await useService(t);
+  const page = '<html><title>My shop</title></html>';
+  const server = createServer(({ url }, response) => response.end(url!.startsWith('/json') ? '{}' : page));
+  const url = `http://127.0.0.1:${await listen(t, server)}`;
+  const args = [await file('table.csv', 'id\n1\n'), '--upstream', 'api', '--path', '/c'];
+  const dry = await run('submit', ...args, '--dry-run', '--url', `${url}/json`).ended;
+  t.match(dry, strictly({ code: 0, stdout: containing('the expected time is unknown') }));
+  const sync = await run('sync', ...args, '--key-column', 'id', '--state', `${args[0]}.sync`, '--new', '--url', url)
+    .ended;
+  t.match(sync, strictly({ code: 4, stderr: containing('a web page from a proxy or another server (My shop)') }));
+});
+
 t.test('lines that are not taken are told with their number in the file, and the exit code says so', async (t) => {
   const { run, file } = await useService(t);
   const text = `\n${lineOf(0)}  \n{ no json\n${lineOf(0, '/other')}${lineOf(0)}${lineOf(1).trimEnd()}`;

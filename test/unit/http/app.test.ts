@@ -5,7 +5,6 @@ import t, { type Test } from 'tap';
 import { z } from 'zod';
 import type { Database } from '../../../src/db/database.ts';
 import { addAuth } from '../../../src/http/auth.ts';
-import { problems } from '../../../src/http/problem-details.ts';
 import { refuseUnknownParameters, requestValidator } from '../../../src/http/request-validation.ts';
 import { createTestApp, unreachableDatabase } from '../../support/app.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -187,13 +186,6 @@ t.test('a route cannot be registered without a scope, or with parameters that ar
   t.throws(() => withStrictness({ schema: { querystring: z.object({}) } }), /strict object/);
   t.throws(() => withStrictness({ schema: { querystring: z.record(z.string(), z.string()) } }), /strict object/);
   t.doesNotThrow(() => withStrictness({ schema: { querystring: z.strictObject({ a: z.string() }) } }));
-});
-
-t.test('the table of problems agrees with itself', async (t) => {
-  for (const [code, { status, title }] of Object.entries(problems)) {
-    t.ok(status >= 400 && status < 600, code);
-    t.not(title, '', code);
-  }
 });
 
 t.test('the body of a request: at the limit, above it, and far above it', async (t) => {

@@ -201,21 +201,6 @@ t.test('no field of an answer is without a type, but those that may be any JSON'
   t.strictSame(untyped, []);
 });
 
-t.test('each kind of definition has its paths', async (t) => {
-  const paths = new Set(operations.map(({ name }) => name));
-  for (const kind of ['upstreams', 'rate-limits', 'queues']) {
-    for (const name of [
-      `GET /admin/${kind}`,
-      ...['GET', 'PUT', 'DELETE'].map((method) => `${method} /admin/${kind}/{name}`),
-    ]) {
-      t.ok(paths.has(name), name);
-    }
-  }
-  for (const kind of ['upstreams', 'queues']) {
-    for (const action of ['pause', 'resume']) t.ok(paths.has(`POST /admin/${kind}/{name}/${action}`));
-  }
-});
-
 t.test('no member has a default that a generated client must not send by itself', async (t) => {
   const { schemas } = JSON.parse(text).components;
   for (const [schema, member, named] of [

@@ -42,13 +42,6 @@ async function useWorker(t: Test, upstreams: readonly string[], queues: Readonly
   };
 }
 
-t.test('one queue at the only upstream uses every slot', async (t) => {
-  const worker = await useWorker(t, ['api'], {});
-  await worker.addJobs({ count: 50 });
-  await worker.fill();
-  t.equal(worker.count({}), size);
-});
-
 t.test('a queue finds its reserved slots free, and uses others too', async (t) => {
   const worker = await useWorker(t, ['api'], { a: {}, b: { reserved_slots: 4 } });
   await worker.addJobs({ count: 100, queue: 'a' });

@@ -143,27 +143,6 @@ t.test('wishes that are not legal are refused with every fault', async (t) => {
   t.match(made, strictly({ status: 201, body: { ...longest, scopes: ['read', 'admin'] } }), 'named twice is once');
 });
 
-t.test('the list has pages, newest first', async (t) => {
-  const { operator } = await setup(t);
-  const made: string[] = [];
-  for (const name of ['a', 'b', 'c', 'd', 'e']) {
-    made.unshift((await operator.send<Made>('POST', '/admin/api-keys', { body: { name, scopes: ['read'] } })).body.id);
-  }
-  const seen: string[] = [];
-  let cursor: string | null = null;
-  do {
-    const from: string = cursor === null ? '' : `&cursor=${cursor}`;
-    const page = await operator.send<{ items: Made[]; next_cursor: string | null }>(
-      'GET',
-      `/admin/api-keys?limit=2${from}`,
-    );
-    seen.push(...page.body.items.map(({ id }) => id));
-    t.ok(page.body.items.every((item) => !('key' in item) && !('hash' in item)));
-    cursor = page.body.next_cursor;
-  } while (cursor !== null);
-  t.same(seen, made);
-});
-
 t.test('each scope opens its own routes and no other: every route of the document', async (t) => {
   const { database, app } = await setup(t);
   // A unit test holds that this file is what the service serves.

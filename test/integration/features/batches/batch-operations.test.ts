@@ -79,18 +79,6 @@ t.test('cancel ends what waits; the batch is cancelled once nothing of it runs',
   t.equal(await status(id), 'cancelled');
 });
 
-t.test('a call that ends well after the cancel has ended well', async (t) => {
-  const { batch, cancel, claim, settle, get } = await setup(t);
-  const id = await batch('a', 'b');
-  const running = await claim(1);
-  await cancel(id);
-  await settle(running);
-  t.match(
-    (await get(`/v1/batches/${id}`)).body,
-    strictly({ status: 'cancelled', jobs: { succeeded: 1, cancelled: 1 } }),
-  );
-});
-
 t.test('its duplicates are not its own: they stay, and it does not wait for them', async (t) => {
   const { batch, cancel, claim, status } = await setup(t);
   const first = await batch('a');

@@ -82,7 +82,9 @@ t.test('what was read can be changed and put back', async (t) => {
 });
 
 t.test('a definition with faults is a 422 that lists all of them', async (t) => {
-  const { call } = await setup(t);
+  const { call, database } = await setup(t);
+  const version = () => database.query('select version from sluice.definition_version');
+  const before = await version();
   const refusals: [string, unknown, string[]][] = [
     [
       '/admin/rate-limits/l',
@@ -119,6 +121,7 @@ t.test('a definition with faults is a 422 that lists all of them', async (t) => 
   }
   t.equal((await call('PUT', '/admin/queues/q')).status, 422, 'no body at all');
   t.same((await call('GET', '/admin/rate-limits')).body.items, []);
+  t.same(await version(), before, 'nothing has changed');
 });
 
 t.test('text that PostgreSQL cannot keep is a fault, never a 500', async (t) => {
@@ -218,7 +221,7 @@ t.test('pause and resume answer with the definition; an empty JSON body is none'
 
 t.test('lists come in pages, and a cursor of somebody else is a 400', async (t) => {
   const { call } = await setup(t);
-  for (const name of ['a', 'b', 'c']) await call('PUT', `/admin/queues/${name}`, {});
+  for (const name of ['b', 'a-1', 'a.1', 'a1']) await call('PUT', `/admin/queues/${name}`, {});
   const names: string[] = [];
   let cursor: string | null = '';
   while (cursor !== null) {
@@ -226,7 +229,8 @@ t.test('lists come in pages, and a cursor of somebody else is a 400', async (t) 
     names.push(...body.items.map((item: { name: string }) => item.name));
     cursor = body.next_cursor;
   }
-  t.same(names, ['a', 'b', 'c', 'default']);
+  t.same(names, ['a-1', 'a.1', 'a1', 'b', 'default']);
+  t.equal((await call('GET', '/admin/queues?limit=5')).body.next_cursor, null, 'exactly full: no empty page');
   for (const bad of ['x', '%00', Buffer.from('5').toString('base64url'), Buffer.from('{}').toString('base64url'), '']) {
     const { status, body } = await call('GET', `/admin/queues?cursor=${bad}`);
     t.equal(status, 400, bad);

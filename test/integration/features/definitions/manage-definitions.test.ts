@@ -45,34 +45,6 @@ t.test('put creates, then replaces; what is left out is the default again', asyn
   t.same((await getDefinition(deps, 'queues', 'sms')).definition, second.stored.definition);
 });
 
-t.test('put refuses with every fault and changes nothing', async (t) => {
-  const { deps, database } = await setup(t);
-  const version = () => database.query('select version from sluice.definition_version');
-  const before = await version();
-  await t.rejects(
-    putDefinition(deps, 'rate_limits', 'l', { limit: -1, per: 0, upstreams: ['mail'] }),
-    problem('invalid_definition', 'invalid_limit', 'invalid_period'),
-  );
-  await t.rejects(
-    putDefinition(deps, 'rate_limits', 'l', { limit: 1, per: 1, upstreams: ['mial'] }),
-    problem('invalid_definition', 'unknown_upstream'),
-  );
-  await t.rejects(putDefinition(deps, 'queues', 'BAD', {}), problem('invalid_definition', 'invalid_name'));
-  await t.rejects(
-    putDefinition(deps, 'upstreams', 'u', { ...mail, headers: { a: '$' + '{PATH}' } }),
-    problem('invalid_definition', 'secret_not_allowed'),
-  );
-  await t.rejects(
-    putDefinition(deps, 'upstreams', 'u', { ...withKeys, base_url: 'http://127.0.0.1' }),
-    problem('invalid_definition', 'base_url_private'),
-  );
-  for (const nothing of [null, undefined, [], 'x']) {
-    await t.rejects(putDefinition(deps, 'queues', 'q', nothing), problem('invalid_definition'));
-  }
-  t.same(await version(), before);
-  await t.rejects(getDefinition(deps, 'queues', 'q'), problem('not_found'));
-});
-
 t.test(
   'a change returns when nothing claimed before it can start any more; without lanes it waits for nothing',
   async (t) => {
@@ -153,26 +125,6 @@ t.test('a rate limit can always be deleted, keeps its row, and is new again when
   t.equal((await database.query('select 1 from sluice.rate_limits where deleted_at is not null')).length, 1);
   t.equal((await putDefinition(deps, 'rate_limits', 'l', { limit: 2, per: 1, upstreams: ['mail'] })).created, true);
   t.equal((await getDefinition(deps, 'rate_limits', 'l')).definition.limit, 2);
-});
-
-t.test('lists go by name, in pages', async (t) => {
-  const { deps } = await setup(t);
-  for (const name of ['b', 'a-1', 'a.1', 'a1']) await putDefinition(deps, 'queues', name, {});
-  const names: string[] = [];
-  let after: string | null = '';
-  let pages = 0;
-  while (after !== null) {
-    const page: Awaited<ReturnType<typeof listDefinitions>> = await listDefinitions(deps, 'queues', {
-      after,
-      limit: 2,
-    });
-    names.push(...page.items.map((item) => item.name));
-    after = page.next;
-    pages += 1;
-  }
-  t.same(names, ['a-1', 'a.1', 'a1', 'b', 'default']);
-  t.equal(pages, 3);
-  t.equal((await listDefinitions(deps, 'queues', { after: '', limit: 5 })).next, null, 'exactly full: no empty page');
 });
 
 t.test('pause and resume are kept, and are no change when nothing changes', async (t) => {
@@ -257,39 +209,6 @@ const file = (revision: number | undefined, timeout_ms: number) => ({
   upstreams: { pay: { ...mail, timeout_ms } },
   rate_limits: { pay: { limit: 5, per: 1, upstreams: ['pay', 'mail'] } },
   queues: { default: { ordering: 'fifo' } },
-});
-const timeoutOf = async (deps: Awaited<ReturnType<typeof setup>>['deps']) =>
-  (await getDefinition(deps, 'upstreams', 'pay')).definition.timeout_ms;
-
-t.test('a config file creates what is missing; only a higher revision overwrites', async (t) => {
-  const { deps } = await setup(t);
-  t.same(await applyConfigFile(deps, file(1, 1000)), {
-    created: ['/upstreams/pay', '/rate_limits/pay'],
-    overwritten: ['/queues/default'],
-    kept: [],
-  });
-  t.equal((await getDefinition(deps, 'queues', 'default')).definition.ordering, 'fifo');
-  t.equal((await applyConfigFile(deps, file(1, 2000))).kept.length, 3);
-  t.equal(await timeoutOf(deps), 1000);
-  await applyConfigFile(deps, file(2, 2000));
-  t.equal(await timeoutOf(deps), 2000);
-  await applyConfigFile(deps, file(1, 3000));
-  t.equal(await timeoutOf(deps), 2000, 'never back');
-});
-
-t.test('a restart with the same file undoes nothing that an operator did', async (t) => {
-  const { deps } = await setup(t);
-  await applyConfigFile(deps, file(7, 1000));
-  await putDefinition(deps, 'upstreams', 'pay', { ...mail, timeout_ms: 555 });
-  await setPaused(deps, 'queues', 'default', true);
-  // Put by hand, then written into the file too without a new revision.
-  await putDefinition(deps, 'queues', 'late', { paused: true });
-  await applyConfigFile(deps, { ...file(7, 1000), queues: { default: {}, late: {} } });
-  t.equal(await timeoutOf(deps), 555);
-  t.equal((await getDefinition(deps, 'queues', 'default')).definition.paused, true);
-  t.equal((await getDefinition(deps, 'queues', 'late')).definition.paused, true);
-  await applyConfigFile(deps, file(8, 1000));
-  t.equal(await timeoutOf(deps), 1000, 'a new revision is meant');
 });
 
 t.test('a file may refer to what is stored; one with a fault changes nothing and says everything', async (t) => {

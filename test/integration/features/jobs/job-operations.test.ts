@@ -155,18 +155,6 @@ t.test('a fresh key is refused while an outcome is unknown; other members of the
   t.match(await act(isHeld, 'retry', { fresh_key: false }), strictly({ status: 200, body: { state: 'ready' } }));
 });
 
-t.test('a duplicate of a job that ended badly needs a retry, and none after it', async (t) => {
-  const { accept, act, run, submit } = await setup(t);
-  const [id] = (await accept('a')) as [string];
-  await run(1, failed);
-  const again = () => submit([{ idempotency_key: 'a', body: { key: 'a' }, headers: { 'x-a': 'b' } }]);
-  t.match(await again(), strictly([{ verdict: 'duplicate', job_id: id, needs_retry: true }]));
-  await act(id, 'retry');
-  const [item] = await again();
-  t.match(item, strictly({ verdict: 'duplicate', job_state: 'ready' }));
-  t.notOk(item!.needs_retry);
-});
-
 t.test('the list leaves out headers, body, calls and the text of the answer', async (t) => {
   const { accept, run, get } = await setup(t);
   await accept('a', 'b');

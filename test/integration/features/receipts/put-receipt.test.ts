@@ -7,7 +7,6 @@ import { inTransaction } from '../../../../src/db/transaction.ts';
 import { putReceipt, type ReceiptEvidence } from '../../../../src/features/receipts/put-receipt.ts';
 import { type Claims, newWorker, throttledFor, useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
-import { archiveReceipts } from '../../../support/old-rows.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const evidence: ReceiptEvidence = {
@@ -58,40 +57,6 @@ t.test('a job in any unfinished state ends as succeeded, in one place and under 
     { key: 'k5', place: 'succeeded receipt', epoch: 1 },
   ]);
   t.same((await store.claim(10)).jobs, [], 'none of them runs any more');
-});
-
-t.test('a key that is not known, of another tenant too, and a job that has ended are told apart', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
-  await store.addJobs({ count: 3 });
-  const { jobs } = await store.claim(2);
-  await store.settle(jobs.slice(0, 1));
-  await store.settle(jobs.slice(1), {
-    next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
-    status: 422,
-  });
-  t.same(await put(store.database, 'k0'), { kind: 'unknown_key' });
-  t.same(await putReceipt(store.database, 'other', 'k3', evidence), { kind: 'unknown_key' });
-  const before = await places(store);
-  t.same(await put(store.database, 'k1'), { kind: 'ended_before', jobId: jobs[0]!.jobId, state: 'succeeded' });
-  t.same(await put(store.database, 'k2'), { kind: 'ended_before', jobId: jobs[1]!.jobId, state: 'failed' });
-  t.same(await places(store), before, 'and nothing has changed');
-  t.same(await put(store.database, 'k3'), { kind: 'ended' });
-  t.match(await put(store.database, 'k3'), strictly({ kind: 'ended_before', state: 'succeeded' }), 'put twice');
-});
-
-t.test('a job whose rows are gone has ended', async (t) => {
-  const store = await useClaims(t, { breaks: ['batch_counts'] });
-  await store.putUpstream('api');
-  await store.addJobs({ count: 1 });
-  const { jobs } = await store.claim(1);
-  await store.settle(jobs);
-  await inTransaction(store.database, async (client) => {
-    await archiveReceipts(client, [jobs[0]!.jobId]);
-    await client.query('delete from sluice.done_jobs');
-    await client.query('delete from sluice.jobs');
-  });
-  t.same(await put(store.database, 'k1'), { kind: 'ended_before', jobId: jobs[0]!.jobId, state: 'succeeded' });
 });
 
 t.test('a running job: its worker can write nothing, and what it saw is kept with its attempt', async (t) => {

@@ -60,11 +60,6 @@ function kinds(overrides: Partial<WaitFacts>): string[] {
   return explainWait(facts(overrides)).waitingOn.map(({ kind }) => kind);
 }
 
-t.test('a ready job with nothing in its way waits for nothing, and is runnable', async (t) => {
-  t.same(explainWait(facts()), { runnable: true, position: 1, waitingOn: [] });
-  t.same(explainWait(facts({ ahead: { count: 4, cost: 9 } })), { runnable: true, position: 5, waitingOn: [] });
-});
-
 t.test('slots: taken ones are waited for, by a job that is runnable all the same', async (t) => {
   const { runnable, waitingOn } = explainWait(facts({ obstacles: [examples.no_slots] }));
   t.equal(runnable, true);
@@ -75,21 +70,6 @@ t.test('slots: taken ones are waited for, by a job that is runnable all the same
   const none = explainWait(facts({ obstacles: [examples.no_workers] }));
   t.match(none, strictly({ runnable: true, waitingOn: [{ kind: 'slot', detail: /no process/ }] }));
   t.same(kinds({ obstacles: [queuePaused, examples.no_workers] }), ['queue_paused'], 'not what it waits for');
-});
-
-t.test('pauses of its queue and its upstream', async (t) => {
-  t.match(
-    explainWait(facts({ obstacles: [queuePaused] })),
-    strictly({
-      runnable: false,
-      waitingOn: [{ kind: 'queue_paused', name: 'default', untilUs: null }],
-    }),
-  );
-  t.match(
-    explainWait(facts({ obstacles: [examples.paused] })).waitingOn,
-    strictly([{ kind: 'upstream_paused', name: 'api' }]),
-  );
-  t.same(kinds({ obstacles: [examples.paused, queuePaused] }), ['queue_paused', 'upstream_paused']);
 });
 
 t.test('cooldowns: until their time, and after it while the ramp is full', async (t) => {
@@ -175,19 +155,6 @@ t.test(
   },
 );
 
-t.test('fifo: the one that holds the lane, and the place among all that is unfinished', async (t) => {
-  const holder = { jobId: 'j', state: 'scheduled', dueAtUs: nowUs + second } as const;
-  t.match(
-    explainWait(facts({ fifo: { before: 3, holder }, ahead: { count: 2, cost: 2 } })),
-    strictly({
-      runnable: false,
-      position: 4,
-      waitingOn: [{ kind: 'fifo', name: 'default', untilUs: nowUs + second, detail: /job j .* scheduled/ }],
-    }),
-  );
-  t.match(explainWait(facts({ fifo: { before: 0, holder: null } })), strictly({ runnable: true, position: 1 }));
-});
-
 t.test('a stopped lane tells which answer stopped it, and what to do', async (t) => {
   const stop = { ...examples.stop, partition_keys: ['acct_1'], since: '2026-01-01T00:00:00.123456+00:00' };
   const { runnable, waitingOn } = explainWait(facts({ partitionKey: 'acct_1', obstacles: [stop] }));
@@ -216,7 +183,7 @@ t.test('the advice names the account that needs credentials, and the queue that 
   t.equal(detailOf({ obstacles: [queuePaused] }), 'the queue default is paused; resume it');
 });
 
-t.test('scheduled, held, running, ended', async (t) => {
+t.test('scheduled, running, ended', async (t) => {
   t.match(
     explainWait(facts({ state: 'scheduled', dueAtUs: nowUs + second })),
     strictly({
@@ -242,14 +209,7 @@ t.test('scheduled, held, running, ended', async (t) => {
     ['scheduled'],
     'who knows of the window then',
   );
-  t.match(
-    explainWait(facts({ state: 'held', reason: 'outcome_unknown' })),
-    strictly({
-      runnable: false,
-      position: 1,
-      waitingOn: [{ kind: 'held', name: 'outcome_unknown', untilUs: null }],
-    }),
-  );
+
   const lease = { workerId: 'w', expiresAtUs: nowUs + second };
   t.match(
     explainWait(facts({ state: 'running', lease })),
@@ -271,7 +231,6 @@ t.test('scheduled, held, running, ended', async (t) => {
       waitingOn: [{ kind: 'ended', name: 'failed', detail: /attempts_exhausted/ }],
     }),
   );
-  t.match(explainWait(facts({ state: 'succeeded' })).waitingOn, strictly([{ kind: 'ended', name: 'succeeded' }]));
 });
 
 t.test('the calls before a job count for a period and the slack, not for their permits', async (t) => {

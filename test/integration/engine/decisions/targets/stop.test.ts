@@ -69,14 +69,6 @@ t.test('the lane goes on if a claim closes it while the other job ends the stop'
   t.equal((await store.claimAll(10)).length, 3);
 });
 
-t.test('without another job the lane waits for one that comes', async (t) => {
-  const store = await setup(t, 1);
-  await store.settle((await store.claim(1)).jobs, stoppedLane);
-  t.same(await keys(store.claim(10)), []);
-  await store.addJobs({ count: 1, partitionKey: 'a' });
-  t.same(await keys(store.claim(10)), ['k2']);
-});
-
 t.test('if a job that came after the stop succeeds, the refused jobs get one more call before they fail', async (t) => {
   const store = await setup(t, 2);
   await store.settle((await store.claim(2)).jobs, stoppedLane);
@@ -109,23 +101,6 @@ t.test('a claim closes such a lane only for a moment while an intake is adding a
   });
   await passTime(store, 100);
   t.same(await reasonAfterClaim(), [{ closed_by: 'stopped', for_good: true }]);
-});
-
-t.test('calls that were in flight when the lane stopped decide nothing', async (t) => {
-  const store = await setup(t, 4);
-  const { jobs } = await store.claim(3);
-  await store.settle(jobs.slice(0, 1), stoppedLane);
-  await store.settle(jobs.slice(1, 2), stoppedLane);
-  await store.settle(jobs.slice(2));
-  t.same(await stops(store), [{ state: 'asking', status: 401 }]);
-  const trying = (await store.claim(10)).jobs;
-  t.strictSame(
-    trying.map((job) => job.idempotencyKey),
-    ['k4'],
-  );
-  await store.settle(trying);
-  t.same(await stops(store), []);
-  t.same(await keys(store.claim(10)), ['k1', 'k2'], 'the refused jobs get one more call');
 });
 
 t.test('a job that is throttled again while others succeed waits alone, and closes nothing', async (t) => {

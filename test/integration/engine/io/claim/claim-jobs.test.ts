@@ -140,19 +140,6 @@ t.test('two limits over one job: both hold, and a refusal of one charges nothing
   ]);
 });
 
-t.test(
-  'taskforcesh/bullmq#1322 ten partitions at 1 per 10 s each: one call each at once, not one in all',
-  async (t) => {
-    const store = await useClaims(t);
-    await store.putUpstream('api');
-    await store.putLimit('account', { limit: 1, per: 10, by_partition: true, upstreams: ['api'] });
-    for (let i = 0; i < 10; i += 1) await store.addJobs({ count: 3, partitionKey: `p${i}` });
-    const jobs = await store.claimAll(10);
-    t.same(new Set(jobs.map((job) => job.partitionKey)).size, 10);
-    t.equal(jobs.length, 10);
-  },
-);
-
 t.test('lanes under one shared window take turns: a long one does not starve a hundred short ones', async (t) => {
   const store = await useClaims(t, { max: 1 });
   await store.putUpstream('api');

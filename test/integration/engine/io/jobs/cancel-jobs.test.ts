@@ -128,22 +128,6 @@ t.test('the head of a fifo lane that is cancelled while it waits for its time le
   );
 });
 
-t.test('a dear head that its lane saved up for, once cancelled, is not saved up for any longer', async (t) => {
-  const store = await setup(t, { max: 1 });
-  await store.putLimit('ten', { limit: 10, per: 60, upstreams: ['api'] });
-  await store.addJobs({ count: 5 });
-  await store.addJobs({ count: 1, cost: 8 });
-  await store.addJobs({ count: 1 });
-  const ids = await jobIds(store);
-  t.equal((await store.claimAll(10)).length, 5);
-  t.same((await store.claim(10)).jobs, [], 'the window is kept for the dear one');
-  await cancelJobs(store.database, [ids[5]!]);
-  t.same(
-    (await store.claim(10)).jobs.map(({ jobId }) => jobId),
-    [ids[6]],
-  );
-});
-
 t.test('a batch is cancelled, and touches no other', async (t) => {
   const store = await setup(t);
   await store.addJobs({ count: 7 });

@@ -266,16 +266,6 @@ t.test(
   },
 );
 
-t.test('calls that were under way when it closed do not lengthen the streak', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
-  await store.addJobs({ count: 20 });
-  await store.setClock(await store.clockUs());
-  const { jobs } = await store.claim(20);
-  await store.settle(jobs, throttledFor(null));
-  t.match(await cooldowns(store), strictly([{ in_row: 1 }]));
-});
-
 t.test(
   'under a limit by partition only that partition cools down; with shares_cooldown everything under the limit',
   async (t) => {

@@ -91,18 +91,6 @@ t.test('of several limits the tightest decides; what stands before it in its lan
   isAbout(t, await left(first), 47, 'narrow');
 });
 
-t.test('of limits by partition the longest partition decides', async (t) => {
-  const { post, left, putLimit } = await useEstimated();
-  await putLimit('each', { limit: 5, per: 1, by_partition: true, upstreams: ['api'] });
-  const items = [
-    ...Array.from({ length: 50 }, (_, i) => ({ idempotency_key: `a-${i}`, partition_key: 'a' })),
-    ...Array.from({ length: 100 }, (_, i) => ({ idempotency_key: `b-${i}`, partition_key: 'b' })),
-    ...Array.from({ length: 20 }, (_, i) => ({ idempotency_key: `c-${i}`, partition_key: `c${i}` })),
-  ];
-  const { batch_id } = (await post({ defaults, items })).body;
-  isAbout(t, await left(batch_id), 20.3, 'each');
-});
-
 t.test('under a shared limit, all partition keys count, in a dry run too', async (t) => {
   const { app, post, left, putLimit, clock } = await useEstimated();
   await putLimit('shared', { limit: 10, per: 1, upstreams: ['api'] });

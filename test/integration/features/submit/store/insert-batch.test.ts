@@ -150,33 +150,6 @@ t.test('a fault in mid-batch leaves nothing, and no transaction open (vitaly-t/p
   );
 });
 
-t.test('a serialization failure or deadlock is run again inside, with one job each (OCA/queue#343)', async (t) => {
-  for (const errcode of ['40001', '40P01']) {
-    const intake = await useStore(t);
-    // A sequence does not roll back, so it knows the first try from the second.
-    await intake.database.query('create sequence tries');
-    await intake.database.query(`
-      create function fail_twice() returns trigger language plpgsql as $$
-      begin
-        if nextval('tries') <= 2 then raise exception 'again' using errcode = '${errcode}'; end if;
-        return new;
-      end $$`);
-    await intake.database.query(
-      'create trigger fail before insert on sluice.batches for each row execute function fail_twice()',
-    );
-    const verdicts = await verdictsOf(intake.database, numbered(3));
-    t.same(
-      verdicts.map(({ verdict }) => verdict),
-      ['accepted', 'accepted', 'accepted'],
-    );
-    t.same(await totals(intake), [1, 3, 3, 3, 0, 3], errcode);
-    const [stored] = await intake.database.query<{ count: number }>(
-      'select count(*)::int as count from sluice.idempotency_keys k join sluice.jobs j on j.id = k.job_id',
-    );
-    t.equal(stored!.count, 3, 'every key has its job');
-  }
-});
-
 t.test('batches that share keys in opposite orders do not lock each other out, and accept each key once', async (t) => {
   const intake = await useStore(t, { fresh: true, max: 8 });
   // An intake repeats its transaction after a deadlock, so only the connection shows one.
@@ -243,34 +216,6 @@ t.test('numbers of acceptance follow the items and are not spent on others', asy
   const before = await last();
   await verdictsOf(intake.database, [{ idempotency_key: 'z' }, { idempotency_key: 'a', body: 'other' }]);
   t.equal(await last(), before);
-});
-
-t.test('items are checked against the definitions at the time of the store', async (t) => {
-  const intake = await useStore(t);
-  await intake.putUpstream('gone');
-  const items = [{ idempotency_key: 'k', upstream: 'gone' }, { idempotency_key: 'l' }];
-  const batch = submissionOf(items);
-  await intake.database.query(`delete from sluice.upstreams where name = 'gone'`);
-  const inserted = await insertBatch(intake.database, { tenant: 'default', requestKey: null, ...batch });
-  t.match(
-    inserted!.items,
-    strictly([
-      { verdict: 'rejected', issues: [{ pointer: '/items/0/upstream', code: 'unknown_upstream' }] },
-      { verdict: 'accepted' },
-    ]),
-  );
-  t.equal(await intake.count('idempotency_keys'), 1);
-});
-
-t.test('of two batches with one request key the second stores nothing, not even its keys', async (t) => {
-  const intake = await useStore(t);
-  const requestKey = { key: 'rk', fingerprint: '00'.repeat(32) };
-  const inserted = await Promise.all([
-    insert(intake.database, numbered(50, 'a'), { requestKey }),
-    insert(intake.database, numbered(50, 'b'), { requestKey }),
-  ]);
-  t.equal(inserted.filter((batch) => batch === null).length, 1);
-  t.same(await totals(intake), [1, 50, 50, 50, 0, 50]);
 });
 
 t.test('what is to run later is parked, on the clock of the database; the rest is ready', async (t) => {

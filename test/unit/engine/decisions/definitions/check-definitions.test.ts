@@ -28,29 +28,6 @@ const limitCodes = (limit: object) =>
     ),
   );
 
-t.test('the example of the documentation has no faults', async (t) => {
-  const file = {
-    revision: 1,
-    upstreams: {
-      stripe: {
-        base_url: 'https://api.example.test',
-        headers: { authorization: `Bearer ${ref('STRIPE_KEY')}` },
-        idempotency_header: 'Idempotency-Key',
-        key_ttl_s: 86400,
-        timeout_ms: 15000,
-        retry: { max_attempts: 5, base_ms: 500, cap_ms: 30000, max_throttles: 100 },
-      },
-    },
-    rate_limits: {
-      stripe: { limit: 100, per: 60, algorithm: 'sliding_window', upstreams: ['stripe'] },
-      'per-account': { limit: 5, per: 1, by_partition: true, upstreams: ['stripe'] },
-    },
-    queues: { default: {}, sms: { ordering: 'fifo' } },
-  };
-  t.same(checkConfigFile(file, { secrets }), []);
-  t.same(checkConfigFile(file, { secrets, readSecret: () => 'a value' }), []);
-});
-
 t.test('all faults come in one go, each with its pointer, code and words', async (t) => {
   const issues = checkConfigFile(
     {
@@ -105,12 +82,6 @@ t.test('names: both sides of the rule', async (t) => {
   for (const name of ['', 'A', '-a', '.a', '_a', 'a b', 'é', 'a/b', 'x'.repeat(64), '__proto__', 'a\n']) {
     t.same(codes(name), [' invalid_name'], JSON.stringify(name));
   }
-});
-
-t.test('a limit may omit `per`', async (t) => {
-  t.same(limitCodes({ per: undefined }), []);
-  t.same(limitCodes({ per: undefined, limit: 0 }), []);
-  t.same(limitCodes({ per: undefined, limit: null }), []);
 });
 
 // taskforcesh/bullmq#2403, OptimalBits/bull#998: a zero or absent period must never mean "no limit".

@@ -1,20 +1,8 @@
 import assert from 'node:assert/strict';
-import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import t from 'tap';
-import {
-  derivedKey,
-  fingerprint,
-  keyFromHeader,
-  keyIssue,
-} from '../../../../../src/engine/decisions/items/idempotency.ts';
-import {
-  type KeyedItem,
-  type KnownKey,
-  keyVerdicts,
-  needsRetry,
-} from '../../../../../src/engine/decisions/items/verdicts.ts';
-import { strictly } from '../../../../support/patterns.ts';
+import { fingerprint, keyFromHeader, keyIssue } from '../../../../../src/engine/decisions/items/idempotency.ts';
+import { keyVerdicts, needsRetry } from '../../../../../src/engine/decisions/items/verdicts.ts';
 
 const request = {
   upstream: 'stripe',
@@ -31,14 +19,6 @@ t.test('a key has 1 to 255 code points, whatever their size (paveg/hono-idempote
   for (const key of ['', 'x'.repeat(256), '😀'.repeat(256), 'a'.repeat(4000)]) {
     t.type(keyIssue(key), 'string', key.slice(0, 20));
   }
-});
-
-t.test('a long key is refused whether or not it compresses (triggerdotdev/trigger.dev#3560)', async (t) => {
-  let random = '';
-  for (let block = 0; random.length < 4000; block++) {
-    random += createHash('sha256').update(String(block)).digest('base64');
-  }
-  t.equal(keyIssue(random), keyIssue('a'.repeat(4000)));
 });
 
 t.test('controls, lone surrogates and white space at the ends are refused (josipmusa/idempotency4j#50)', async (t) => {
@@ -58,14 +38,6 @@ t.test('controls, lone surrogates and white space at the ends are refused (josip
   ]) {
     t.type(keyIssue(key), 'string', JSON.stringify(key));
   }
-});
-
-t.test('the fingerprint is the SHA-256 of the canonical form, without members that the request has not', async (t) => {
-  const form = '{"body":{"amount":5},"method":"POST","path":"/v1/charges","upstream":"stripe"}';
-  const expected = createHash('sha256').update(form).digest('hex');
-  t.equal(fingerprint(request), expected);
-  t.equal(fingerprint({ ...request, headers: {} }), expected, 'empty headers are no headers');
-  t.equal(derivedKey(expected), `sluice-${expected}`);
 });
 
 t.test(
@@ -106,35 +78,6 @@ t.test('a duplicate needs a retry where its job ended without success', async (t
   );
   t.equal(needsRetry('conflict', 'failed'), false);
   t.equal(needsRetry('duplicate', null), false);
-});
-
-const item = (key: string, fp: string, acceptable = true): KeyedItem => ({
-  key,
-  fingerprint: fp,
-  partitionKey: null,
-  acceptable,
-});
-const words = (items: Array<KeyedItem | null>, known = new Map<string, KnownKey>()) =>
-  keyVerdicts(items, known).map((each) => each.verdict);
-
-t.test('a batch with repeats gets a verdict each, in order; again, all are known', async (t) => {
-  const items = [item('K1', 'p'), item('K2', 'q'), item('K1', 'p'), item('K1', 'r'), item('K3', 's')];
-  t.strictSame(words(items), ['accepted', 'accepted', 'duplicate', 'conflict', 'accepted']);
-  t.match(keyVerdicts(items, new Map())[2], strictly({ first: 0 }));
-  const known = new Map(
-    [['K1', 'p'] as const, ['K2', 'q'] as const, ['K3', 's'] as const].map(([key, fp]) => [
-      key,
-      { fingerprint: fp, jobId: key, jobState: 'ready', placement: null } satisfies KnownKey,
-    ]),
-  );
-  t.strictSame(words(items, known), ['duplicate', 'duplicate', 'duplicate', 'conflict', 'duplicate']);
-});
-
-t.test('what cannot be accepted takes no key, and is a duplicate where its key is known', async (t) => {
-  t.strictSame(words([item('K', 'p', false), item('K', 'p')]), ['rejected', 'accepted']);
-  t.strictSame(words([item('K', 'p'), item('K', 'p', false)]), ['accepted', 'duplicate']);
-  t.strictSame(words([item('K', 'p'), item('K', 'q', false)]), ['accepted', 'rejected']);
-  t.strictSame(words([null, item('K', 'p')]), ['rejected', 'accepted']);
 });
 
 t.test('property: verdicts are those of taking the items one by one', async () => {

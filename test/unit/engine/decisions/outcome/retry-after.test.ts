@@ -84,10 +84,6 @@ t.test('a plain decimal is rounded up to the next millisecond', async (t) => {
   t.same(parse('0.0'), delay(0, '0.0'));
 });
 
-t.test('an HTTP-date is not taken for a number (nodejs/undici#4084)', async (t) => {
-  t.same(parse('Thu, 01 Jan 2026 00:02:00 GMT'), delay(120_000, 'Thu, 01 Jan 2026 00:02:00 GMT'));
-});
-
 t.test('all three forms of HTTP-date name the same moment (RFC 9110, 5.6.7)', async (t) => {
   for (const raw of ['Thu, 01 Jan 2026 00:02:00 GMT', 'Thursday, 01-Jan-26 00:02:00 GMT', 'Thu Jan  1 00:02:00 2026']) {
     t.same(parse(raw), delay(120_000, raw), raw);

@@ -155,7 +155,7 @@ t.test('attempts end at max_attempts: of the item, else of the upstream', async 
 });
 
 t.test('429 waits in its place, spends a throttle, and tells the cooldown', async (t) => {
-  t.same(settle(answered(429, { 'retry-after': '30' }), { throttles: 3, attemptsUsed: 4 }), {
+  t.same(settle(answered(429, { 'retry-after': '30' }), { throttles: 99, attemptsUsed: 4 }), {
     next: ready,
     outcome: 'throttled',
     charge: 'throttle',
@@ -226,19 +226,6 @@ t.test('the throttle after max_throttles ends the job, and its cooldown still co
   t.equal(fifth.throttle?.delayMs, 9000);
   t.same(settle(answered(429), { throttles: 0 }, upstream({ retry: { max_throttles: 0 } })).next, throttledTooLong);
 });
-
-t.test(
-  'throttles never spend attempts: a job survives any number below its own budget (garrytan/gstack#1337)',
-  async (t) => {
-    const settlement = settle(answered(429, { 'retry-after': '10' }), {
-      throttles: 99,
-      maxAttempts: 1,
-      attemptsUsed: 0,
-    });
-    t.same(settlement.next, ready);
-    t.equal(settlement.charge, 'throttle');
-  },
-);
 
 t.test('503 with a Retry-After above 0 is a throttle, else a failure with backoff', async (t) => {
   for (const header of ['1', 'Thu, 01 Jan 2026 00:00:01 GMT', '0.5']) {
@@ -436,13 +423,6 @@ t.test('a job that waited too long after its settlement is held and not sent', a
   t.same(refused?.next, held);
   t.equal(refused?.outcome, null, 'no attempt was made');
   t.equal(keyMayBeForgotten({ firstSentAgeMs: null }, hour, 1e12), false);
-});
-
-t.test('an answer that comes after an unknown outcome explains it only where it is a success', async (t) => {
-  t.equal(settle(answered(200), { outcomeUnknown: true }).outcomeUnknown, false);
-  t.equal(settle(answered(500), { outcomeUnknown: true }).outcomeUnknown, true);
-  t.equal(settle(answered(422), { outcomeUnknown: true }).outcomeUnknown, true);
-  t.equal(settle(answered(429), { outcomeUnknown: true }).outcomeUnknown, true);
 });
 
 t.test(

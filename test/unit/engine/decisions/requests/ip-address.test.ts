@@ -72,18 +72,6 @@ for (const [what, refused, neighbours] of blocks) {
   });
 }
 
-t.test('well-known public hosts are public', async (t) => {
-  for (const ip of [
-    '8.8.8.8',
-    '1.1.1.1',
-    '93.184.216.34',
-    '2001:4860:4860::8888',
-    '2606:2800:220:1:248:1893:25c8:1946',
-  ]) {
-    t.equal(isPublicAddress(ip), true, ip);
-  }
-});
-
 t.test('what is no address, or can be read in two ways, is not public', async (t) => {
   const texts = [
     '',

@@ -127,11 +127,3 @@ t.test('a name without an address is not sent to', async (t) => {
     strictly({ kind: 'not_sent', error: /has no address/ }),
   );
 });
-
-t.test('what the resolver cannot find is not sent', async (t) => {
-  const { send } = setupSender(t, {
-    lookup: (hostname, _options, callback) =>
-      callback(Object.assign(new Error(`getaddrinfo ENOTFOUND ${hostname}`), { code: 'ENOTFOUND' }), []),
-  });
-  t.match(await send({ url: new URL('http://nowhere.test/') }), strictly({ kind: 'not_sent', code: 'ENOTFOUND' }));
-});

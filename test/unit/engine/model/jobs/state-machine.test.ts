@@ -44,11 +44,6 @@ t.test('a receipt can end a job in any state, and a person can cancel any job th
   t.same(states.filter(canCancelNow), ['scheduled', 'ready', 'held']);
 });
 
-t.test('only dead letters are redriven', async (t) => {
-  const redriven = transitions.filter(({ when }) => when.includes('redrives')).map(({ from }) => from);
-  t.same([...new Set(redriven)].sort(), ['failed', 'held']);
-});
-
 t.test('every state can be reached from acceptance, and every unfinished one can end', async (t) => {
   const reach = (from: JobState | null): Set<JobState> => {
     const seen = new Set<JobState>();

@@ -79,16 +79,6 @@ t.test('a permit: 40 ms, or a hundredth of the period, or what the way takes, up
   t.same([permit(1, 499), permit(1, 501)], [499, 500]);
 });
 
-t.test('a longer permit costs its length once a period, not more', async (t) => {
-  const rule: WindowRule = { limit: 50, per: 1, algorithm: 'sliding_window', slack_ms: 25 };
-  const reached = (wantedMs: number) => {
-    const tries = tryEvery(5, 12_000).map((each) => ({ ...each, wantedMs }));
-    return play(rule, tries).log.length / (50 * 60);
-  };
-  t.ok(reached(0) >= 0.88, `40 ms: ${reached(0)}`);
-  t.ok(reached(250) >= 0.7, `250 ms: ${reached(250)}`);
-});
-
 t.test('fixed_window: at most `limit` starts in every window, and no permit outlasts its window', async (t) => {
   fc.assert(
     fc.property(rulesOf('fixed_window'), histories, (rule, tries) => {

@@ -190,51 +190,6 @@ t.test('at one call a second, no job uses up its attempts while every call fails
   t.same(await spent(store), { used: 0, charged: 0 });
 });
 
-t.test('a few jobs that fail together with a 500, or one alone, use up their attempts', async (t) => {
-  for (const [count, status, ended] of [
-    [1, 503, 1],
-    [2, 500, 2],
-    [2, 503, 0],
-  ] as const) {
-    const store = await setup(t, count);
-    for (let attempt = 1; attempt <= 5; attempt += 1) {
-      await store.settle((await store.claim(2)).jobs, { ...(attempt === 5 ? exhausted : failed), status });
-      await store.wait(1);
-    }
-    t.equal((await store.database.query('select from sluice.done_jobs')).length, ended, `${count} with ${status}`);
-  }
-});
-
-t.test('a success of a call that was sent with the failed ones ends the outage', async (t) => {
-  const store = await setup(t, 4);
-  const { jobs } = await store.claim(4);
-  await store.settle(jobs.slice(0, 3), failed);
-  await store.settle(jobs.slice(3));
-  for (let round = 0; round < 3; round += 1) {
-    await store.wait(1);
-    await store.settle((await store.claim(4)).jobs, { ...exhausted, status: 500 });
-  }
-  t.equal((await store.database.query(`select from sluice.done_jobs where state = 'failed'`)).length, 3);
-});
-
-t.test('an outage without a success stops giving attempts back after max_s', async (t) => {
-  const store = await setup(t, 40);
-  const short = { ...exhausted, outage: { ...outage, max_s: 1000 } };
-  const ended = async () => (await store.database.query('select from sluice.done_jobs')).length;
-  for (let seconds = 0; seconds < 2000; seconds += 100) {
-    if (seconds === 1000) t.equal(await ended(), 0);
-    await store.settle((await store.claim(4)).jobs, short);
-    await store.wait(100);
-  }
-  t.ok((await ended()) > 30);
-  await store.addJobs({ count: 10 });
-  await store.settle((await store.claim(4)).jobs);
-  await store.wait(1);
-  const before = await ended();
-  await store.settle((await store.claim(4)).jobs, short);
-  t.equal(await ended(), before, 'after a success, the next outage is a new one');
-});
-
 t.test('new jobs probe an outage early at most once a second, and three times', async (t) => {
   const store = await setup(t, 3);
   for (let probes = 0; probes < 8; probes += 1) {

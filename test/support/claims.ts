@@ -134,6 +134,32 @@ export async function useClaims(t: Test, options: TestDatabaseOptions = {}): Pro
   return claims;
 }
 
+/** With the upstream `api`, to which jobs go unless they name another. */
+export async function useApiClaims(t: Test, options: TestDatabaseOptions = {}): Promise<Claims> {
+  const store = await useClaims(t, options);
+  await store.putUpstream('api');
+  return store;
+}
+
+/** A new worker for the jobs that an intake has stored. */
+export async function workerByHand(database: Database) {
+  const workerId = await newWorker(database);
+  const claim = async (slots: number) => (await claimJobs(database, { workerId, slots })).jobs;
+  const settle = (jobs: readonly ClaimedJob[], fields?: Partial<SettleRow>) =>
+    settleJobs(
+      database,
+      workerId,
+      jobs.map((job) => settleRow(job, fields)),
+    );
+  /** Claims, and ends the calls with these fields. */
+  async function work(slots: number, fields?: Partial<SettleRow>) {
+    const jobs = await claim(slots);
+    if (jobs.length > 0) await settle(jobs, fields);
+    return jobs;
+  }
+  return { workerId, claim, settle, work };
+}
+
 /** A worker with a lease that outlives any test, whatever clock it sets. */
 export async function newWorker(database: Database): Promise<string> {
   const workerId = newId();

@@ -45,6 +45,7 @@ export interface Intake extends Store {
   /** Items whose calls go to POST /charges of `api` unless they say otherwise; gives the verdicts. */
   submit(items: readonly unknown[], more?: object): Promise<readonly VerdictItem[]>;
   get<T>(path: string): Promise<Answer<T>>;
+  request<T>(method: 'POST' | 'PUT', url: string, payload?: object): Promise<Answer<T>>;
 }
 
 export const defaults = { upstream: 'api', path: '/charges' } as const;
@@ -72,6 +73,10 @@ export async function useIntake(
       const { status, body } = await intake.post({ defaults, items, ...more });
       if (status !== 202) throw new Error(`answered ${status}: ${JSON.stringify(body)}`);
       return body.items;
+    },
+    async request<T>(method: 'POST' | 'PUT', url: string, payload?: object) {
+      const answer = await app.app.inject({ method, url, ...(payload && { payload }) });
+      return { status: answer.statusCode, headers: answer.headers, body: answer.json<T>() };
     },
     async get<T>(path: string) {
       const answer = await app.app.inject(path);

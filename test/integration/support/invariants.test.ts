@@ -1,15 +1,14 @@
 /** Each invariant sees what it is there for, and only that: a store in every state is fine, and one corruption at a time is told. */
 import pg from 'pg';
 import t, { type Test } from 'tap';
-import { throttledFor, useClaims } from '../../support/claims.ts';
+import { heldUnknown, throttledFor, useApiClaims } from '../../support/claims.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { brokenInvariants, findBroken, type Invariant, invariants } from '../../support/invariants.ts';
 import { strictly } from '../../support/patterns.ts';
 
 /** Jobs in every state, under a limit and a cooldown. */
 async function setup(t: Test) {
-  const store = await useClaims(t, { breaks: 'all' });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { breaks: 'all' });
   await store.putUpstream('slow');
   await store.putQueue('paused', { paused: true });
   await store.putLimit('none', { limit: 0, per: 1, queues: ['paused'] });
@@ -18,11 +17,7 @@ async function setup(t: Test) {
   await store.addJobs({ count: 1, runAt: `clock_timestamp() + interval '1 hour'` });
   const [ended, running, held] = await store.claimAll(3);
   await store.settle([ended!]);
-  await store.settle([held!], {
-    next: { kind: 'held', reason: 'outcome_unknown' },
-    outcome: 'unknown',
-    outcomeUnknown: true,
-  });
+  await store.settle([held!], heldUnknown);
   await store.addJobs({ count: 2, upstream: 'slow' });
   await store.settle((await store.claim(1)).jobs, throttledFor(60_000));
   // The next claim closes the group for the cooldown.

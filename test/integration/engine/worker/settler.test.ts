@@ -6,7 +6,7 @@ import { Settler } from '../../../../src/engine/worker/settler.ts';
 import { endOfTurn, systemClock } from '../../../../src/system/clock.ts';
 import type { FaultPoints } from '../../../../src/system/fault-points.ts';
 import { MemoryBudget } from '../../../../src/system/memory-budget.ts';
-import { neverLeft, settleRow, useClaims } from '../../../support/claims.ts';
+import { type Claims, neverLeft, settleRow, useApiClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { expectError, testLogger } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
@@ -19,6 +19,12 @@ const memory = new AnswerMemory(new MemoryBudget(1_048_576, systemClock));
 const time = { ms: 0 };
 const clock = { ...systemClock, monotonicMs: () => time.ms };
 
+function settlerOf({ database, workerId }: Claims, more: Partial<ConstructorParameters<typeof Settler>[0]>): Settler {
+  const ignore = () => {};
+  const usual = { database, workerId, clock, memory, logger: testLogger(), onRefused: ignore, onSettled: ignore };
+  return new Settler({ ...usual, ...more });
+}
+
 t.test('a drain that is out of time ends, also where a write is under way and fails afterwards', async (t) => {
   const gate = new Gate();
   const faultPoints: FaultPoints = {
@@ -28,18 +34,13 @@ t.test('a drain that is out of time ends, also where a write is under way and fa
       throw new DatabaseUnavailableError(new Error('silent until now'));
     },
   };
-  const store = await useClaims(t, { faultPoints });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { faultPoints });
   await store.addJobs({ count: 2 });
   const { jobs } = await store.claim(2);
   const lines: { level: number; count: number; job_ids: string[] }[] = [];
-  const settler = new Settler({
-    database: store.database,
+  const settler = settlerOf(store, {
     clock: systemClock,
     logger: testLogger('warn', { write: (line) => void lines.push(JSON.parse(line)) }),
-    workerId: store.workerId,
-    memory,
-    onRefused: () => {},
     onSettled: () => t.fail('nothing can be written'),
   });
   settler.start();
@@ -71,8 +72,7 @@ t.test(
         return undefined;
       },
     };
-    const store = await useClaims(t, { faultPoints });
-    await store.putUpstream('api');
+    const store = await useApiClaims(t, { faultPoints });
     await store.addJobs({ count: 60 });
     const { jobs } = await store.claim(60);
     const poison = jobs[17]!;
@@ -85,13 +85,8 @@ t.test(
     create trigger refuse before insert on sluice.done_jobs for each row execute function public.refuse()`);
     const lines: Array<Record<string, unknown>> = [];
     let written = 0;
-    const settler = new Settler({
-      database: store.database,
-      clock,
+    const settler = settlerOf(store, {
       logger: testLogger('info', { write: (line) => lines.push(JSON.parse(line)) }),
-      workerId: store.workerId,
-      memory,
-      onRefused: () => {},
       onSettled: (rows) => {
         written += rows.length;
       },
@@ -145,21 +140,12 @@ t.test(
 
 t.test('a drain gives a refused row one more try, and ends', async (t) => {
   expectError(t, /the store refuses the outcome/);
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1 });
   const { jobs } = await store.claim(1);
   await store.database.query(`alter table sluice.done_jobs add constraint none_today check (status <> 200) not valid`);
   const lines: string[] = [];
-  const settler = new Settler({
-    database: store.database,
-    clock,
-    logger: testLogger('info', { write: (line) => lines.push(line) }),
-    workerId: store.workerId,
-    memory,
-    onRefused: () => {},
-    onSettled: () => undefined,
-  });
+  const settler = settlerOf(store, { logger: testLogger('info', { write: (line) => lines.push(line) }) });
   settler.start();
   settler.add(settleRow(jobs[0]!));
   for (const tries of [1, 2, 3]) {
@@ -171,19 +157,13 @@ t.test('a drain gives a refused row one more try, and ends', async (t) => {
 });
 
 t.test('an urgent outcome ends the pause after a large write', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 12 });
   const [usual, urgent, ...first] = (await store.claim(12)).jobs;
   const writes: number[] = [];
-  const settler = new Settler({
-    database: store.database,
+  const settler = settlerOf(store, {
     // No pause ends by itself.
     clock: { ...systemClock, monotonicMs: () => 0, sleep: (ms, signal) => systemClock.sleep(ms && Infinity, signal) },
-    logger: testLogger(),
-    workerId: store.workerId,
-    memory,
-    onRefused: () => {},
     onSettled: (rows) => writes.push(rows.length),
   });
   for (const job of first) settler.add(settleRow(job));
@@ -200,18 +180,13 @@ t.test('an urgent outcome ends the pause after a large write', async (t) => {
 t.test(
   'deferred outcomes are written together: on a flush, with another outcome, in time, or by the drain',
   async (t) => {
-    const store = await useClaims(t);
-    await store.putUpstream('api');
+    const store = await useApiClaims(t);
     await store.addJobs({ count: 8 });
     const rows = (await store.claimAll(32)).map((job) => settleRow(job));
     const writes: number[] = [];
     const onSettled = (written: readonly unknown[]) => writes.push(written.length);
-    const settler = new Settler({
-      ...store,
+    const settler = settlerOf(store, {
       clock: systemClock,
-      logger: testLogger(),
-      memory,
-      onRefused: () => {},
       onSettled,
     });
     settler.start();
@@ -245,7 +220,7 @@ t.test('the log warns once for each standstill that calls keep missing their per
     for (let nth = 0; nth < count; nth += 1) {
       await store.wait(4);
       const { jobs } = await store.claim(1);
-      const settler = new Settler({ ...store, clock, logger, memory, onRefused: () => {}, onSettled: () => {} });
+      const settler = settlerOf(store, { logger });
       settler.add(settleRow(jobs[0]!, { ...neverLeft, missedPermit: true }));
       settler.start();
       await settler.drain(new AbortController().signal);

@@ -3,7 +3,7 @@ import t, { type Test } from 'tap';
 import { type ClaimMemory, claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { Slots } from '../../../../src/engine/worker/slots.ts';
-import { useClaims } from '../../../support/claims.ts';
+import { useApiClaims, useClaims } from '../../../support/claims.ts';
 import { SteppedClock } from '../../../support/stepped-clock.ts';
 
 const size = 32;
@@ -146,8 +146,7 @@ t.test('queues share by their weights what a rate limit allows, if that is less 
     'a window of the fleet': { limit: 100, per: 1 },
   };
   for (const [words, limit] of Object.entries(limits)) {
-    const store = await useClaims(t, { max: 1 });
-    await store.putUpstream('api');
+    const store = await useApiClaims(t, { max: 1 });
     await store.putQueue('a', { weight: 3 });
     await store.putQueue('b', {});
     await store.putLimit('limit', { ...limit, upstreams: ['api'] });

@@ -3,16 +3,15 @@
 import t from 'tap';
 import { sweepDuty } from '../../../../src/engine/worker/sweep-duty.ts';
 import type { Logger } from '../../../../src/system/logger.ts';
-import { useClaims } from '../../../support/claims.ts';
+import { useApiClaims } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { testLogger } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { SteppedClock } from '../../../support/stepped-clock.ts';
 
 t.test('one sweep deletes thousands of idle lanes and windows behind more than a step of lanes in use', async (t) => {
-  const store = await useClaims(t);
+  const store = await useApiClaims(t);
   const { database } = store;
-  await store.putUpstream('api');
   await store.putLimit('each', { limit: 5, per: 1, by_partition: true, upstreams: ['api'] });
   await store.addJobs({ count: 1, partitionKey: 'first' });
   await store.settle(await store.claimAll(1));

@@ -3,13 +3,10 @@ import t, { type Test } from 'tap';
 import { accountsOf, headerCredentials } from '../../../support/accounts.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { useClaims } from '../../../support/claims.ts';
+import { backsOff } from '../../../support/ordered-jobs.ts';
 import { stopLaneOf } from '../../../support/stops.ts';
 
-const retried = {
-  next: { kind: 'scheduled', delayMs: 3_600_000, reason: null },
-  outcome: 'error',
-  status: 500,
-} as const;
+const retried = backsOff as const;
 
 /** The accounts `own`, which has its own address, and `plain`, and the key `none`. Each has a job. */
 async function setup(t: Test) {

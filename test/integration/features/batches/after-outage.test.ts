@@ -4,7 +4,14 @@ import t, { type Test } from 'tap';
 import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { type Claims, stoppedLane, throttledFor, unavailable, useClaims } from '../../../support/claims.ts';
+import {
+  type Claims,
+  stoppedLane,
+  throttledFor,
+  unavailable,
+  useApiClaims,
+  useClaims,
+} from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { element, entry } from '../../../support/packed-jobs.ts';
 
@@ -152,8 +159,7 @@ const serverError = { ...unavailable, status: 500, ifRefused: null, next: { ...u
 
 /** Five jobs of a batch have these calls, while others succeed. Their retries then wait in a lane that stands still. */
 async function inStandstill(t: Test, begin: (store: Claims) => Promise<unknown>, calls: Array<Partial<SettleRow>>) {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putLimit('calls', { limit: 1_000, per: 3_600, upstreams: ['api'] });
   const { app } = await createTestApp(t, store.database);
   const items = Array.from({ length: 20 }, (_, n) => element(`${n}`));

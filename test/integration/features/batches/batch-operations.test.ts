@@ -1,11 +1,10 @@
 /** Lists of batches and their cancel over HTTP. */
 
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { listBatches } from '../../../../src/features/batches/lists/list-batches.ts';
-import { newWorker, settleRow } from '../../../support/claims.ts';
+import { workerByHand } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { type Answer, defaults, type Intake, type Problem, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
@@ -24,24 +23,16 @@ interface Setup extends Intake {
 
 async function setup(t: Test): Promise<Setup> {
   const intake = await useIntake(t);
-  const worker = await newWorker(intake.database);
+  const { claim, settle } = await workerByHand(intake.database);
   return {
     ...intake,
     async batch(...keys) {
       const items = keys.map((key) => ({ idempotency_key: key }));
       return (await intake.post({ defaults, items, correlation_id: keys[0] })).body.batch_id;
     },
-    claim: async (count) => (await claimJobs(intake.database, { workerId: worker, slots: count })).jobs,
-    settle: (jobs, fields) =>
-      settleJobs(
-        intake.database,
-        worker,
-        jobs.map((job) => settleRow(job, fields)),
-      ),
-    async cancel(batchId) {
-      const answer = await intake.app.app.inject({ method: 'POST', url: `/v1/batches/${batchId}/cancel` });
-      return { status: answer.statusCode, headers: answer.headers, body: answer.json<Json>() };
-    },
+    claim,
+    settle,
+    cancel: (batchId) => intake.request('POST', `/v1/batches/${batchId}/cancel`),
     status: async (batchId) => (await intake.get<Json>(`/v1/batches/${batchId}`)).body.status,
   };
 }

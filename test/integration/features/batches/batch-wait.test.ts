@@ -3,11 +3,9 @@
 import { once } from 'node:events';
 import { request } from 'node:http';
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { type Clock, systemClock } from '../../../../src/system/clock.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { newWorker, settleRow } from '../../../support/claims.ts';
+import { workerByHand } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { type Answer, defaults, type Intake, type Problem, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
@@ -20,7 +18,7 @@ interface Batch {
 
 interface Waiting extends Intake {
   wait(batchId: string, query: string, headers?: Record<string, string>): Promise<Answer<Batch>>;
-  finish(count?: number): Promise<void>;
+  finish(count?: number): Promise<unknown>;
   count(name?: string): Promise<number>;
   app2: Awaited<ReturnType<typeof createTestApp>>['app'];
 }
@@ -36,7 +34,7 @@ async function useWaiting(t: Test, max = 4): Promise<Waiting> {
   const intake = await useIntake(t, { max });
   const counted = countStatements(intake.database);
   const { app } = await createTestApp(t, counted.database, { clock });
-  const workerId = await newWorker(intake.database);
+  const worker = await workerByHand(intake.database);
   return {
     ...intake,
     app2: app,
@@ -45,14 +43,7 @@ async function useWaiting(t: Test, max = 4): Promise<Waiting> {
       const answer = await app.inject({ url: `/v1/batches/${batchId}${query}`, headers });
       return { status: answer.statusCode, headers: answer.headers, body: answer.json<Batch>() };
     },
-    async finish(count = 100) {
-      const { jobs } = await claimJobs(intake.database, { workerId: workerId, slots: count });
-      await settleJobs(
-        intake.database,
-        workerId,
-        jobs.map((job) => settleRow(job)),
-      );
-    },
+    finish: (count = 100) => worker.work(count),
   };
 }
 

@@ -13,6 +13,7 @@ import { systemClock as clock } from '../../../../src/system/clock.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { heldUnknown, newWorker, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
 import { databaseNowMs, passTime } from '../../../support/counted-clock.ts';
+import { refused } from '../../../support/ordered-jobs.ts';
 import { picker } from '../../../support/picker.ts';
 import { countStatements } from '../../../support/statement-counts.ts';
 import { stopClock } from '../../../support/stopped-clock.ts';
@@ -53,11 +54,6 @@ async function setup(t, limit = { limit: 1_000, per: 1 }) {
 }
 
 const plain = (count) => Array.from({ length: count }, () => ({}));
-const failedForGood = {
-  next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
-  outcome: 'rejected',
-  status: 400,
-};
 
 t.test('after drawn changes through either replica, each poll agrees with one that reuses nothing', async (t) => {
   const s = await setup(t, { limit: 100, per: 3_600 });
@@ -137,7 +133,7 @@ t.test(
       [succeed, () => passTime(s, 20_000), succeed],
       [send('/admin/upstreams/api/pause'), send('/admin/upstreams/api/resume')],
       [send('/admin/queues/other/pause'), ...plain(7).map(() => succeed), send('/admin/queues/other/resume')],
-      [() => s.call(failedForGood)],
+      [() => s.call(refused)],
       [() => s.call(heldUnknown), succeed],
       [() => s.call(throttledFor(2_000)), () => passTime(s, 2_500), succeed],
       [() => s.call(stoppedLane), () => s.call(stoppedLane), send('/admin/upstreams/api/resume'), succeed],

@@ -2,16 +2,15 @@
 import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { jobIds, stoppedLane, unavailable, useClaims } from '../../../support/claims.ts';
+import { jobIds, stoppedLane, unavailable, useApiClaims } from '../../../support/claims.ts';
 
 const offer =
   /Job (\S+) keeps failing.*If other calls to that API work, (?:resume\. If it is refused again, )?cancel that job/;
 const gatewayTimeout = { ...unavailable, status: 504, outage: { ...unavailable.outage, failures: 1 } };
 
 async function setup(t: Test, jobs: number, fifo: boolean) {
-  const store = await useClaims(t);
+  const store = await useApiClaims(t);
   const { database } = store;
-  await store.putUpstream('api');
   await store.putQueue('line', fifo ? { ordering: 'fifo' } : {});
   const { app } = await createTestApp(t, database);
   const submit = async (prefix: string, length: number): Promise<string> => {

@@ -1,9 +1,7 @@
 /** A cell that takes over an upstream recognises what was submitted to the other cell. */
 import t from 'tap';
-import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { copyKeys } from '../../../../src/features/cells/copy-keys.ts';
-import { newWorker, settleRow } from '../../../support/claims.ts';
+import { workerByHand } from '../../../support/claims.ts';
 import { useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
 
@@ -12,17 +10,9 @@ t.test('a repeated submission is a duplicate in the new cell, whether its job ha
   const young = await useIntake(t);
   const items = ['one', 'two'].map((key) => ({ idempotency_key: key }));
   const [one, two] = await old.submit(items);
-  const workerId = await newWorker(old.database);
-  const endJob = async () => {
-    const { jobs } = await claimJobs(old.database, { workerId, slots: 1 });
-    await settleJobs(
-      old.database,
-      workerId,
-      jobs.map((job) => settleRow(job, { status: 200 })),
-    );
-  };
+  const worker = await workerByHand(old.database);
 
-  await endJob();
+  await worker.work(1);
   t.equal(await copyKeys(old.database, young.database, ['another']), 0);
   t.equal(await copyKeys(old.database, young.database, ['another', 'api']), 2);
   t.match(
@@ -35,7 +25,7 @@ t.test('a repeated submission is a duplicate in the new cell, whether its job ha
   const [reused] = await young.submit([{ idempotency_key: 'one', body: 'another request' }]);
   t.equal(reused!.verdict, 'conflict');
 
-  await endJob();
+  await worker.work(1);
   await copyKeys(old.database, young.database, ['api']);
   t.match(
     (await young.get('/v1/receipts?key=two')).body,

@@ -1,9 +1,6 @@
 /** `POST /admin/upstreams/{name}/resume`: what it ends, what it leaves, and how many calls follow at once. */
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
-import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
-import { newWorker, settleRow, throttledFor } from '../../../support/claims.ts';
+import { throttledFor, workerByHand } from '../../../support/claims.ts';
 import { type Item, useIntake } from '../../../support/intake.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { stopLaneOf } from '../../../support/stops.ts';
@@ -12,23 +9,13 @@ const day = 86_400_000;
 
 async function setup(t: Test) {
   const intake = await useIntake(t);
-  const { database, app } = intake;
-  const worker = await newWorker(database);
-  const claim = async (count: number) => (await claimJobs(database, { workerId: worker, slots: count })).jobs;
-  const post = async (path: string, payload: object = {}) => {
-    const answer = await app.app.inject({ method: 'POST', url: path, payload });
-    return { status: answer.statusCode, body: answer.json() };
-  };
+  const { claim, settle } = await workerByHand(intake.database);
+  const post = (path: string, payload: object = {}) => intake.request('POST', path, payload);
   return {
     ...intake,
     claim,
     post,
-    settle: (jobs: readonly ClaimedJob[], fields = {}) =>
-      settleJobs(
-        database,
-        worker,
-        jobs.map((job) => settleRow(job, fields)),
-      ),
+    settle,
     resume: (name: string, payload?: object) => post(`/admin/upstreams/${name}/resume`, payload),
   };
 }

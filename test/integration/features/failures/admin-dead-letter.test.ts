@@ -5,24 +5,14 @@ import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { actOnFailures } from '../../../../src/features/failures/failures.ts';
 import { retryAction } from '../../../../src/features/failures/retry-action.ts';
-import { heldUnknown, newWorker, settleRow } from '../../../support/claims.ts';
+import { heldUnknown, newWorker, settleRow, workerByHand } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { type Answer, type Intake, useIntake } from '../../../support/intake.ts';
+import { exhausted, refused } from '../../../support/ordered-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
-
-const failed = {
-  next: { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null },
-  outcome: 'error',
-  status: 500,
-} as const satisfies Partial<SettleRow>;
-const refused = {
-  next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
-  outcome: 'rejected',
-  status: 422,
-} as const satisfies Partial<SettleRow>;
 
 interface Setup extends Intake {
   /** Accepts the key, and ends its job like this. Gives the ids of job and batch. */
@@ -36,7 +26,7 @@ async function setup(t: Test): Promise<Setup> {
   const intake = await useIntake(t);
   await intake.putUpstream('mail');
   await intake.putQueue('slow', {});
-  const worker = await newWorker(intake.database);
+  const worker = await workerByHand(intake.database);
   return {
     ...intake,
     async dead(key, fields, more = {}) {
@@ -44,22 +34,14 @@ async function setup(t: Test): Promise<Setup> {
         defaults: { upstream: 'api', path: '/x' },
         items: [{ idempotency_key: key, ...more }],
       });
-      const { jobs } = await claimJobs(intake.database, { workerId: worker, slots: 10 });
-      await settleJobs(
-        intake.database,
-        worker,
-        jobs.map((job) => settleRow(job, fields)),
-      );
+      await worker.work(10, fields);
       return { job: body.items[0]!.job_id!, batch: body.batch_id };
     },
     async keys(query = '') {
       const { body } = await intake.get<Json>(`/admin/dead-letter?${query}`);
       return body.items.map((item: Json) => item.idempotency_key);
     },
-    async send(body, path = '/admin/dead-letter/redrive') {
-      const answer = await intake.app.app.inject({ method: 'POST', url: path, payload: body });
-      return { status: answer.statusCode, headers: answer.headers, body: answer.json<Json>() };
-    },
+    send: (body, path = '/admin/dead-letter/redrive') => intake.request('POST', path, body),
     stateOf: async (job) => (await intake.get<Json>(`/v1/jobs/${job}`)).body.state,
   };
 }
@@ -67,7 +49,7 @@ async function setup(t: Test): Promise<Setup> {
 t.test('failed and held jobs are listed, newest first, and narrowed by each filter', async (t) => {
   const { dead, keys, get } = await setup(t);
   await dead('fine', {});
-  const { batch } = await dead('a', failed);
+  const { batch } = await dead('a', exhausted);
   await dead('b', refused, { upstream: 'mail' });
   await dead('c', heldUnknown, { queue: 'slow' });
   t.same(await keys(), ['c', 'b', 'a']);
@@ -87,7 +69,7 @@ t.test('failed and held jobs are listed, newest first, and narrowed by each filt
 
 t.test('a redrive by filter takes what it fits, keeps keys, and says how many', async (t) => {
   const { dead, send, keys, stateOf } = await setup(t);
-  const a = await dead('a', failed);
+  const a = await dead('a', exhausted);
   const b = await dead('b', refused, { upstream: 'mail' });
   const c = await dead('c', heldUnknown);
   t.match(
@@ -119,7 +101,7 @@ t.test(
   'by ids: those that are not dead letters are skipped; with fresh keys those whose outcome is unknown',
   async (t) => {
     const { dead, send, stateOf, submit } = await setup(t);
-    const a = await dead('a', failed);
+    const a = await dead('a', exhausted);
     const b = await dead('b', heldUnknown);
     const [waiting] = await submit([{ idempotency_key: 'w' }]);
     const ids = [a.job, b.job, b.job, waiting!.job_id, '01890000-0000-7000-8000-000000000000'];
@@ -211,7 +193,7 @@ t.test('failures are grouped by cause, with the words of the upstream, the large
 
 t.test('a dismissed job keeps its state, and is retried only by itself', async (t) => {
   const { dead, send, keys, get, submit } = await setup(t);
-  const a = await dead('a', failed);
+  const a = await dead('a', exhausted);
   const b = await dead('b', heldUnknown);
   const [waiting] = await submit([{ idempotency_key: 'w' }]);
   const ids = [a.job, b.job, waiting!.job_id];

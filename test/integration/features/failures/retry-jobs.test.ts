@@ -1,6 +1,6 @@
 /** On their way again: from where, with which budgets, key and place; and what keeps a job where it is. */
 import pg from 'pg';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { v7 as newId } from 'uuid';
 import { newSweepCursor, sweepLanes } from '../../../../src/engine/io/claim/sweep.ts';
 import { cancelJobs } from '../../../../src/engine/io/jobs/cancel-jobs.ts';
@@ -9,34 +9,19 @@ import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import { type RetryOutcome, type RetryRequest, retryJobs } from '../../../../src/features/failures/retry-jobs.ts';
 import { readSubmission } from '../../../../src/features/submit/read-submission.ts';
 import { insertBatch } from '../../../../src/features/submit/store/insert-batch.ts';
-import { type Claims, jobIds, throttledFor, useClaims } from '../../../support/claims.ts';
-import type { TestDatabaseOptions } from '../../../support/database.ts';
+import { type Claims, heldUnknown, jobIds, throttledFor, useApiClaims } from '../../../support/claims.ts';
 import { submissionOf } from '../../../support/intake.ts';
+import { exhausted } from '../../../support/ordered-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const dayMs = 86_400_000;
-
-async function setup(t: Test, options: TestDatabaseOptions = {}): Promise<Claims> {
-  const store = await useClaims(t, options);
-  await store.putUpstream('api');
-  return store;
-}
 
 function retry(store: Claims, jobIds: readonly string[], more: Partial<RetryRequest> = {}): Promise<RetryOutcome[]> {
   const from = ['failed', 'cancelled', 'expired', 'held'] as const;
   return retryJobs(store.database, { tenant: 'default', jobIds, from, freshKey: false, dismissed: true, ...more });
 }
 
-const failed = {
-  next: { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null },
-  outcome: 'error',
-  status: 500,
-} as const satisfies Partial<SettleRow>;
 const unknown = { outcome: 'unknown', status: null, outcomeUnknown: true } as const satisfies Partial<SettleRow>;
-const held = {
-  ...unknown,
-  next: { kind: 'held', reason: 'outcome_unknown' },
-} as const satisfies Partial<SettleRow>;
 
 /** One job, claimed and settled like this. */
 async function settledJob(store: Claims, fields: Partial<SettleRow>): Promise<string> {
@@ -63,13 +48,13 @@ async function ageKey({ database }: Claims, jobId: string, ms: number): Promise<
 }
 
 t.test('budgets start anew, calls and epoch go on, the key stays, the place too', async (t) => {
-  const store = await setup(t);
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1 });
   const first = await claimOne(store);
   await store.settle([first], throttledFor(1));
   await store.database.query('delete from sluice.targets');
   await store.database.query('update sluice.lane_groups set opens_at = clock_timestamp(), closed_by = null');
-  await store.settle([await claimOne(store)], failed);
+  await store.settle([await claimOne(store)], exhausted);
   await store.addJobs({ count: 1 });
   t.same(await retry(store, [first.jobId]), [{ kind: 'retried', from: 'failed' }]);
   const again = await claimOne(store);
@@ -91,12 +76,12 @@ t.test('budgets start anew, calls and epoch go on, the key stays, the place too'
 t.test(
   'each ended state but success goes on again; what runs, waits or succeeded does not; no other tenant can',
   async (t) => {
-    const store = await setup(t);
+    const store = await useApiClaims(t);
     const succeeded = await settledJob(store, {});
-    const hasFailed = await settledJob(store, failed);
-    const isHeld = await settledJob(store, held);
+    const hasFailed = await settledJob(store, exhausted);
+    const isHeld = await settledJob(store, heldUnknown);
     const scheduled = await settledJob(store, {
-      ...failed,
+      ...exhausted,
       next: { kind: 'scheduled', delayMs: 60_000, reason: null },
     });
     await store.addJobs({ count: 1, expiresAt: `clock_timestamp() - interval '1 second'` });
@@ -124,7 +109,7 @@ t.test(
 );
 
 t.test('before its run_at a job is scheduled again, and keeps a deadline that is still to come', async (t) => {
-  const store = await setup(t);
+  const store = await useApiClaims(t);
   await store.addJobs({
     count: 1,
     runAt: `clock_timestamp() + interval '1 hour'`,
@@ -143,8 +128,8 @@ t.test('before its run_at a job is scheduled again, and keeps a deadline that is
 });
 
 t.test('a lane that was swept away is made anew, and is woken', async (t) => {
-  const store = await setup(t);
-  const id = await settledJob(store, failed);
+  const store = await useApiClaims(t);
+  const id = await settledJob(store, exhausted);
   await store.claim(1);
   const before = await store.database.query('select id from sluice.lanes');
   t.equal(await sweepLanes(store.database, newSweepCursor(), { idleSeconds: 0, maxRows: 10 }), 1);
@@ -158,30 +143,30 @@ t.test('a lane that was swept away is made anew, and is woken', async (t) => {
 });
 
 t.test('a held head of a fifo lane that is retried goes first', async (t) => {
-  const store = await setup(t);
+  const store = await useApiClaims(t);
   await store.putQueue('line', { ordering: 'fifo' });
   await store.addJobs({ count: 2, queue: 'line' });
   const head = await claimOne(store);
-  await store.settle([head], held);
+  await store.settle([head], heldUnknown);
   t.same((await store.claim(1)).jobs, [], 'it holds the lane');
   await retry(store, [head.jobId]);
   t.equal((await claimOne(store)).jobId, head.jobId);
 });
 
 t.test('its upstream gone, its queue gone: it stays where it is', async (t) => {
-  const store = await setup(t);
-  const id = await settledJob(store, failed);
+  const store = await useApiClaims(t);
+  const id = await settledJob(store, exhausted);
   await store.database.query(`delete from sluice.upstreams`);
   t.same(await retry(store, [id]), [{ kind: 'undefined', queue: 'default', upstream: 'api' }]);
   t.same(await store.database.query('select state from sluice.done_jobs'), [{ state: 'failed' }]);
 });
 
 t.test('a fresh key: refused while an outcome is unknown, else one that nobody has seen, of no age', async (t) => {
-  const store = await setup(t);
-  const isHeld = await settledJob(store, held);
-  const unknownEnd = await settledJob(store, { ...failed, ...unknown });
-  const forgotten = await settledJob(store, { ...held, outcomeUnknown: false });
-  const hasFailed = await settledJob(store, failed);
+  const store = await useApiClaims(t);
+  const isHeld = await settledJob(store, heldUnknown);
+  const unknownEnd = await settledJob(store, { ...exhausted, ...unknown });
+  const forgotten = await settledJob(store, { ...heldUnknown, outcomeUnknown: false });
+  const hasFailed = await settledJob(store, exhausted);
   const ids = [isHeld, unknownEnd, forgotten, hasFailed];
   t.same(
     (await retry(store, ids, { freshKey: true })).map(({ kind }) => kind),
@@ -189,7 +174,7 @@ t.test('a fresh key: refused while an outcome is unknown, else one that nobody h
   );
   const fresh = await claimOne(store);
   t.match(fresh, strictly({ jobId: hasFailed, freshKeys: 1, firstSentAgeMs: null }));
-  await store.settle([fresh], failed);
+  await store.settle([fresh], exhausted);
   await retry(store, [hasFailed]);
   const same = await claimOne(store);
   t.equal(same.freshKeys, 1, 'it stays the same until the next wish');
@@ -199,10 +184,10 @@ t.test('a fresh key: refused while an outcome is unknown, else one that nobody h
 t.test(
   'the age of the key counts from the decision, unless nobody knows what the calls of an ended job did',
   async (t) => {
-    const store = await setup(t);
-    const isHeld = await settledJob(store, held);
-    const hasFailed = await settledJob(store, failed);
-    const unknownEnd = await settledJob(store, { ...failed, ...unknown });
+    const store = await useApiClaims(t);
+    const isHeld = await settledJob(store, heldUnknown);
+    const hasFailed = await settledJob(store, exhausted);
+    const unknownEnd = await settledJob(store, { ...exhausted, ...unknown });
     for (const id of [isHeld, hasFailed, unknownEnd]) await ageKey(store, id, 3 * dayMs);
     await retry(store, [isHeld, hasFailed, unknownEnd]);
     const ages = new Map((await store.claimAll(10)).map(({ jobId, firstSentAgeMs }) => [jobId, firstSentAgeMs!]));
@@ -220,7 +205,7 @@ t.test(
 );
 
 t.test('a key that was forgotten is taken again; where another job has it, the old one stays', async (t) => {
-  const store = await setup(t, { breaks: ['job_of_a_key'] });
+  const store = await useApiClaims(t, { breaks: ['job_of_a_key'] });
   const { items } = submissionOf([
     { idempotency_key: 'mine', body: { amount: 5 }, headers: { 'X-A': 'b' } },
     { idempotency_key: 'theirs', body_text: 'as it is' },
@@ -235,7 +220,7 @@ t.test('a key that was forgotten is taken again; where another job has it, the o
     });
   await intake();
   const jobs = await store.claimAll(10);
-  await store.settle(jobs, failed);
+  await store.settle(jobs, exhausted);
   const idOf = (key: string) => jobs.find(({ idempotencyKey }) => idempotencyKey === key)!.jobId;
   await store.database.query('delete from sluice.idempotency_keys');
   await store.database.query('update sluice.batches set keys_gone = true');
@@ -257,10 +242,10 @@ t.test('a key that was forgotten is taken again; where another job has it, the o
 });
 
 t.test('forgotten keys are taken again by the page, and a shared key by one job', async (t) => {
-  const store = await setup(t);
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 20 });
   const jobs = await store.claimAll(20);
-  await store.settle(jobs, failed);
+  await store.settle(jobs, exhausted);
   const ids = jobs.map(({ jobId }) => jobId);
   await store.database.query('delete from sluice.idempotency_keys');
   await store.database.query(`update sluice.jobs set idempotency_key = 'shared' where id = any ($1)`, [ids.slice(-2)]);
@@ -275,18 +260,18 @@ t.test('forgotten keys are taken again by the page, and a shared key by one job'
 });
 
 t.test('of two at the same time, one sends it on its way', async (t) => {
-  const store = await setup(t);
-  const id = await settledJob(store, failed);
+  const store = await useApiClaims(t);
+  const id = await settledJob(store, exhausted);
   const kinds = (await Promise.all([retry(store, [id]), retry(store, [id]), retry(store, [id])])).flat();
   t.same(kinds.map(({ kind }) => kind).sort(), ['elsewhere', 'elsewhere', 'retried']);
 });
 
 t.test('a job that is retried after its batch was cancelled goes on like any other', async (t) => {
-  const store = await setup(t);
-  const id = await settledJob(store, failed);
+  const store = await useApiClaims(t);
+  const id = await settledJob(store, exhausted);
   await store.database.query('update sluice.batches set cancelled_at = clock_timestamp()');
   await retry(store, [id]);
-  await store.settle([await claimOne(store)], { ...failed, next: { kind: 'ready' } });
+  await store.settle([await claimOne(store)], { ...exhausted, next: { kind: 'ready' } });
   t.equal((await claimOne(store)).jobId, id);
 });
 
@@ -299,14 +284,14 @@ t.test('a key that is taken again recognises its item, also with bytes or long n
   ];
   for (const body of bodies) {
     await t.test(body, async (t) => {
-      const store = await setup(t, { breaks: ['job_of_a_key'] });
+      const store = await useApiClaims(t, { breaks: ['job_of_a_key'] });
       const intake = async (member: string) => {
         const text = `{"items":[{"idempotency_key":"k","upstream":"api","path":"/",${member}}]}`;
         const batch = { ...readSubmission(text).submission, tenant: 'default', requestKey: null };
         return (await insertBatch(store.database, batch))!.items[0]!;
       };
       const { jobId } = await intake(body);
-      await store.settle(await store.claimAll(10), failed);
+      await store.settle(await store.claimAll(10), exhausted);
       await store.database.query('delete from sluice.idempotency_keys');
       t.same(await retry(store, [jobId!]), [{ kind: 'retried', from: 'failed' }]);
       t.equal((await intake(body)).verdict, 'duplicate');

@@ -8,7 +8,7 @@ import { HistoryWriter } from '../../../../src/features/history/history-writer.t
 import { refreshSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { useClaims } from '../../../support/claims.ts';
+import { useApiClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { testLogger } from '../../../support/log.ts';
 import { stopClock } from '../../../support/stopped-clock.ts';
@@ -17,9 +17,8 @@ const minuteMs = 60_000;
 const noData = [null, null, null, null];
 
 async function setup(t: Test) {
-  const store = await useClaims(t, { max: 1 });
+  const store = await useApiClaims(t, { max: 1 });
   const { database } = store;
-  await store.putUpstream('api');
   await store.putUpstream('other');
   const { app } = await createTestApp(t, database);
   const databaseClock = await stopClock(database);

@@ -4,7 +4,7 @@ import t, { type Test } from 'tap';
 import { inTransaction } from '../../../../src/db/transaction.ts';
 import { closeWindow, setWindowPaused } from '../../../../src/engine/io/windows/steer-rate-windows.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { type Claims, throttledFor, useClaims } from '../../../support/claims.ts';
+import { type Claims, throttledFor, useApiClaims } from '../../../support/claims.ts';
 import { databaseNowMs } from '../../../support/counted-clock.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 
@@ -25,8 +25,7 @@ interface Setup extends Claims {
 }
 
 async function setup(t: Test): Promise<Setup> {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   const { app } = await createTestApp(t, store.database);
   const idOf = async (number: number) => {
     const rows = await store.database.query<{ id: string }>('select id from sluice.jobs order by seq limit $1', [

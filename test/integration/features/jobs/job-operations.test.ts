@@ -1,32 +1,27 @@
 /** Cancel, retry and lists of jobs over HTTP: shapes, refusals with their state, and what a list leaves out. */
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
-import { heldUnknown, newWorker, settleRow } from '../../../support/claims.ts';
+import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import { heldUnknown, workerByHand } from '../../../support/claims.ts';
 import { type Answer, type Intake, type Problem, useIntake } from '../../../support/intake.ts';
+import { exhausted } from '../../../support/ordered-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
 
 const nowhere = '01890000-0000-7000-8000-000000000000';
-const failed = {
-  next: { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null },
-  outcome: 'error',
-  status: 500,
-} as const satisfies Partial<SettleRow>;
 
 interface Setup extends Intake {
   /** Ids of new jobs with these keys. */
   accept(...keys: string[]): Promise<string[]>;
   /** Claims the next jobs, and settles them like this. */
-  run(count: number, fields?: Partial<SettleRow>): Promise<void>;
+  run(count: number, fields?: Partial<SettleRow>): Promise<unknown>;
   act(jobId: string, action: 'cancel' | 'retry', body?: object): Promise<Answer<Json>>;
 }
 
 async function setup(t: Test): Promise<Setup> {
   const intake = await useIntake(t);
-  const worker = await newWorker(intake.database);
+  const worker = await workerByHand(intake.database);
   return {
     ...intake,
     async accept(...keys) {
@@ -35,23 +30,8 @@ async function setup(t: Test): Promise<Setup> {
       );
       return items.map(({ job_id }) => job_id!);
     },
-    async run(count, fields) {
-      const { jobs } = await claimJobs(intake.database, { workerId: worker, slots: count });
-      if (fields !== undefined)
-        await settleJobs(
-          intake.database,
-          worker,
-          jobs.map((job) => settleRow(job, fields)),
-        );
-    },
-    async act(jobId, action, body) {
-      const answer = await intake.app.app.inject({
-        method: 'POST',
-        url: `/v1/jobs/${jobId}/${action}`,
-        ...(body === undefined ? {} : { payload: body }),
-      });
-      return { status: answer.statusCode, headers: answer.headers, body: answer.json<Json>() };
-    },
+    run: (count, fields) => (fields === undefined ? worker.claim(count) : worker.work(count, fields)),
+    act: (jobId, action, body) => intake.request('POST', `/v1/jobs/${jobId}/${action}`, body),
   };
 }
 
@@ -107,7 +87,7 @@ t.test(
       string,
     ];
     await run(1, {});
-    await run(1, failed);
+    await run(1, exhausted);
     await run(1, heldUnknown);
     await run(1);
     for (const id of [ended, isHeld]) {
@@ -142,7 +122,7 @@ t.test('a fresh key is refused while an outcome is unknown; other members of the
   const { accept, act, run } = await setup(t);
   const [isHeld, ended] = (await accept('a', 'b')) as [string, string];
   await run(1, heldUnknown);
-  await run(1, failed);
+  await run(1, exhausted);
   t.match(
     await act(isHeld, 'retry', { fresh_key: true }),
     strictly({
@@ -183,7 +163,7 @@ t.test('the list leaves out headers, body, calls and the text of the answer', as
 t.test('filters narrow the list, a cursor goes on with it, and wrong ones are errors', async (t) => {
   const { accept, run, get, post } = await setup(t);
   await accept('a', 'b', 'c');
-  await run(1, failed);
+  await run(1, exhausted);
   const { body: batch } = await post({
     correlation_id: 'import-7',
     defaults: { upstream: 'api', path: '/x' },

@@ -8,7 +8,8 @@ import { readJob } from '../../../../src/features/jobs/read-jobs.ts';
 import { showSummary } from '../../../../src/features/jobs/show-job.ts';
 import type { WalkBounds } from '../../../../src/features/jobs/walk-jobs.ts';
 import { systemClock } from '../../../../src/system/clock.ts';
-import { type Claims, type settleRow, useClaims } from '../../../support/claims.ts';
+import { type Claims, type settleRow, useApiClaims } from '../../../support/claims.ts';
+import { exhausted } from '../../../support/ordered-jobs.ts';
 
 const anyJob: JobFilter = {
   states: null,
@@ -30,8 +31,7 @@ interface Listed extends Claims {
 
 async function setup(t: Test): Promise<Listed> {
   // Ids of jobs that are added in bulk are random; here they must ascend as accepted jobs' do.
-  const store = await useClaims(t, { breaks: 'all' });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { breaks: 'all' });
   await store.putUpstream('mail');
   await store.putQueue('slow', {});
   const page = async (
@@ -99,10 +99,7 @@ async function oneOfEach(t: Test): Promise<Listed> {
   const { jobs } = await store.claim(7);
   const settle = (place: number, fields: Parameters<typeof settleRow>[1]) => store.settle([jobs[place]!], fields);
   await settle(0, {});
-  await settle(1, {
-    next: { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null },
-    status: 500,
-  });
+  await settle(1, exhausted);
   await settle(2, { next: { kind: 'held', reason: 'outcome_unknown' }, outcome: 'unknown', status: null });
   await settle(3, { next: { kind: 'scheduled', delayMs: 60_000, reason: null }, outcome: 'error', status: 500 });
   await settle(5, {

@@ -2,7 +2,8 @@
 import t, { type Test } from 'tap';
 import { version } from '../../../../src/system/version.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { type Claims, newWorker, throttledFor, useClaims } from '../../../support/claims.ts';
+import { type Claims, newWorker, throttledFor, useApiClaims } from '../../../support/claims.ts';
+import { exhausted } from '../../../support/ordered-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
@@ -11,8 +12,7 @@ type Json = any;
 const instant = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 
 async function setup(t: Test): Promise<{ store: Claims; get(path: string): Promise<Json> }> {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   const { app } = await createTestApp(t, store.database);
   return {
     store,
@@ -93,11 +93,7 @@ t.test('jobs by state, what has happened in the last minute, and who runs', asyn
   await store.addJobs({ count: 1, runAt: `clock_timestamp() + interval '1 hour'` });
   const { jobs } = await store.claim(4);
   await store.settle(jobs.slice(0, 1));
-  await store.settle(jobs.slice(1, 2), {
-    next: { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null },
-    outcome: 'error',
-    status: 500,
-  });
+  await store.settle(jobs.slice(1, 2), exhausted);
   await store.settle(jobs.slice(2, 3), { next: { kind: 'held', reason: 'outcome_unknown' }, outcome: 'unknown' });
   t.match(
     await get('/admin/stats'),

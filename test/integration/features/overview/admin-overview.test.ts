@@ -5,16 +5,16 @@ import { findProblems } from '../../../../src/features/overview/problems.ts';
 import { readSnapshot, refreshSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { asProblem } from '../../../../src/http/error-handler.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { type Claims, heldUnknown, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
+import { type Claims, heldUnknown, stoppedLane, throttledFor, useApiClaims } from '../../../support/claims.ts';
 import { databaseNowMs, passTime } from '../../../support/counted-clock.ts';
+import { refused } from '../../../support/ordered-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
 
 async function setup(t: Test): Promise<{ store: Claims; read(): Promise<Json>; fix(problem: Json): Promise<void> }> {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   const { app } = await createTestApp(t, store.database);
   return {
     store,
@@ -68,9 +68,7 @@ t.test('each fault is named, the most urgent first, and its fix ends it', async 
   const { jobs } = await store.claim(3);
   await store.settle(jobs.slice(0, 1), heldUnknown);
   await store.settle(jobs.slice(1), {
-    next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
-    outcome: 'rejected',
-    status: 422,
+    ...refused,
     excerpt: '{"error":"No such customer"}',
   });
 

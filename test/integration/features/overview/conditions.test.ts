@@ -1,23 +1,18 @@
 /** Every route gives the same condition for an upstream, its limit and a batch that waits for it. */
 import t, { type Test } from 'tap';
 import { createTestApp } from '../../../support/app.ts';
-import { heldUnknown, stoppedLane, throttledFor, useClaims } from '../../../support/claims.ts';
+import { heldUnknown, stoppedLane, throttledFor, useApiClaims } from '../../../support/claims.ts';
+import { refused } from '../../../support/ordered-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.
 type Json = any;
 
 const open = { state: 'open', cause: null, until: null };
-const refused = {
-  next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
-  outcome: 'rejected',
-  status: 422,
-} as const;
 
 /** The upstream `api` under the limit `quota`. */
 async function setup(t: Test, limit: object = {}) {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putLimit('quota', { limit: 100, per: 3_600, upstreams: ['api'], ...limit });
   const { app } = await createTestApp(t, store.database);
   const send = async (method: 'GET' | 'POST' | 'PUT', url: string, payload?: object): Promise<Json> => {

@@ -7,13 +7,9 @@ import type { overviewSchema } from '../../../../src/features/overview/schemas.t
 import { createTestApp } from '../../../support/app.ts';
 import { type Claims, heldUnknown, useClaims } from '../../../support/claims.ts';
 import { endReadyJobs } from '../../../support/end-ready-jobs.ts';
+import { refused } from '../../../support/ordered-jobs.ts';
 
 const later = `now() + interval '1 hour'`;
-const refused = {
-  next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
-  outcome: 'rejected',
-  status: 422,
-} as const;
 
 async function setup(t: Test) {
   const claims = await useClaims(t);

@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap';
 import { systemClock } from '../../../../src/system/clock.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { type Claims, throttledFor, useClaims } from '../../../support/claims.ts';
+import { type Claims, throttledFor, useApiClaims } from '../../../support/claims.ts';
 import { databaseNowMs, passTime } from '../../../support/counted-clock.ts';
 import { strictly } from '../../../support/patterns.ts';
 
@@ -19,8 +19,7 @@ async function setup(
   t: Test,
   overrides = {},
 ): Promise<{ store: Claims; call(method: 'GET' | 'POST', path: string, body?: object): Promise<Answer> }> {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   const { app } = await createTestApp(t, store.database, overrides);
   return {
     store,

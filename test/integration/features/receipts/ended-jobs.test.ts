@@ -4,9 +4,8 @@ import { fn } from '../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
 import { storeCallbacks } from '../../../../src/features/submit/callbacks.ts';
 import { createTestApp } from '../../../support/app.ts';
-import { heldUnknown } from '../../../support/claims.ts';
+import { heldUnknown, waitsForALock } from '../../../support/claims.ts';
 import { passTime } from '../../../support/counted-clock.ts';
-import { eventually } from '../../../support/eventually.ts';
 import { defaults } from '../../../support/intake.ts';
 import { testLogger } from '../../../support/log.ts';
 import { backsOff, exhausted, refused, update, useOrderedJobs } from '../../../support/ordered-jobs.ts';
@@ -26,11 +25,10 @@ async function setup(t: Test) {
       (await app.inject({ method: 'PUT', url: `/v1/receipts/${key}`, payload })).statusCode,
     /** Runs `other` between this statement and its commit. */
     async during<T>(statement: string, other: () => Promise<T>): Promise<T> {
-      const waits = `select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
       const { result } = await inTransaction(store.database, async (client) => {
         await client.query(statement);
         const result = other();
-        await eventually('it waits for the commit', async () => (await store.database.query(waits)).length > 0);
+        await waitsForALock(store);
         return { result };
       });
       return result;

@@ -5,8 +5,14 @@ import type { Database } from '../../../../src/db/database.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../src/db/transaction.ts';
 import { putReceipt, type ReceiptEvidence } from '../../../../src/features/receipts/put-receipt.ts';
-import { type Claims, newWorker, throttledFor, useClaims } from '../../../support/claims.ts';
-import { eventually } from '../../../support/eventually.ts';
+import {
+  type Claims,
+  newWorker,
+  throttledFor,
+  useApiClaims,
+  useClaims,
+  waitsForALock,
+} from '../../../support/claims.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const evidence: ReceiptEvidence = {
@@ -34,8 +40,7 @@ function places({ database }: Claims): Promise<{ key: string; place: string; epo
 }
 
 t.test('a job in any unfinished state ends as succeeded, in one place and under a new epoch', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 4 });
   await store.addJobs({ count: 1, runAt: `clock_timestamp() + interval '1 hour'` });
   const { jobs } = await store.claim(3);
@@ -60,8 +65,7 @@ t.test('a job in any unfinished state ends as succeeded, in one place and under 
 });
 
 t.test('a running job: its worker can write nothing, and what it saw is kept with its attempt', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 2 });
   const { jobs } = await store.claim(2);
   await put(store.database, 'k1');
@@ -110,8 +114,7 @@ t.test('a worker that only asked about an earlier call has made no attempt', asy
 
 t.test('a FIFO lane goes on when its head, running or parked, is ended', async (t) => {
   for (const head of ['running', held, later] as const) {
-    const store = await useClaims(t);
-    await store.putUpstream('api');
+    const store = await useApiClaims(t);
     await store.putQueue('line', { ordering: 'fifo' });
     await store.addJobs({ count: 3, queue: 'line' });
     const { jobs } = await store.claim(10);
@@ -130,8 +133,7 @@ t.test('a FIFO lane goes on when its head, running or parked, is ended', async (
 
 t.test('a place under max_in_flight is free at once, fleet-wide and of a partition', async (t) => {
   for (const by_partition of [false, true]) {
-    const store = await useClaims(t, { max: 1 });
-    await store.putUpstream('api');
+    const store = await useApiClaims(t, { max: 1 });
     await store.putLimit('two', { limit: null, max_in_flight: 2, by_partition, upstreams: ['api'] });
     await store.addJobs({ count: 5, partitionKey: 'a' });
     await store.setClock(await store.clockUs());
@@ -145,8 +147,7 @@ t.test('a place under max_in_flight is free at once, fleet-wide and of a partiti
 });
 
 t.test('a probe that a receipt ends frees its place in the ramp', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.addJobs({ count: 5 });
   const now = await store.clockUs();
   await store.setClock(now);
@@ -160,20 +161,16 @@ t.test('a probe that a receipt ends frees its place in the ramp', async (t) => {
 });
 
 t.test('a job that is just being moved is waited for, and ended where it went', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 3 });
-  const waits = () =>
-    store.database.query(
-      `select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`,
-    );
+
   /** Puts a receipt between the move and its commit. */
   const putDuring = async (key: string, move: string, values: readonly unknown[]) => {
     let ended: ReturnType<typeof put> | undefined;
     await inTransaction(store.database, async (client) => {
       await client.query(move, values);
       ended = put(store.database, key);
-      await eventually('the receipt waits for the mover', async () => (await waits()).length === 1);
+      await waitsForALock(store);
     });
     return ended;
   };
@@ -214,8 +211,7 @@ t.test('a job that is just being moved is waited for, and ended where it went', 
 });
 
 t.test('receipts against claims and settles, all at once: each job ends once, none is lost', async (t) => {
-  const store = await useClaims(t, { max: 8 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 8 });
   await store.putQueue('line', { ordering: 'fifo' });
   await store.addJobs({ count: 60 });
   await store.addJobs({ count: 20, queue: 'line' });

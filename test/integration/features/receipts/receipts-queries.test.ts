@@ -4,14 +4,13 @@ import { inTransaction } from '../../../../src/db/transaction.ts';
 import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { putReceipt } from '../../../../src/features/receipts/put-receipt.ts';
 import { readReceipts, type StoredReceipt } from '../../../../src/features/receipts/queries.ts';
-import { type Claims, useClaims } from '../../../support/claims.ts';
+import { type Claims, heldUnknown, useApiClaims } from '../../../support/claims.ts';
 import { archiveReceipts } from '../../../support/old-rows.ts';
+import { refused } from '../../../support/ordered-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const rejected: Partial<SettleRow> = {
-  next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
-  outcome: 'rejected',
-  status: 422,
+  ...refused,
   excerpt: 'no such account',
   truncated: true,
   sha256: '07'.repeat(32),
@@ -62,8 +61,7 @@ const without = ({ job_id: _, idempotency_key: key, first_sent_at, ended_at, ...
 });
 
 t.test('a receipt says the same before and after the rows of its job are gone, however the job ended', async (t) => {
-  const store = await useClaims(t, { breaks: ['batch_counts'] });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { breaks: ['batch_counts'] });
   await store.addJobs({ count: 5 });
   const claimed = (await store.claim(5)).jobs;
   const [first, second, third, fourth] = claimed;
@@ -135,16 +133,11 @@ t.test('a receipt says the same before and after the rows of its job are gone, h
 });
 
 t.test('the receipt of an unfinished job is where it stands', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 4 });
   const { jobs } = await store.claim(3);
   await store.settle(jobs.slice(0, 1), failedOnce);
-  await store.settle(jobs.slice(1, 2), {
-    next: { kind: 'held', reason: 'outcome_unknown' },
-    outcome: 'unknown',
-    status: null,
-  });
+  await store.settle(jobs.slice(1, 2), heldUnknown);
   const unfinished = {
     status: null,
     excerpt: null,
@@ -167,8 +160,7 @@ t.test('the receipt of an unfinished job is where it stands', async (t) => {
 });
 
 t.test('receipts come in the order of the keys, with a gap for each that is not known', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 2 });
   const odd = ['é"\\,{}', 'NULL', '€'.repeat(255)];
   t.same(
@@ -179,8 +171,7 @@ t.test('receipts come in the order of the keys, with a gap for each that is not 
 });
 
 t.test('nothing is kept for a job whose key is forgotten, belongs to a later job, or that has not ended', async (t) => {
-  const store = await useClaims(t, { breaks: ['batch_counts', 'job_of_a_key', 'key_of_a_job'] });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { breaks: ['batch_counts', 'job_of_a_key', 'key_of_a_job'] });
   await store.addJobs({ count: 4 });
   await store.settle((await store.claim(3)).jobs);
   await store.database.query(`delete from sluice.idempotency_keys where key = 'k1'`);

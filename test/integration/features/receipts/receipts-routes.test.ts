@@ -1,10 +1,12 @@
 import { createHash } from 'node:crypto';
 import t from 'tap';
+import { inTransaction } from '../../../../src/db/transaction.ts';
 import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import { lookUpReceipts } from '../../../../src/features/receipts/receipts.ts';
 import { newWorker, settleRow } from '../../../support/claims.ts';
 import { type Answer, type Intake, type Problem, useIntake } from '../../../support/intake.ts';
+import { archiveReceipts } from '../../../support/old-rows.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 interface Receipt {
@@ -262,8 +264,6 @@ t.test('PUT for a job that has ended is a 409 that says how, and leaves its rece
 
 t.test('a receipt lives as long as its key, whatever happens to the job', async (t) => {
   const intake = await useIntake(t);
-  const { archiveReceipts } = await import('../../../support/old-rows.ts');
-  const { inTransaction } = await import('../../../../src/db/transaction.ts');
   const [item] = await intake.submit([{ idempotency_key: 'k' }]);
   await runAll(intake);
   const before = await intake.get<Receipt>('/v1/receipts/k');

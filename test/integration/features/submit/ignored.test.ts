@@ -1,8 +1,6 @@
 /** A duplicate says what it leaves undone, and derived keys keep accounts apart on request. */
 import t from 'tap';
-import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
-import { newWorker, settleRow } from '../../../support/claims.ts';
+import { workerByHand } from '../../../support/claims.ts';
 import { defaults, formsOf, type Intake, useIntake } from '../../../support/intake.ts';
 import { retain } from '../../../support/old-rows.ts';
 
@@ -12,9 +10,7 @@ const verdictsOf = (items) => items.map(({ verdict }) => verdict);
 const withKey = (key: string, ...all: object[]) => all.map((fields) => ({ idempotency_key: key, ...fields }));
 
 async function succeedOne({ database }: Intake) {
-  const workerId = await newWorker(database);
-  const { jobs } = await claimJobs(database, { workerId, slots: 1 });
-  await settleJobs(database, workerId, [settleRow(jobs[0]!)]);
+  await (await workerByHand(database)).work(1);
 }
 
 t.test('each field in which a duplicate differs is named, in every form of a submission and later', async (t) => {

@@ -1,34 +1,27 @@
 /** What a submission says when a script runs a second time. */
 import t, { type Test } from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
-import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
-import { type SettleRow, settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
-import { heldUnknown, newWorker, settleRow } from '../../../support/claims.ts';
+import type { SettleRow } from '../../../../src/engine/io/settle/settle-jobs.ts';
+import { heldUnknown, workerByHand } from '../../../support/claims.ts';
 import { formsOf, useIntake } from '../../../support/intake.ts';
+import { refused } from '../../../support/ordered-jobs.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 
-const refused = {
-  next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
-  outcome: 'rejected',
-  status: 422,
-} as const satisfies Partial<SettleRow>;
 const item = (key: string, fields: object = {}) => ({ idempotency_key: key, ...fields });
 const production = { base_url: 'https://production.example.test' };
 
 async function setup(t: Test) {
   const intake = await useIntake(t);
   const { database } = intake;
-  const workerId = await newWorker(database);
+  const worker = await workerByHand(database);
   const send = async (method: 'POST' | 'PUT', url: string, payload: object = {}) => {
     const { statusCode, body } = await intake.app.app.inject({ method, url, payload });
     if (statusCode >= 300) throw new Error(body);
   };
   const run = async (sent: object, end: Partial<SettleRow> = {}) => {
     await intake.submit([sent]);
-    const [job] = (await claimJobs(database, { workerId, slots: 1 })).jobs;
-    const row = settleRow(job!, end);
-    await settleJobs(database, workerId, [row]);
-    return row.jobId;
+    const [job] = await worker.work(1, end);
+    return job!.jobId;
   };
   await run(item('done'));
   const failed = await run(item('failed'), refused);

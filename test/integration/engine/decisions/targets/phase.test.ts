@@ -10,7 +10,7 @@ import {
 } from '../../../../../src/engine/decisions/targets/phase.ts';
 import { parseState } from '../../../../../src/engine/decisions/targets/stored-state.ts';
 import { createTestApp } from '../../../../support/app.ts';
-import { useClaims } from '../../../../support/claims.ts';
+import { useApiClaims, useClaims } from '../../../../support/claims.ts';
 
 t.test('both languages derive the same phase from each row', async (t) => {
   const { database } = await useClaims(t);
@@ -43,8 +43,7 @@ t.test('both languages derive the same phase from each row', async (t) => {
 
 /** A limit that an operator has closed for ten minutes, and two jobs that wait for it. */
 async function useClosedLimit(t: Test, reason: string) {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putLimit('hourly', { limit: 10, per: 3600, upstreams: ['api'] });
   await store.addJobs({ count: 2, upstream: 'api' });
   const { app } = await createTestApp(t, store.database);

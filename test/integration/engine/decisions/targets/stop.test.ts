@@ -4,15 +4,21 @@ import t from 'tap';
 import { fn } from '../../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../../src/db/transaction.ts';
 import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
-import { type Claims, duringClaim, stoppedLane, useClaims } from '../../../../support/claims.ts';
+import {
+  type Claims,
+  duringClaim,
+  stoppedLane,
+  throttledFor,
+  useApiClaims,
+  type useClaims,
+} from '../../../../support/claims.ts';
 import { passTime } from '../../../../support/counted-clock.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
 const second = 1_000_000;
 
 async function setup(t: Parameters<typeof useClaims>[0], jobs: number) {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: jobs, partitionKey: 'a' });
   return store;
 }
@@ -104,21 +110,12 @@ t.test('a claim closes such a lane only for a moment while an intake is adding a
 });
 
 t.test('a job that is throttled again while others succeed waits alone, and closes nothing', async (t) => {
-  const throttled = { outcome: 'throttled', charge: 'throttle', status: 429, effect: 'none' } as const;
-  const settleThrottled = (store: Claims, jobs: Awaited<ReturnType<Claims['claim']>>['jobs']) =>
-    store.settle(jobs, {
-      ...throttled,
-      next: { kind: 'ready' },
-      answeredWithoutThrottle: false,
-      throttle: { delayMs: null, header: null },
-    });
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.addJobs({ count: 20 });
   let now = (await store.clockUs()) + second;
   await store.setClock(now);
   const bad = (await store.claim(1)).jobs;
-  await settleThrottled(store, bad);
+  await store.settle(bad, throttledFor(null));
   t.equal((await store.claim(10)).jobs.length, 0, 'the first time it closes the upstream');
   now += second;
   await store.setClock(now);
@@ -129,7 +126,7 @@ t.test('a job that is throttled again while others succeed waits alone, and clos
   const again = (await store.claim(10)).jobs;
   t.equal(again[0]?.jobId, bad[0]!.jobId, 'it has kept its place');
   await store.settle(again.slice(1));
-  await settleThrottled(store, again.slice(0, 1));
+  await store.settle(again.slice(0, 1), throttledFor(null));
   t.match(
     await store.database.query('select state, reason, throttles from sluice.parked_jobs'),
     strictly([{ state: 'scheduled', reason: 'throttled', throttles: 2 }]),

@@ -2,11 +2,10 @@
 
 import { randomUUID } from 'node:crypto';
 import t, { type Test } from 'tap';
-import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
-import { type SettleRow, settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
+import type { SettleRow } from '../../../../../src/engine/io/settle/settle-jobs.ts';
 import type { ClaimedJob } from '../../../../../src/engine/model/jobs/job.ts';
 import { createTestApp } from '../../../../support/app.ts';
-import { heldUnknown, newWorker, settleRow, stoppedLane } from '../../../../support/claims.ts';
+import { heldUnknown, stoppedLane, workerByHand } from '../../../../support/claims.ts';
 import { type Answer, defaults, type Intake, type Item, useIntake } from '../../../../support/intake.ts';
 import { strictly } from '../../../../support/patterns.ts';
 import { type Stop, stopLaneOf } from '../../../../support/stops.ts';
@@ -29,7 +28,7 @@ interface Setup extends Intake {
 async function setup(t: Test): Promise<Setup> {
   const intake = await useIntake(t);
   const { database } = intake;
-  const worker = await newWorker(database);
+  const worker = await workerByHand(database);
   let claimed: readonly ClaimedJob[] = [];
   return {
     ...intake,
@@ -38,21 +37,12 @@ async function setup(t: Test): Promise<Setup> {
       return { id: body.batch_id, jobs: body.items.map(({ job_id }) => job_id!) };
     },
     async claim(count) {
-      claimed = (await claimJobs(database, { workerId: worker, slots: count })).jobs;
+      claimed = await worker.claim(count);
       return claimed.map(({ idempotencyKey }) => idempotencyKey).sort();
     },
-    settle: (fields) =>
-      settleJobs(
-        database,
-        worker,
-        claimed.map((job) => settleRow(job, fields)),
-      ),
+    settle: (fields) => worker.settle(claimed, fields),
     stop: (jobId, more) => stopLaneOf(database, { jobId, ...more }),
-    async send(method, path, body) {
-      const payload = body === undefined ? {} : { payload: body };
-      const answer = await intake.app.app.inject({ method, url: path, ...payload });
-      return { status: answer.statusCode, headers: answer.headers, body: answer.json<Json>() };
-    },
+    send: intake.request,
     read: async (path) => (await intake.get<Json>(path)).body,
   };
 }

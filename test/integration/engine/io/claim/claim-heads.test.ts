@@ -4,13 +4,12 @@ import t from 'tap';
 import { cancelJobs } from '../../../../../src/engine/io/jobs/cancel-jobs.ts';
 import { setPaused } from '../../../../../src/features/definitions/manage-definitions.ts';
 import { putReceipt } from '../../../../../src/features/receipts/put-receipt.ts';
-import { type Claims, useClaims } from '../../../../support/claims.ts';
+import { type Claims, useApiClaims } from '../../../../support/claims.ts';
 import { passTime } from '../../../../support/counted-clock.ts';
 import { definitionDependencies } from '../../../../support/definitions.ts';
 
 t.test('a head that expires while it waits for its time lets go of its order', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putQueue('line', { ordering: 'fifo' });
   const inAnHour = "clock_timestamp() + interval '1 hour'";
   await store.addJobs({ count: 1, queue: 'line', runAt: inAnHour, expiresAt: inAnHour });
@@ -21,8 +20,7 @@ t.test('a head that expires while it waits for its time lets go of its order', a
 });
 
 t.test('a dear head of one queue gets its turn beside the cheap jobs of another under the same window', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putQueue('dear', {});
   await store.putLimit('all', { limit: 10, per: 1, upstreams: ['api'] });
   await store.addJobs({ count: 200 });
@@ -53,8 +51,7 @@ const headGoes: Readonly<Record<string, (store: Claims, head: { id: string; key:
 };
 for (const [what, go] of Object.entries(headGoes)) {
   t.test(`a dear head that ${what} is not saved up for any longer, in any queue`, async (t) => {
-    const store = await useClaims(t);
-    await store.putUpstream('api');
+    const store = await useApiClaims(t);
     await store.putQueue('dear', {});
     await store.putLimit('all', { limit: 10, per: 3600, upstreams: ['api'] });
     await store.addJobs({ count: 10 });

@@ -5,17 +5,17 @@ import { inTransaction } from '../../../../../src/db/transaction.ts';
 import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
 import { deleteDefinition, setPaused } from '../../../../../src/features/definitions/manage-definitions.ts';
-import { newWorker, settleRow, useClaims } from '../../../../support/claims.ts';
+import { newWorker, settleRow, useApiClaims, useClaims } from '../../../../support/claims.ts';
 import { passTime } from '../../../../support/counted-clock.ts';
 import { definitionDependencies } from '../../../../support/definitions.ts';
 import { eventually } from '../../../../support/eventually.ts';
+import { backsOff } from '../../../../support/ordered-jobs.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
 const second = 1_000_000;
 
 t.test('a lane is served by priority, then in the order of acceptance, and a job goes out once', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 3 });
   await store.addJobs({ count: 1, priority: 5 });
   const { jobs } = await store.claim(10);
@@ -29,8 +29,7 @@ t.test('a lane is served by priority, then in the order of acceptance, and a job
 });
 
 t.test('each job of a claim and of a settle keeps its own fields, beside equal and different ones', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 2, body: '1', cost: 2, costs: { tokens: 7 } });
   await store.addJobs({ count: 3, body: '2' });
   await store.database.query(
@@ -64,8 +63,7 @@ t.test('each job of a claim and of a settle keeps its own fields, beside equal a
 });
 
 t.test("a claim takes the bodies that fit the worker's memory, and at least one", async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 10, body: '1'.repeat(100) });
   const countClaimed = async (bytes: number) =>
     (await claimJobs(store.database, { workerId: store.workerId, slots: 10, bytes })).jobs.length;
@@ -74,8 +72,7 @@ t.test("a claim takes the bodies that fit the worker's memory, and at least one"
 });
 
 t.test('concurrent claimers share a lane without taking a job twice', async (t) => {
-  const store = await useClaims(t, { max: 8 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 8 });
   await store.addJobs({ count: 400 });
   const workers = await Promise.all(Array.from({ length: 6 }, () => newWorker(store.database)));
   const taken: string[] = [];
@@ -95,8 +92,7 @@ t.test('concurrent claimers share a lane without taking a job twice', async (t) 
 });
 
 t.test('a worker whose lease has run out gets nothing and is told so', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1 });
   await store.database.query(`update sluice.workers set lease_expires_at = clock_timestamp() - interval '1 second'`);
   const claim = await store.claim(1);
@@ -105,8 +101,7 @@ t.test('a worker whose lease has run out gets nothing and is told so', async (t)
 });
 
 t.test('a second row of a window, left by an older version, stops no claim, and the limit holds', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putLimit('all', { limit: 3, per: 3600, upstreams: ['api'] });
   await store.addJobs({ count: 10 });
   await store.claim(1);
@@ -119,8 +114,7 @@ t.test('a second row of a window, left by an older version, stops no claim, and 
 });
 
 t.test('two limits over one job: both hold, and a refusal of one charges nothing in the other', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('account', { limit: 3, per: 60, by_partition: true, upstreams: ['api'] });
   await store.putLimit('all', { limit: 10, per: 60, upstreams: ['api'] });
   for (const partitionKey of ['a', 'b', 'c', 'd', 'e']) await store.addJobs({ count: 10, partitionKey });
@@ -141,8 +135,7 @@ t.test('two limits over one job: both hold, and a refusal of one charges nothing
 });
 
 t.test('lanes under one shared window take turns: a long one does not starve a hundred short ones', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('all', { limit: 100, per: 1, upstreams: ['api'] });
   await store.addJobs({ count: 2_000, partitionKey: 'big' });
   for (let i = 0; i < 99; i += 1) await store.addJobs({ count: 3, partitionKey: `small${i}` });
@@ -159,8 +152,7 @@ t.test('lanes under one shared window take turns: a long one does not starve a h
 });
 
 t.test('a cost above the limit ends the job, a head that must save up is not starved by cheaper lanes', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('all', { limit: 10, per: 1, upstreams: ['api'] });
   await store.addJobs({ count: 1, partitionKey: 'dear', cost: 8 });
   await store.addJobs({ count: 1, partitionKey: 'never', cost: 11 });
@@ -186,19 +178,14 @@ t.test('a cost above the limit ends the job, a head that must save up is not sta
 t.test(
   'fifo: one unfinished job of a lane at a time, in order; a waiting or held head holds its lane only',
   async (t) => {
-    const store = await useClaims(t);
-    await store.putUpstream('api');
+    const store = await useApiClaims(t);
     await store.putQueue('sms', { ordering: 'fifo' });
     await store.addJobs({ count: 3, queue: 'sms', partitionKey: 'a' });
     await store.addJobs({ count: 3, queue: 'sms', partitionKey: 'b' });
     const first = await store.claimAll(10);
     t.same(first.map((job) => job.idempotencyKey).sort(), ['k1', 'k4']);
     const [a, b] = [first.find((job) => job.partitionKey === 'a')!, first.find((job) => job.partitionKey === 'b')!];
-    await store.settle([a], {
-      next: { kind: 'scheduled', delayMs: 3_600_000, reason: null },
-      outcome: 'error',
-      status: 500,
-    });
+    await store.settle([a], backsOff);
     await store.settle([b]);
     t.same(
       (await store.claimAll(10)).map((job) => job.idempotencyKey),
@@ -218,8 +205,7 @@ t.test(
 );
 
 t.test('max_in_flight counts leases fleet-wide, and a place that is free is used at once', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putUpstream('other');
   await store.putLimit('few', { limit: null, max_in_flight: 3, upstreams: ['api', 'other'] });
   await store.addJobs({ count: 5 });
@@ -258,8 +244,7 @@ t.test('a paused queue, a paused upstream and limit 0 hold their lanes, and resu
 });
 
 t.test('redis-cell#54 lowered from 100 to 5 with 40 used: nothing until there is room; raised: at once', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('all', { limit: 100, per: 60, upstreams: ['api'] });
   await store.addJobs({ count: 300 });
   const now = await store.clockUs();
@@ -277,8 +262,7 @@ t.test('redis-cell#54 lowered from 100 to 5 with 40 used: nothing until there is
 });
 
 t.test('a limit that is deleted and made again goes on with its count', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('all', { limit: 5, per: 60, upstreams: ['api'] });
   await store.addJobs({ count: 20 });
   t.equal((await store.claimAll(32)).length, 5);
@@ -289,8 +273,7 @@ t.test('a limit that is deleted and made again goes on with its count', async (t
 });
 
 t.test('a job past expires_at does not start; one whose outcome is unknown is held instead', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 2, expiresAt: `clock_timestamp() + interval '100 milliseconds'` });
   await store.database.query(`update sluice.ready_jobs set outcome_unknown = true where seq = 1`);
   await passTime(store, 150);
@@ -302,8 +285,7 @@ t.test('a job past expires_at does not start; one whose outcome is unknown is he
 });
 
 t.test('a scheduled job is due at its time, keeps its place, and the claim says when to come back', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.addJobs({ count: 1, runAt: `clock_timestamp() + interval '1 hour'` });
   await store.addJobs({ count: 1 });
   const before = await store.claimAll(1);
@@ -323,8 +305,7 @@ t.test('a scheduled job is due at its time, keeps its place, and the claim says 
 });
 
 t.test('a claim that meets closed lanes goes on to the open one', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('account', { limit: 1, per: 3600, by_partition: true, upstreams: ['api'] });
   for (let i = 0; i < 200; i += 1) await store.addJobs({ count: 2, partitionKey: `p${i}` });
   t.equal((await store.claimAll(64)).length, 200);
@@ -340,8 +321,7 @@ t.test('a claim that meets closed lanes goes on to the open one', async (t) => {
 });
 
 t.test('a count survives everybody: another worker, another connection, mid-window', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putLimit('all', { limit: 4, per: 60, upstreams: ['api'] });
   await store.addJobs({ count: 10 });
   t.equal((await store.claimAll(3)).length, 4);
@@ -358,8 +338,7 @@ function groupBy<T, K>(items: readonly T[], key: (item: T) => K): Map<K, T[]> {
 }
 
 t.test('a claim waits for nobody who has changed a window: it goes away busy, and comes back', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putLimit('all', { limit: 5, per: 60, upstreams: ['api'] });
   await store.addJobs({ count: 3 });
   t.equal((await store.claim(1)).jobs.length, 1, 'the window is there');
@@ -378,8 +357,7 @@ t.test(
   'of claimers that meet windows nobody has used yet, one makes each: no second row takes a quota of its own',
   async (t) => {
     const partitions = 20;
-    const store = await useClaims(t, { max: 6 });
-    await store.putUpstream('api');
+    const store = await useApiClaims(t, { max: 6 });
     await store.putLimit('account', { limit: 2, per: 3_600, by_partition: true, upstreams: ['api'] });
     for (let i = 0; i < partitions; i += 1) await store.addJobs({ count: 20, partitionKey: `p${i}` });
     const workers = await Promise.all(Array.from({ length: 6 }, () => newWorker(store.database)));
@@ -408,8 +386,7 @@ t.test(
 );
 
 t.test('lanes of which not all can be served take turns: whoever was served goes behind the others', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   for (const partitionKey of ['a', 'b', 'c', 'd', 'e']) await store.addJobs({ count: 20, partitionKey });
   const order: (string | null)[] = [];
   for (let i = 0; i < 10; i += 1) order.push(...(await store.claim(2)).jobs.map((job) => job.partitionKey));
@@ -440,8 +417,7 @@ t.test('upstreams that share a window share it, though one alone could use it up
 });
 
 t.test('a lane whose head waits for more of a window is not passed by for ever by one that wants less', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('account', {
     limit: 10,
     per: 1,
@@ -487,8 +463,7 @@ t.test('tenants, and queues, with one partition share its places in flight', asy
 });
 
 t.test('a lane with places left stays open, whatever the slots of who has claimed from it', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putLimit('account', { limit: null, per: 1, max_in_flight: 10, by_partition: true, upstreams: ['api'] });
   await store.putLimit('wider', { limit: null, per: 1, max_in_flight: 11, by_partition: true, upstreams: ['api'] });
   await store.addJobs({ count: 20, partitionKey: 'p' });

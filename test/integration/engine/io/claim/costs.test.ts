@@ -3,7 +3,7 @@ import t from 'tap';
 import { fn } from '../../../../../src/db/functions.ts';
 import { costsOf } from '../../../../../src/engine/decisions/items/estimate-cost.ts';
 import { algorithmNames } from '../../../../../src/engine/model/windows/rate-window.ts';
-import { type Claims, neverLeft, useClaims } from '../../../../support/claims.ts';
+import { type Claims, neverLeft, useApiClaims, type useClaims } from '../../../../support/claims.ts';
 import { createTestDatabase } from '../../../../support/database.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
@@ -11,8 +11,7 @@ const second = 1_000_000;
 
 /** 100 calls and 1,000 tokens a second. */
 async function useTokens(test: Parameters<typeof useClaims>[0], tokens: object = {}): Promise<Claims> {
-  const store = await useClaims(test, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(test, { max: 1 });
   await store.putLimit('calls', { limit: 100, per: 1, upstreams: ['api'] });
   await store.putLimit('tokens', { limit: 1_000, per: 1, upstreams: ['api'], ...tokens });
   // What is stored from now on is older than the time of the test.

@@ -4,21 +4,19 @@ import t from 'tap';
 import { fn } from '../../../../../src/db/functions.ts';
 import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
 import { takeBatchEnds } from '../../../../../src/features/submit/store/callback-rows.ts';
-import { newWorker, useClaims, waitsForALock } from '../../../../support/claims.ts';
+import { newWorker, useApiClaims, waitsForALock } from '../../../../support/claims.ts';
 import { useIntake } from '../../../../support/intake.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
 t.test('a job that becomes due does not wait for a large backlog of due jobs', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1_200, runAt: `now() - interval '2 seconds'` });
   await store.addJobs({ count: 1, tenant: 'other', runAt: `now() - interval '1 second'` });
   t.ok((await store.claim(10)).jobs.some(({ tenant }) => tenant === 'other'));
 });
 
 t.test('tenants take turns with their callbacks', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   for (const tenant of ['a', 'a', 'a', 'b']) await store.addJobs({ count: 1, tenant });
   await store.database.query(
     `insert into sluice.batch_ends select id, 'api', '/', '{ended}', 'ended' from sluice.batches order by id`,
@@ -47,8 +45,7 @@ t.test('a claim does not wait for a batch that is replacing jobs', async (t) => 
 });
 
 t.test('a claim does not wait for an intake that opens the lane of a due job', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1, tenant: 'slow', runAt: `now() + interval '1 day'` });
   await store.claim(10);
   await store.addJobs({ count: 1, tenant: 'other', runAt: `now() + interval '1 day'` });

@@ -1,7 +1,6 @@
 /** Sweeping takes what is idle and empty, and nothing else. */
 import t from 'tap';
 import { openDatabase } from '../../../../../src/db/database.ts';
-import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
 import {
   newSweepCursor,
   sweepLanes,
@@ -9,27 +8,21 @@ import {
   sweepTargets,
   sweepWindows,
 } from '../../../../../src/engine/io/claim/sweep.ts';
-import { settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
 import { deleteDefinition } from '../../../../../src/features/definitions/manage-definitions.ts';
-import { newWorker, settleRow, throttledFor, useClaims, waitsForALock } from '../../../../support/claims.ts';
+import { heldUnknown, throttledFor, useApiClaims, waitsForALock, workerByHand } from '../../../../support/claims.ts';
 import { definitionDependencies } from '../../../../support/definitions.ts';
 import { useIntake } from '../../../../support/intake.ts';
 import { testLogger } from '../../../../support/log.ts';
 
 t.test('idle lanes and empty windows of partition keys go; what has jobs, counts or is paused stays', async (t) => {
-  const store = await useClaims(t, { max: 1 });
+  const store = await useApiClaims(t, { max: 1 });
   const { database } = store;
-  await store.putUpstream('api');
   await store.putLimit('account', { limit: 5, per: 60, by_partition: true, upstreams: ['api'] });
   for (const partitionKey of ['idle', 'running', 'parked', 'busy']) await store.addJobs({ count: 1, partitionKey });
   const jobs = await store.claimAll(4);
   const of = (key: string) => jobs.filter((job) => job.partitionKey === key);
   await store.settle(of('idle'));
-  await store.settle(of('parked'), {
-    next: { kind: 'held', reason: 'outcome_unknown' },
-    outcome: 'unknown',
-    outcomeUnknown: true,
-  });
+  await store.settle(of('parked'), heldUnknown);
   await store.settle(of('busy'));
   await store.claim(1);
   await store.addJobs({ count: 1, partitionKey: 'busy' });
@@ -58,8 +51,7 @@ t.test('idle lanes and empty windows of partition keys go; what has jobs, counts
 });
 
 t.test('a walk goes on where it stopped and comes round again', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   for (let i = 0; i < 10; i += 1) await store.addJobs({ count: 1, partitionKey: `p${i}` });
   await store.settle(await store.claimAll(10));
   await store.claim(1);
@@ -74,8 +66,7 @@ t.test('a walk goes on where it stopped and comes round again', async (t) => {
 });
 
 t.test('the walk for stalls returns to old lanes, although new lanes appear faster than it moves', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   const cursor = newSweepCursor();
   const positions: number[] = [];
   for (let step = 0; step < 3; step += 1) {
@@ -87,9 +78,8 @@ t.test('the walk for stalls returns to old lanes, although new lanes appear fast
 });
 
 t.test('a deleted limit goes once its windows are empty, an old cooldown once nobody asks for it', async (t) => {
-  const store = await useClaims(t, { max: 1 });
+  const store = await useApiClaims(t, { max: 1 });
   const { database } = store;
-  await store.putUpstream('api');
   await store.putLimit('all', { limit: 5, per: 60, upstreams: ['api'] });
   await store.addJobs({ count: 2 });
   await store.settle((await store.claim(1)).jobs, throttledFor(1));
@@ -113,16 +103,11 @@ t.test('a deleted limit goes once its windows are empty, an old cooldown once no
 
 t.test('a lane that gets a job for later while a sweep looks at it stays', async (t) => {
   const { database, connectionString, ...intake } = await useIntake(t);
-  await intake.putUpstream('api');
+
   await intake.submit([{ idempotency_key: 'first' }]);
-  const worker = await newWorker(database);
-  const { jobs } = await claimJobs(database, { workerId: worker, slots: 1 });
-  await settleJobs(
-    database,
-    worker,
-    jobs.map((job) => settleRow(job)),
-  );
-  await claimJobs(database, { workerId: worker, slots: 1 });
+  const worker = await workerByHand(database);
+  await worker.work(1);
+  await worker.claim(1);
   await database.query(`update sluice.lanes set emptied_at = clock_timestamp() - interval '1 hour'`);
 
   // A clock that stops the sweep's statement after it has begun, until a lock is free.

@@ -3,7 +3,14 @@ import t from 'tap';
 import { fn } from '../../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../../src/db/transaction.ts';
 import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
-import { type Claims, duringClaim, throttledFor, useClaims, waitsForALock } from '../../../../support/claims.ts';
+import {
+  type Claims,
+  duringClaim,
+  throttledFor,
+  useApiClaims,
+  useClaims,
+  waitsForALock,
+} from '../../../../support/claims.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
@@ -22,8 +29,7 @@ async function windowsUntilSmall(store: Claims, most: number, slots = 4): Promis
 }
 
 t.test('a tenant with 300 partition keys does not keep another tenant waiting', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('all', { limit: 5, per: 1, upstreams: ['api'] });
   for (let i = 0; i < 300; i += 1) await store.addJobs({ count: 1, tenant: 'large', partitionKey: `p${i}` });
   await store.claimAll(4);
@@ -32,8 +38,7 @@ t.test('a tenant with 300 partition keys does not keep another tenant waiting', 
 });
 
 t.test('nor does one whose jobs each cost the whole limit', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('all', { limit: 20, per: 1, upstreams: ['api'] });
   await store.addJobs({ count: 100, tenant: 'large', cost: 20 });
   // Ahead of the real clock, by which new lanes open.
@@ -44,8 +49,7 @@ t.test('nor does one whose jobs each cost the whole limit', async (t) => {
 });
 
 t.test('two tenants get the same cost, whatever their number of lanes and the cost of their jobs', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('all', { limit: 12, per: 1, upstreams: ['api'] });
   for (let i = 0; i < 6; i += 1) await store.addJobs({ count: 40, tenant: 'large', partitionKey: `p${i}`, cost: 3 });
   await store.addJobs({ count: 300, tenant: 'small' });
@@ -62,8 +66,7 @@ t.test('two tenants get the same cost, whatever their number of lanes and the co
 });
 
 t.test('a claim that reads only empty lanes asks for another one', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.addJobs({ count: 1 });
   await store.database.query(
     `insert into sluice.lanes (group_id, tenant, partition_key, virtual_time)
@@ -75,8 +78,7 @@ t.test('a claim that reads only empty lanes asks for another one', async (t) => 
 });
 
 t.test('a claim that empties the only open lane says when a closed lane opens', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('each', { limit: 1, per: 600, by_partition: true, upstreams: ['api'] });
   await store.addJobs({ count: 2, partitionKey: 'closed' });
   await store.claimAll(4);
@@ -91,8 +93,7 @@ t.test('a claim that empties the only open lane says when a closed lane opens', 
 });
 
 t.test('a claim in progress does not undo a pause when it closes the group', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1 });
   const reason = async () =>
     (await store.database.query<{ by: string }>('select closed_by as by from sluice.lane_groups'))[0]!.by;
@@ -111,8 +112,7 @@ t.test('a claim in progress does not undo a pause when it closes the group', asy
 });
 
 t.test('after their cooldowns, two partitions with one job each both send a probe', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('each', { limit: 100, per: 1, by_partition: true, upstreams: ['api'] });
   for (const partitionKey of ['a', 'b']) await store.addJobs({ count: 1, partitionKey });
   await store.settle(await store.claimAll(4), throttledFor(1_000));
@@ -122,8 +122,7 @@ t.test('after their cooldowns, two partitions with one job each both send a prob
 });
 
 t.test("a tenant's cheap jobs do not keep taking the room that another tenant's expensive job needs", async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('all', { limit: 20, per: 1, upstreams: ['api'] });
   await store.addJobs({ count: 500, tenant: 'large' });
   await store.setClock((await store.clockUs()) + 60 * second);
@@ -150,8 +149,7 @@ t.test(
 );
 
 t.test('a claim in progress does not undo a raised limit when it closes a lane', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   const each = { per: 3_600, by_partition: true, upstreams: ['api'] };
   await store.putLimit('each', { limit: 1, ...each });
   await store.addJobs({ count: 3, partitionKey: 'a' });
@@ -165,8 +163,7 @@ t.test('a claim in progress does not undo a raised limit when it closes a lane',
 });
 
 t.test('tenants without a partition key share one max_in_flight of a limit by partition', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putLimit('each', { limit: null, max_in_flight: 1, by_partition: true, upstreams: ['api'] });
   for (const tenant of ['a', 'b']) await store.addJobs({ count: 2, tenant });
   t.equal((await store.claimAll(4)).length, 1);

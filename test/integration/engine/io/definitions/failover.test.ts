@@ -4,7 +4,7 @@ import { fn } from '../../../../../src/db/functions.ts';
 import { noticeRestore } from '../../../../../src/engine/io/definitions/restored.ts';
 import type { Problem } from '../../../../../src/features/overview/schemas.ts';
 import { createTestApp } from '../../../../support/app.ts';
-import { type Claims, useClaims } from '../../../../support/claims.ts';
+import { type Claims, useApiClaims, useClaims } from '../../../../support/claims.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
 const second = 1_000_000;
@@ -73,8 +73,7 @@ t.test('an operator ends the wait by a reset of the count', async (t) => {
 });
 
 t.test('each algorithm waits for as long as a full window counts', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   const limits = {
     sliding: { limit: 10, per: 60 },
     fixed: { limit: 10, per: 60, algorithm: 'fixed_window' },

@@ -11,7 +11,7 @@ import {
   putDefinition,
   setPaused,
 } from '../../../../../src/features/definitions/manage-definitions.ts';
-import { useClaims, waitsForALock } from '../../../../support/claims.ts';
+import { useApiClaims, waitsForALock } from '../../../../support/claims.ts';
 import { createTestDatabase } from '../../../../support/database.ts';
 import { definitionDependencies } from '../../../../support/definitions.ts';
 import { eventually } from '../../../../support/eventually.ts';
@@ -245,8 +245,7 @@ t.test('many intakes that make the same groups in different orders all get the s
 });
 
 t.test('what runs already counts under a max_in_flight or an order that comes later', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putQueue('line', {});
   await store.addJobs({ count: 10 });
   await store.addJobs({ count: 10, queue: 'line' });

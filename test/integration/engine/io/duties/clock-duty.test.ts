@@ -4,7 +4,14 @@ import t, { type Test } from 'tap';
 import { clockDuty } from '../../../../../src/engine/io/duties/clock-duty.ts';
 import { readAgenda } from '../../../../../src/engine/io/duties/duty-loop.ts';
 import { systemClock } from '../../../../../src/system/clock.ts';
-import { coverAllBy, stoppedLane, throttledFor, unavailable, useClaims } from '../../../../support/claims.ts';
+import {
+  coverAllBy,
+  stoppedLane,
+  throttledFor,
+  unavailable,
+  useApiClaims,
+  useClaims,
+} from '../../../../support/claims.ts';
 import { testLogger } from '../../../../support/log.ts';
 
 async function setup(t: Test, upstream: object = {}) {
@@ -131,8 +138,7 @@ t.test('a learned pace goes on, also if a call from before the step is refused a
 
 /** The upstream has moved just before a step of an hour. Its times come from the real clock, so the test shifts them. */
 async function afterMove(t: Test) {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.addJobs({ count: 10 });
   await store.database.query(
     `update sluice.upstreams set target_changed_at = now() + interval '1 hour', updated_at = now() + interval '1 hour'`,

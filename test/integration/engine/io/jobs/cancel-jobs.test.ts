@@ -1,18 +1,21 @@
 /** Calling off: only what waits ends, whatever moves meanwhile; what waited behind it goes on. */
 
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { fn } from '../../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../../src/db/transaction.ts';
 import { cancelJobs, markBatchCancelled } from '../../../../../src/engine/io/jobs/cancel-jobs.ts';
 import { settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
 import { cancelBatch } from '../../../../../src/features/interventions/cancel.ts';
-import { type Claims, jobIds, settleRow, throttledFor, useClaims, waitsForALock } from '../../../../support/claims.ts';
-
-async function setup(t: Test, options: { max?: number } = {}): Promise<Claims> {
-  const store = await useClaims(t, options);
-  await store.putUpstream('api');
-  return store;
-}
+import {
+  type Claims,
+  heldUnknown,
+  jobIds,
+  settleRow,
+  throttledFor,
+  useApiClaims,
+  waitsForALock,
+} from '../../../../support/claims.ts';
+import { backsOff } from '../../../../support/ordered-jobs.ts';
 
 /** All jobs in order of acceptance. */
 async function states({ database }: Claims): Promise<Record<string, string>> {
@@ -31,23 +34,14 @@ async function batchOf({ database }: Claims, jobId: string): Promise<string> {
 t.test(
   'what waits is cancelled, under a new epoch and with what it has spent; what runs or has ended is not',
   async (t) => {
-    const store = await setup(t);
+    const store = await useApiClaims(t);
     await store.addJobs({ count: 5 });
     const [ended, running, scheduled, held, ready] = (await jobIds(store)) as [string, string, string, string, string];
     const { jobs } = await store.claim(4);
     const job = (id: string) => jobs.filter(({ jobId }) => jobId === id);
     await store.settle(job(ended));
-    await store.settle(job(scheduled), {
-      next: { kind: 'scheduled', delayMs: 60_000, reason: null },
-      outcome: 'error',
-      status: 500,
-    });
-    await store.settle(job(held), {
-      next: { kind: 'held', reason: 'outcome_unknown' },
-      outcome: 'unknown',
-      status: null,
-      outcomeUnknown: true,
-    });
+    await store.settle(job(scheduled), backsOff);
+    await store.settle(job(held), heldUnknown);
     const cancelled = await cancelJobs(store.database, [ended, running, scheduled, held, ready]);
     t.same(cancelled.sort(), [scheduled, held, ready].sort());
     t.same(await states(store), {
@@ -72,7 +66,7 @@ t.test(
 );
 
 t.test('a claim that has the job is waited for, and keeps it', async (t) => {
-  const store = await setup(t);
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1 });
   const [id] = (await jobIds(store)) as [string];
   let cancelling: Promise<string[]> | undefined;
@@ -96,7 +90,7 @@ t.test('a claim that has the job is waited for, and keeps it', async (t) => {
 });
 
 t.test('a scheduled job that falls due while it is cancelled is cancelled', async (t) => {
-  const store = await setup(t);
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1, runAt: `clock_timestamp() - interval '1 second'` });
   const [id] = (await jobIds(store)) as [string];
   let cancelling: Promise<string[]> | undefined;
@@ -110,15 +104,11 @@ t.test('a scheduled job that falls due while it is cancelled is cancelled', asyn
 });
 
 t.test('the head of a fifo lane that is cancelled while it waits for its time lets the next one go', async (t) => {
-  const store = await setup(t);
+  const store = await useApiClaims(t);
   await store.putQueue('line', { ordering: 'fifo' });
   await store.addJobs({ count: 2, queue: 'line' });
   const [head, next] = (await jobIds(store)) as [string, string];
-  await store.settle((await store.claim(1)).jobs, {
-    next: { kind: 'scheduled', delayMs: 3_600_000, reason: null },
-    outcome: 'error',
-    status: 500,
-  });
+  await store.settle((await store.claim(1)).jobs, backsOff);
   const blocked = await store.claim(1);
   t.same(blocked.jobs, [], 'the head holds the lane');
   t.same(await cancelJobs(store.database, [head]), [head]);
@@ -129,7 +119,7 @@ t.test('the head of a fifo lane that is cancelled while it waits for its time le
 });
 
 t.test('a batch is cancelled, and touches no other', async (t) => {
-  const store = await setup(t);
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 7 });
   await store.addJobs({ count: 2 });
   const ids = await jobIds(store);
@@ -145,7 +135,7 @@ t.test('a batch is cancelled, and touches no other', async (t) => {
 });
 
 t.test('what runs when its batch is cancelled ends by itself, or is cancelled where it would go on', async (t) => {
-  const store = await setup(t);
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 5 });
   await store.addJobs({ count: 1 });
   const ids = (await jobIds(store)) as [string, string, string, string, string, string];
@@ -174,7 +164,7 @@ t.test('what runs when its batch is cancelled ends by itself, or is cancelled wh
 t.test(
   'what comes back days after its batch was cancelled is cancelled: its worker was away, and so were all others',
   async (t) => {
-    const store = await setup(t);
+    const store = await useApiClaims(t);
     await store.addJobs({ count: 2 });
     const [id] = (await jobIds(store)) as [string];
     const { jobs } = await store.claim(2);
@@ -187,7 +177,7 @@ t.test(
 );
 
 t.test('a settle in progress is waited for by who marks its batch', async (t) => {
-  const store = await setup(t);
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1 });
   const [id] = (await jobIds(store)) as [string];
   const batch = await batchOf(store, id);

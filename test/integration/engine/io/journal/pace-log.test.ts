@@ -3,7 +3,7 @@ import t from 'tap';
 import { WorkJournal } from '../../../../../src/engine/io/journal/work-journal.ts';
 import { systemClock } from '../../../../../src/system/clock.ts';
 import { Metrics } from '../../../../../src/system/metrics.ts';
-import { settleRow, useClaims } from '../../../../support/claims.ts';
+import { settleRow, useApiClaims, useClaims } from '../../../../support/claims.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { testLogger } from '../../../../support/log.ts';
 import { strictly } from '../../../../support/patterns.ts';
@@ -52,8 +52,7 @@ t.test('of many adjustments, only the first and large changes are logged', async
 });
 
 t.test('503s between successes are no failure, and 503s alone are', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1 });
   const job = (await store.claim(1)).jobs[0]!;
   const run = (paced: boolean, status: number, refusedSeconds: number) => {

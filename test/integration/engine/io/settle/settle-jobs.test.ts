@@ -5,8 +5,18 @@ import { fn } from '../../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../../src/db/transaction.ts';
 import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
 import { findOrphanedJobs } from '../../../../../src/engine/io/claim/leases.ts';
+import { settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
 import { closeWindow } from '../../../../../src/engine/io/windows/steer-rate-windows.ts';
-import { type Claims, neverLeft, newWorker, throttledFor, useClaims } from '../../../../support/claims.ts';
+import {
+  type Claims,
+  heldUnknown,
+  neverLeft,
+  newWorker,
+  settleRow,
+  throttledFor,
+  useApiClaims,
+} from '../../../../support/claims.ts';
+import { backsOff } from '../../../../support/ordered-jobs.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
 const second = 1_000_000;
@@ -39,22 +49,12 @@ async function stateTables({ database }: Claims): Promise<Record<string, number>
 }
 
 t.test('every outcome moves its job to exactly one place, with what it spent on record', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 5 });
   const { jobs } = await store.claim(5);
   await store.settle(jobs.slice(0, 1));
-  await store.settle(jobs.slice(1, 2), {
-    next: { kind: 'scheduled', delayMs: 60_000, reason: null },
-    outcome: 'error',
-    status: 500,
-  });
-  await store.settle(jobs.slice(2, 3), {
-    next: { kind: 'held', reason: 'outcome_unknown' },
-    outcome: 'unknown',
-    status: null,
-    outcomeUnknown: true,
-  });
+  await store.settle(jobs.slice(1, 2), backsOff);
+  await store.settle(jobs.slice(2, 3), heldUnknown);
   await store.settle(jobs.slice(3, 4), {
     next: { kind: 'ready' },
     outcome: null,
@@ -80,8 +80,7 @@ t.test('every outcome moves its job to exactly one place, with what it spent on 
 });
 
 t.test('a worker that has claimed a job again cannot end it with the result of its earlier lease', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1 });
   const earlier = (await store.claim(1)).jobs;
   await store.settle(earlier, { next: { kind: 'ready' }, outcome: 'unknown', status: null, outcomeUnknown: true });
@@ -94,8 +93,7 @@ t.test('a worker that has claimed a job again cannot end it with the result of i
 t.test(
   'a result is written only by the worker and epoch that hold the job; a late one is kept as evidence',
   async (t) => {
-    const store = await useClaims(t);
-    await store.putUpstream('api');
+    const store = await useApiClaims(t);
     await store.addJobs({ count: 1 });
     const [stalled] = (await store.claim(1)).jobs;
     const other = await newWorker(store.database);
@@ -127,12 +125,9 @@ t.test(
 );
 
 t.test('the reaper writes nothing while the lease holds', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1 });
   const { jobs } = await store.claim(1);
-  const { settleJobs } = await import('../../../../../src/engine/io/settle/settle-jobs.ts');
-  const { settleRow } = await import('../../../../support/claims.ts');
   const row = settleRow(jobs[0]!, { next: { kind: 'ready' }, outcome: 'unknown' });
   t.same(await settleJobs(store.database, store.workerId, [row], { onlyExpired: true }), new Set());
   await store.database.query(`update sluice.workers set lease_expires_at = clock_timestamp() - interval '1 second'`);
@@ -143,8 +138,7 @@ t.test(
   '429: the upstream is closed for the fleet, with or without a limit; then a probe, then 2, then 8',
   async (t) => {
     for (const limited of [false, true]) {
-      const store = await useClaims(t, { max: 1 });
-      await store.putUpstream('api');
+      const store = await useApiClaims(t, { max: 1 });
       await store.putUpstream('other');
       if (limited) await store.putLimit('all', { limit: 1000, per: 1, upstreams: ['api'] });
       await store.addJobs({ count: 100 });
@@ -189,8 +183,7 @@ t.test(
 );
 
 t.test('a 429 closes the upstream, even if it is the last one that its job may get', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.addJobs({ count: 2 });
   const next = { kind: 'done', state: 'failed', reason: 'throttled_too_long', evidence: null } as const;
   await store.settle((await store.claim(1)).jobs, { ...throttledFor(60_000), next });
@@ -199,8 +192,7 @@ t.test('a 429 closes the upstream, even if it is the last one that its job may g
 });
 
 t.test('a probe that ends without an answer frees its place; a 429 closes again', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.addJobs({ count: 10 });
   const now = await store.clockUs();
   await store.setClock(now);
@@ -228,8 +220,7 @@ t.test('a cooldown only extends: 60 s and an older answer of 1 s stay 60 s, in b
     [60_000, 1_000],
     [1_000, 60_000],
   ]) {
-    const store = await useClaims(t, { max: 1 });
-    await store.putUpstream('api');
+    const store = await useApiClaims(t, { max: 1 });
     await store.addJobs({ count: 2 });
     const now = await store.clockUs();
     await store.setClock(now);
@@ -243,8 +234,7 @@ t.test('a cooldown only extends: 60 s and an older answer of 1 s stay 60 s, in b
 t.test(
   '429 without a time: 250 ms doubled by each throttle in a row up to 60 s, at most a half more, forgotten at an answer',
   async (t) => {
-    const store = await useClaims(t, { max: 1 });
-    await store.putUpstream('api');
+    const store = await useApiClaims(t, { max: 1 });
     await store.addJobs({ count: 10 });
     let now = await store.clockUs();
     for (let i = 0; i < 11; i += 1) {
@@ -269,8 +259,7 @@ t.test(
 t.test(
   'under a limit by partition only that partition cools down; with shares_cooldown everything under the limit',
   async (t) => {
-    const store = await useClaims(t, { max: 1 });
-    await store.putUpstream('api');
+    const store = await useApiClaims(t, { max: 1 });
     await store.putUpstream('twin');
     await store.putLimit('account', { limit: 100, per: 1, by_partition: true, upstreams: ['api'] });
     await store.addJobs({ count: 3, partitionKey: 'a' });
@@ -301,8 +290,7 @@ t.test(
 );
 
 t.test('a cooldown that has committed admits nothing: settles and claims of a fleet at the same time', async (t) => {
-  const store = await useClaims(t, { max: 8 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 8 });
   await store.addJobs({ count: 400 });
   const workers = await Promise.all(Array.from({ length: 4 }, () => newWorker(store.database)));
   let closed = false;
@@ -323,8 +311,7 @@ t.test('a cooldown that has committed admits nothing: settles and claims of a fl
 });
 
 t.test('an operator closes a limit, or one partition of it, until a time', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('account', { limit: 100, per: 1, by_partition: true, upstreams: ['api'] });
   await store.addJobs({ count: 2, partitionKey: 'a' });
   await store.addJobs({ count: 2, partitionKey: 'b' });
@@ -348,8 +335,7 @@ t.test('an operator closes a limit, or one partition of it, until a time', async
 
 t.test('a permit that was not used goes back to its windows, and is admitted again at once', async (t) => {
   for (const algorithm of ['sliding_window', 'fixed_window', 'token_bucket']) {
-    const store = await useClaims(t, { max: 1 });
-    await store.putUpstream('api');
+    const store = await useApiClaims(t, { max: 1 });
     await store.putLimit('slow', { limit: 1, per: 60, algorithm, upstreams: ['api'] });
     await store.putLimit('account', { limit: 1, per: 60, algorithm, by_partition: true, upstreams: ['api'] });
     await store.addJobs({ count: 2, partitionKey: 'a' });
@@ -373,8 +359,7 @@ t.test('a permit that was not used goes back to its windows, and is admitted aga
 });
 
 t.test('a write whose answer was lost comes again: it is told as written, and changes nothing', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 3 });
   const jobs = await store.claimAll(3);
   const settles = [
@@ -405,8 +390,7 @@ t.test('a write whose answer was lost comes again: it is told as written, and ch
 });
 
 t.test('a permit comes back too late to count: nothing is given back to a window that has moved on', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('all', { limit: 2, per: 1, upstreams: ['api'] });
   await store.addJobs({ count: 6 });
   const now = (await store.clockUs()) + second;
@@ -415,21 +399,14 @@ t.test('a permit comes back too late to count: nothing is given back to a window
   await store.setClock(now + 2 * second);
   const next = (await store.claim(2)).jobs;
   t.equal(next.length, 2);
-  await store.settle(jobs, {
-    next: { kind: 'ready' },
-    outcome: null,
-    charge: 'none',
-    permitUnused: true,
-    effect: 'none',
-  });
+  await store.settle(jobs, neverLeft);
   t.equal((await store.claim(2)).jobs.length, 0, 'the two of now still count');
 });
 
 t.test(
   'a job that was running while its upstream moved is held instead of being sent again; a success stays one',
   async (t) => {
-    const store = await useClaims(t);
-    await store.putUpstream('api');
+    const store = await useApiClaims(t);
     await store.addJobs({ count: 4 });
     const { jobs } = await store.claim(3);
     await store.putUpstream('api', { base_url: 'https://elsewhere.example.test' });
@@ -451,8 +428,7 @@ t.test(
 );
 
 t.test('a job that waited for longer than an int of milliseconds is settled like any other', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 1 });
   await store.database.query(`update sluice.ready_jobs set eligible_at = clock_timestamp() - interval '30 days'`);
   t.equal((await store.settle((await store.claim(1)).jobs)).size, 1);
@@ -460,9 +436,8 @@ t.test('a job that waited for longer than an int of milliseconds is settled like
 });
 
 t.test('after a cooldown of a partition one probe goes out, whichever tenant has it', async (t) => {
-  const store = await useClaims(t);
+  const store = await useApiClaims(t);
   const { database } = store;
-  await store.putUpstream('api');
   await store.putLimit('account', { limit: 100, per: 1, by_partition: true, upstreams: ['api'] });
   await store.addJobs({ count: 5, partitionKey: 'shared' });
   await store.settle((await store.claim(1)).jobs, throttledFor(1));

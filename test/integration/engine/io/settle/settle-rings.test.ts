@@ -2,7 +2,7 @@
 
 import t, { type Test } from 'tap';
 import { type Database, openDatabase } from '../../../../../src/db/database.ts';
-import { type Claims, throttledFor, useClaims } from '../../../../support/claims.ts';
+import { type Claims, throttledFor, useApiClaims, useClaims } from '../../../../support/claims.ts';
 import { passTime } from '../../../../support/counted-clock.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { testLogger } from '../../../../support/log.ts';
@@ -42,8 +42,7 @@ t.test('two upstreams are throttled at once under a limit that shares its cooldo
 });
 
 t.test('a probe succeeds while a call from before the cooldown is throttled', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 10 });
   const { jobs: early } = await store.claim(2);
   await store.settle([early[0]!], throttledFor(1));

@@ -3,7 +3,7 @@ import pg from 'pg';
 import t from 'tap';
 import type { Database } from '../../../../../src/db/database.ts';
 import { settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
-import { settleRow, useClaims } from '../../../../support/claims.ts';
+import { settleRow, useApiClaims, useClaims } from '../../../../support/claims.ts';
 import { eventually } from '../../../../support/eventually.ts';
 
 const nowUs = Date.parse('2050-01-01T00:00:00Z') * 1_000;
@@ -56,8 +56,7 @@ t.test('a settle opens what a claim in progress is closing', async (t) => {
 });
 
 t.test("a FIFO lane's time of a call follows each longer call, and only a much shorter one", async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putQueue('fifo', { ordering: 'fifo' });
   await store.addJobs({ count: 4, queue: 'fifo' });
   let us = nowUs;

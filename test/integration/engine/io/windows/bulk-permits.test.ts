@@ -1,11 +1,10 @@
 /** A busy window that is far from full gives long permits (sql/claim/5-gates/locked-windows.sql). */
 import t from 'tap';
-import { newWorker, useClaims } from '../../../../support/claims.ts';
+import { newWorker, useApiClaims } from '../../../../support/claims.ts';
 
 /** Each job takes a fifth of the limit, and the clock stands still. */
 async function setup(t, limit = {}) {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('all', { limit: 10_000, per: 1, upstreams: ['api'], ...limit });
   await store.addJobs({ count: 20, cost: 2_000 });
   const startUs = (await store.clockUs()) + 1_000_000;
@@ -37,8 +36,7 @@ t.test('a token bucket gives none, because its bound grows with the permit', asy
 });
 
 t.test('a call under the bucket of a process has the permit that its window shows', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.putLimit('each', { limit: 10, per: 1, scope: 'process', upstreams: ['api'] });
   await store.addJobs({ count: 11 });
   const { jobs } = await store.claim(32);
@@ -50,8 +48,7 @@ t.test('a call under the bucket of a process has the permit that its window show
 
 t.test('a slow bucket of a process gives long permits, so that handshakes cannot spend all its tokens', async (t) => {
   const permits = [];
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 2 });
   for (const per of [3, 3600]) {
     await store.putLimit('each', { limit: 1, per, scope: 'process', upstreams: ['api'] });

@@ -16,7 +16,7 @@ import {
   windowPermitMs,
   windowRoom,
 } from '../../../../../src/engine/model/windows/rate-window.ts';
-import { coverAllBy, useClaims } from '../../../../support/claims.ts';
+import { coverAllBy, useApiClaims } from '../../../../support/claims.ts';
 import { createTestDatabase } from '../../../../support/database.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
@@ -118,8 +118,7 @@ t.test('a time zone that only PostgreSQL does not know is refused, so that no cl
 });
 
 t.test('claims keep to the calendar, and a limit that gets another algorithm forgets it', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   const stored = async () => (await readStored(store.database, 'rate_limits', 'daily'))!.definition;
   const limit = { limit: 3, upstreams: ['api'] };
   await store.putLimit('daily', { ...limit, algorithm: 'calendar_window', calendar: 'day' });
@@ -136,8 +135,7 @@ t.test('claims keep to the calendar, and a limit that gets another algorithm for
 });
 
 t.test('no call starts within the slack of an edge, and no quota idles outside it', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.addJobs({ count: 300, partitionKey: 'shop' });
   let edgeUs = usOf('2050-06-10T00:00:00+05:30');
   const others = fc.array(fc.integer({ min: -12_000, max: 12_000 }), { maxLength: 3 });
@@ -163,8 +161,7 @@ t.test('no call starts within the slack of an edge, and no quota idles outside i
 
 // Above, a claim before the edge closes the lane, which then stays closed without another look at the window.
 t.test('the slack also holds for a lane whose first claim comes after the edge', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('daily', { ...ruleOf('day', 'UTC'), slack_ms: 5_000, upstreams: ['api'] });
   await store.addJobs({ count: 1 });
   await store.setClock(usOf('2050-06-11T00:00:04.999Z'));

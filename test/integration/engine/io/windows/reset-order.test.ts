@@ -2,13 +2,12 @@
 import pg from 'pg';
 import t from 'tap';
 import { resetWindow, withLimitLock } from '../../../../../src/engine/io/windows/steer-rate-windows.ts';
-import { useClaims } from '../../../../support/claims.ts';
+import { useApiClaims } from '../../../../support/claims.ts';
 import { eventually } from '../../../../support/eventually.ts';
 
 t.test('a reset locks the windows of a limit in the order of a settle, so the two cannot deadlock', async (t) => {
-  const store = await useClaims(t);
+  const store = await useApiClaims(t);
   const { database } = store;
-  await store.putUpstream('api');
   await store.putLimit('each', { limit: 1, per: 60, by_partition: true, upstreams: ['api'] });
   for (const partitionKey of ['b', 'a']) {
     await store.addJobs({ count: 1, partitionKey });

@@ -2,13 +2,12 @@
 // cspell:ignore indexrelname
 import pg from 'pg';
 import t, { type Test } from 'tap';
-import { neverLeft, newWorker, useClaims, waitsForALock } from '../../../../support/claims.ts';
+import { neverLeft, newWorker, useApiClaims, waitsForALock } from '../../../../support/claims.ts';
 import { flushStatistics } from '../../../../support/flush-statistics.ts';
 
 /** One call of the hour's 40 is running. */
 async function setup(t: Test, connections: number) {
-  const store = await useClaims(t, { max: connections });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: connections });
   await store.putLimit('hourly', { limit: 40, per: 3600, algorithm: 'fixed_window', upstreams: ['api'] });
   await store.addJobs({ count: 60 });
   const { jobs: running } = await store.claim(1);

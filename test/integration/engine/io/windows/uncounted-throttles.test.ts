@@ -6,7 +6,7 @@ import { settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
 import { fullestInterval } from '../../../../../src/engine/io/windows/read-rate-windows.ts';
 import { jobsOfCall } from '../../../../../src/engine/model/jobs/job.ts';
 import { algorithmNames } from '../../../../../src/engine/model/windows/rate-window.ts';
-import { settleRow, throttledFor, useClaims } from '../../../../support/claims.ts';
+import { settleRow, throttledFor, useApiClaims, useClaims } from '../../../../support/claims.ts';
 import { passTime } from '../../../../support/counted-clock.ts';
 import { elements, response, usePackedJobs } from '../../../../support/packed-jobs.ts';
 
@@ -58,8 +58,7 @@ for (const [nth, algorithm] of algorithmNames.entries()) {
 }
 
 t.test('the throttle of a call from yesterday gives nothing to today', async (t) => {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.putLimit('day', { ...daily, limit: 1, algorithm: 'fixed_window', counts_throttles: false });
   await store.addJobs({ count: 3 });
   const yesterday = await store.claimAll(5);

@@ -2,12 +2,10 @@
 
 import t, { type Test } from 'tap';
 import { fn } from '../../../../../src/db/functions.ts';
-import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
 import { resumeRestored } from '../../../../../src/engine/io/definitions/restored.ts';
-import { settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
 import { getBatch } from '../../../../../src/features/batches/get-batch.ts';
 import { showProgress } from '../../../../../src/features/batches/show-batch.ts';
-import { newWorker, settleRow, throttledFor } from '../../../../support/claims.ts';
+import { throttledFor, workerByHand } from '../../../../support/claims.ts';
 import { emptyTables } from '../../../../support/empty-tables.ts';
 import { defaults, type Intake, useIntake } from '../../../../support/intake.ts';
 import { strictly } from '../../../../support/patterns.ts';
@@ -22,7 +20,7 @@ interface Batch {
 }
 
 interface Estimated extends Intake {
-  readonly workerId: string;
+  readonly worker: Awaited<ReturnType<typeof workerByHand>>;
   readonly clock: StoppedClock;
   /** Submits so many items, and gives the batch. */
   bring(prefix: string, count: number, more?: object): Promise<string>;
@@ -44,7 +42,7 @@ async function useEstimated(): Promise<Estimated> {
   return {
     ...intake,
     clock,
-    workerId: await newWorker(intake.database),
+    worker: await workerByHand(intake.database),
     read,
     async bring(prefix, count, more = {}) {
       const items = Array.from({ length: count }, (_, i) => ({ idempotency_key: `${prefix}-${i}`, ...more }));
@@ -67,7 +65,7 @@ function isAbout(t: Test, found: readonly [number, string | null] | null, second
 }
 
 t.test('of several limits the tightest decides; what stands before it in its lane and beside it counts', async (t) => {
-  const { bring, left, putLimit, putQueue, database, workerId } = await useEstimated();
+  const { bring, left, putLimit, putQueue, worker } = await useEstimated();
   await putQueue('other', {});
   await putLimit('wide', { limit: 100, per: 1, upstreams: ['api'] });
   await putLimit('narrow', { limit: 10, per: 1, upstreams: ['api'] });
@@ -85,7 +83,7 @@ t.test('of several limits the tightest decides; what stands before it in its lan
   isAbout(t, await left(urgent), 15.5, 'narrow');
   isAbout(t, await left(first), 47, 'narrow');
   // Where some of it is under way, what waits behind it still does not count.
-  const { jobs } = await claimJobs(database, { workerId: workerId, slots: 10 });
+  const jobs = await worker.claim(10);
   t.ok(jobs.length > 5);
   isAbout(t, await left(urgent), 15.5, 'narrow');
   isAbout(t, await left(first), 47, 'narrow');
@@ -144,29 +142,24 @@ t.test('fixed windows and token buckets count as they let through', async (t) =>
 });
 
 t.test('what is used of a window counts, and what has been done is done', async (t) => {
-  const { bring, left, putLimit, database, workerId } = await useEstimated();
+  const { bring, left, putLimit, worker } = await useEstimated();
   await putLimit('minute', { limit: 10, per: 60, upstreams: ['api'] });
   const id = await bring('k', 30);
   isAbout(t, await left(id), 121, 'minute');
-  const { jobs } = await claimJobs(database, { workerId: workerId, slots: 10 });
+  const jobs = await worker.claim(10);
   t.equal(jobs.length, 10);
   isAbout(t, await left(id), 121, 'minute');
-  await settleJobs(
-    database,
-    workerId,
-    jobs.map((job) => settleRow(job)),
-  );
+  await worker.settle(jobs);
   isAbout(t, await left(id), 121, 'minute');
 });
 
 t.test('a cooldown and a run_at are waited for', async (t) => {
-  const { clock, bring, left, putLimit, database, workerId } = await useEstimated();
+  const { clock, bring, left, putLimit, worker } = await useEstimated();
   await putLimit('narrow', { limit: 10, per: 1, upstreams: ['api'] });
   const later = await bring('later', 20, { run_at: new Date(clock.nowMs() + 3_600_000).toISOString() });
   isAbout(t, await left(later), 3601, 'narrow');
   const id = await bring('k', 30);
-  const { jobs } = await claimJobs(database, { workerId: workerId, slots: 1 });
-  await settleJobs(database, workerId, [settleRow(jobs[0]!, throttledFor(600_000))]);
+  await worker.work(1, throttledFor(600_000));
   isAbout(t, await left(id), 602, 'api');
 });
 
@@ -195,30 +188,29 @@ t.test('without a token, and after a restore, neither a batch nor a dry run has 
 });
 
 t.test('the cooldown of an upstream does not delay an account with a host of its own', async (t) => {
-  const { bring, left, putLimit, database, workerId } = await useEstimated();
+  const { bring, left, putLimit, database, worker } = await useEstimated();
   await putLimit('narrow', { limit: 10, per: 1, upstreams: ['api'] });
   await database.query(
     `insert into sluice.accounts (upstream, partition_key, base_url) values ('api', 'own', 'https://own.example.test')`,
   );
   const shared = await bring('k', 5);
-  const { jobs } = await claimJobs(database, { workerId, slots: 1 });
-  await settleJobs(database, workerId, [settleRow(jobs[0]!, throttledFor(600_000))]);
+  await worker.work(1, throttledFor(600_000));
   isAbout(t, await left(shared), 600, 'api');
   isAbout(t, await left(await bring('own', 30, { partition_key: 'own' })), 3, 'narrow');
 });
 
 t.test('a quota that the API reports counts for each of its periods', async (t) => {
-  const { bring, left, putUpstream, database, workerId } = await useEstimated();
+  const { bring, left, putUpstream, worker } = await useEstimated();
   await putUpstream('api', { rate_headers: 'ietf' });
   const id = await bring('k', 36);
-  const { jobs } = await claimJobs(database, { workerId, slots: 1 });
+  const jobs = await worker.claim(1);
   const quota = { calls: 0, size: 10, resetMs: 60_000, header: 'RateLimit-Remaining: 0' };
-  await settleJobs(database, workerId, [settleRow(jobs[0]!, { quota })]);
+  await worker.settle(jobs, { quota });
   isAbout(t, await left(id), 240, 'api');
 });
 
 t.test('it comes true for a light queue beside a heavy one', async (t) => {
-  const { bring, read, putLimit, putQueue, database, workerId, clock } = await useEstimated();
+  const { bring, read, putLimit, putQueue, worker, clock } = await useEstimated();
   await putLimit('narrow', { limit: 10, per: 1, upstreams: ['api'] });
   await putQueue('heavy', { weight: 9 });
   await bring('heavy', 150, { queue: 'heavy' });
@@ -226,12 +218,8 @@ t.test('it comes true for a light queue beside a heavy one', async (t) => {
   const startMs = clock.nowMs();
   const expected = Date.parse((await read(light)).eta!.at) - startMs;
   for (let waiting = 10; ; await clock.pass(1_100)) {
-    const { jobs } = await claimJobs(database, { workerId, slots: 32 });
-    await settleJobs(
-      database,
-      workerId,
-      jobs.map((job) => settleRow(job)),
-    );
+    const jobs = await worker.claim(32);
+    await worker.settle(jobs);
     waiting -= jobs.filter(({ idempotencyKey }) => idempotencyKey.startsWith('light')).length;
     if (waiting === 0) break;
   }
@@ -240,15 +228,11 @@ t.test('it comes true for a light queue beside a heavy one', async (t) => {
 });
 
 t.test('without a limit it goes by what has been seen', async (t) => {
-  const { clock, bring, left, database, workerId } = await useEstimated();
+  const { clock, bring, left, worker } = await useEstimated();
   const id = await bring('k', 40);
   t.equal(await left(id), null, 'nothing has');
-  const { jobs } = await claimJobs(database, { workerId: workerId, slots: 10 });
-  await settleJobs(
-    database,
-    workerId,
-    jobs.map((job) => settleRow(job)),
-  );
+  const jobs = await worker.claim(10);
+  await worker.settle(jobs);
   // 10 in the last 20 seconds.
   await clock.pass(20_000);
   isAbout(t, await left(id), 60, null);
@@ -321,16 +305,14 @@ t.test('a streamed batch can be read whatever part of it is looked at', async (t
 });
 
 t.test('it comes true, for a batch and for the one behind it', async (t) => {
-  const { bring, read, putLimit, database, workerId, clock } = await useEstimated();
+  const { bring, read, putLimit, worker, clock } = await useEstimated();
   await putLimit('narrow', { limit: 20, per: 5, upstreams: ['api'] });
   const startMs = clock.nowMs();
   const first = await bring('a', 30);
   const second = await bring('b', 20);
   /** A worker takes all that the limit lets through, four times a second. */
   const work = async () => {
-    const { jobs } = await claimJobs(database, { workerId, slots: 32 });
-    const rows = jobs.map((job) => settleRow(job));
-    if (rows.length > 0) await settleJobs(database, workerId, rows);
+    await worker.work(32);
     await clock.pass(250);
   };
   await work();

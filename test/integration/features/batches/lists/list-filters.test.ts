@@ -6,12 +6,11 @@ import type { BatchSummary, JobSummary } from '../../../../../src/clients/librar
 import { SluiceClient } from '../../../../../src/clients/library/index.ts';
 import { headerKey } from '../../../../../src/clients/library/request-key.ts';
 import { batchName } from '../../../../../src/clients/spreadsheet/commands/submission-options.ts';
-import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
-import { settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
 import { listBatches } from '../../../../../src/features/batches/lists/list-batches.ts';
 import type { BatchFilter } from '../../../../../src/features/batches/lists/list-matches.ts';
-import { newWorker, settleRow } from '../../../../support/claims.ts';
+import { workerByHand } from '../../../../support/claims.ts';
 import { useIntake } from '../../../../support/intake.ts';
+import { refused } from '../../../../support/ordered-jobs.ts';
 import { strictly } from '../../../../support/patterns.ts';
 import { thisFile } from '../../../../support/this-file.ts';
 
@@ -24,27 +23,14 @@ const {
 } = await useIntake(thisFile);
 await putUpstream('crm');
 const baseUrl = await app.listen({ host: '127.0.0.1', port: 0 });
-const workerId = await newWorker(database);
+const { work } = await workerByHand(database);
 const item = (key: string, upstream = 'api') => ({ idempotency_key: key, upstream, path: '/' });
 const batch = async (name: string, ...items: object[]) => (await post({ name, items })).body.batch_id;
 
-async function end(fields: Parameters<typeof settleRow>[1] = {}): Promise<void> {
-  const { jobs } = await claimJobs(database, { workerId, slots: 10 });
-  await settleJobs(
-    database,
-    workerId,
-    jobs.map((job) => settleRow(job, fields)),
-  );
-}
-
 const good = await batch('Orders 100%.csv', item('a'));
-await end();
+await work(10);
 const bad = await batch('contacts.xlsx', item('b', 'crm'));
-await end({
-  next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
-  outcome: 'rejected',
-  status: 422,
-});
+await work(10, refused);
 const open = await batch('orders-new.csv', item('c'), item('d', 'crm'), item('e', 'unknown'));
 const cancelled = await batch('dropped', item('f'));
 await app.inject({ method: 'POST', url: `/v1/batches/${cancelled}/cancel` });

@@ -2,7 +2,7 @@
 import t from 'tap';
 import { withOwnClient } from '../../../../../src/db/own-client.ts';
 import { GroupCommits } from '../../../../../src/features/submit/store/group-commits.ts';
-import { eventually } from '../../../../support/eventually.ts';
+import { waitsForALock } from '../../../../support/claims.ts';
 import { faultPointsOf } from '../../../../support/fault-points.ts';
 import { defaults, submissionOf, useIntake, useStore } from '../../../../support/intake.ts';
 import { strictly } from '../../../../support/patterns.ts';
@@ -69,8 +69,7 @@ t.test('a batch that waits for a lock does not hold up later ones', async (t) =>
   await withOwnClient(intake.connectionString, 'test', async (other) => {
     await other.query(`begin; select from sluice.upstreams where name = 'locked' for update`);
     const waiting = intake.post({ defaults, items: [{ idempotency_key: 'a', upstream: 'locked' }] });
-    const waits = `select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`;
-    await eventually('the wait for the lock', async () => (await intake.database.query(waits)).length > 0);
+    await waitsForALock(intake);
     t.match(await intake.submit([{ idempotency_key: 'b' }]), strictly([{ verdict: 'accepted' }]));
     await other.query('commit');
     t.equal((await waiting).status, 202);

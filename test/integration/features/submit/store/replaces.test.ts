@@ -5,20 +5,16 @@
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
 import { claimJobs } from '../../../../../src/engine/io/claim/claim-jobs.ts';
-import { type SettleRow, settleJobs } from '../../../../../src/engine/io/settle/settle-jobs.ts';
-import { heldUnknown, newWorker, settleRow } from '../../../../support/claims.ts';
+import type { SettleRow } from '../../../../../src/engine/io/settle/settle-jobs.ts';
+import { heldUnknown, newWorker, workerByHand } from '../../../../support/claims.ts';
 import { codesOf, type Intake, useIntake } from '../../../../support/intake.ts';
+import { refused } from '../../../../support/ordered-jobs.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
 const runs = Number(process.env.REPLACE_RUNS ?? 12);
 /** Fixed, because some draws replace too few jobs to prove anything. */
 const seed = Number(process.env.REPLACE_SEED ?? 1);
 
-const refused = {
-  next: { kind: 'done', state: 'failed', reason: 'rejected_by_upstream', evidence: 'response' },
-  outcome: 'rejected',
-  status: 422,
-} as const satisfies Partial<SettleRow>;
 const lostAndRepeated = { ...heldUnknown, next: { kind: 'ready' } } as const satisfies Partial<SettleRow>;
 const succeeded = {} satisfies Partial<SettleRow>;
 
@@ -31,18 +27,11 @@ interface Setup extends Intake {
 
 async function setup(t: Test): Promise<Setup> {
   const intake = await useIntake(t);
-  const workerId = await newWorker(intake.database);
+  const worker = await workerByHand(intake.database);
   return {
     ...intake,
-    async work(fields) {
-      const { jobs } = await claimJobs(intake.database, { workerId, slots: 10 });
-      const rows = jobs.map((job) => settleRow(job, fields));
-      if (rows.length > 0) await settleJobs(intake.database, workerId, rows);
-      return rows.length;
-    },
-    async act(path, body = {}) {
-      return (await intake.app.app.inject({ method: 'POST', url: path, payload: body })).statusCode;
-    },
+    work: async (fields) => (await worker.work(10, fields)).length,
+    act: async (path, body = {}) => (await intake.request('POST', path, body)).status,
     job: async (id) => (await intake.get<Record<string, unknown>>(`/v1/jobs/${id}`)).body,
   };
 }

@@ -260,22 +260,8 @@ t.test('property: every second of every day is read back from all three forms', 
   fc.assert(
     fc.property(httpDate, (date) => {
       const seconds = Math.floor(date.getTime() / 1000) * 1000;
-      const [day, dd, month, yyyy, time] = date.toUTCString().replace(',', '').split(' ') as [
-        string,
-        string,
-        string,
-        string,
-        string,
-      ];
-      const long = {
-        Mon: 'Monday',
-        Tue: 'Tuesday',
-        Wed: 'Wednesday',
-        Thu: 'Thursday',
-        Fri: 'Friday',
-        Sat: 'Saturday',
-        Sun: 'Sunday',
-      }[day];
+      const [day, dd, month, yyyy, time] = date.toUTCString().replace(',', '').split(' ');
+      const long = date.toLocaleDateString('en', { weekday: 'long', timeZone: 'UTC' });
       const forms = [
         date.toUTCString(),
         `${long}, ${dd}-${month}-${yyyy.slice(2)} ${time} GMT`,

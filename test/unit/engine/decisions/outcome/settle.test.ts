@@ -51,19 +51,19 @@ const scheduled = (delayMs: number) => ({ kind: 'scheduled', delayMs, reason: nu
 const held = { kind: 'held', reason: 'outcome_unknown' } as const;
 const stopped = { kind: 'stopped', probeSeconds: 60 } as const;
 
+/** What a settlement has without a rule and without a Retry-After. */
+const plain = { throttle: null, rule: null, retryAfterMs: null, retryAfterCapped: false };
+
 /** base_ms 500, first failure, random 0.5. */
 const firstBackoff = scheduled(250);
 
 t.test('2xx succeeds by its response and clears an unknown outcome', async (t) => {
   for (const status of [200, 201, 204, 299]) {
     t.same(settle(answered(status), { outcomeUnknown: true, attemptsUsed: 4 }), {
+      ...plain,
       next: succeeded,
       outcome: 'success',
       charge: 'attempt',
-      throttle: null,
-      rule: null,
-      retryAfterMs: null,
-      retryAfterCapped: false,
       answeredWithoutThrottle: true,
       effect: 'applied',
       outcomeUnknown: false,
@@ -97,13 +97,10 @@ t.test('other 4xx and all 3xx fail at once', async (t) => {
 
 t.test('401 stops the lane: the job stays in it and has spent nothing', async (t) => {
   t.same(settle(answered(401), { attemptsUsed: 4, outcomeUnknown: true }), {
+    ...plain,
     next: stopped,
     outcome: 'rejected',
     charge: 'none',
-    throttle: null,
-    rule: null,
-    retryAfterMs: null,
-    retryAfterCapped: false,
     answeredWithoutThrottle: true,
     effect: 'none',
     outcomeUnknown: true,
@@ -301,13 +298,10 @@ t.test('429 is a throttle whatever the lists say, network failures are retried w
 
 t.test('a call that surely never left spends an attempt and leaves the outcome known', async (t) => {
   t.same(settle(refusedConnection), {
+    ...plain,
     next: firstBackoff,
     outcome: 'not_sent',
     charge: 'attempt',
-    throttle: null,
-    rule: null,
-    retryAfterMs: null,
-    retryAfterCapped: false,
     answeredWithoutThrottle: false,
     effect: 'none',
     outcomeUnknown: false,
@@ -327,13 +321,10 @@ t.test('a call that we called off before the write spends nothing and is no atte
 
 t.test('an expired permit spends nothing and is no attempt', async (t) => {
   t.same(settle({ kind: 'permit_expired' }, { attemptsUsed: 4, throttles: 100, outcomeUnknown: true }), {
+    ...plain,
     next: ready,
     outcome: null,
     charge: 'none',
-    throttle: null,
-    rule: null,
-    retryAfterMs: null,
-    retryAfterCapped: false,
     answeredWithoutThrottle: false,
     effect: 'none',
     outcomeUnknown: true,
@@ -344,13 +335,10 @@ t.test('an expired permit spends nothing and is no attempt', async (t) => {
 t.test('sent and unanswered is unknown: resent by default, with the same budget', async (t) => {
   for (const reason of ['timeout', 'reset'] as const) {
     t.same(settle(noAnswer(reason)), {
+      ...plain,
       next: firstBackoff,
       outcome: 'unknown',
       charge: 'attempt',
-      throttle: null,
-      rule: null,
-      retryAfterMs: null,
-      retryAfterCapped: false,
       answeredWithoutThrottle: false,
       effect: 'in_doubt',
       outcomeUnknown: true,

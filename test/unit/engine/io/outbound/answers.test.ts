@@ -1,12 +1,11 @@
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
-import net from 'node:net';
 import t from 'tap';
 import { costsInAnswer } from '../../../../../src/engine/decisions/outcome/answers/costs-in-answer.ts';
 import { findRuling } from '../../../../../src/engine/decisions/outcome/rules.ts';
 import { findSuspect } from '../../../../../src/engine/decisions/outcome/suspects/suspect.ts';
 import { causeOf } from '../../../../../src/engine/decisions/reports/cause.ts';
 import type { Obstacle } from '../../../../../src/engine/decisions/reports/obstacle.ts';
+import { freePort } from '../../../../support/free-port.ts';
 import { containing, strictly } from '../../../../support/patterns.ts';
 import { answer, rawUpstream } from '../../../../support/raw-upstream.ts';
 import { answered, setupSender } from '../../../../support/setup-sender.ts';
@@ -200,24 +199,22 @@ t.test('interim answers are passed over', async (t) => {
   t.notOk('retry-after' in final.headers);
 });
 
+for (const [what, response, error] of [
+  ['what is no HTTP', 'SSH-2.0-OpenSSH_9.7\r\n', /does not match the HTTP/],
+  ['a head too large to read', answer(200, '', [`x-a: ${'a'.repeat(100_000)}`]), /UND_ERR_HEADERS_OVERFLOW/],
+] as const) {
+  t.test(`${what} is no answer`, async (t) => {
+    const upstream = await rawUpstream(t, ({ socket }) => socket.write(response));
+    const { send } = setupSender(t);
+    t.match(await send({ url: upstream.url() }), strictly({ kind: 'no_answer', reason: 'reset', error }));
+    await upstream.connections[0]?.closed;
+  });
+}
+
 t.test('an interim answer is none, if nothing follows it', async (t) => {
   const upstream = await rawUpstream(t, ({ socket }) => socket.end('HTTP/1.1 103 X\r\n\r\n'));
   const { send } = setupSender(t);
   t.match(await send({ url: upstream.url() }), strictly({ kind: 'no_answer', reason: 'reset' }));
-});
-
-t.test('what is no HTTP is no answer', async (t) => {
-  const upstream = await rawUpstream(t, ({ socket }) => socket.write('SSH-2.0-OpenSSH_9.7\r\n'));
-  const { send } = setupSender(t);
-  t.match(
-    await send({ url: upstream.url() }),
-    strictly({
-      kind: 'no_answer',
-      reason: 'reset',
-      error: /does not match the HTTP/,
-    }),
-  );
-  await upstream.connections[0]?.closed;
 });
 
 t.test('headers of almost 64 KiB are read', async (t) => {
@@ -258,25 +255,8 @@ t.test('an API whose 502 has a broken body is down', async (t) => {
   }
 });
 
-t.test('a head too large to read is no answer', async (t) => {
-  const upstream = await rawUpstream(t, ({ socket }) => socket.write(answer(200, '', [`x-a: ${'a'.repeat(100_000)}`])));
-  const { send } = setupSender(t);
-  t.match(
-    await send({ url: upstream.url() }),
-    strictly({
-      kind: 'no_answer',
-      reason: 'reset',
-      error: /UND_ERR_HEADERS_OVERFLOW/,
-    }),
-  );
-});
-
 t.test('nobody listening is not sent', async (t) => {
-  const listener = net.createServer().listen(0, '127.0.0.1');
-  await once(listener, 'listening');
-  const { port } = listener.address() as net.AddressInfo;
-  listener.close();
-  await once(listener, 'close');
+  const port = await freePort();
   const { send } = setupSender(t);
   t.match(
     await send({ url: new URL(`http://127.0.0.1:${port}/`) }),

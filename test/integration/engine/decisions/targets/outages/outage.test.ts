@@ -3,7 +3,13 @@ import t from 'tap';
 import { fn } from '../../../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../../../src/db/transaction.ts';
 import type { SettleRow } from '../../../../../../src/engine/io/settle/settle-jobs.ts';
-import { type Claims, heldUnknown, useClaims, waitsForALock } from '../../../../../support/claims.ts';
+import {
+  type Claims,
+  heldUnknown,
+  useApiClaims,
+  type useClaims,
+  waitsForALock,
+} from '../../../../../support/claims.ts';
 import { strictly } from '../../../../../support/patterns.ts';
 
 const second = 1_000_000;
@@ -22,8 +28,7 @@ const exhausted = {
 
 /** Jobs of `api`, and a clock that only the test moves. */
 async function setup(t: Parameters<typeof useClaims>[0], count: number) {
-  const store = await useClaims(t, { max: 1 });
-  await store.putUpstream('api');
+  const store = await useApiClaims(t, { max: 1 });
   await store.addJobs({ count });
   // Ahead of the real clock, by which new lanes open.
   let now = (await store.clockUs()) + 60 * second;
@@ -66,8 +71,7 @@ t.test('failures of several jobs in a row close the upstream, and spend no attem
 });
 
 t.test('a job also gets its attempt back if a claim makes it ready just as the outage begins', async (t) => {
-  const store = await useClaims(t);
-  await store.putUpstream('api');
+  const store = await useApiClaims(t);
   await store.addJobs({ count: 3 });
   const { jobs } = await store.claim(3);
   await store.settle(jobs.slice(0, 2), failed);

@@ -227,12 +227,12 @@ t.test('property: asking spends nothing, tells the truth about what is known, an
       }),
       fc
         .record({ max_throttles: fc.nat(120), base_ms: fc.integer({ min: 1, max: 5000 }) })
-        .map((retry) => askable({ retry })),
+        .map((retry) => askable({ retry: { ...retry, for_s: 0 } })),
       anyEnd,
       fc.double({ min: 0, max: 1, noNaN: true, maxExcluded: true }),
       (job, definition, end, random01) => {
         const settlement = ask(end, job, definition, { ...context, random01 });
-        const { next, reconciliation } = settlement;
+        const { next, verdict } = settlement;
         const rules: Record<string, boolean> = {
           'nothing is charged and no attempt is recorded': settlement.charge === 'none' && settlement.outcome === null,
           'every move is legal': isLegalTransition(
@@ -240,16 +240,15 @@ t.test('property: asking spends nothing, tells the truth about what is known, an
             next.kind === 'done' ? next.state : next.kind === 'stopped' ? 'ready' : next.kind,
           ),
           'an outcome becomes known by a verdict alone':
-            settlement.outcomeUnknown ===
-            (job.outcomeUnknown && reconciliation !== 'applied' && reconciliation !== 'absent'),
-          'success is applied': (next.kind === 'done' && next.state === 'succeeded') === (reconciliation === 'applied'),
+            settlement.outcomeUnknown === (job.outcomeUnknown && verdict !== 'applied' && verdict !== 'absent'),
+          'success is applied': (next.kind === 'done' && next.state === 'succeeded') === (verdict === 'applied'),
           'what was sent is on record':
-            reconciliation !== null ||
+            verdict !== undefined ||
             end.kind === 'permit_expired' ||
             (end.kind === 'not_sent' && end.code === cancelledCode),
           'questions end':
             next.kind === 'held' ||
-            (reconciliation !== 'unclear' && reconciliation !== 'throttled') ||
+            (verdict !== 'unclear' && verdict !== 'throttled') ||
             job.reconcileFailures < definition.retry.max_throttles,
         };
         for (const [rule, holds] of Object.entries(rules)) if (!holds) throw new Error(`broken: ${rule}`);

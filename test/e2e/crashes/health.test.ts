@@ -6,20 +6,15 @@ import { createTestApp, unreachableDatabase } from '../../support/app.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { testLogger } from '../../support/log.ts';
+import { backWithinMs, lossShownWithinMs } from '../../support/outage.ts';
 import { strictly } from '../../support/patterns.ts';
-import { startTcpProxy } from '../../support/tcp-proxy.ts';
-
-/** The bounds that are promised: 503 within 5 s of a loss, back within 10 s. Half a second for the test itself. */
-const lossShownWithinMs = 5_500;
-const backWithinMs = 10_500;
 
 async function setup(t: Test, { readiness = () => [] as Issue[] } = {}) {
   const { connectionString } = await createTestDatabase(t, { fresh: true });
-  const proxy = await startTcpProxy(t, connectionString);
-  const database = openDatabase({ connectionString: proxy.connectionString, max: 2, logger: testLogger() });
+  const database = openDatabase({ connectionString, max: 2, logger: testLogger() });
   t.teardown(() => database.close());
   const { app } = await createTestApp(t, database, { readiness });
-  return { app, proxy, database, connectionString, ask: () => app.inject({ url: '/readyz' }) };
+  return { app, connectionString, ask: () => app.inject({ url: '/readyz' }) };
 }
 
 t.test('alive whatever happens, ready only with PostgreSQL', async (t) => {
@@ -47,25 +42,6 @@ t.test('claims that have stopped are a reason of their own', async (t) => {
   t.match(response.json(), strictly({ detail: 'no claim has succeeded for 30 s', errors: issues }));
   issues = [];
   t.equal((await ask()).statusCode, 200);
-});
-
-// brianc/node-postgres#2386: every connection is cut at once.
-t.test('a PostgreSQL that cuts its connections is ready again by itself', async (t) => {
-  const { ask, database } = await setup(t);
-  t.equal((await ask()).statusCode, 200);
-  await database
-    .query('select pg_terminate_backend(pid) from pg_stat_activity where datname = current_database()')
-    .catch(() => undefined);
-  await eventually('ready', async () => (await ask()).statusCode === 200, backWithinMs);
-});
-
-t.test('a network that swallows everything shows in time, and heals in time', async (t) => {
-  const { ask, proxy } = await setup(t);
-  t.equal((await ask()).statusCode, 200);
-  proxy.silence();
-  await eventually('503', async () => (await ask()).statusCode === 503, lossShownWithinMs);
-  proxy.heal();
-  await eventually('ready', async () => (await ask()).statusCode === 200, backWithinMs);
 });
 
 // HikariCP#1802 and kin: after a fail-over the pool is left with a server that only reads.

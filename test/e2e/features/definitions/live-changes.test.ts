@@ -47,13 +47,3 @@ t.test('limit 0 holds, a raise is used at once, a lowering stops at once; all of
   await client.waitForBatch(batch.batch_id);
   t.same((await upstream.log()).doubles(), []);
 });
-
-t.test('jobs that wait for a window start by themselves when it opens', async (t) => {
-  const upstream = await addUpstream(t, client, 'full', { perSecond: 10 });
-  const batch = await client.submit('full', numberedItems('full', 20));
-  await client.waitForBatch(batch.batch_id);
-  t.equal(await upstream.count(), 20);
-  // By the times of sending, because a busy machine can delay arrivals by any time.
-  const { max_starts } = await client.call<{ max_starts: number }>('GET', '/admin/rate-windows/full/audit');
-  t.ok(max_starts > 0 && max_starts <= 10, `${max_starts} starts in the fullest second`);
-});

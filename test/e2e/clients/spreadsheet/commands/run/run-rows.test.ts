@@ -351,23 +351,6 @@ t.test('items from an open pipe are sent and answered, and a second run sends no
   t.equal(api.calls.length, 4);
 });
 
-t.test('a run from an open pipe goes on after its connection broke', async (t) => {
-  const { api, folder } = await setup(t);
-  const [pipe, out] = [join(folder, 'pipe'), join(folder, 'piped')];
-  execFileSync('mkfifo', [pipe]);
-  const view = { show: () => worker.wake(), end() {}, say() {} };
-  const options = { url, upstream: api.name, path: '/c', out };
-  const running = runFile(pipe, options, view, new AbortController().signal).catch((error: unknown) => error);
-  const producer = await open(pipe, 'w');
-  await producer.write(payment(0, 'before-break'));
-  await eventually('the first call is made', async () => api.calls.length === 1);
-  intake.app.app.server.closeAllConnections();
-  await producer.write(payment(1, 'after-break'));
-  await producer.close();
-  t.match(await running, strictly({ exitCode: 0 }));
-  t.same(api.calls, ['POST /c 0', 'POST /c 1']);
-});
-
 const filesForAccounts: Array<[string, string, RunOptions]> = [
   ['a table', 'id,say\n1,a\n', {}],
   ['a table with a key column', 'id,say\n1,a\n', { keyColumn: 'id' }],

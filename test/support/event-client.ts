@@ -11,7 +11,6 @@ export interface ReceivedEvent {
 export class EventClient {
   readonly head: Promise<IncomingMessage>;
   readonly events: ReceivedEvent[] = [];
-  readonly comments: string[] = [];
   retryMs: number | undefined;
   #ended = false;
   #tell: () => void = () => undefined;
@@ -48,7 +47,6 @@ export class EventClient {
         });
         this.#tell();
       },
-      onComment: (comment) => this.comments.push(comment),
       onRetry: (ms) => {
         this.retryMs = ms;
       },

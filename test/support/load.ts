@@ -3,15 +3,13 @@
  * accepted, as a careful client would. Every answer is kept, so that a test can judge them afterwards.
  */
 import { setMaxListeners } from 'node:events';
-import { type Clock, systemClock } from '../../src/system/clock.ts';
+import { systemClock } from '../../src/system/clock.ts';
 import { type BatchAnswer, numberedItems, type TestClient } from './client.ts';
 
 export interface LoadAnswer {
   /** null: no answer came at all. */
   readonly status: number | null;
-  readonly code: string | null;
   readonly retryAfter: string | null;
-  readonly tookMs: number;
 }
 
 export interface LoadOptions {
@@ -19,11 +17,11 @@ export interface LoadOptions {
   readonly upstream: string;
   /** Of its keys. */
   readonly prefix: string;
-  /** Default 10. */
-  readonly itemsPerBatch?: number;
-  /** Between two posts of one client; default 100. */
-  readonly pauseMs?: number;
 }
+
+const itemsPerBatch = 10;
+/** Between two posts of one client. */
+const pauseMs = 100;
 
 export class Load {
   readonly answers: LoadAnswer[] = [];
@@ -31,7 +29,6 @@ export class Load {
   readonly keys: string[] = [];
   readonly batchIds: string[] = [];
   readonly #options: LoadOptions;
-  readonly #clock: Clock = systemClock;
   readonly #stopping = new AbortController();
   readonly #loops: Promise<void>[];
 
@@ -48,32 +45,27 @@ export class Load {
   }
 
   async #run(client: TestClient, index: number): Promise<void> {
-    const { itemsPerBatch = 10, pauseMs = 100, upstream, prefix } = this.#options;
+    const { upstream, prefix } = this.#options;
     const defaults = { upstream, path: '/charges' };
     for (let number = 1; !this.#stopping.signal.aborted; number += 1) {
       const items = numberedItems(`${prefix}-${index}-${number}`, itemsPerBatch);
       let batch = await this.#post(client, { defaults, items });
       while (batch === null) {
-        await this.#clock.sleep(pauseMs);
+        await systemClock.sleep(pauseMs);
         batch = await this.#post(client, { defaults, items });
       }
       this.batchIds.push(batch.batch_id);
       this.keys.push(...items.map((item) => item.idempotency_key));
-      await this.#clock.sleep(pauseMs, this.#stopping.signal);
+      await systemClock.sleep(pauseMs, this.#stopping.signal);
     }
   }
 
   /** null: not accepted. */
   async #post(client: TestClient, body: object): Promise<BatchAnswer | null> {
-    const startMs = this.#clock.monotonicMs();
-    const answer = await client
-      .send<BatchAnswer & { code?: string }>('POST', '/v1/batches', { body })
-      .catch(() => null);
+    const answer = await client.send<BatchAnswer>('POST', '/v1/batches', { body }).catch(() => null);
     this.answers.push({
       status: answer?.status ?? null,
-      code: answer?.body?.code ?? null,
       retryAfter: answer?.headers.get('retry-after') ?? null,
-      tookMs: this.#clock.monotonicMs() - startMs,
     });
     return answer?.status === 202 ? answer.body : null;
   }

@@ -1,5 +1,4 @@
-/** The buttons of the dashboard follow the step of the service, in Chromium. `SCREENSHOTS=folder` keeps a picture. */
-import { join } from 'node:path';
+/** The buttons of the dashboard follow the step of the service, in Chromium. */
 import t from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -37,7 +36,6 @@ t.test('a person decides failed jobs in doubt, lets Sluice search, and reads the
   await page.goto(`${url}/#/batches/${id}`);
   await sees('Sluice can search');
   t.equal(await page.getByRole('button', { name: /^Retry/ }).count(), 0);
-  if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, 'advice.png') });
   await page.getByRole('link', { name: 'Decide these calls' }).click();
   await page.getByLabel('Answer for a').fill('{}');
   await confirm('Record that 1 call went through');

@@ -1,7 +1,6 @@
-/** The first run and the forms for definitions in Chromium, at a width of 360 px. `SCREENSHOTS=folder` keeps a picture of each. */
+/** The first run and the forms for definitions in Chromium, at a width of 360 px. */
 
 import { generateKeyPairSync, randomBytes } from 'node:crypto';
-import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -70,11 +69,6 @@ async function errorAt(label: string): Promise<string | null> {
 async function check(t: Test, place: string): Promise<void> {
   await inspect(t, place);
   t.ok(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), `${place} fits the screen`);
-  if (process.env.SCREENSHOTS === undefined) return;
-  for (const width of [1280, 360]) {
-    await page.setViewportSize({ width, height: 780 });
-    await page.screenshot({ path: join(process.env.SCREENSHOTS, `${place}-${width}.png`), fullPage: true });
-  }
 }
 
 t.test('the first run leads by keyboard past a wrong token to the answer of a test call', async (t) => {

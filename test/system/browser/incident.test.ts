@@ -1,6 +1,5 @@
 /** An operator finishes the incident in Chromium, with nothing but the dashboard and the API's records. */
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import t from 'tap';
 import { eventually } from '../../support/eventually.ts';
 import { openBrowser } from './browser.ts';
@@ -12,8 +11,6 @@ t.test('each held create is decided, and the application gets the new ids', asyn
   const { page, sees, inspect, errors } = await openBrowser(t, { width: 1280, height: 1000 });
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const group = (text: string) => page.locator('.problem', { hasText: text });
-  const picture = (name: string) =>
-    process.env.SCREENSHOTS && page.screenshot({ path: join(process.env.SCREENSHOTS, `incident-${name}.png`) });
   const confirm = async (opener: ReturnType<typeof button>, promise: string, result: string) => {
     await opener.click();
     await page.getByRole('dialog').getByText(promise).waitFor();
@@ -37,7 +34,6 @@ t.test('each held create is decided, and the application gets the new ids', asyn
   // One tenant by an export of the API's records.
   await page.goto(`${url}/?tenant=shopsync#/dead-letters`);
   await group('120 jobs').waitFor();
-  await picture('groups');
   await group('120 jobs').getByRole('link', { name: 'Decide these calls' }).click();
   const paste = async (text: string) => {
     await page.getByLabel(/^Paste/).fill(text);
@@ -66,7 +62,6 @@ t.test('each held create is decided, and the application gets the new ids', asyn
   await sees('120 calls: 80 with an answer, 0 without, 40 undecided.');
   await page.getByLabel(/^The export is complete/).check();
   await sees('120 calls: 80 with an answer, 40 without.');
-  await picture('matched');
   await decide(80, 40);
 
   await page.getByRole('link', { name: 'Dead letters' }).click();
@@ -77,7 +72,6 @@ t.test('each held create is decided, and the application gets the new ids', asyn
   await confirm(group('19 overtaken').getByRole('button', { name: 'Dismiss…' }), gone, gone);
   await group('20 jobs').getByRole('link', { name: 'Decide these calls' }).click();
   await sees('the pack keeps that key');
-  await picture('pack');
   await retryRest(20);
 
   // The other by the downloaded list.
@@ -93,7 +87,6 @@ t.test('each held create is decided, and the application gets the new ids', asyn
   await page.getByLabel(/^The list is complete/).check();
   await sees('30 calls: 20 with an answer, 10 without.');
   await page.setViewportSize({ width: 390, height: 1400 });
-  await picture('narrow');
   await inspect(t, 'held calls');
   await decide(20, 10);
 

@@ -1,6 +1,5 @@
-/** A person investigates an application's calls in Chromium. `SCREENSHOTS=folder` keeps pictures of the pages. */
+/** A person investigates an application's calls in Chromium. */
 import { randomBytes } from 'node:crypto';
-import { join } from 'node:path';
 import t from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { startService } from '../../support/service.ts';
@@ -53,12 +52,6 @@ t.test('a person finds calls, and retries only the chosen jobs', async (t) => {
   const check = async (name: string) => {
     await inspect(t, name);
     t.equal(await page.evaluate('document.documentElement.scrollWidth'), 390, `${name} fits`);
-    const folder = process.env.SCREENSHOTS;
-    for (const width of folder === undefined ? [] : [1280, 390]) {
-      await page.setViewportSize({ width, height: 1000 });
-      await page.emulateMedia({ colorScheme: width === 390 ? 'dark' : 'light' });
-      await page.screenshot({ path: join(folder!, `${name}-${width}.png`) });
-    }
   };
 
   // A batch of one item is its call, and has its callback.

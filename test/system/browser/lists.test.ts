@@ -1,9 +1,5 @@
-/**
- * Filters, the search, the chart of a limit, and doubtful results in Chromium, at 360 px. `SCREENSHOTS=folder` keeps pictures of
- * the pages.
- */
+/** Filters, the search, the chart of a limit, and doubtful results in Chromium, at 360 px. */
 import { randomBytes } from 'node:crypto';
-import { join } from 'node:path';
 import t from 'tap';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -56,11 +52,6 @@ t.test('a person filters lists, finds names and sees that a quota was kept', asy
   const check = async (name: string) => {
     await inspect(t, name);
     t.equal(await page.evaluate('document.documentElement.scrollWidth'), 360, `${name} fits`);
-    const folder = process.env.SCREENSHOTS;
-    for (const width of folder === undefined ? [] : [1440, 390, 360]) {
-      await page.setViewportSize({ width, height: 780 });
-      await page.screenshot({ path: join(folder!, `${name}-${width}.png`), fullPage: true });
-    }
   };
   const lists = async (...names: string[]) => {
     const shown = `[...document.querySelectorAll('td:first-child > a')].map((a) => a.textContent).sort().join()`;

@@ -1,7 +1,6 @@
 /**
  * From an empty service to a downloaded table with answers, in Chromium, at a width of 360 px and by keyboard alone. Then a
  * tenant runs a table several times.
- * `SCREENSHOTS=FOLDER` keeps pictures of the page.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -79,10 +78,6 @@ t.test('a person without a terminal runs a table', async (t) => {
     await inspect(t, place);
     t.equal(await page.locator('main img').count(), 0, 'markup is text');
     t.ok(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), 'nothing sticks out');
-    for (const width of process.env.SCREENSHOTS === undefined ? [] : [1440, 390, 360]) {
-      await page.setViewportSize({ width, height: 780 });
-      await page.screenshot({ path: join(process.env.SCREENSHOTS!, `${place} ${width}.png`), fullPage: true });
-    }
   };
 
   await page.goto(url);

@@ -17,9 +17,8 @@ import type { ClaimedJob } from '../../src/engine/model/jobs/job.ts';
 import { putDefinition } from '../../src/features/definitions/manage-definitions.ts';
 import { createCountedDatabase } from './counted-clock.ts';
 import type { TestDatabaseOptions } from './database.ts';
-import { definitionDependencies } from './definitions.ts';
+import { type Definitions, definitionDependencies, definitionsIn } from './definitions.ts';
 import { eventually } from './eventually.ts';
-import { withKeys } from './with-keys.ts';
 
 export interface JobsToAdd {
   readonly count: number;
@@ -41,15 +40,12 @@ export interface JobsToAdd {
   readonly makeId?: () => string;
 }
 
-export interface Claims {
+export interface Claims extends Definitions {
   readonly database: Database;
   readonly connectionString: string;
   readonly workerId: string;
   /** By worker. */
   readonly memories: ReadonlyMap<string, ClaimMemory>;
-  putUpstream(name: string, definition?: object): Promise<void>;
-  putLimit(name: string, definition: object): Promise<void>;
-  putQueue(name: string, definition: object): Promise<void>;
   addJobs(jobs: JobsToAdd): Promise<void>;
   claim(slots: number, workerId?: string): Promise<Claim>;
   /** Claims until a claim gives nothing more at once, each with `slots`. */
@@ -68,7 +64,6 @@ export interface Claims {
 
 export async function useClaims(t: Test, options: TestDatabaseOptions = {}): Promise<Claims> {
   const { database, connectionString } = await createCountedDatabase(t, { max: 4, ...options });
-  const deps = definitionDependencies(database);
   const workerId = await newWorker(database);
   const memories = new Map<string, ClaimMemory>();
   // The same jitter in each run.
@@ -87,19 +82,7 @@ export async function useClaims(t: Test, options: TestDatabaseOptions = {}): Pro
     connectionString,
     workerId,
     memories,
-    async putUpstream(name, definition = {}) {
-      await putDefinition(deps, 'upstreams', name, {
-        base_url: 'https://api.example.test',
-        ...withKeys,
-        ...definition,
-      });
-    },
-    async putLimit(name, definition) {
-      await putDefinition(deps, 'rate_limits', name, definition);
-    },
-    async putQueue(name, definition) {
-      await putDefinition(deps, 'queues', name, definition);
-    },
+    ...definitionsIn(database),
     addJobs: (jobs) => addJobs(database, jobs),
     async claim(slots, worker = workerId) {
       let claim = await claimOnce(worker, slots);

@@ -148,6 +148,10 @@ function completed(batch: BatchStatus): boolean {
   return batch.status === 'completed';
 }
 
+export function keysOf(items: ReadonlyArray<{ readonly idempotency_key: string }>): string[] {
+  return items.map((item) => item.idempotency_key);
+}
+
 /** `count` items with keys `prefix-0001`, … and a small body each. */
 export function numberedItems(prefix: string, count: number): Array<{ idempotency_key: string; body: object }> {
   return Array.from({ length: count }, (_, i) => ({

@@ -3,14 +3,12 @@
 import type { Test } from 'tap';
 import type { AppDependencies } from '../../src/app.ts';
 import type { Database } from '../../src/db/database.ts';
-import { putDefinition } from '../../src/features/definitions/manage-definitions.ts';
 import { type ReadSubmission, readSubmission } from '../../src/features/submit/read-submission.ts';
 import { createTestApp, type TestApp } from './app.ts';
 import type { BatchAnswer, VerdictItem } from './client.ts';
 import { createCountedDatabase } from './counted-clock.ts';
 import type { TestDatabaseOptions } from './database.ts';
-import { definitionDependencies } from './definitions.ts';
-import { withKeys } from './with-keys.ts';
+import { type Definitions, definitionsIn } from './definitions.ts';
 
 export interface Answer<T> {
   readonly status: number;
@@ -28,12 +26,9 @@ export interface Problem {
 
 export type Item = Readonly<Record<string, unknown>>;
 
-export interface Store {
+export interface Store extends Definitions {
   readonly database: Database;
   readonly connectionString: string;
-  putUpstream(name: string, definition?: object): Promise<void>;
-  putLimit(name: string, definition: object): Promise<void>;
-  putQueue(name: string, definition: object): Promise<void>;
   /** Rows of a table in `sluice`. */
   count(table: string): Promise<number>;
 }
@@ -89,23 +84,10 @@ export async function useIntake(
 /** For tests that make no request. To build the app takes longer than most of them. */
 export async function useStore(t: Test, options: TestDatabaseOptions = {}): Promise<Store> {
   const { database, connectionString } = await createCountedDatabase(t, { max: 4, ...options });
-  const deps = definitionDependencies(database);
   const store: Store = {
     database,
     connectionString,
-    async putUpstream(name, definition = {}) {
-      await putDefinition(deps, 'upstreams', name, {
-        base_url: 'https://api.example.test',
-        ...withKeys,
-        ...definition,
-      });
-    },
-    async putLimit(name, definition) {
-      await putDefinition(deps, 'rate_limits', name, definition);
-    },
-    async putQueue(name, definition) {
-      await putDefinition(deps, 'queues', name, definition);
-    },
+    ...definitionsIn(database),
     async count(table) {
       const [row] = await database.query<{ count: number }>(`select count(*)::int as count from sluice.${table}`);
       return row!.count;

@@ -2,7 +2,7 @@ import t from 'tap';
 import { inTransaction } from '../../../src/db/transaction.ts';
 import { systemClock } from '../../../src/system/clock.ts';
 import { createTestApp } from '../../support/app.ts';
-import { type BatchStatus, numberedItems } from '../../support/client.ts';
+import { type BatchStatus, keysOf, numberedItems } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assertOneEffectEach, startFleet, waitForLog } from '../../support/fleet.ts';
 import { strictly } from '../../support/patterns.ts';
@@ -120,11 +120,7 @@ t.test('SIGTERM in the middle of a POST: it is committed and answered, and only 
 
   const next = await startService(t, { databaseUrl: database.connectionString });
   await next.client.waitForBatch(batch.batch_id);
-  assertOneEffectEach(
-    t,
-    await upstream.log(),
-    items.map((item) => item.idempotency_key),
-  );
+  assertOneEffectEach(t, await upstream.log(), keysOf(items));
 });
 
 t.test('a second signal does not wait for the grace', async (t) => {

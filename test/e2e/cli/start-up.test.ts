@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { chmod, mkdtemp, realpath, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -7,6 +6,7 @@ import t, { type Test } from 'tap';
 import { builtFile } from '../../support/built.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
+import { listen } from '../../support/listen.ts';
 import { containing, strictly } from '../../support/patterns.ts';
 import { startNode, startProgram } from '../../support/program.ts';
 import { startService } from '../../support/service.ts';
@@ -149,10 +149,7 @@ t.test('check tells every fault without a database, and its exit code says wheth
 t.test('a port that is taken is named', async (t) => {
   const folder = await makeFolder(t);
   const { connectionString } = await createTestDatabase(t);
-  const taken = createServer().listen(0, '127.0.0.1');
-  t.teardown(() => taken.close());
-  await once(taken, 'listening');
-  const { port } = taken.address() as { port: number };
+  const port = await listen(t, createServer());
   const env = { DATABASE_URL: connectionString, PORT: String(port) };
   const { code, stderr } = await run(t, folder, ['serve'], env).ended;
   t.equal(code, 1);

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { numberedItems } from '../../support/client.ts';
+import { keysOf, numberedItems } from '../../support/client.ts';
 import { createEmptyDatabase } from '../../support/database.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';
 import { type Service, startReplicas } from '../../support/service.ts';
@@ -22,9 +22,5 @@ t.test('replicas starting at once on an empty database all become ready and shar
   const items = numberedItems('order', 50);
   const batch = await client.submit('api', items);
   await (services.at(-1) as Service).client.waitForBatch(batch.batch_id);
-  assertOneEffectEach(
-    t,
-    await upstream.log(),
-    items.map((item) => item.idempotency_key),
-  );
+  assertOneEffectEach(t, await upstream.log(), keysOf(items));
 });

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { numberedItems, type VerdictItem } from '../../support/client.ts';
+import { keysOf, numberedItems, type VerdictItem } from '../../support/client.ts';
 import { assertOneEffectEach, startFleet } from '../../support/fleet.ts';
 import type { Service } from '../../support/service.ts';
 
@@ -43,11 +43,7 @@ t.test(
 
     await client.waitForBatch(batch.batch_id);
     for (const { batch_id } of batches) await client.waitForBatch(batch_id);
-    assertOneEffectEach(
-      t,
-      await upstream.log(),
-      [...big, ...small].map((item) => item.idempotency_key),
-    );
+    assertOneEffectEach(t, await upstream.log(), keysOf([...big, ...small]));
 
     for (const service of services) {
       t.same(await service.stop(20_000), { code: 0, signal: null }, 'and it ends in order');

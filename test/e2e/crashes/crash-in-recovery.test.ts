@@ -4,7 +4,7 @@
  */
 import t from 'tap';
 import { systemClock } from '../../../src/system/clock.ts';
-import { numberedItems } from '../../support/client.ts';
+import { keysOf, numberedItems } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assertOneEffectEach, waitForLog } from '../../support/fleet.ts';
 import { brokenInvariants } from '../../support/invariants.ts';
@@ -49,11 +49,7 @@ t.test(
     t.comment(`all ended ${Math.round(systemClock.monotonicMs() - readyMs)} ms after the new worker was ready`);
     t.match(batch, strictly({ counts: { accepted: 100 }, jobs: { succeeded: 100 } }));
     const log = await upstream.log();
-    assertOneEffectEach(
-      t,
-      log,
-      items.map((item) => item.idempotency_key),
-    );
+    assertOneEffectEach(t, log, keysOf(items));
     t.ok(log.summary().replayed > 0, 'calls were lost in flight');
     t.same(await brokenInvariants(postgres.connectionString), [], 'nothing is left that looks ready and is not');
   },

@@ -4,7 +4,7 @@
  */
 import t from 'tap';
 import { systemClock } from '../../../src/system/clock.ts';
-import { numberedItems } from '../../support/client.ts';
+import { keysOf, numberedItems } from '../../support/client.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assertOneEffectEach, startFleet, waitForLog } from '../../support/fleet.ts';
 import { strictly } from '../../support/patterns.ts';
@@ -58,11 +58,7 @@ t.test('a worker stands still for longer than its lease: another one finishes, a
     t.ok(job.attempts[1]!.epoch > job.attempts[0]!.epoch, 'under another epoch');
   }
   const log = await upstream.log();
-  assertOneEffectEach(
-    t,
-    log,
-    items.map((item) => item.idempotency_key),
-  );
+  assertOneEffectEach(t, log, keysOf(items));
   t.match(log.summary(), strictly({ requests: 2 * count, effects: count, replayed: count }), 'each key went out twice');
 
   // It is a worker like any other again.

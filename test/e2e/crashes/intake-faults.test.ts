@@ -1,7 +1,7 @@
 /** Intake whose transactions fail, again and again, or lose their connection in the middle: nothing stays open or locked. */
 import t from 'tap';
 import { systemClock } from '../../../src/system/clock.ts';
-import { numberedItems } from '../../support/client.ts';
+import { keysOf, numberedItems } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';
@@ -48,11 +48,7 @@ t.test(
     const { counts, batch_id } = await client.submit('api', items);
     t.equal(counts.accepted, 200 - (statuses[202] ?? 0), 'what was answered 202 is there, and nothing else');
     await client.waitForBatch(batch_id, 20_000);
-    assertOneEffectEach(
-      t,
-      await upstream.log(),
-      items.map((item) => item.idempotency_key),
-    );
+    assertOneEffectEach(t, await upstream.log(), keysOf(items));
   },
 );
 
@@ -88,9 +84,5 @@ t.test('a connection that falls silent in mid-transaction holds its keys for sec
   given.abort();
   t.not(await first, 202);
   await client.waitForBatch(batch_id, 20_000);
-  assertOneEffectEach(
-    t,
-    await upstream.log(),
-    items.map((item) => item.idempotency_key),
-  );
+  assertOneEffectEach(t, await upstream.log(), keysOf(items));
 });

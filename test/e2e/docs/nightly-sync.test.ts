@@ -2,12 +2,12 @@
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
 import { adminKey, useComposedService } from '../../support/composed-service.ts';
 import { fences, readDocument } from '../../support/documents.ts';
+import { listen } from '../../support/listen.ts';
 import { startNode, startProgram } from '../../support/program.ts';
 
 const guide = readDocument('docs/guides/nightly-sync.md');
@@ -93,7 +93,5 @@ async function startGateway(t: Test, catalogUrl: string) {
     const link = answer.headers.get('link');
     return response.writeHead(answer.status, { 'content-type': 'application/json', ...(link && { link }) }).end(text);
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  t.teardown(() => server.close().closeAllConnections());
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, nextCreates };
+  return { url: `http://127.0.0.1:${await listen(t, server)}`, nextCreates };
 }

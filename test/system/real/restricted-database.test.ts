@@ -1,7 +1,7 @@
 /** The service on a database as production may have it: a role without CREATE, few connections, and unusual settings. */
 import t from 'tap';
 import { grantsFor } from '../../../src/db/grants.ts';
-import { numberedItems } from '../../support/client.ts';
+import { keysOf, numberedItems } from '../../support/client.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { hangMs } from '../../support/eventually.ts';
 import { assertOneEffectEach } from '../../support/fleet.ts';
@@ -52,11 +52,7 @@ for (const route of ['directly', 'through PgBouncer']) {
 
     await allow(1_000);
     t.equal((await client.waitForBatch(batch.batch_id)).jobs.succeeded, 200);
-    assertOneEffectEach(
-      t,
-      upstream.log,
-      items.map((item) => item.idempotency_key),
-    );
+    assertOneEffectEach(t, upstream.log, keysOf(items));
     const { attempts } = await client.job(batch.items[0]!.job_id!);
     t.ok(Math.abs(Date.parse(attempts[0]!.started_at) - Date.now()) < 3_600_000, 'the time zone does not shift times');
   });

@@ -1,7 +1,6 @@
 /** The client against the service itself, over sockets; and against servers that fail as services and proxies do. */
 
 import { createServer, type RequestListener } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
 import {
   type ClientOptions,
@@ -10,6 +9,7 @@ import {
   SluiceError,
 } from '../../../../src/clients/library/index.ts';
 import { type Intake, useIntake } from '../../../support/intake.ts';
+import { listen } from '../../../support/listen.ts';
 import { strictly } from '../../../support/patterns.ts';
 import { withKeys } from '../../../support/with-keys.ts';
 
@@ -23,13 +23,7 @@ async function useClient(t: Test, options: ClientOptions = {}): Promise<{ intake
 
 /** A server that is no Sluice; closed when `t` ends. */
 async function useServer(t: Test, listener: RequestListener): Promise<string> {
-  const server = createServer(listener);
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  t.teardown(() => {
-    server.closeAllConnections();
-    server.close();
-  });
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return `http://127.0.0.1:${await listen(t, createServer(listener))}`;
 }
 
 t.test('a batch, its items, its jobs, its receipts', async (t) => {

@@ -1,23 +1,18 @@
 /** A stream of lines is not kept in memory after it was sent, and a redirect of a stream is an error with its status. */
-import { once } from 'node:events';
+
 import { createServer, type RequestListener } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import t, { type Test } from 'tap';
 import { SluiceClient, SluiceError } from '../../../../src/clients/library/index.ts';
+import { listen } from '../../../support/listen.ts';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc');
 
 async function clientOf(t: Test, listener: RequestListener): Promise<SluiceClient> {
-  const server = createServer(listener).listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  t.teardown(() => {
-    server.close().closeAllConnections();
-  });
-  return new SluiceClient({ baseUrl: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
+  return new SluiceClient({ baseUrl: `http://127.0.0.1:${await listen(t, createServer(listener))}` });
 }
 
 async function megabytesInUse(): Promise<number> {

@@ -1,11 +1,11 @@
 /** Streams of the client: verdicts while lines go out, breaks that are mended, breaks that are not. */
 
-import type { AddressInfo } from 'node:net';
 import { connect, createServer } from 'node:net';
 import t, { type Test } from 'tap';
 import { type LineVerdict, SluiceClient } from '../../../../src/clients/library/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { useIntake } from '../../../support/intake.ts';
+import { listen } from '../../../support/listen.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const defaults = { upstream: 'api', path: '/charges' } as const;
@@ -40,9 +40,7 @@ async function useCutter(t: Test, url: string, cuts: number[]): Promise<string> 
     }
     t.teardown(() => near.destroy());
   });
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  t.teardown(() => server.close());
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return `http://127.0.0.1:${await listen(t, server)}`;
 }
 
 async function all(verdicts: AsyncIterable<LineVerdict>): Promise<LineVerdict[]> {

@@ -1,52 +1,30 @@
 /** Credentials that have expired: three workers, one batch, and an upstream that lets nobody in until they are new. */
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import t, { type Test } from 'tap';
+
+import t from 'tap';
 import type { WorkerPool } from '../../../../src/engine/worker/worker-pool.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { defaults, useIntake } from '../../../support/intake.ts';
 import { expectError } from '../../../support/log.ts';
 import { strictly } from '../../../support/patterns.ts';
+import { recordingServer } from '../../../support/vault-api.ts';
 import { startWorker } from '../../../support/worker.ts';
 
 expectError(t, /their lanes? stop/);
-
-interface Guarded {
-  readonly url: string;
-  /** How many came with each authorization. */
-  readonly calls: Map<string, number>;
-  /** Effects by key: of a key that is known nothing more is done. */
-  readonly effects: Map<string, number>;
-}
-
-/** An upstream that answers 401 to whoever does not come with this authorization. */
-async function startGuarded(t: Test, authorization: string): Promise<Guarded> {
-  const calls = new Map<string, number>();
-  const effects = new Map<string, number>();
-  const server = createServer((request, response) => {
-    const given = request.headers.authorization ?? '';
-    calls.set(given, (calls.get(given) ?? 0) + 1);
-    request.resume().on('end', () => {
-      if (given !== authorization) return response.writeHead(401, { 'www-authenticate': 'Bearer' }).end();
-      const key = String(request.headers['idempotency-key']);
-      effects.set(key, (effects.get(key) ?? 0) + 1);
-      return response.end('{}');
-    });
-  });
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  t.teardown(() => {
-    server.closeAllConnections();
-    return new Promise((resolve) => server.close(resolve));
-  });
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, calls, effects };
-}
 
 t.test(
   'a 401 stops a lane of 200 jobs after at most the calls in flight, in all replicas; with new credentials a resume finishes them',
   async (t) => {
     const replicas = 3;
     const concurrency = 8;
-    const upstream = await startGuarded(t, 'Bearer new-credential');
+    const upstream = await recordingServer(t, ({ headers }) =>
+      headers.authorization === 'Bearer new-credential'
+        ? {}
+        : { status: 401, headers: { 'www-authenticate': 'Bearer' } },
+    );
+    const keysWith = (secret: string) =>
+      upstream.calls.flatMap(({ headers }) =>
+        headers.authorization === `Bearer ${secret}` ? headers['idempotency-key'] : [],
+      );
     const intake = await useIntake(t);
     await intake.putUpstream('api', {
       base_url: upstream.url,
@@ -85,21 +63,20 @@ t.test(
     );
     // The calls in flight, and the two other jobs that try.
     const most = replicas * concurrency + 2;
-    const first = upstream.calls.get('Bearer old-credential')!;
+    const first = keysWith('old-credential').length;
     t.ok(first >= 2 && first <= most, `${first} calls`);
 
     t.equal(await resume(), 200);
-    await eventually('it to be refused again', async () => upstream.calls.get('Bearer old-credential')! > first);
+    await eventually('it to be refused again', async () => keysWith('old-credential').length > first);
     await stopped();
-    const again = upstream.calls.get('Bearer old-credential')! - first;
+    const again = keysWith('old-credential').length - first;
     t.ok(again <= most, `${again} calls after a resume with the old credentials`);
 
     secret = 'new-credential';
     t.equal(await resume(), 200);
     await eventually('the end of the batch', async () => (await read()).status === 'completed');
     t.match(await read(), strictly({ jobs: { succeeded: keys.length, held: 0 }, held_by: null }));
-    t.same([...upstream.effects.keys()].sort(), [...keys].sort());
-    t.equal(upstream.calls.get('Bearer new-credential'), keys.length, 'none twice');
+    t.same(keysWith('new-credential').sort(), [...keys].sort(), 'each once');
     t.same(await intake.database.query('select distinct attempts_used from sluice.done_jobs'), [{ attempts_used: 1 }]);
   },
 );

@@ -1,9 +1,9 @@
 /** Responses that real APIs give, through a worker and real calls: none may cause a second effect or a false record. */
 import { createServer, type IncomingMessage } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
 import { eventually } from '../../../../support/eventually.ts';
 import { defaults, useIntake } from '../../../../support/intake.ts';
+import { listen } from '../../../../support/listen.ts';
 import { expectError } from '../../../../support/log.ts';
 import { strictly } from '../../../../support/patterns.ts';
 import { startWorker } from '../../../../support/worker.ts';
@@ -17,10 +17,8 @@ async function setup(t: Test, definition: object, respond: (request: IncomingMes
     const status = respond(request, keys.push(String(request.headers['idempotency-key'])));
     request.resume().on('end', () => status === null || response.writeHead(status).end('{}'));
   });
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  t.teardown(() => new Promise((resolve) => server.close(resolve).closeAllConnections()));
+  const base_url = `http://127.0.0.1:${await listen(t, server)}`;
   const intake = await useIntake(t);
-  const base_url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   await intake.putUpstream('api', { base_url, allow_private_addresses: true, retry: { base_ms: 10 }, ...definition });
   await startWorker(t, { connectionString: intake.connectionString, awake: true });
   const batch = async (id: string) =>

@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap';
 import { fullestInterval } from '../../../../../src/testing/practice-api/fullest-interval.ts';
 import type { RequestLog } from '../../../../../src/testing/practice-api/request-log.ts';
-import { type Job, numberedItems, type TestClient } from '../../../../support/client.ts';
+import { type Job, keysOf, numberedItems, type TestClient } from '../../../../support/client.ts';
 import { addUpstream, assertOneEffectEach, startFleet, waitForLog } from '../../../../support/fleet.ts';
 import { crash, type Service, shortLease, startService } from '../../../../support/service.ts';
 import { startTcpProxy } from '../../../../support/tcp-proxy.ts';
@@ -41,8 +41,6 @@ function journeys(jobs: readonly Job[], log: RequestLog): { leastMs: number; max
   // A stamp of the API is cut to whole milliseconds, at either end.
   return { leastMs, maxMs, spreadMs: maxMs - leastMs + 2 };
 }
-
-const keysOf = (items: ReturnType<typeof numberedItems>) => items.map((item) => item.idempotency_key);
 
 /** At most 50 calls in any second, by the stamps of the workers and as the upstream saw them. */
 function assertFiftyASecond(t: Test, jobs: readonly Job[], log: RequestLog, slackMs = defaultSlackMs): void {

@@ -1,5 +1,6 @@
 /** What is too much for one request, over real sockets: both sides of each limit, and the service goes on. */
-import { type IncomingMessage, request } from 'node:http';
+import { request } from 'node:http';
+import { text as readText } from 'node:stream/consumers';
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { defaults, type Intake, type Problem, useIntake } from '../../../../support/intake.ts';
@@ -43,12 +44,6 @@ function send(url: string, chunks: Iterable<string | Buffer>, contentLength?: nu
     };
     write();
   });
-}
-
-async function readText(stream: IncomingMessage): Promise<string> {
-  let text = '';
-  for await (const chunk of stream.setEncoding('utf8')) text += chunk;
-  return text;
 }
 
 /** A batch of one item that has exactly this many bytes. */

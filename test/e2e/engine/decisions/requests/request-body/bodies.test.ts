@@ -1,34 +1,16 @@
 /** What a client gives as a body is what the upstream gets, to the byte: through intake, store, claim and socket. */
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+
 import t from 'tap';
 import type { BatchStatus } from '../../../../../support/client.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { useIntake } from '../../../../../support/intake.ts';
 import { strictly } from '../../../../../support/patterns.ts';
+import { startRecordingApi } from '../../../../../support/recording-api.ts';
 import { startWorker } from '../../../../../support/worker.ts';
 
-interface Received {
-  readonly bytes: Buffer;
-  readonly type: string | undefined;
-  readonly length: string | undefined;
-}
-
 t.test('bodies come out byte for byte (brianc/node-postgres#2385, drizzle-team/drizzle-orm#5139)', async (t) => {
-  const received = new Map<string, Received>();
-  const upstream = createServer((request, response) => {
-    const chunks: Buffer[] = [];
-    request.on('data', (chunk: Buffer) => chunks.push(chunk));
-    request.on('end', () => {
-      const { 'idempotency-key': key, 'content-type': type, 'content-length': length } = request.headers;
-      received.set(String(key), { bytes: Buffer.concat(chunks), type, length });
-      response.end('ok');
-    });
-  });
-  await new Promise<void>((resolve) => upstream.listen(0, '127.0.0.1', resolve));
-  t.teardown(() => new Promise((resolve) => upstream.close(resolve).closeAllConnections()));
+  const { url: base_url, seen } = await startRecordingApi(t);
   const intake = await useIntake(t);
-  const base_url = `http://127.0.0.1:${(upstream.address() as AddressInfo).port}`;
   await intake.putUpstream('raw', { base_url, allow_private_addresses: true });
 
   /** As it is sent to us in JSON, and the bytes that the upstream must see. */
@@ -63,6 +45,12 @@ t.test('bodies come out byte for byte (brianc/node-postgres#2385, drizzle-team/d
     return body.jobs.succeeded === items.length;
   });
 
+  const received = new Map(
+    seen.map(({ headers, body }) => [
+      headers['idempotency-key'],
+      { bytes: Buffer.from(body, 'latin1'), type: headers['content-type'], length: headers['content-length'] },
+    ]),
+  );
   for (const [key, , expected] of bodies) {
     const bytes = Buffer.from(expected, 'utf8');
     t.same(received.get(key)?.bytes, bytes, key);

@@ -1,10 +1,10 @@
 /** An upstream that is down for a while meets two workers with the default retries. `OUTAGE_SECONDS=60` makes it a long one. */
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { systemClock } from '../../../../../../src/system/clock.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { defaults, useIntake } from '../../../../../support/intake.ts';
+import { listen } from '../../../../../support/listen.ts';
 import { strictly } from '../../../../../support/patterns.ts';
 import { startWorker } from '../../../../../support/worker.ts';
 
@@ -30,10 +30,8 @@ t.test(
         else response.writeHead(calls % 3 === 1 ? 500 : 503).end('<h1>down</h1>');
       });
     });
-    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-    t.teardown(() => new Promise((resolve) => server.close(resolve).closeAllConnections()));
+    const base_url = `http://127.0.0.1:${await listen(t, server)}`;
     const intake = await useIntake(t);
-    const base_url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
     await intake.putUpstream('api', { base_url, allow_private_addresses: true });
     const items = Array.from({ length: 50 }, (_, i) => ({ idempotency_key: `k${i}` }));
     const { body } = await intake.post({ defaults, items });
@@ -55,10 +53,8 @@ t.test(
 
 t.test('jobs with a short time limit of their own cannot cause an outage', async (t) => {
   const server = createServer((request) => request.resume());
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  t.teardown(() => new Promise((resolve) => server.close(resolve).closeAllConnections()));
+  const base_url = `http://127.0.0.1:${await listen(t, server)}`;
   const intake = await useIntake(t);
-  const base_url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   await intake.putUpstream('api', { base_url, allow_private_addresses: true });
   await intake.submit(
     Array.from({ length: 20 }, (_, i) => ({ idempotency_key: `k${i}`, timeout_ms: 1, max_attempts: 1 })),

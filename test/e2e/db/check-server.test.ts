@@ -10,6 +10,9 @@ import { createEmptyDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { listen } from '../../support/listen.ts';
 import { expectError } from '../../support/log.ts';
+import { encryptionEnv, submitFor } from '../../support/oauth-accounts.ts';
+import { OAuthProvider } from '../../support/oauth-provider.ts';
+import { containing, strictly } from '../../support/patterns.ts';
 import { startProgram } from '../../support/program.ts';
 import { startService } from '../../support/service.ts';
 import { testServer } from '../../support/test-server.ts';
@@ -106,3 +109,21 @@ for (const encoding of ['LATIN1', 'SQL_ASCII']) {
     await eventually('a stopped lane', async () => JSON.stringify(await client.batch(batch_id)).includes('"stopped"'));
   });
 }
+
+t.test('an error with a character that LATIN1 lacks is stored, and the next token is fetched', async (t) => {
+  const databaseUrl = await createDatabase(t, 'LATIN1');
+  // Sluice accepts this encoding only for a database that has its tables.
+  await createTables(databaseUrl);
+  const { client } = await startService(t, { databaseUrl, env: encryptionEnv });
+  const provider = await OAuthProvider.start(t);
+  provider.script.push({ status: 503, headers: { 'retry-after': '600' }, body: { error: 'busy 😀' } });
+  await client.putUpstream('api', provider.url, { credentials: provider.credentials('a') });
+  const batchId = await submitFor(client, 'job', ['a'], 1);
+  const read = () => client.call<{ credentials: { error: string | null } }>('GET', '/admin/upstreams/api');
+  t.match(
+    await eventually('the error', async () => (await read()).credentials.error ?? false),
+    containing('503 (busy ?)'),
+  );
+  await client.call('POST', '/admin/upstreams/api/resume');
+  t.match(await client.waitForBatch(batchId), strictly({ jobs: { succeeded: 1 } }));
+});

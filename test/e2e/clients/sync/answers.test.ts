@@ -46,13 +46,15 @@ t.test('a half-made record that a receipt has settled gets an update', async (t)
   await synced({ mug: 8 }, ['PUT mug']);
 });
 
-t.test('an unknown HTML page confirms nothing, and the next run repeats the update and the delete', async (t) => {
-  const { shop, night, synced } = await setup(t, { mug: 8, pot: 30 });
-  shop.faults.set('*', 'challenge');
-  await night({ mug: 9 }, 1, ['PUT mug', 'DELETE pot'], { mug: 'suspect', pot: 'suspect' });
-  shop.faults.clear();
-  await synced({ mug: 9 }, ['PUT mug', 'DELETE pot']);
-});
+for (const [name, page] of Object.entries({ 'an unknown HTML page': 'challenge', 'a captcha page': 'captcha' })) {
+  t.test(`${name} confirms nothing, and the next run repeats the update and the delete`, async (t) => {
+    const { shop, night, synced } = await setup(t, { mug: 8, pot: 30 });
+    shop.faults.set('*', page);
+    await night({ mug: 9 }, 1, ['PUT mug', 'DELETE pot'], { mug: 'suspect', pot: 'suspect' });
+    shop.faults.clear();
+    await synced({ mug: 9 }, ['PUT mug', 'DELETE pot']);
+  });
+}
 
 for (const [condition, options] of Object.entries({
   'a success rule matches it': { upstream: { rules: [{ status: 200, then: 'success' }] } },

@@ -165,16 +165,6 @@ t.test('once the row of a lacked record has left, the next create tests the list
   await synced({ old: 1, p1: 1, p2: 1 }, ['POST p1', 'POST p2']);
 });
 
-t.test('a record that is adopted after its refused create does not fail the trial', async (t) => {
-  const { night, synced, list, shop, adopting } = await setup(t, { ...numbered(2, 9), old: 1 });
-  const file = { ...numbered(2), old: 1 };
-  // The update brings them back from the archive.
-  list.view = (records) => records.filter(({ price }) => price !== 9);
-  shop.faults.set('POST', 409);
-  await night(file, 1, ['POST p0', 'POST p1'], { p0: 'refused', p1: 'refused' }, isNew);
-  await synced(file, ['PUT p0', 'PUT p1'], { flags: adopting({ p0: '1', p1: '2' }) });
-});
-
 t.test('a record of the trial that the list shows later than another gets the pause for a lag', async (t) => {
   const { night, list } = await setup(t);
   list.view = (records) => records.filter(({ sku }) => sku !== 'p2');

@@ -91,15 +91,17 @@ t.test('a first create that keeps failing ends the run, and the next run takes a
   t.equal((await second).code, 0);
 });
 
-t.test('a refused create that --adopt settles does not fail the trial of other options', async (t) => {
-  const { night, synced, list, shop, adopting } = await setup(t, { ...numbered(2, 9), old: 1 });
-  const file = { ...numbered(2), old: 1 };
-  // The update brings them back from the archive.
-  list.view = (records) => records.filter(({ price }) => price !== 9);
-  shop.faults.set('POST', 409);
-  await night(file, 1, ['POST p0', 'POST p1'], { p0: 'refused', p1: 'refused' }, isNew);
-  await synced(file, ['PUT p0', 'PUT p1'], { flags: [...corrected.flags, ...adopting({ p0: '1', p1: '2' })] });
-});
+for (const [options, flags] of Object.entries({ 'the same options': [], 'other options': corrected.flags })) {
+  t.test(`a refused create that --adopt settles does not fail the trial of ${options}`, async (t) => {
+    const { night, synced, list, shop, adopting } = await setup(t, { ...numbered(2, 9), old: 1 });
+    const file = { ...numbered(2), old: 1 };
+    // The update brings them back from the archive.
+    list.view = (records) => records.filter(({ price }) => price !== 9);
+    shop.faults.set('POST', 409);
+    await night(file, 1, ['POST p0', 'POST p1'], { p0: 'refused', p1: 'refused' }, isNew);
+    await synced(file, ['PUT p0', 'PUT p1'], { flags: [...flags, ...adopting({ p0: '1', p1: '2' })] });
+  });
+}
 
 t.test('a failed trial of 1.12.0 doubles no further record', async (t) => {
   const { run, shop, state } = await setupCut(t, newestTwo);

@@ -44,14 +44,6 @@ t.test('a row that returns after a failed delete updates its record', async (t) 
   await synced({ mug: 8, pot: 30 }, ['PUT pot']);
 });
 
-t.test('a captcha page confirms nothing, and the next run repeats the update and the delete', async (t) => {
-  const { shop, night, synced } = await setup(t, { mug: 8, pot: 30 });
-  shop.faults.set('*', 'captcha');
-  await night({ mug: 9 }, 1, ['PUT mug', 'DELETE pot'], { mug: 'suspect', pot: 'suspect' });
-  shop.faults.clear();
-  await synced({ mug: 9 }, ['PUT mug', 'DELETE pot']);
-});
-
 t.test('a suspect create is not repeated', async (t) => {
   const { shop, adopting, night, synced } = await setup(t);
   shop.nextFaults.set('mug', 'warns').set('pot', 'captcha');

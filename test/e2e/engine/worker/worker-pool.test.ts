@@ -1,5 +1,5 @@
 /** What a worker does with what it claimed when time, lease, database or process turn against it. */
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { inTransaction } from '../../../../src/db/transaction.ts';
 import type { Sender } from '../../../../src/engine/io/outbound/send-request.ts';
 import { ClaimLoop } from '../../../../src/engine/worker/claim-loop.ts';
@@ -9,24 +9,24 @@ import { MemoryBudget } from '../../../../src/system/memory-budget.ts';
 import { type Claims, useClaims } from '../../../support/claims.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { expectError } from '../../../support/log.ts';
-import { useUpstream } from '../../../support/upstream.ts';
+import { type UpstreamOptions, useUpstream } from '../../../support/upstream.ts';
 import { Gate, startWorker } from '../../../support/worker.ts';
 
 async function done({ database }: Claims): Promise<{ state: string; attempts_used: number; calls: number }[]> {
   return database.query('select state, attempts_used, calls from sluice.done_jobs');
 }
 
-async function storeWithUpstream(t: Parameters<typeof useClaims>[0], url: string): Promise<Claims> {
+async function setup(t: Test, options: UpstreamOptions = {}, retry: object = { base_ms: 20, cap_ms: 50 }) {
+  const upstream = await useUpstream(t, options);
   const store = await useClaims(t);
-  await store.putUpstream('api', { base_url: url, allow_private_addresses: true, retry: { base_ms: 20, cap_ms: 50 } });
-  return store;
+  await store.putUpstream('api', { base_url: upstream.url, allow_private_addresses: true, retry });
+  return { store, upstream };
 }
 
 t.test(
   "a worker that lost its lease in mid-call writes nothing: the result is the other one's, both attempts are on record",
   async (t) => {
-    const upstream = await useUpstream(t, { rules: [{ times: 1, answer: { gate: 'slow' } }] });
-    const store = await storeWithUpstream(t, upstream.url);
+    const { store, upstream } = await setup(t, { rules: [{ times: 1, answer: { gate: 'slow' } }] });
     await store.addJobs({ count: 1 });
     // With its one slot taken it has no reason to ask for jobs, and does not learn that its lease is over.
     const first = await startWorker(t, { connectionString: store.connectionString, concurrency: 1, leaseSeconds: 60 });
@@ -55,8 +55,7 @@ t.test(
 );
 
 t.test('outcomes survive the loss of every connection: a success is never called again, never a failure', async (t) => {
-  const upstream = await useUpstream(t, { rules: [{ answer: { gate: 'all' } }] });
-  const store = await storeWithUpstream(t, upstream.url);
+  const { store, upstream } = await setup(t, { rules: [{ answer: { gate: 'all' } }] });
   await store.addJobs({ count: 6 });
   await startWorker(t, { connectionString: store.connectionString });
   await eventually('six calls are in flight', () => upstream.log.requests.length === 6);
@@ -74,8 +73,7 @@ t.test('outcomes survive the loss of every connection: a success is never called
 });
 
 t.test('jobs of a claim whose answer was lost go back untouched and run', async (t) => {
-  const upstream = await useUpstream(t);
-  const store = await storeWithUpstream(t, upstream.url);
+  const { store } = await setup(t);
   const worker = await startWorker(t, { connectionString: store.connectionString });
   await store.addJobs({ count: 3, runAt: `clock_timestamp() + interval '1 hour'` });
   // Claimed in its name, and it never hears of it.
@@ -107,8 +105,7 @@ t.test('jobs of a claim whose answer was lost go back untouched and run', async 
 t.test(
   'a drain claims nothing more and writes what was in flight; over the grace it hands back as unknown',
   async (t) => {
-    const upstream = await useUpstream(t, { rules: [{ times: 4, answer: { gate: 'all' } }] });
-    const store = await storeWithUpstream(t, upstream.url);
+    const { store, upstream } = await setup(t, { rules: [{ times: 4, answer: { gate: 'all' } }] });
     await store.addJobs({ count: 10 });
     const first = await startWorker(t, { connectionString: store.connectionString, concurrency: 2 });
     await eventually('two are in flight', () => upstream.log.requests.length === 2);
@@ -147,8 +144,7 @@ function holdUp(held: FaultPoint, gate: Gate): FaultPoints {
 }
 
 t.test('a claim that is answered after the end was told starts no call: its jobs go back untouched', async (t) => {
-  const upstream = await useUpstream(t);
-  const store = await storeWithUpstream(t, upstream.url);
+  const { store, upstream } = await setup(t);
   await store.addJobs({ count: 3 });
   const gate = new Gate();
   const faultPoints = holdUp('claim.after', gate);
@@ -169,8 +165,7 @@ for (const [what, point] of [
 ] as const) {
   // Before its time is over, 35 s at the most, a connection that has fallen silent looks like one that is slow.
   t.test(`a ${what} that gets no answer does not hold up the end of a worker`, async (t) => {
-    const upstream = await useUpstream(t);
-    const store = await storeWithUpstream(t, upstream.url);
+    const { store } = await setup(t);
     await store.addJobs({ count: 1 });
     if (point === 'reaper.before_settle') {
       await store.claim(1);
@@ -190,13 +185,7 @@ for (const [what, point] of [
 
 t.test('a call that breaks the code that makes it ends by max_attempts, and the others go on', async (t) => {
   expectError(t, /a call ended with an internal error/);
-  const upstream = await useUpstream(t);
-  const store = await storeWithUpstream(t, upstream.url);
-  await store.putUpstream('api', {
-    base_url: upstream.url,
-    allow_private_addresses: true,
-    retry: { max_attempts: 2, base_ms: 20, cap_ms: 50 },
-  });
+  const { store } = await setup(t, {}, { max_attempts: 2, base_ms: 20, cap_ms: 50 });
   await store.addJobs({ count: 5 });
   const breaksAt = (sender: Sender): Sender => ({
     ...sender,
@@ -222,9 +211,7 @@ t.test('a call that breaks the code that makes it ends by max_attempts, and the 
 });
 
 t.test('a poison job, whose worker dies at each call, ends by max_attempts', async (t) => {
-  const upstream = await useUpstream(t, { rules: [{ answer: { gate: 'never' } }] });
-  const store = await storeWithUpstream(t, upstream.url);
-  await store.putUpstream('api', { base_url: upstream.url, allow_private_addresses: true, retry: { max_attempts: 3 } });
+  const { store, upstream } = await setup(t, { rules: [{ answer: { gate: 'never' } }] }, { max_attempts: 3 });
   await store.addJobs({ count: 1 });
   const worker = await startWorker(t, { connectionString: store.connectionString });
   for (let call = 1; call <= 3; call += 1) {
@@ -258,8 +245,7 @@ t.test('a poison job, whose worker dies at each call, ends by max_attempts', asy
 });
 
 t.test('a worker claims no more bodies than it has memory for, and goes on as calls end', async (t) => {
-  const upstream = await useUpstream(t, { rules: [{ answer: { gate: 'all' } }] });
-  const store = await storeWithUpstream(t, upstream.url);
+  const { store, upstream } = await setup(t, { rules: [{ answer: { gate: 'all' } }] });
   await store.addJobs({ count: 10 });
   await store.database.query(`update sluice.jobs set body = to_json(repeat('x', 1000))::text`);
   const memory = new MemoryBudget(3_000, systemClock);
@@ -273,8 +259,7 @@ t.test('a worker claims no more bodies than it has memory for, and goes on as ca
 
 t.test('long answers are read on only while there is memory for them, and all of them arrive', async (t) => {
   const answerBytes = 2_000_000;
-  const upstream = await useUpstream(t, { rules: [{ answer: { status: 200, body: 'x'.repeat(answerBytes) } }] });
-  const store = await storeWithUpstream(t, upstream.url);
+  const { store } = await setup(t, { rules: [{ answer: { status: 200, body: 'x'.repeat(answerBytes) } }] });
   let [used, highest] = [0, 0];
   class Watched extends MemoryBudget {
     override add(owner: string, bytes: number): void {
@@ -302,8 +287,7 @@ t.test('long answers are read on only while there is memory for them, and all of
 });
 
 t.test('the end of a job in a fifo lane wakes the worker for the next one; other ends do not', async (t) => {
-  const upstream = await useUpstream(t);
-  const store = await storeWithUpstream(t, upstream.url);
+  const { store } = await setup(t);
   await store.putQueue('ordered', { ordering: 'fifo' });
   const wakes = t.capture(ClaimLoop.prototype, 'wake', ClaimLoop.prototype.wake);
   for (const [queue, total, expected] of [

@@ -2,8 +2,8 @@
  * Retry-After from the wire to the closed upstream: each form that a real API sends, through a real call, and what the
  * fleet then waits for.
  */
-import t from 'tap';
-import { useClaims } from '../../../../support/claims.ts';
+import t, { type Test } from 'tap';
+import { type Claims, useClaims } from '../../../../support/claims.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { strictly } from '../../../../support/patterns.ts';
 import { type Answer, useUpstream } from '../../../../support/upstream.ts';
@@ -81,21 +81,23 @@ function throttle(...headers: [string, string][]): Answer {
   return { status: 429, headers, body: '{}' };
 }
 
+/** Starts a worker, with one job for each of these upstreams. The path of a call begins with the name of its upstream. */
+async function callEach(t: Test, url: string, definitions: Record<string, object>): Promise<Claims> {
+  const store = await useClaims(t);
+  for (const [name, definition] of Object.entries(definitions)) {
+    await store.putUpstream(name, { base_url: `${url}/${name}`, allow_private_addresses: true, ...definition });
+    await store.addJobs({ count: 1, upstream: name });
+  }
+  await startWorker(t, { connectionString: store.connectionString });
+  return store;
+}
+
 t.test('each form closes the upstream for what it says, to the millisecond, and spends no attempt', async (t) => {
   const upstream = await useUpstream(t, {
     rules: forms.map(({ answer }, i) => ({ path: `/form-${i}/x`, times: 1, answer })),
   });
-  const store = await useClaims(t);
-  for (let i = 0; i < forms.length; i += 1) {
-    const definition = {
-      base_url: `${upstream.url}/form-${i}`,
-      allow_private_addresses: true,
-      ...forms[i]!.definition,
-    };
-    await store.putUpstream(`form-${i}`, definition);
-    await store.addJobs({ count: 1, upstream: `form-${i}` });
-  }
-  await startWorker(t, { connectionString: store.connectionString });
+  const definitions = Object.fromEntries(forms.map(({ definition = {} }, i) => [`form-${i}`, definition]));
+  const store = await callEach(t, upstream.url, definitions);
   for (const [i, form] of forms.entries()) {
     const seen = await eventually(form.name, async () => {
       const rows = await store.database.query<{
@@ -132,16 +134,8 @@ t.test(
         { path: '/e/x', answer: { status: 200, headers: [['Retry-After', '60']] } },
       ],
     });
-    const store = await useClaims(t);
-    for (const name of ['a', 'b', 'c', 'd', 'e']) {
-      await store.putUpstream(name, {
-        base_url: `${upstream.url}/${name}`,
-        allow_private_addresses: true,
-        retry: { base_ms: 600_000, cap_ms: 600_000 },
-      });
-      await store.addJobs({ count: 1, upstream: name });
-    }
-    await startWorker(t, { connectionString: store.connectionString });
+    const slow = { retry: { base_ms: 600_000, cap_ms: 600_000 } };
+    const store = await callEach(t, upstream.url, { a: slow, b: slow, c: slow, d: slow, e: slow });
     const states = await eventually('all are settled', async () => {
       const rows = await store.database.query<{
         upstream: string;
@@ -183,16 +177,8 @@ t.test(
         { path: '/no/x', answer: throttle() },
       ],
     });
-    const store = await useClaims(t);
-    for (const name of ['ok', 'no']) {
-      await store.putUpstream(name, {
-        base_url: `${upstream.url}/${name}`,
-        allow_private_addresses: true,
-        retry: { max_attempts: 1, max_throttles: 4 },
-      });
-      await store.addJobs({ count: 1, upstream: name });
-    }
-    await startWorker(t, { connectionString: store.connectionString });
+    const once = { retry: { max_attempts: 1, max_throttles: 4 } };
+    const store = await callEach(t, upstream.url, { ok: once, no: once });
     const ended = await eventually(
       'both have ended',
       async () => {

@@ -1,4 +1,4 @@
-/** The dependencies of the use cases around definitions, on a test's database. */
+/** The use cases around definitions and their dependencies, on a test's database. */
 
 import type { Database } from '../../src/db/database.ts';
 import { type DefinitionDependencies, putDefinition } from '../../src/features/definitions/manage-definitions.ts';

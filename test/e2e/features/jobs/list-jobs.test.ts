@@ -4,22 +4,12 @@ import type { JobFilter } from '../../../../src/features/jobs/job-filter.ts';
 import { listJobs } from '../../../../src/features/jobs/list-jobs.ts';
 import { type Claims, useClaims } from '../../../support/claims.ts';
 
-const anyJob: JobFilter = {
-  states: null,
-  reason: null,
-  queue: null,
-  upstream: null,
-  batchId: null,
-  key: null,
-  correlationId: null,
-};
-
 function ascending(seq: string): string {
   return `('01890000-0000-7000-8000-' || lpad((${seq})::text, 12, '0'))::uuid`;
 }
 
 /** Buffers that one page touches, by EXPLAIN of each of its statements. */
-async function buffersOfPage({ database }: Claims, filter: Partial<JobFilter>, tenant = 'default'): Promise<number> {
+async function buffersOfPage({ database }: Claims, filter: JobFilter, tenant = 'default'): Promise<number> {
   let buffers = 0;
   const explained = {
     ...database,
@@ -33,7 +23,7 @@ async function buffersOfPage({ database }: Claims, filter: Partial<JobFilter>, t
       return database.query<R>(text, values);
     },
   };
-  await listJobs(explained, { tenant, filter: { ...anyJob, ...filter }, before: null, limit: 20 });
+  await listJobs(explained, { tenant, filter, before: null, limit: 20 });
   return buffers;
 }
 
@@ -72,7 +62,7 @@ t.test('a page reads a few pages of each table, whichever filter leads', async (
     );
   }
   await store.database.query('vacuum analyze');
-  const filters: Record<string, Partial<JobFilter>> = {
+  const filters: Record<string, JobFilter> = {
     all: {},
     failed: { states: ['failed'] },
     held: { states: ['held'] },
@@ -98,7 +88,7 @@ t.test('a page reads a few pages of each table, whichever filter leads', async (
   }
   const ofSmall = await buffersOfPage(store, {}, 'small');
   t.ok(ofSmall <= most, `a small tenant beside a large one: ${ofSmall} buffers`);
-  const { items } = await listJobs(store.database, { tenant: 'small', filter: anyJob, before: null, limit: 100 });
+  const { items } = await listJobs(store.database, { tenant: 'small', filter: {}, before: null, limit: 100 });
   t.equal(items.length, 29);
 });
 

@@ -42,18 +42,8 @@ const scheduled = {
   status: 500,
 } as const;
 
-const everything: JobFilter = {
-  states: null,
-  reason: null,
-  queue: null,
-  upstream: null,
-  batchId: null,
-  key: null,
-  correlationId: null,
-};
-
-const list = ({ database }: Claims, filter: Partial<JobFilter>) =>
-  listJobs(database, { tenant: 'default', filter: { ...everything, ...filter }, before: null, limit: some });
+const list = ({ database }: Claims, filter: JobFilter) =>
+  listJobs(database, { tenant: 'default', filter, before: null, limit: some });
 
 /** In an order in which each finds what it is to change. */
 const statements: Readonly<Record<string, Statement>> = {

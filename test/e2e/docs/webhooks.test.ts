@@ -88,6 +88,21 @@ t.test('a 410 disables the endpoint, and its events arrive after the repair', as
   t.strictSame(endpoints.troubles, {});
 });
 
+t.test('an event that has failed with a 500 arrives after the repair, also if its key has expired', async (t) => {
+  let status = 500;
+  const oneTry = { key_ttl_s: 1, retry: { for_s: 0, max_attempts: 1 } };
+  const { sluice, seen, send, reach } = await setup(t, (response) => response.writeHead(status).end(), oneTry);
+  await send('event');
+  await reach('failed', 1);
+  const expiry = Date.now() + 1000;
+  await eventually('the key has expired', () => Date.now() > expiry);
+  status = 200;
+  await sendMissedEvents(sluice);
+  t.equal((await sluice.call('GET', '/v1/jobs', { query: { state: 'failed' } })).items.length, 0);
+  await reach('succeeded', 1);
+  t.equal(seen.length, 2);
+});
+
 t.test('a 200 whose body never ends is delivered again', async (t) => {
   const respond = (response) => (seen.length === 1 ? response.write('o') : response.end('ok'));
   const { seen, send, reach } = await setup(t, respond, { timeout_ms: 2000 });

@@ -1,13 +1,18 @@
 """Declares an upstream, submits a batch and reads its answers, with only the standard library."""
 # cspell:ignore urlopen
 import json, time
+from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 def send(method, path, body=None):
     # If the service requires an API key, add "Authorization": "Bearer …".
     headers = {"Content-Type": "application/json"}
     data = None if body is None else json.dumps(body).encode()
-    return urlopen(Request("http://127.0.0.1:3000" + path, data, headers, method=method), timeout=90)
+    try:
+        return urlopen(Request("http://127.0.0.1:3000" + path, data, headers, method=method), timeout=90)
+    except HTTPError as error:
+        error.msg = error.read().decode()  # The body says what to correct.
+        raise
 
 def declare(name, base_url, idempotency_header, **more):
     send("PUT", f"/admin/upstreams/{name}",

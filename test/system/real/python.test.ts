@@ -50,6 +50,9 @@ t.test('the guide with Python', async (t) => {
 print(*[name for name, (headers, body) in json.loads(sys.argv[1]).items() if callback.is_genuine(headers, body.encode())])`;
   t.equal(await reader.python(['-c', printAccepted, JSON.stringify(callbacks)]), 'genuine\n');
 
+  const declareBadly = 'import sluice; sluice.declare("keys", "http://127.0.0.1:9", "Idempotency-Key")';
+  await t.rejects(reader.python(['-c', declareBadly]), { stderr: /key_ttl_s is required/ });
+
   const gateway = await startRecordingApi(t, (response) => void response.writeHead(502).end());
   const runHeld = `import sys, sluice
 send = sluice.send

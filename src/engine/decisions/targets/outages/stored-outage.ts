@@ -45,6 +45,7 @@ function takeStep(level: Target, { outage, pauses, hasExpired }: Step, call: Cal
   writeOutage(level, outage);
   if (hasExpired) endProbing(level);
   if (!pauses) return;
+  if (outage.failures.some(({ blame }) => blame === 'sure')) level.memory.hasRelapsed = true;
   if (call.row.outage!.probe_path != null) level.memory.jobProbeMs = call.nowMs + longestPathProbingMs;
   pause(level, call, own.isHeld === true);
 }

@@ -210,3 +210,21 @@ for (const status of [500, 502, 503]) {
     );
   });
 }
+
+for (const status of [502, 503]) {
+  t.test(`the ramp passes records that always get a ${status}, once they have begun the outage again`, async (t) => {
+    const store = await setup(t);
+    const haveBeenCalled: boolean[] = [];
+    for (let outages = 0; outages < 2; outages++) {
+      for (let calls = await store.start(); calls.length > 0; calls = await store.start())
+        await store.settle(calls, { ...unavailable, status });
+      await store.wait(60);
+      await store.settle(await store.start());
+      await store.wait(1);
+      const ramp = await store.start();
+      haveBeenCalled.push(ramp[0]!.calls > 0);
+      await store.settle(ramp, { ...unavailable, status });
+    }
+    t.strictSame(haveBeenCalled, [true, false]);
+  });
+}

@@ -19,7 +19,8 @@ const folder = new URL('../unit/presets/cases/', import.meta.url);
 
 const caseSchema = z.strictObject({
   when: z.string().min(1),
-  upstream: z.string(),
+  /** Absent: the upstream with the name of the preset. */
+  upstream: z.string().optional(),
   method: z.enum(['GET', 'POST', 'PUT', 'PATCH', 'DELETE']).default('POST'),
   status: z.number().int().min(200).max(599),
   /** The content type is JSON unless they name another. */
@@ -47,7 +48,7 @@ const tableSchema = z
     }
   });
 
-export type PresetCase = z.output<typeof caseSchema> & { readonly preset: string };
+export type PresetCase = z.output<typeof caseSchema> & { readonly preset: string; readonly upstream: string };
 
 export interface CaseTable {
   readonly preset: string;
@@ -61,7 +62,8 @@ export function caseTables(): CaseTable[] {
   return presets.sort().map((preset) => {
     const table = tableSchema.safeParse(JSON.parse(readFileSync(new URL(`${preset}.json`, folder), 'utf8')));
     if (!table.success) throw new Error(`the cases of ${preset} are not valid:\n${z.prettifyError(table.error)}`);
-    return { preset, fewer: table.data.fewer, cases: table.data.cases.map((each) => ({ ...each, preset })) };
+    const cases = table.data.cases.map((each) => ({ ...each, preset, upstream: each.upstream ?? preset }));
+    return { preset, fewer: table.data.fewer, cases };
   });
 }
 

@@ -106,39 +106,11 @@ const engineOrder = Object.entries({
   .flatMap(([floor, folders]) => folders.split(' ').map((folder) => `${floor}/${folder}`))
   .concat('worker');
 
-t.test('within the engine, imports go down only', async (t) => {
-  const heightOf = (path: string) => engineOrder.findIndex((folder) => path.startsWith(`src/engine/${folder}/`));
-  for (const { path, imports } of src.filter((source) => partOf(source.path) === 'engine')) {
-    if (heightOf(path) < 0) t.fail(`the folder of ${path} is not in engineOrder`);
-    t.same(
-      imports.filter((each) => heightOf(each) > heightOf(path)),
-      [],
-      path,
-    );
-  }
-});
-
 /** The features, from the bottom. */
 const featureOrder =
   `judgement advice jobs actions batches answer-text submit answers results failures interventions erasure
   definitions accounts config-file rate-windows overview health gateway
   access batch-files calls cells history pages receipts retention runs`.split(/\s+/);
-
-t.test('between features, imports go down only', async (t) => {
-  const heightOf = (path: string) => featureOrder.findIndex((name) => path.startsWith(`src/features/${name}/`));
-  // It gathers the duties of all features.
-  const chores = 'src/features/chores.ts';
-  for (const { path, imports } of src.filter(
-    (source) => partOf(source.path) === 'features' && source.path !== chores,
-  )) {
-    if (heightOf(path) < 0) t.fail(`the folder of ${path} is not in featureOrder`);
-    t.same(
-      imports.filter((each) => each === chores || heightOf(each) > heightOf(path)),
-      [],
-      path,
-    );
-  }
-});
 
 /** The topics of a folder, from the bottom. Each can use the files on top of that folder. */
 const topicOrders = {
@@ -147,19 +119,32 @@ const topicOrders = {
   'src/features/batches': 'estimates items lists events',
 };
 
-t.test('between the topics of a folder, imports go down only', async (t) => {
-  for (const [folder, order] of Object.entries(topicOrders)) {
-    const heightOf = (path: string) => order.split(' ').findIndex((topic) => path.startsWith(`${folder}/${topic}/`));
-    for (const { path, imports } of src.filter((source) => dirname(source.path).startsWith(`${folder}/`))) {
-      if (heightOf(path) < 0) t.fail(`the folder of ${path} is not in topicOrders`);
+// It gathers the duties of all features.
+const chores = 'src/features/chores.ts';
+
+type Order = [folder: string, order: string[], isOrdered: (path: string) => boolean];
+
+const orders: Order[] = [
+  ['src/engine', engineOrder, (path) => partOf(path) === 'engine'],
+  ['src/features', featureOrder, (path) => partOf(path) === 'features' && path !== chores],
+  ...Object.entries(topicOrders).map(
+    ([folder, order]): Order => [folder, order.split(' '), (path) => dirname(path).startsWith(`${folder}/`)],
+  ),
+];
+
+for (const [folder, order, isOrdered] of orders) {
+  t.test(`between the folders of ${folder}, imports go down only`, async (t) => {
+    const heightOf = (path: string) => order.findIndex((name) => path.startsWith(`${folder}/${name}/`));
+    for (const { path, imports } of src.filter((source) => isOrdered(source.path))) {
+      if (heightOf(path) < 0) t.fail(`the folder of ${path} is not in the order of ${folder}`);
       t.same(
-        imports.filter((each) => heightOf(each) > heightOf(path)),
+        imports.filter((each) => each === chores || heightOf(each) > heightOf(path)),
         [],
         path,
       );
     }
-  }
-});
+  });
+}
 
 t.test('the dashboard, and the code for spreadsheets that it shares, import nothing of the service', async (t) => {
   const isForBrowsers = (path: string) =>

@@ -2,6 +2,7 @@
 import { buffer } from 'node:stream/consumers';
 import t from 'tap';
 import { SluiceClient } from '../../../../src/clients/library/index.ts';
+import { all } from '../../../support/table-samples.ts';
 
 type Respond = (url: URL, init: RequestInit) => Response | Promise<Response>;
 
@@ -12,12 +13,6 @@ const bodyOf = (init: RequestInit) => buffer(init.body as AsyncIterable<Uint8Arr
 const verdict = (index: number, key: string) => ({ index, idempotency_key: key, verdict: 'accepted' });
 const summary = (total: number) => ({ summary: { counts: { total } } });
 const named = { headers: { 'sluice-batch-id': 'b' } };
-
-async function all<T>(values: AsyncIterable<T>): Promise<T[]> {
-  const found: T[] = [];
-  for await (const value of values) found.push(value);
-  return found;
-}
 
 t.test("a proxy's page becomes one line", async (t) => {
   const page = (status: number, title: string) =>

@@ -70,12 +70,16 @@ Environment:
   SLUICE_URL      address of the service (http://127.0.0.1:3000)
   SLUICE_API_KEY  key to send`;
 
+/** The client of the running command, if it calls a service. */
+let opened: SluiceClient | undefined;
+
 /** Throws a UsageError for an invalid address, and a ConfigError for an invalid variable. */
 export function openClient({ url, tenant }: ServiceOptions): SluiceClient {
   const config = loadClientConfig();
   const baseUrl = url ?? config.url;
   try {
-    return new SluiceClient({ ...(baseUrl === undefined ? {} : { baseUrl }), apiKey: config.apiKey, tenant });
+    opened = new SluiceClient({ ...(baseUrl === undefined ? {} : { baseUrl }), apiKey: config.apiKey, tenant });
+    return opened;
   } catch (error) {
     throw new UsageError((error as Error).message, { cause: error });
   }
@@ -91,13 +95,20 @@ export async function runClientCommand(
   try {
     process.exitCode = await run(interrupt.signal);
   } catch (error) {
-    const failure = interrupt.signal.aborted ? interrupted : failureOf(error);
+    const failure = interrupt.signal.aborted ? interrupted : (failureOf(error) ?? (await foreignServer()));
     if (failure === undefined) throw error;
     onFailure(failure);
     process.exitCode = failure.exitCode;
   } finally {
     interrupt.release();
   }
+}
+
+/** Explains an unexpected error if another program has the service's address, and answers 200 with its own JSON. */
+async function foreignServer(): Promise<Failure | undefined> {
+  const me = await opened?.me({ signal: AbortSignal.timeout(5_000) }).catch(() => undefined);
+  if (me === undefined || typeof me?.keys_enabled === 'boolean') return undefined;
+  return failureOf(new UsageError(`the server at ${opened!.baseUrl} is not Sluice. Correct --url or SLUICE_URL.`));
 }
 
 const interrupted: Failure = { exitCode: exitCodes.interrupted, code: 'interrupted', lines: ['interrupted'] };

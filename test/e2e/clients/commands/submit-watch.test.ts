@@ -1,4 +1,5 @@
 /** `sluice submit` and `sluice watch` as processes, against a service of this process: what they say, and their exit codes. */
+import { randomUUID } from 'node:crypto';
 import { appendFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -98,9 +99,15 @@ t.test('a server that is not Sluice and answers 200 is named, and a dry run does
   const args = [await file('table.csv', 'id\n1\n'), '--upstream', 'api', '--path', '/c'];
   const dry = await run('submit', ...args, '--dry-run', '--url', `${url}/json`).ended;
   t.match(dry, strictly({ code: 0, stdout: containing('the expected time is unknown') }));
-  const sync = await run('sync', ...args, '--key-column', 'id', '--state', `${args[0]}.sync`, '--new', '--url', url)
-    .ended;
-  t.match(sync, strictly({ code: 4, stderr: containing('a web page from a proxy or another server (My shop)') }));
+  const sync = ['sync', ...args, '--key-column', 'id', '--state', `${args[0]}.sync`, '--new'];
+  t.match(
+    await run(...sync, '--url', url).ended,
+    strictly({ code: 4, stderr: containing('a web page from a proxy or another server (My shop)') }),
+  );
+  for (const command of [sync, ['run', ...args, '--out', `${args[0]}.out.csv`], ['watch', randomUUID()]]) {
+    const ended = await run(...command, '--url', `${url}/json`).ended;
+    t.match(ended, strictly({ code: 2, stderr: containing(`the server at ${url}/json is not Sluice`) }), command[0]);
+  }
 });
 
 t.test('lines that are not taken are told with their number in the file, and the exit code says so', async (t) => {

@@ -36,6 +36,9 @@ export class SluiceConnectionError extends Error {
 
 export const bodyLimitAdvice = "Raise the proxy's limit on bodies (in nginx: client_max_body_size).";
 
+/** How a web page begins. */
+export const pageStart = /^\s*<(?:!doctype html|!--|html|head|body|title|h1)/i;
+
 /** The maximum length of a quoted response in a message, in characters. */
 const excerptLength = 200;
 
@@ -71,7 +74,7 @@ export function asProblem(status: number, body: unknown): Problem {
 /** What another program has responded, in one line. */
 function foreignDetail(status: number, body: string): string {
   if (status === 413) return `a proxy in front of Sluice has refused the request as too large. ${bodyLimitAdvice}`;
-  const isPage = /^\s*<(?:!doctype html|!--|html|head|body|title|h1)/i.test(body);
+  const isPage = pageStart.test(body);
   const text = isPage ? (/<(?:title|h1)\b[^<>]*>([^<]*)/i.exec(body)?.[1] ?? '') : body;
   const line = text.replace(/[\s\p{Cc}]+/gu, ' ').trim();
   const excerpt = line.length > excerptLength ? `${line.slice(0, excerptLength)}…` : line;

@@ -3,7 +3,7 @@
  * service refused it with a 429. The number of attempts is limited.
  */
 import { gatewayTimeouts } from '../../system/job-values.ts';
-import { asProblem, bodyLimitAdvice, SluiceConnectionError, SluiceError } from './errors.ts';
+import { asProblem, bodyLimitAdvice, pageStart, SluiceConnectionError, SluiceError } from './errors.ts';
 import { jsonText } from './json-text.ts';
 import { pause, retryAfterMs, waitMs } from './retries.ts';
 
@@ -165,7 +165,7 @@ export class Transport {
 
   async call<T>(method: string, path: string, request: ApiRequest = {}): Promise<T> {
     const { status, headers, body } = await this.send<T>(method, path, request);
-    const isPage = typeof body === 'string' && ownPath.test(path) && /^\s*</.test(body);
+    const isPage = typeof body === 'string' && ownPath.test(path) && pageStart.test(body);
     if (status < 200 || status > 299 || isPage) throw errorOf(`${method} ${path}`, status, headers, body);
     return body;
   }

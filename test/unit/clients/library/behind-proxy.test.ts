@@ -24,6 +24,11 @@ t.test("a proxy's page becomes one line", async (t) => {
   await t.rejects(page(502, '502 Bad\n\u001bGateway').me(), { message: /^[^<\n]*proxy.*\(502 Bad Gateway\)$/ });
 });
 
+t.test('a table whose first column begins with < is no page', async (t) => {
+  const table = '<Name>,id\nAda,1\n';
+  t.equal(await clientOf(() => new Response(table)).call('GET', '/v1/batches/b/file'), table);
+});
+
 t.test("a read and an upload are repeated after a proxy's timeout", async (t) => {
   for (const status of [504, 524]) {
     const calls: string[] = [];

@@ -29,7 +29,8 @@ const closings: Readonly<Record<Closed, string>> = {
 /** What a retry needs first, by the job's reason. */
 const preparations: Readonly<Record<string, string>> = {
   missing_secret: 'Give the workers the missing secret first.',
-  unknown_account: 'Put the missing account first.',
+  unknown_account:
+    'Put the missing account first. A job without a partition_key needs "accounts": "optional" on the upstream.',
   tenant_not_allowed: 'An operator must first add your tenant to "tenants" of the upstream.',
   upstream_changed: 'If base_url or the idempotency header was changed by mistake, change it back first.',
 };

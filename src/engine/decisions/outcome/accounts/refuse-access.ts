@@ -28,8 +28,11 @@ function refuseUnknownAccount(job: ClaimedJob, upstream: Upstream): Settlement |
   }
   // A callback cannot name an account.
   if (job.account === undefined ? !isRequired || isCallback(job) : job.account.tenant === job.tenant) return null;
-  const error = `the tenant has no account with this partition key at the upstream ${job.upstream}; PUT the account, then retry the job`;
-  return hold(job, 'unknown_account', error);
+  const error =
+    job.partitionKey === null
+      ? `the upstream ${job.upstream} requires an account, but the job has no partition key; PATCH "accounts": "optional"`
+      : `the tenant has no account with this partition key at the upstream ${job.upstream}; PUT the account`;
+  return hold(job, 'unknown_account', `${error}, then retry the job`);
 }
 
 function hold(job: ClaimedJob, reason: string, error: string): Settlement & PollResult {

@@ -36,3 +36,11 @@ for (const [step, fields] of Object.entries(steps)) {
     }
   });
 }
+
+t.test('a held job that names no account is not told to put one', async (t) => {
+  const deps = { sender: {}, clock, logger: testLogger(), readSecret: () => undefined };
+  const [api, terms] = [upstream({ accounts: 'required' }), { startedAtMs: clock.monotonicMs() }];
+  const errorOf = async (partitionKey) => (await runAttempt(claimedJob({ partitionKey }), api, terms, deps)).error;
+  t.match(await errorOf(null), /PATCH "accounts": "optional"/);
+  t.match(await errorOf('shop'), /PUT the account/);
+});

@@ -31,7 +31,7 @@ BEGIN
     RETURNING u.name, lists.tenants
   LOOP
     IF listed.tenants <> '["default"]' THEN
-      RAISE WARNING 'the upstream % now has "tenants": %, from the tenants that have used it. Remove each one that may not call it',
+      RAISE WARNING 'the upstream % now has "tenants": %, which are default and the tenants that have used it. Remove each one that may not call it',
         listed.name, listed.tenants;
     END IF;
   END LOOP;

@@ -83,6 +83,8 @@ for (const [nth, [name, history]] of Object.entries(cases).entries()) {
     let neighbourId: string | undefined;
     for (const statistics of allStatistics) {
       if (statistics !== 'missing') {
+        // PostgreSQL can plan the sixth run of a statement twice, and planning reads blocks too.
+        for (let run = 0; run < 6; run++) await countBatchJobs(database, tenant, batchId);
         await database.query('analyze');
         neighbourId ??= await writer.add(1, { fate: all('waiting') });
       }

@@ -75,6 +75,10 @@ async function repair(t, api, batchId: string, count: number) {
     if (record) await client.putReceipt(job.idempotency_key, { status: 200, body: record });
     else if (job.response?.status === 422) {
       batches.push(await api.submit([{ number, plan: 'trial' }], { replaces: job.idempotency_key }));
+      // The replacement of a job in doubt waits for the search, which has found no record.
+      const [replacement] = await finalAnswers(batches.at(-1));
+      t.equal(replacement.state, job.in_doubt ? 'held' : 'succeeded');
+      if (job.in_doubt) await client.retryJob(replacement.job_id);
     } else await client.retryJob(job.job_id, { freshKey: group.advised_requests.some(({ body }) => body.fresh_key) });
   }
   const conditions = await Promise.all(batches.map(finalCondition));

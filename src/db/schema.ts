@@ -1412,7 +1412,7 @@ export const workers = sluice.table(
   },
   // Says which versions may use the database: without a lease, a worker cannot claim jobs. A migration that older versions could
   // not survive raises the number (docs/internals/releases.md).
-  (t) => [check('workers_version', sql`${t.version} >= 92`)],
+  (t) => [check('workers_version', sql`${t.version} >= 102`)],
 );
 
 /** Figures of the whole service, refreshed every few seconds by one process; see sql/reports/snapshot.sql. One row for each version. */

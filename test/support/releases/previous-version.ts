@@ -1,6 +1,6 @@
 /**
- * Builds a release from the history of the repository, with its own build script and the packages of 2.0.0, which all earlier
- * releases run on too. The build stays in `.tap/releases` for all test processes, until this file changes.
+ * Builds a release from the history of the repository, with its own build script and packages. Releases before 2.0.0 run on the
+ * packages of that version. The build stays in `.tap/releases` for all test processes, until this file changes.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -10,8 +10,8 @@ import { fileURLToPath } from 'node:url';
 import { version } from '../../../src/system/version.ts';
 
 /** The latest release. */
-export const previousVersion = '42f90fb0';
-const commitOfPackages = '42f90fb0';
+export const previousVersion = 'b18150e4';
+const oldestPackages = '42f90fb0';
 /** The first releases import these packages, but their command lines do not use them. */
 const absentPackages = ['@fastify/under-pressure', '@fastify/swagger-ui'];
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -51,8 +51,15 @@ function madeOnce(name: string, fill: (draft: string) => void): string {
   return folder;
 }
 
-function installPackages(folder: string): void {
-  extract(commitOfPackages, ['package.json', 'package-lock.json'], folder);
+function packagesOf(release: string): string {
+  const isOlder =
+    spawnSync('git', ['merge-base', '--is-ancestor', release, oldestPackages], { cwd: root }).status === 0;
+  const commit = isOlder ? oldestPackages : release;
+  return madeOnce(`packages of ${commit}`, (folder) => installPackages(commit, folder));
+}
+
+function installPackages(commit: string, folder: string): void {
+  extract(commit, ['package.json', 'package-lock.json'], folder);
   execFileSync('npm', ['ci', '--prefix=.', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'], {
     cwd: folder,
   });
@@ -67,7 +74,7 @@ function build(commit: string, folder: string): void {
   const checkout = join(folder, 'checkout');
   fs.mkdirSync(checkout, { recursive: true });
   extract(commit, [':!test', ':!bench', ':!biome.json'], checkout);
-  fs.symlinkSync(join(madeOnce('packages', installPackages), 'node_modules'), join(checkout, 'node_modules'));
+  fs.symlinkSync(join(packagesOf(commit), 'node_modules'), join(checkout, 'node_modules'));
   for (const name of absentPackages) {
     fs.mkdirSync(join(folder, 'node_modules', name), { recursive: true });
     fs.writeFileSync(join(folder, 'node_modules', name, 'index.js'), 'module.exports = {};');

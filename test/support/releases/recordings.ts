@@ -21,6 +21,7 @@ export const releases = [
   '29939b20',
   'd862c587',
   '42f90fb0',
+  'b18150e4',
 ] as const;
 
 /** Whether the release has accounts, paces, and names and files of batches. */

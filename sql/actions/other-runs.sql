@@ -1,5 +1,5 @@
 -- Keeps a local `sluice run` from sending the jobs that earlier runs have left in its database
--- (src/clients/spreadsheet/commands/local/earlier-runs.ts). Suppose that a person interrupts the run of a.csv, and then
+-- (src/clients/in-process/service/earlier-runs.ts). Suppose that a person interrupts the run of a.csv, and then
 -- runs b.csv with the same database. The worker of that run must not send the rest of a.csv.
 --
 -- So those jobs are postponed by a hundred years. When a run submits them again, the hundred years are subtracted, and

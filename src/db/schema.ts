@@ -626,7 +626,7 @@ export const batchFiles = sluice.table(
 
 /**
  * Which calls wrote a result table. Retention leaves these rows; src/features/runs limits their number. A run without a service
- * also keeps the digests of its earlier secrets here (src/clients/spreadsheet/commands/local/earlier-secrets.ts).
+ * also keeps the digests of its earlier secrets here (src/clients/in-process/service/earlier-secrets.ts).
  */
 export const runRecords = sluice.table(
   'run_records',

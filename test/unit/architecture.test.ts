@@ -39,18 +39,21 @@ function importsOf(path: string, code: string): string[] {
 const src = sourcesUnder('src');
 const bySource = new Map(src.map((source) => [source.path, source]));
 
+const belowTheDoor = ['clients/spreadsheet', 'clients/commands', 'clients/library'];
+
 /** What each part may import besides itself and `system`. Each imports only later ones, so they form no circle. */
 const allowed: Readonly<Record<string, readonly string[]>> = {
   main: ['program', 'compose', 'config', 'db'],
-  program: ['cli', 'clients/sync', 'clients/spreadsheet', 'clients/commands', 'compose', 'config', 'db'],
+  program: ['cli', 'clients/sync', 'clients/spreadsheet/commands', 'clients/commands', 'compose', 'config', 'db'],
   cli: ['testing/practice-api', 'clients/library', 'compose', 'config', 'features', 'engine', 'db'],
   testing: ['clients/library', 'compose', 'config', 'features', 'engine', 'db'],
   'testing/practice-api': [],
   // Runs in a browser, and is a client like any other.
   'clients/dashboard': ['clients/spreadsheet', 'clients/library'],
-  'clients/sync': ['clients/spreadsheet', 'clients/commands', 'clients/library', 'engine'],
-  // Its commands can run the service in their own process.
-  'clients/spreadsheet': ['clients/commands', 'clients/library', 'compose', 'config', 'features', 'engine', 'db'],
+  'clients/sync': ['clients/spreadsheet/commands', 'clients/in-process', ...belowTheDoor],
+  'clients/spreadsheet/commands': ['clients/in-process', ...belowTheDoor],
+  'clients/in-process': [...belowTheDoor, 'compose', 'config', 'features', 'engine', 'db'],
+  'clients/spreadsheet': ['clients/library'],
   'clients/commands': ['clients/library', 'config', 'engine'],
   // What a user's program imports: of the service it knows the OpenAPI document, and no code.
   'clients/library': [],
@@ -65,7 +68,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
 };
 
 function partOf(path: string): string {
-  return /^src\/(clients\/[^/]+|testing\/practice-api|[^/.]+)/.exec(path)![1]!;
+  return /^src\/(clients\/spreadsheet\/commands|clients\/[^/]+|testing\/practice-api|[^/.]+)/.exec(path)![1]!;
 }
 
 t.test('no file that `npm test` loads imports the tools, which `npm ci` does not install', async (t) => {
@@ -95,6 +98,26 @@ t.test('imports go down only', async (t) => {
     const wrong = imports.filter((each) => ![part, 'system', ...may].includes(partOf(each)));
     t.same(wrong, [], path);
   }
+});
+
+t.test('the file tools reach the code of the service through one door', async (t) => {
+  const door = 'src/clients/in-process/index.ts';
+  const isBehindTheDoor = (path: string) => path !== door && ![...belowTheDoor, 'system'].includes(partOf(path));
+  const isFileTool = (path: string) => /^src\/clients\/(spreadsheet|sync)\//.test(path);
+  const bypasses = src
+    .filter(({ path }) => isFileTool(path))
+    .flatMap(({ path, imports }) =>
+      imports.filter((each) => !isFileTool(each) && isBehindTheDoor(each)).map((each) => `${path} imports ${each}`),
+    );
+  t.strictSame(bypasses, []);
+  t.equal(
+    bySource
+      .get(door)
+      ?.code.replace(/^export (type )?\{[^}]+\} from '.+';$/gm, '')
+      .trim(),
+    '',
+    'the door only names its exports, so that the build can dissolve it',
+  );
 });
 
 /** The folders of the engine, from the bottom. */

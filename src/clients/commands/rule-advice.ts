@@ -70,7 +70,7 @@ export function failureRuleAdvice(
   ];
 }
 
-/** A run without a service has options instead of definitions (src/clients/spreadsheet/commands/local/error-advice.ts). */
+/** A run without a service has options instead of definitions (src/clients/in-process/error-advice.ts). */
 export function uploadAdvice({ message }: FailureGroup, { isLocal }: AdviceContext): string[] {
   return isSlowUpload(message) && !isLocal ? [slowUploadAdvice] : [];
 }

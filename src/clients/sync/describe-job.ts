@@ -4,8 +4,7 @@
  * 500 becomes `failing`, and a job in a paused queue becomes `blocked`. It is pure; `open-jobs.ts` reads the jobs.
  */
 
-import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
-import { findPage } from '../../engine/decisions/outcome/suspects/suspect-page.ts';
+import { findPage, mayFollowEffect } from '../in-process/index.ts';
 import type { AnswerText, BatchProgress, Job, JobSummary } from '../library/index.ts';
 import { needsPerson } from '../library/stops.ts';
 import type { Action, OpenJob } from './record.ts';

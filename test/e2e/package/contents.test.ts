@@ -24,6 +24,23 @@ t.test('the program contains no code of a package', async (t) => {
   );
 });
 
+t.test('a command loads only its part of the code behind the door of the file tools', async (t) => {
+  const sourcesOf = (file: string): string[] => JSON.parse(read(builtFile(`${file}.map`))).sources;
+  const loadedBy = (command: string) => {
+    const files = new Set(
+      builtFiles('.js').filter((file) => /^[\w-]+\.js$/.test(file) && sourcesOf(file).includes(command)),
+    );
+    for (const file of files) {
+      for (const [, chunk] of read(builtFile(file)).matchAll(/(?:from|^import) "\.\/(.+)";$/gm)) files.add(chunk!);
+    }
+    const sources = [...files].flatMap(sourcesOf).join();
+    return ['in-process/items.ts', 'in-process/plan/', 'src/compose.ts'].filter((part) => sources.includes(part));
+  };
+  t.strictSame(loadedBy('../src/clients/sync/command.ts'), []);
+  t.strictSame(loadedBy('../src/clients/spreadsheet/commands/submit.ts'), ['in-process/items.ts']);
+  t.strictSame(loadedBy('../src/clients/spreadsheet/commands/run.ts'), ['in-process/items.ts', 'in-process/plan/']);
+});
+
 t.test('the dependencies are the packages that the program imports', async (t) => {
   const { metafile } = buildSync({
     entryPoints: builtFiles('.js').map(builtFile),

@@ -8,6 +8,7 @@
  * write, and a repeated command uploads the same lines.
  */
 import { sentence } from '../../../system/text-file/sentence.ts';
+import { keyedItems } from '../../in-process/index.ts';
 import type { Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { Digest } from '../calls/digest.ts';
@@ -20,7 +21,6 @@ import { planSubmission } from '../submission/plan-submission.ts';
 import { hasRows, type OwnKeys, type Submission, submissionKey } from '../submission/submission.ts';
 import type { ItemPipe } from './item-pipe.ts';
 import { replayPlan } from './replay-plan.ts';
-import { keyedItems } from './run/keyed-items.ts';
 
 export interface SubmitPlan {
   readonly lines: Lines;

@@ -17,13 +17,13 @@ import {
   type ServiceOptions,
   UsageError,
 } from '../../commands/run-client-command.ts';
+import { invalidItems } from '../../in-process/index.ts';
 import type { LineDefaults } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { prepareCalls } from '../calls/prepare-calls.ts';
 import { withholdLostFilters } from '../objections/lost-filters.ts';
 import { dryRunLines, forecastOf } from '../submission/dry-run.ts';
 import type { Submission } from '../submission/submission.ts';
-import { invalidItems } from './invalid-items.ts';
 import type { ItemPipe } from './item-pipe.ts';
 import { type FileOptions, fileOptions, openCallsOrPipe } from './open-calls.ts';
 import { groupOptions } from './option-groups.ts';

@@ -1,7 +1,7 @@
 /** Each report on calls whose upload has timed out names the two settings that cure it. */
 import t from 'tap';
 import { notesOf } from '../../../../src/clients/commands/batch-notes.ts';
-import { errorAdvice } from '../../../../src/clients/spreadsheet/commands/local/error-advice.ts';
+import { errorAdvice } from '../../../../src/clients/in-process/error-advice.ts';
 import { slowUploadText } from '../../../../src/engine/model/jobs/slow-upload.ts';
 import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
 import { order } from '../../../support/looked-up-jobs.ts';

@@ -8,6 +8,7 @@ import { createReadStream } from 'node:fs';
 import { parseJson } from '../../../../system/json/json-pointer.ts';
 import { addOption, sentence } from '../../../../system/text-file/sentence.ts';
 import { UsageError } from '../../../commands/run-client-command.ts';
+import { keyedItems } from '../../../in-process/index.ts';
 import type { SluiceClient } from '../../../library/index.ts';
 import { textLines } from '../../../library/ndjson.ts';
 import { unlessGone } from '../../expected-errors.ts';
@@ -22,7 +23,6 @@ import type { Table } from '../../table/table.ts';
 import { customIdOf, openaiForm, plainForm } from '../answer-form.ts';
 import { type OpenOptions, openCalls } from '../open-calls.ts';
 import { batchName } from '../submission-options.ts';
-import { keyedItems } from './keyed-items.ts';
 import { isSameFile, statOf } from './replace-file.ts';
 
 /**

@@ -6,8 +6,9 @@
  * This comes before the plan of the run, which depends on the states of the rows. The calls of other files stay as they
  * are.
  */
-import type { Judged } from '../../../../features/failures/judge-jobs.ts';
+
 import { counted } from '../../../../system/counted.ts';
+import type { Judged } from '../../../in-process/index.ts';
 import { type GatherOptions, KnownCalls } from '../../submission/known-calls.ts';
 import { inLookups } from '../../submission/receipts.ts';
 import type { OwnKeys, Submission } from '../../submission/submission.ts';

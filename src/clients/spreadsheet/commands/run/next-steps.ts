@@ -7,15 +7,13 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { maxGroups } from '../../../../features/failures/max-groups.ts';
 import { signsOfEffect } from '../../../../system/effect-question.ts';
 import { storedPhrases } from '../../../../system/stored-phrases.ts';
 import { areHeldForPolls, areHeldOvertaken, needsOtherCommand } from '../../../commands/failure-lines.ts';
+import { errorAdvice, type FirstFailures, maxGroups } from '../../../in-process/index.ts';
 import { advisedRetry, allowsPlainRetry } from '../../../library/advice/advised-retry.ts';
 import type { BatchProgress, FailureGroup } from '../../../library/index.ts';
 import { hasRows } from '../../submission/submission.ts';
-import { errorAdvice } from '../local/error-advice.ts';
-import type { FirstFailures } from '../local/first-calls.ts';
 import type { Outcome, Run } from './send-calls.ts';
 import { maxRows, rowList } from './suspect-rows.ts';
 

@@ -8,6 +8,8 @@
  * `ownKeysChooser` is the entry, and `withSuffixes` handles the case above. `withFormerKeys` is a separate case, only
  * for files in the batch formats of OpenAI and Anthropic.
  */
+
+import { keyedItems } from '../../../in-process/index.ts';
 import type { Receipt } from '../../../library/index.ts';
 import type { Calls } from '../../calls/calls.ts';
 import { HashIndex, hashOf } from '../../submission/hash-index.ts';
@@ -15,7 +17,6 @@ import { type KeyedItem, keyFor } from '../../submission/item-keys.ts';
 import { inLookups, receiptsOf } from '../../submission/receipts.ts';
 import type { OwnKeys, Submission } from '../../submission/submission.ts';
 import { aliasesOf } from './aliases.ts';
-import { keyedItems } from './keyed-items.ts';
 
 /** The returned function can be called for several parts of one input. It remembers what it has learned about earlier jobs. */
 export function ownKeysChooser(target: Omit<Submission, 'calls'>): (calls: Calls) => Promise<OwnKeys> {

@@ -4,20 +4,23 @@
  * itself. A `Target` hides this difference: it describes the requests, forecasts their time, and opens a client.
  */
 
-import { loadClientConfig } from '../../../../config.ts';
-import type { StoredWindow } from '../../../../engine/io/windows/read-rate-windows.ts';
 import { systemClock } from '../../../../system/clock.ts';
 import type { ProgressView } from '../../../commands/progress-view.ts';
 import { openClient, UsageError } from '../../../commands/run-client-command.ts';
+import {
+  forecastLocal,
+  invalidItems,
+  type Local,
+  loadClientConfig,
+  openLocal,
+  planLocal,
+  readLocal,
+} from '../../../in-process/index.ts';
 import { type LineDefaults, SluiceClient, SluiceConnectionError } from '../../../library/index.ts';
 import { usualPatienceMs } from '../../../library/patience.ts';
 import type { Calls } from '../../calls/calls.ts';
 import { hasPlaceholder } from '../../calls/template.ts';
 import { type Forecast, forecastOf } from '../../submission/dry-run.ts';
-import { invalidItems } from '../invalid-items.ts';
-import { forecastLocal } from '../local/forecast.ts';
-import { planLocal } from '../local/plan.ts';
-import type { Local } from '../local/start-local.ts';
 import { isLocal, type RunOptions } from './options.ts';
 import { parseTo } from './parse-to.ts';
 
@@ -71,7 +74,7 @@ function localTarget(options: RunOptions): Target {
   const headers = header.filter((each) => !hasPlaceholder(each)).map(nameAndValue);
   const method = to?.method ?? options.method;
   const plan = planLocal({ ...options, method, origin: to?.origin, path: to?.path, headers });
-  let used: readonly StoredWindow[] = [];
+  let used: Local['windows'] = [];
   return {
     scope: plan.origin,
     upstream: plan.upstream,
@@ -89,14 +92,12 @@ function localTarget(options: RunOptions): Target {
       return rate ? { ...forecast, limitedBy: `--rate ${rate.limit}/${rate.per === 1 ? '' : rate.per}s` } : forecast;
     },
     async connect(view, signal) {
-      const { startLocal } = await import('../local/start-local.ts');
-      const local = await startLocal(plan, { keepGoing, say: view.say }, signal);
+      const local = await openLocal(plan, { keepGoing, say: view.say }, signal);
       return { client: local.client, local };
     },
     async look(view, signal) {
-      const { hasData, startLocal } = await import('../local/start-local.ts');
-      if (!hasData(plan)) return undefined;
-      const local = await startLocal(plan, { onlyReads: true, say: view.say }, signal);
+      const local = await readLocal(plan, view.say, signal);
+      if (local === undefined) return undefined;
       used = local.windows;
       return { client: local.client, local };
     },

@@ -4,11 +4,12 @@
  * line has no key, because the service computes one from its content. The client would then notice a gap only at the
  * end, by the count of lines. So the command computes the same keys itself, and keeps a hash of 8 bytes for each line.
  */
+
+import { derivedItem } from '../../../in-process/index.ts';
 import type { BatchItem, LineDefaults, Lines, LineVerdict } from '../../../library/index.ts';
 import { encodeLines, type LineSource } from '../../../library/ndjson.ts';
 import { withRoomFor } from '../../calls/packed-lists.ts';
 import { hashOf } from '../../submission/hash-index.ts';
-import { derivedItem } from '../run/keyed-items.ts';
 import { textsOf, wholeLines } from './whole-lines.ts';
 
 export class DerivedKeys {

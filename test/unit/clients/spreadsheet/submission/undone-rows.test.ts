@@ -1,7 +1,7 @@
 /** The search for undone rows against a list of calls in memory: which values are ids, and how many requests it takes. */
 import t from 'tap';
+import { keyedItems } from '../../../../../src/clients/in-process/items.ts';
 import type { SluiceClient } from '../../../../../src/clients/library/index.ts';
-import { keyedItems } from '../../../../../src/clients/spreadsheet/commands/run/keyed-items.ts';
 import { planSubmission } from '../../../../../src/clients/spreadsheet/submission/plan-submission.ts';
 import {
   collectionOf,

@@ -4,9 +4,9 @@
  * memory, and the worker fills it in when it sends a call.
  */
 
-import type { QuerySecret } from '../../../../engine/model/definitions/run-settings.ts';
-import { secretMark, secretPattern } from '../../../../system/request/request-rules.ts';
-import { UsageError } from '../../../commands/run-client-command.ts';
+import type { QuerySecret } from '../../../engine/model/definitions/run-settings.ts';
+import { secretMark, secretPattern } from '../../../system/request/request-rules.ts';
+import { UsageError } from '../../commands/run-client-command.ts';
 
 export interface SecretQuery {
   /** The template, with a mark for each `${NAME}`. */

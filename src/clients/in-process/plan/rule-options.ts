@@ -5,16 +5,16 @@
  */
 import { readFileSync } from 'node:fs';
 import type { z } from 'zod';
-import { type PackEntry, packEntrySchema, packsSchema } from '../../../../engine/model/definitions/pack-entry.ts';
-import { type Rule, ruleSchema, rulesSchema } from '../../../../engine/model/definitions/rule.ts';
-import { codeOf } from '../../../../system/error-code.ts';
-import { quoted } from '../../../../system/errors.ts';
-import { jsonPointerOrRootSchema } from '../../../../system/json/pointer-schemas.ts';
-import { checkShape, issuesInWords } from '../../../../system/json/schema-issues.ts';
-import { settingsText } from '../../../../system/text-file/encodings.ts';
-import { FileError } from '../../../../system/text-file/file-error.ts';
-import { UsageError } from '../../../commands/run-client-command.ts';
-import { jsonProblem } from '../../json/json-object.ts';
+import { type PackEntry, packEntrySchema, packsSchema } from '../../../engine/model/definitions/pack-entry.ts';
+import { type Rule, ruleSchema, rulesSchema } from '../../../engine/model/definitions/rule.ts';
+import { codeOf } from '../../../system/error-code.ts';
+import { quoted } from '../../../system/errors.ts';
+import { jsonPointerOrRootSchema } from '../../../system/json/pointer-schemas.ts';
+import { checkShape, issuesInWords } from '../../../system/json/schema-issues.ts';
+import { settingsText } from '../../../system/text-file/encodings.ts';
+import { FileError } from '../../../system/text-file/file-error.ts';
+import { UsageError } from '../../commands/run-client-command.ts';
+import { jsonProblem } from '../../spreadsheet/json/json-object.ts';
 
 /** An option whose value is JSON. */
 interface JsonOption<T> {

@@ -8,12 +8,12 @@
  * periods, with the time of the change. The start time of a call then shows which secrets it had.
  */
 import { and, eq, gt } from 'drizzle-orm';
-import type { Database } from '../../../../db/database.ts';
-import { clockTime, isoTime, orm } from '../../../../db/orm.ts';
-import { doneJobs, jobs, runRecords } from '../../../../db/schema.ts';
-import { readStored } from '../../../../engine/io/definitions/stored-definitions.ts';
-import { type Objection, ObjectionRows } from '../../objections/objection.ts';
-import type { LocalPlan } from './plan.ts';
+import type { Database } from '../../../db/database.ts';
+import { clockTime, isoTime, orm } from '../../../db/orm.ts';
+import { doneJobs, jobs, runRecords } from '../../../db/schema.ts';
+import { readStored } from '../../../engine/io/definitions/stored-definitions.ts';
+import { type Objection, ObjectionRows } from '../../spreadsheet/objections/objection.ts';
+import type { LocalPlan } from '../plan/plan.ts';
 
 interface Period {
   /** When a run first had other secrets. A period begins where the one before it ends. */

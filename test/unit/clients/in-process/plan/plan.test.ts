@@ -1,16 +1,12 @@
 /** From the options of a run without a service to its definitions. */
 import { join } from 'node:path';
 import t from 'tap';
-import { parseRate, parseTimeout } from '../../../../../../src/clients/spreadsheet/commands/local/options.ts';
-import {
-  type LocalPlan,
-  type LocalRequest,
-  planLocal,
-} from '../../../../../../src/clients/spreadsheet/commands/local/plan.ts';
-import { variableReader } from '../../../../../../src/clients/spreadsheet/commands/local/variables.ts';
-import { checkDefinitions } from '../../../../../../src/engine/decisions/definitions/check-config-file.ts';
-import { hasCredentials, listPresets } from '../../../../../../src/features/definitions/presets.ts';
-import { strictly } from '../../../../../support/patterns.ts';
+import { parseRate, parseTimeout } from '../../../../../src/clients/in-process/plan/options.ts';
+import { type LocalPlan, type LocalRequest, planLocal } from '../../../../../src/clients/in-process/plan/plan.ts';
+import { variableReader } from '../../../../../src/clients/in-process/plan/variables.ts';
+import { checkDefinitions } from '../../../../../src/engine/decisions/definitions/check-config-file.ts';
+import { hasCredentials, listPresets } from '../../../../../src/features/definitions/presets.ts';
+import { strictly } from '../../../../support/patterns.ts';
 
 const origin = 'http://127.0.0.1:1';
 const plan = (request: Partial<LocalRequest>, environment = {}) =>

@@ -2,12 +2,12 @@
 
 import { EventEmitter, once } from 'node:events';
 import t from 'tap';
-import { createTestDatabase } from '../../../../../support/database.ts';
-import { follow, following } from '../../../../../support/operations.ts';
-import { containing, strictly } from '../../../../../support/patterns.ts';
-import { runHere } from '../../../../../support/player/in-process.ts';
-import { programFile } from '../../../../../support/quick-program.ts';
-import { tableRun } from '../../../../../support/table-run.ts';
+import { createTestDatabase } from '../../../support/database.ts';
+import { follow, following } from '../../../support/operations.ts';
+import { containing, strictly } from '../../../support/patterns.ts';
+import { runHere } from '../../../support/player/in-process.ts';
+import { programFile } from '../../../support/quick-program.ts';
+import { tableRun } from '../../../support/table-run.ts';
 
 const rule = (fields = {}) => ['--rule', JSON.stringify(following({ every_s: 0.1, ...fields }).rules)];
 const done = (id) => ({ status: 'done', id: `new-${id}` });

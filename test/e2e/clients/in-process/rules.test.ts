@@ -2,15 +2,15 @@
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { type LocalRequest, planLocal } from '../../../../../../src/clients/spreadsheet/commands/local/plan.ts';
-import { checkOptions } from '../../../../../../src/clients/spreadsheet/commands/run/options.ts';
-import { withQuerySecrets } from '../../../../../../src/engine/decisions/credentials/query-secrets.ts';
-import { readAnswer } from '../../../../../../src/engine/decisions/outcome/meaning.ts';
-import { withEvents } from '../../../../../../src/engine/io/attempt/with-events.ts';
-import { createTestDatabase } from '../../../../../support/database.ts';
-import { containing, strictly } from '../../../../../support/patterns.ts';
-import { programFile } from '../../../../../support/quick-program.ts';
-import { startIn, tableRun } from '../../../../../support/table-run.ts';
+import { type LocalRequest, planLocal } from '../../../../src/clients/in-process/plan/plan.ts';
+import { checkOptions } from '../../../../src/clients/spreadsheet/commands/run/options.ts';
+import { withQuerySecrets } from '../../../../src/engine/decisions/credentials/query-secrets.ts';
+import { readAnswer } from '../../../../src/engine/decisions/outcome/meaning.ts';
+import { withEvents } from '../../../../src/engine/io/attempt/with-events.ts';
+import { createTestDatabase } from '../../../support/database.ts';
+import { containing, strictly } from '../../../support/patterns.ts';
+import { programFile } from '../../../support/quick-program.ts';
+import { startIn, tableRun } from '../../../support/table-run.ts';
 
 const plan = (request: Partial<LocalRequest>) =>
   planLocal({ origin: 'http://127.0.0.1:1', headers: [], ...request }, { A: 'a&b c', B: 'b' });

@@ -2,10 +2,10 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { eventually } from '../../../../../support/eventually.ts';
-import { containing, strictly } from '../../../../../support/patterns.ts';
-import { programFile } from '../../../../../support/quick-program.ts';
-import { tableRun } from '../../../../../support/table-run.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { containing, strictly } from '../../../support/patterns.ts';
+import { programFile } from '../../../support/quick-program.ts';
+import { tableRun } from '../../../support/table-run.ts';
 
 const secrets = { file: 'secret-of-the-file-4711', shell: 'secret-of-the-shell-0815' };
 

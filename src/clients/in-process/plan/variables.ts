@@ -1,11 +1,11 @@
 /** The values of `${NAME}`: from the environment, or else from `.env` in the current folder. */
 import { readFileSync } from 'node:fs';
 import { parse } from 'dotenv';
-import type { Environment } from '../../../../config/variables.ts';
-import { codeOf } from '../../../../system/error-code.ts';
-import { settingsText } from '../../../../system/text-file/encodings.ts';
-import { FileError } from '../../../../system/text-file/file-error.ts';
-import { UsageError } from '../../../commands/run-client-command.ts';
+import type { Environment } from '../../../config/variables.ts';
+import { codeOf } from '../../../system/error-code.ts';
+import { settingsText } from '../../../system/text-file/encodings.ts';
+import { FileError } from '../../../system/text-file/file-error.ts';
+import { UsageError } from '../../commands/run-client-command.ts';
 
 /** Reads `.env` only if the environment lacks a name. The reader throws a UsageError for a missing or empty value. */
 export function variableReader(environment: Environment, file = '.env'): (name: string) => string {

@@ -6,17 +6,17 @@
  * `planLocal` is the entry. The functions after it read the preset, and then build the rate limits.
  */
 
-import type { Environment } from '../../../../config/variables.ts';
-import { inheritedEnvironment } from '../../../../config.ts';
-import { findMissingPaces } from '../../../../engine/decisions/definitions/missing-paces.ts';
-import { largestCost } from '../../../../engine/model/definitions/costs.ts';
+import type { Environment } from '../../../config/variables.ts';
+import { inheritedEnvironment } from '../../../config.ts';
+import { findMissingPaces } from '../../../engine/decisions/definitions/missing-paces.ts';
+import { largestCost } from '../../../engine/model/definitions/costs.ts';
 import {
   type RateLimit,
   rateLimitSchema,
   type Upstream,
   upstreamSchema,
-} from '../../../../engine/model/definitions/definitions.ts';
-import type { RunSettings } from '../../../../engine/model/definitions/run-settings.ts';
+} from '../../../engine/model/definitions/definitions.ts';
+import type { RunSettings } from '../../../engine/model/definitions/run-settings.ts';
 import {
   findPreset,
   forPacks,
@@ -24,11 +24,11 @@ import {
   type Preset,
   packsProblem,
   presetNames,
-} from '../../../../features/definitions/presets.ts';
-import { quoted } from '../../../../system/errors.ts';
-import { didYouMean } from '../../../../system/near-name.ts';
-import { sha256 } from '../../../../system/sha256.ts';
-import { UsageError } from '../../../commands/run-client-command.ts';
+} from '../../../features/definitions/presets.ts';
+import { quoted } from '../../../system/errors.ts';
+import { didYouMean } from '../../../system/near-name.ts';
+import { sha256 } from '../../../system/sha256.ts';
+import { UsageError } from '../../commands/run-client-command.ts';
 import { type LocalFlags, maxInFlight, type PresetLimit, type Rate } from './options.ts';
 import { checkExpected, joinRules, readPacks, readRules } from './rule-options.ts';
 import { type Header, hideSecrets, keyHeader, type SecretVersion, variablesIn, versionOf } from './secret-headers.ts';

@@ -5,14 +5,14 @@ import { createServer as createTlsServer } from 'node:https';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import t, { type Test } from 'tap';
-import { type RunOptions, runOptions } from '../../../../../../src/clients/spreadsheet/commands/run/options.ts';
-import { runFile } from '../../../../../../src/clients/spreadsheet/commands/run.ts';
-import { createAuthority } from '../../../../../support/certificates.ts';
-import { createTestDatabase } from '../../../../../support/database.ts';
-import { listen } from '../../../../../support/listen.ts';
-import { strictly } from '../../../../../support/patterns.ts';
-import { programFile } from '../../../../../support/quick-program.ts';
-import { startIn } from '../../../../../support/table-run.ts';
+import { type RunOptions, runOptions } from '../../../../src/clients/spreadsheet/commands/run/options.ts';
+import { runFile } from '../../../../src/clients/spreadsheet/commands/run.ts';
+import { createAuthority } from '../../../support/certificates.ts';
+import { createTestDatabase } from '../../../support/database.ts';
+import { listen } from '../../../support/listen.ts';
+import { strictly } from '../../../support/patterns.ts';
+import { programFile } from '../../../support/quick-program.ts';
+import { startIn } from '../../../support/table-run.ts';
 
 const serve = async (t: Test, respond: RequestListener) => `http://127.0.0.1:${await listen(t, createServer(respond))}`;
 

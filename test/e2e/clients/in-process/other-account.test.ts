@@ -4,12 +4,12 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import t, { type Test } from 'tap';
-import { UsageError } from '../../../../../../src/clients/commands/run-client-command.ts';
-import { type RunOptions, runOptions } from '../../../../../../src/clients/spreadsheet/commands/run/options.ts';
-import { runFile } from '../../../../../../src/clients/spreadsheet/commands/run.ts';
-import { createTestDatabase } from '../../../../../support/database.ts';
-import { listen } from '../../../../../support/listen.ts';
-import { ageBatch, ageEnd, retain } from '../../../../../support/old-rows.ts';
+import { UsageError } from '../../../../src/clients/commands/run-client-command.ts';
+import { type RunOptions, runOptions } from '../../../../src/clients/spreadsheet/commands/run/options.ts';
+import { runFile } from '../../../../src/clients/spreadsheet/commands/run.ts';
+import { createTestDatabase } from '../../../support/database.ts';
+import { listen } from '../../../support/listen.ts';
+import { ageBatch, ageEnd, retain } from '../../../support/old-rows.ts';
 
 const files = {
   'a.csv': 'name\nAda\nBo\n',

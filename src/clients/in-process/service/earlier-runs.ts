@@ -4,12 +4,12 @@
  * processes have ended.
  */
 import { eq } from 'drizzle-orm';
-import type { Database } from '../../../../db/database.ts';
-import { fn } from '../../../../db/functions.ts';
-import { inSeconds, orm } from '../../../../db/orm.ts';
-import { batches, batchStreams, workers } from '../../../../db/schema.ts';
-import { reap } from '../../../../engine/worker/maintenance.ts';
-import type { DefinitionDependencies } from '../../../../features/definitions/manage-definitions.ts';
+import type { Database } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import { inSeconds, orm } from '../../../db/orm.ts';
+import { batches, batchStreams, workers } from '../../../db/schema.ts';
+import { reap } from '../../../engine/worker/maintenance.ts';
+import type { DefinitionDependencies } from '../../../features/definitions/manage-definitions.ts';
 
 const jobsAtOnce = 10_000;
 

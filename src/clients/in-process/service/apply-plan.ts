@@ -5,16 +5,16 @@
  * continue too.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { listStored, readStored } from '../../../../engine/io/definitions/stored-definitions.ts';
-import { resumeUpstreamNow } from '../../../../engine/io/jobs/stopped-lanes.ts';
+import { listStored, readStored } from '../../../engine/io/definitions/stored-definitions.ts';
+import { resumeUpstreamNow } from '../../../engine/io/jobs/stopped-lanes.ts';
 import {
   type DefinitionDependencies,
   deleteDefinition,
   listCooldowns,
   putDefinition,
-} from '../../../../features/definitions/manage-definitions.ts';
+} from '../../../features/definitions/manage-definitions.ts';
+import type { LocalPlan } from '../plan/plan.ts';
 import { keepStoredEntries } from './keep-stored-entries.ts';
-import type { LocalPlan } from './plan.ts';
 
 const maxLimits = 1_000_000;
 

@@ -7,11 +7,11 @@
  * have none, such as Accept.
  */
 import { scryptSync } from 'node:crypto';
-import { quoted } from '../../../../system/errors.ts';
-import { hasCredential, isWord } from '../../../../system/request/credential-header.ts';
-import { selectsOrganisation } from '../../../../system/request/organisation-header.ts';
-import { headerIssue, secretPattern } from '../../../../system/request/request-rules.ts';
-import { UsageError } from '../../../commands/run-client-command.ts';
+import { quoted } from '../../../system/errors.ts';
+import { hasCredential, isWord } from '../../../system/request/credential-header.ts';
+import { selectsOrganisation } from '../../../system/request/organisation-header.ts';
+import { headerIssue, secretPattern } from '../../../system/request/request-rules.ts';
+import { UsageError } from '../../commands/run-client-command.ts';
 
 export type Header = readonly [name: string, value: string];
 

@@ -4,15 +4,15 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import t from 'tap';
-import { applyPlan } from '../../../../../../src/clients/spreadsheet/commands/local/apply-plan.ts';
-import { type LocalRequest, planLocal } from '../../../../../../src/clients/spreadsheet/commands/local/plan.ts';
-import { readStored } from '../../../../../../src/engine/io/definitions/stored-definitions.ts';
-import { systemClock } from '../../../../../../src/system/clock.ts';
-import { useClaims } from '../../../../../support/claims.ts';
-import { listen } from '../../../../../support/listen.ts';
-import { containing } from '../../../../../support/patterns.ts';
-import { programFile } from '../../../../../support/quick-program.ts';
-import { startIn, tableRun } from '../../../../../support/table-run.ts';
+import { type LocalRequest, planLocal } from '../../../../src/clients/in-process/plan/plan.ts';
+import { applyPlan } from '../../../../src/clients/in-process/service/apply-plan.ts';
+import { readStored } from '../../../../src/engine/io/definitions/stored-definitions.ts';
+import { systemClock } from '../../../../src/system/clock.ts';
+import { useClaims } from '../../../support/claims.ts';
+import { listen } from '../../../support/listen.ts';
+import { containing } from '../../../support/patterns.ts';
+import { programFile } from '../../../support/quick-program.ts';
+import { startIn, tableRun } from '../../../support/table-run.ts';
 
 const plan = (request: Partial<LocalRequest>) =>
   planLocal({ origin: 'http://127.0.0.1:1', headers: [], ...request }, { HUBSPOT_TOKEN: 'a' });

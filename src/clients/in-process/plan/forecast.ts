@@ -5,22 +5,21 @@
  * the calls as one lane: one line of jobs that all wait for the same limits.
  */
 
-import { type CountedCalls, countCalls, type PackRules } from '../../../../engine/decisions/items/count-calls.ts';
-import { type BodyRules, examineBody } from '../../../../engine/decisions/items/examine-body.ts';
-import type { StoredWindow } from '../../../../engine/io/windows/read-rate-windows.ts';
-import { type BatchLane, projectEnd } from '../../../../features/batches/estimates/eta.ts';
-import { readItem } from '../../../../features/submit/read-item.ts';
-import { systemClock } from '../../../../system/clock.ts';
-import { parseJson } from '../../../../system/json/json-pointer.ts';
-import { JsonReader, writtenMember } from '../../../../system/json/json-reader.ts';
-import type { LineDefaults } from '../../../library/index.ts';
-import type { Calls } from '../../calls/calls.ts';
-import type { Forecast } from '../../submission/dry-run.ts';
-import { HashIndex, hashOf } from '../../submission/hash-index.ts';
-import type { Rejections } from '../../submission/rejections.ts';
-import { hasRows } from '../../submission/submission.ts';
-import { invalidItems } from '../invalid-items.ts';
-import { itemContext } from '../run/keyed-items.ts';
+import { type CountedCalls, countCalls, type PackRules } from '../../../engine/decisions/items/count-calls.ts';
+import { type BodyRules, examineBody } from '../../../engine/decisions/items/examine-body.ts';
+import type { StoredWindow } from '../../../engine/io/windows/read-rate-windows.ts';
+import { type BatchLane, projectEnd } from '../../../features/batches/estimates/eta.ts';
+import { readItem } from '../../../features/submit/read-item.ts';
+import { systemClock } from '../../../system/clock.ts';
+import { parseJson } from '../../../system/json/json-pointer.ts';
+import { JsonReader, writtenMember } from '../../../system/json/json-reader.ts';
+import type { LineDefaults } from '../../library/index.ts';
+import type { Calls } from '../../spreadsheet/calls/calls.ts';
+import type { Forecast } from '../../spreadsheet/submission/dry-run.ts';
+import { HashIndex, hashOf } from '../../spreadsheet/submission/hash-index.ts';
+import type { Rejections } from '../../spreadsheet/submission/rejections.ts';
+import { hasRows } from '../../spreadsheet/submission/submission.ts';
+import { invalidItems, itemContext } from '../items.ts';
 import type { LocalPlan } from './plan.ts';
 
 type Rules = PackRules & Pick<BodyRules, 'limits'>;

@@ -1,8 +1,8 @@
 /** `sluice run` without a service gets SIGKILL, and is started again. */
 import t from 'tap';
-import { builtFile } from '../../../../../support/built.ts';
-import { eventually } from '../../../../../support/eventually.ts';
-import { respondWithId, tableRun } from '../../../../../support/table-run.ts';
+import { builtFile } from '../../../support/built.ts';
+import { eventually } from '../../../support/eventually.ts';
+import { respondWithId, tableRun } from '../../../support/table-run.ts';
 
 t.test('after a kill while the database is created and one during a call, `resend` finishes every row', async (t) => {
   let isHanging = true;

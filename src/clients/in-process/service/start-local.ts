@@ -5,25 +5,25 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setFlagsFromString } from 'node:v8';
-import { type Embedding, startService } from '../../../../compose.ts';
-import { type Config, ConfigError, loadConfig } from '../../../../config.ts';
-import { noticeRestore, resumeRestored } from '../../../../engine/io/definitions/restored.ts';
-import { readWindows, type StoredWindow } from '../../../../engine/io/windows/read-rate-windows.ts';
-import type { Chores } from '../../../../engine/worker/maintenance.ts';
-import { droppedOutcomes } from '../../../../engine/worker/settler.ts';
-import type { DefinitionDependencies } from '../../../../features/definitions/manage-definitions.ts';
-import { type Judged, judgeJobs } from '../../../../features/failures/judge-jobs.ts';
-import { defaultTenant } from '../../../../system/access.ts';
-import { systemClock } from '../../../../system/clock.ts';
-import { createLogger, type Logger } from '../../../../system/logger.ts';
-import { UsageError } from '../../../commands/run-client-command.ts';
-import { SluiceClient } from '../../../library/index.ts';
+import { type Embedding, startService } from '../../../compose.ts';
+import { type Config, ConfigError, loadConfig } from '../../../config.ts';
+import { noticeRestore, resumeRestored } from '../../../engine/io/definitions/restored.ts';
+import { readWindows, type StoredWindow } from '../../../engine/io/windows/read-rate-windows.ts';
+import type { Chores } from '../../../engine/worker/maintenance.ts';
+import { droppedOutcomes } from '../../../engine/worker/settler.ts';
+import type { DefinitionDependencies } from '../../../features/definitions/manage-definitions.ts';
+import { type Judged, judgeJobs } from '../../../features/failures/judge-jobs.ts';
+import { defaultTenant } from '../../../system/access.ts';
+import { systemClock } from '../../../system/clock.ts';
+import { createLogger, type Logger } from '../../../system/logger.ts';
+import { UsageError } from '../../commands/run-client-command.ts';
+import { SluiceClient } from '../../library/index.ts';
+import type { LocalPlan } from '../plan/plan.ts';
 import { applyPlan } from './apply-plan.ts';
 import { forgetConnectionErrors, keepOnlyJobsOf, takeOver } from './earlier-runs.ts';
 import { type EarlierSecrets, readEarlierSecrets } from './earlier-secrets.ts';
 import { FirstCalls } from './first-calls.ts';
 import { hasLocalDatabase, openLocalDatabase, openToRead } from './local-database.ts';
-import type { LocalPlan } from './plan.ts';
 
 export interface LocalOptions {
   /** Continue even if the first calls all fail. */

@@ -1,15 +1,15 @@
 /** Opens the database of a run without a service, for this process alone. It is never the database of a service. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Config } from '../../../../config.ts';
-import { reserveForRun } from '../../../../db/database-of-runs.ts';
-import type { DatabaseUrl } from '../../../../db/database-url.ts';
-import { EmbeddedInUseError, type EmbeddedPostgres, startEmbedded } from '../../../../db/embedded/embedded.ts';
-import { EmbeddedError } from '../../../../db/embedded/embedded-error.ts';
-import { needsMigration } from '../../../../db/migrate.ts';
-import { codeOf } from '../../../../system/error-code.ts';
-import type { Logger } from '../../../../system/logger.ts';
-import { UsageError } from '../../../commands/run-client-command.ts';
+import type { Config } from '../../../config.ts';
+import { reserveForRun } from '../../../db/database-of-runs.ts';
+import type { DatabaseUrl } from '../../../db/database-url.ts';
+import { EmbeddedInUseError, type EmbeddedPostgres, startEmbedded } from '../../../db/embedded/embedded.ts';
+import { EmbeddedError } from '../../../db/embedded/embedded-error.ts';
+import { needsMigration } from '../../../db/migrate.ts';
+import { codeOf } from '../../../system/error-code.ts';
+import type { Logger } from '../../../system/logger.ts';
+import { UsageError } from '../../commands/run-client-command.ts';
 
 export interface LocalDatabase {
   readonly connectionString: DatabaseUrl;

@@ -9,10 +9,10 @@
  * before new calls.
  */
 
-import { messageOfRow, type SettleRow } from '../../../../engine/decisions/outcome/settle-row.ts';
-import { conclusionOf } from '../../../../engine/decisions/outcome/step-result.ts';
-import type { JobCap } from '../../../../engine/worker/outcomes.ts';
-import type { Clock } from '../../../../system/clock.ts';
+import { messageOfRow, type SettleRow } from '../../../engine/decisions/outcome/settle-row.ts';
+import { conclusionOf } from '../../../engine/decisions/outcome/step-result.ts';
+import type { JobCap } from '../../../engine/worker/outcomes.ts';
+import type { Clock } from '../../../system/clock.ts';
 
 /** The number of failed calls, and the last of them. */
 export interface FirstFailures {

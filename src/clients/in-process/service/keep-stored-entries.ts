@@ -7,12 +7,12 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { and, eq, isNull } from 'drizzle-orm';
-import type { Database } from '../../../../db/database.ts';
-import { orm } from '../../../../db/orm.ts';
-import { doneJobs, jobs } from '../../../../db/schema.ts';
-import type { Upstream } from '../../../../engine/model/definitions/definitions.ts';
-import type { PackEntry } from '../../../../engine/model/definitions/pack-entry.ts';
-import type { LocalPlan } from './plan.ts';
+import type { Database } from '../../../db/database.ts';
+import { orm } from '../../../db/orm.ts';
+import { doneJobs, jobs } from '../../../db/schema.ts';
+import type { Upstream } from '../../../engine/model/definitions/definitions.ts';
+import type { PackEntry } from '../../../engine/model/definitions/pack-entry.ts';
+import type { LocalPlan } from '../plan/plan.ts';
 
 /** Returns the definition to store. The entries of `--pack` always come from this run. */
 export async function keepStoredEntries(

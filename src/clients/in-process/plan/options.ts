@@ -2,11 +2,11 @@
  * The options of `sluice run` for a run without a service, such as `--rate 20/s`. They replace a service's settings.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { durationMs } from '../../../../engine/decisions/outcome/duration.ts';
-import { largestCost } from '../../../../engine/model/definitions/costs.ts';
-import { maxTimeoutMs, type Upstream, upstreamSchema } from '../../../../engine/model/definitions/definitions.ts';
-import { maxPeriodSeconds } from '../../../../engine/model/definitions/field-forms.ts';
-import { integerOption } from '../../../../system/integer-option.ts';
+import { durationMs } from '../../../engine/decisions/outcome/duration.ts';
+import { largestCost } from '../../../engine/model/definitions/costs.ts';
+import { maxTimeoutMs, type Upstream, upstreamSchema } from '../../../engine/model/definitions/definitions.ts';
+import { maxPeriodSeconds } from '../../../engine/model/definitions/field-forms.ts';
+import { integerOption } from '../../../system/integer-option.ts';
 
 export interface Rate {
   readonly limit: number;

@@ -16,7 +16,7 @@ import { withRules } from '../outcome/rules.ts';
 import { decideSettlement } from '../outcome/settle.ts';
 import { laterOrNow, type SettleContext, type Settlement, succeeded } from '../outcome/settlement.ts';
 import { decideAlone, findLoneElement } from '../packs/decide-alone.ts';
-import { decidePack, type JobDecision, type PackDecision } from '../packs/decide-pack.ts';
+import { decidePack, type JobDecision, type Pack, type PackDecision } from '../packs/decide-pack.ts';
 import { onlyElementOf } from '../packs/pack-element.ts';
 
 export interface EndOfOperation {
@@ -24,73 +24,78 @@ export interface EndOfOperation {
   readonly result: Extract<CallResult, { kind: 'answered' }>;
 }
 
-/** The status that each ending counts as for the jobs of a pack (../packs/table.ts). */
-const statuses = { success: 200, fail: 422, hold: 422, retry: 422 } as const;
-/** `unavailable` is the meaning of a call that spends an attempt and has applied nothing. */
-const meanings = { success: 'success', fail: 'fail', hold: 'hold', retry: 'unavailable' } as const;
+/**
+ * - `meaning`: what the ending means for a job. `unavailable` spends an attempt, and has applied nothing.
+ * - `hasResults`: the poll's response can list a result for each job of a bulk call.
+ * - `bulkStatus`: the status that the ending has for a bulk call. Users rely on it, as in `"split_on": [422]`.
+ */
+const endings = {
+  success: { meaning: 'success', hasResults: true, bulkStatus: 200 },
+  fail: { meaning: 'fail', hasResults: false, bulkStatus: 422 },
+  hold: { meaning: 'hold', hasResults: false, bulkStatus: 422 },
+  retry: { meaning: 'unavailable', hasResults: false, bulkStatus: 422 },
+} as const;
 
-export function decideEnding(
-  job: ClaimedJob,
-  upstream: Upstream,
-  { ending, result }: EndOfOperation,
-  context: SettleContext,
-): Settlement {
+export function decideEnding(job: ClaimedJob, api: Upstream, end: EndOfOperation, context: SettleContext): Settlement {
+  const { meaning, hasResults } = endings[end.ending];
   const called = beforeCall(job);
-  const element = ending === 'success' ? findLoneElement(job, upstream) : null;
-  // A bulk endpoint can succeed and still refuse the record of a job that went alone. So search the response for that
-  // refusal. The status is replaced by 200, because the lists of results are read only at certain statuses.
-  const counted = { ...result, answer: { ...result.answer, status: statuses.success } };
-  const refusal =
-    element && decideAlone(called, upstream, { ...element, entry: anyEnding(element.entry) }, counted, context);
-  if (refusal) return { ...pausedIfThrottled(refusal.settlement), ...(refusal.message && { unmet: refusal.message }) };
-  return notApplied(decideSettlement(called, withRules(upstream, [{ then: meanings[ending] }]), result, context));
+  const refusal = hasResults ? findRefusal(called, api, end, context) : null;
+  return afterPoll(refusal ?? decideSettlement(called, withRules(api, [{ then: meaning }]), end.result, context));
 }
 
-/**
- * Decides for each job of a pack. Some jobs may have left the pack since the call. The pack is still rebuilt as it was
- * sent, because results can be listed by position, and a job that has left may have caused a failure.
- */
+/** Decides for each job that is still in the pack. */
 export function decidePackEnding(
   leader: ClaimedJob,
-  { entry, members }: ClaimedPack,
-  upstream: Upstream,
-  { ending, result }: EndOfOperation,
+  pack: ClaimedPack,
+  api: Upstream,
+  end: EndOfOperation,
   context: SettleContext,
 ): PackDecision {
-  const present = new Map(jobsOfCall(leader).map((job) => [job.jobId, job]));
-  const jobs = members!.map(({ jobId, body }) => beforeCall(present.get(jobId) ?? { ...leader, jobId, body }));
-  const elements = jobs.map(({ body }) => onlyElementOf(Buffer.from(body ?? ''), entry) ?? Buffer.from('null'));
-  const pack = {
-    jobs,
-    elements,
-    entry: anyEnding(entry),
-    isSealed: false,
-    isRepeatable: entry.repeatable || leader.supersede === true,
-  };
-  const judge = {
-    ...withRules(upstream, ending === 'success' ? [] : [{ then: meanings[ending] }]),
-    success_statuses: null,
-  };
-  const counted = { ...result, answer: { ...result.answer, status: statuses[ending] } };
-  const decided = decidePack(pack, judge, counted, context).jobs;
-  const byJob = new Map(jobs.map(({ jobId }, at) => [jobId, decided[at]!]));
-  return { call: succeeded(null, null), jobs: [...present.keys()].map((jobId) => withoutSeal(byJob.get(jobId)!)) };
-}
-
-/** Makes the entry of `packs` read its lists of results at the status that the ending `success` counts as. */
-function anyEnding(entry: PackEntry): PackEntry {
-  return { ...entry, statuses: [statuses.success] };
+  const { meaning, hasResults } = endings[end.ending];
+  const { entry, result } = asBulkResponse(end, pack.entry);
+  const judge = { ...withRules(api, hasResults ? [] : [{ then: meaning }]), success_statuses: null };
+  const decided = decidePack(packAsSent(leader, { ...pack, entry }), judge, result, context).jobs;
+  const byJob = new Map(pack.members!.map(({ jobId }, at) => [jobId, withoutSeal(afterPoll(decided[at]!))]));
+  return { call: succeeded(null, null), jobs: jobsOfCall(leader).map(({ jobId }) => byJob.get(jobId)!) };
 }
 
 function beforeCall(job: ClaimedJob): ClaimedJob {
-  const { failingAgeMs, hadDoubt = false } = job.operation!;
+  const { failingAgeMs, hadDoubt: outcomeUnknown = false } = job.operation!;
+  return { ...job, calls: job.calls - 1, failingAgeMs, outcomeUnknown, firstSentAgeMs: null, asksFirst: false };
+}
+
+/** A bulk endpoint can succeed, and still refuse the record of a job that went alone. null: it has not. */
+function findRefusal(job: ClaimedJob, api: Upstream, end: EndOfOperation, context: SettleContext): Settlement | null {
+  const element = findLoneElement(job, api);
+  if (element === null) return null;
+  const { entry, result } = asBulkResponse(end, element.entry);
+  const refusal = decideAlone(job, api, { ...element, entry }, result, context);
+  return refusal && { ...refusal.settlement, ...(refusal.message && { unmet: refusal.message }) };
+}
+
+/** The ending sets the status, and whether the lists of results count. The poll's own status says neither. */
+function asBulkResponse({ ending, result }: EndOfOperation, entry: PackEntry) {
+  const { hasResults, bulkStatus } = endings[ending];
   return {
-    ...job,
-    calls: job.calls - 1,
-    failingAgeMs,
-    outcomeUnknown: hadDoubt,
-    firstSentAgeMs: null,
-    asksFirst: false,
+    result: { ...result, answer: { ...result.answer, status: bulkStatus } },
+    entry: { ...entry, statuses: hasResults ? [bulkStatus] : [] },
+  };
+}
+
+/** Includes the jobs that have left since. Results can be listed by position, and such a job may be at fault. */
+function packAsSent(leader: ClaimedJob, { entry, members }: ClaimedPack): Pack {
+  const present = new Map(jobsOfCall(leader).map((job) => [job.jobId, job]));
+  const jobs = members!.map(({ jobId, body }) => beforeCall(present.get(jobId) ?? { ...leader, jobId, body }));
+  const elements = jobs.map(({ body }) => onlyElementOf(Buffer.from(body ?? ''), entry) ?? Buffer.from('null'));
+  return { jobs, elements, entry, isSealed: false, isRepeatable: entry.repeatable || leader.supersede === true };
+}
+
+/** The API has answered the poll, so no ending counts towards an outage, and a "slow down" delays only its own job. */
+function afterPoll<S extends Settlement>(decided: S): S {
+  return {
+    ...decided,
+    ...(decided.code === 'unavailable' && { code: 'not_applied', answeredWithoutThrottle: true }),
+    ...(decided.next.kind === 'ready' && { next: laterOrNow(decided.throttle?.delayMs ?? null) }),
   };
 }
 
@@ -99,22 +104,5 @@ function beforeCall(job: ClaimedJob): ClaimedJob {
  * return the same operation, so no job stays sealed.
  */
 function withoutSeal(decided: JobDecision): JobDecision {
-  return {
-    ...notApplied(pausedIfThrottled(decided)),
-    inPack: { ...decided.inPack, isSealed: false },
-    isExplained: true,
-  };
-}
-
-/** If the result of one job says "slow down", only that job waits. Other calls to the API go on. */
-function pausedIfThrottled<S extends Settlement>(decided: S): S {
-  return decided.next.kind === 'ready' ? { ...decided, next: laterOrNow(decided.throttle?.delayMs ?? null) } : decided;
-}
-
-/**
- * The ending `retry` is decided as `unavailable`, which would count towards an outage. But the API has answered the
- * poll, so this records `not_applied` instead.
- */
-function notApplied<S extends Settlement>(decided: S): S {
-  return decided.code === 'unavailable' ? { ...decided, code: 'not_applied', answeredWithoutThrottle: true } : decided;
+  return { ...decided, inPack: { ...decided.inPack, isSealed: false }, isExplained: true };
 }

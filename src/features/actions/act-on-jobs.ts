@@ -144,7 +144,7 @@ export function showCounts({ skipped, byState, overtaken, inDoubt, warnings }: A
   };
 }
 
-export function idsOf(jobs: readonly SelectedJob[]): string[] {
+export function idsOf(jobs: readonly { readonly id: string }[]): string[] {
   return jobs.map(({ id }) => id);
 }
 

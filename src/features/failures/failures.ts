@@ -23,7 +23,7 @@ import {
 import { type RefusedGroup, readRefusedGroups } from './refused-items.ts';
 import { notAllowed, retryable } from './retry.ts';
 import type { Narrow } from './retry-action.ts';
-import { SafeRetries } from './safe-retries.ts';
+import { retrySafely } from './safe-retries.ts';
 
 export interface FailuresDone {
   readonly done: number;
@@ -80,9 +80,8 @@ export async function actOnFailures(
   if (filter.withDuplicates) await requireBatch(database, tenant, filter.batchId!);
   const request = { tenant, filter: { ...filter, notDismissed: true }, dryRun };
   const alike = await narrowToGroup(database, tenant, likeJob);
-  if (!safeToRetry) return actOnJobs(deps, action, { ...request, narrow: alike }, options);
-  const safe = new SafeRetries({ ...request, database }, alike);
-  return safe.explain(await actOnJobs(deps, action, { ...request, narrow: safe.narrow }, options));
+  const act = (narrow: Narrow) => actOnJobs(deps, action, { ...request, narrow }, options);
+  return safeToRetry ? retrySafely({ ...request, database, alike }, act) : act(alike);
 }
 
 async function narrowToGroup(database: Database, tenant: string, likeJob: string | undefined): Promise<Narrow> {

@@ -2,7 +2,7 @@
  * PostgreSQL reads a statement of a stored function only when it first runs, so a mistake in a rare branch would reach users.
  * plpgsql_check reads every statement of the PL/pgSQL functions, and PostgreSQL's own validator reads the SQL functions.
  */
-// cspell:ignore fmgr lanname lineno prolang proname pronamespace regprocedure
+// cspell:ignore fmgr lanname lineno prokind prolang proname pronamespace regprocedure
 // cspell:ignore attrelid atttypid proargtypes pronargdefaults pronargs relnamespace reltype typelem typrelid
 import pg from 'pg';
 import t from 'tap';
@@ -23,7 +23,7 @@ const checks = {
 async function checkSchema(client: pg.Client, schema: string) {
   const { rows: functions } = await client.query(
     `select p.oid, p.proname as name, l.lanname as language from pg_proc p join pg_language l on l.oid = p.prolang
-      where p.pronamespace = $1::regnamespace order by p.proname`,
+      where p.pronamespace = $1::regnamespace and p.prokind <> 'a' order by p.proname`,
     [schema],
   );
   const errors: string[] = [];

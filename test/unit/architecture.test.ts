@@ -234,7 +234,7 @@ t.test('every database function that is called exists, and each is called', asyn
   const sql = sqlFiles.map(({ code }) => code);
   const namesIn = (texts: readonly string[], pattern: RegExp) =>
     new Set(texts.flatMap((text) => [...text.matchAll(pattern)].map((match) => match[1]!)));
-  const created = namesIn(sql, /^create (?:function|type) fn\.(\w+)/gm);
+  const created = namesIn(sql, /^create (?:function|aggregate|type) fn\.(\w+)/gm);
   // The end of types.sql makes a function for each type that it lists.
   const listed = [...namesIn(sql, /foreach v_type in array array\[([^\]]+)/g)];
   for (const type of namesIn(listed, /'fn\.(\w+)'/g)) created.add(`new_${type}`);

@@ -161,11 +161,9 @@ function idsOf(rows: readonly Row[]): string[] {
 /** The groups of these jobs of one tenant, in the order of their acceptance. */
 export function readGroupsOf(database: Database, jobIds: readonly string[]): Promise<Group[]> {
   return database.query<Group>(
-    `select g."firstId", g.jobs, g."inDoubt", g.doubts, g.earlier, g.head, g."followsOutsider", g.passed, g."hasFifo",
-            g.kinds
-       from ${fn}.failure_groups((select j.tenant from sluice.jobs j where j.id = ($1::uuid[])[1]) collate "default",
-                                 null, cardinality($1), $1) g
-      order by g."firstId"`,
+    `select * from ${fn}.failure_groups(
+       (select j.tenant from sluice.jobs j where j.id = ($1::uuid[])[1]) collate "default", null, cardinality($1), $1)
+      order by "firstId"`,
     [jobIds],
   );
 }

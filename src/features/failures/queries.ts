@@ -63,9 +63,11 @@ export function readFailureGroups(
   onlyHeld = false,
 ): Promise<FailureGroup[]> {
   return database.query<FailureGroup>(
-    `select g.*, ${fn}.label_in($2::uuid, g."jobId") as label, ${fn}.plain_refusal(g."jobId") as response
+    `select g.*, e.*, ${fn}.label_in($2::uuid, g."jobId") as label, ${fn}.plain_refusal(g."jobId") as response
        from ${fn}.failure_groups($1, $2, $3,
-         case when $4 then array(select job_id from ${fn}.failures() where state = 'held') end) g`,
+              case when $4 then array(select job_id from ${fn}.failures() where state = 'held') end) g,
+            ${fn}.failure_example(g."jobId", g."oldestId") e
+      order by g.jobs desc, g."lastAt" desc`,
     [tenant, batchId, maxGroups, onlyHeld],
   );
 }

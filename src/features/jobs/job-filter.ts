@@ -55,7 +55,7 @@ export class Values {
 
 const endedAt = `coalesce(done.ended_at, case when parked.state = 'held' then parked.parked_at end)`;
 const statusOfLastCall = `(select a.status from ${lastAttempt})`;
-/** As `fn.failure_groups`: a held job has its status only in its last call. */
+/** As `fn.failure_example`: a held job has its status only in its last call. */
 const lastStatus = `coalesce(done.status, case when ${stateOfRows} in ('failed', 'held') then ${statusOfLastCall} end)`;
 
 /** $1 is the tenant. */

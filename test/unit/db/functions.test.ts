@@ -9,7 +9,9 @@ const read = (folder: string) =>
     .join('\n');
 
 function findUndefined(sql: string, source: string): string[] {
-  const defined = new Set([...sql.matchAll(/create (?:function|type|domain) fn\.(\w+)/g)].map(([, name]) => name));
+  const defined = new Set(
+    [...sql.matchAll(/create (?:function|aggregate|type|domain) fn\.(\w+)/g)].map(([, name]) => name),
+  );
   const used = [...`${sql}\n${source}`.matchAll(/\bfn\)?\}?\.(\w+)/g)].map(([, name]) => name!);
   // sql/basics/types.sql generates the functions that build values.
   return [...new Set(used)].filter((name) => !defined.has(name) && !defined.has(name.replace(/^new_/, '')));

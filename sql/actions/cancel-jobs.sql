@@ -29,7 +29,7 @@ end $$;
 -- Whether a job outlives the cancel of its batch, unless it is held for a person. It does while it polls for work that
 -- the API has accepted, or asks the API whether a lost call took effect (last-lookups.sql).
 create function fn.ends_by_itself(j sluice.jobs) returns boolean language sql immutable as $$
-  select j.operation is not null or fn.has_last_lookup(j)
+  select j.operation is not null or j.last_lookup_since is not null
 $$;
 
 -- Flags the running ones of these jobs, and skips locked rows. Returns the jobs that the caller must try again: they

@@ -56,7 +56,7 @@ begin
        when s.first_sent_at is null then false  -- no call can have taken effect
        -- A last lookup that has begun goes on until it decides. Otherwise, one begins if the outcome of a call is
        -- unknown and the upstream defines a lookup for this job.
-       when fn.has_last_lookup(y.j) then (y.j).asks_first and (y.j).last_lookup_since > p_now - k_max_wait
+       when (y.j).last_lookup_since is not null then (y.j).asks_first and (y.j).last_lookup_since > p_now - k_max_wait
        else ((y.j).asks_first or fn.has_unknown_outcome(u.id, s.outcome_unknown))
             and fn.has_lookup(y.j, s.first_sent_at)
      end)
@@ -67,7 +67,7 @@ begin
   if waiting = '{}' then return waiting; end if;
   -- Take the job out of its bulk call (`sealed_pack`), or it would be sent again when that call is repeated.
   update sluice.jobs j set asks_first = true, last_lookup_since = p_now, sealed_pack = null
-   where j.id = any (waiting) and not fn.has_last_lookup(j);
+   where j.id = any (waiting) and j.last_lookup_since is null;
   with job as materialized (
     select j.id, j.lane_id, j.rank, j.seq,
            -- The longer a job has waited, the less often it is checked.
@@ -94,7 +94,8 @@ declare
   v_jobs uuid[];
 begin
   with job as materialized (
-    select e.job_id, e.epoch, e.next, fn.has_last_lookup(j) as is_last, fn.is_cancelled_with_batch(j) as is_cancelled
+    select e.job_id, e.epoch, e.next, (y.j).last_lookup_since is not null as is_last,
+           fn.is_cancelled_with_batch(j) as is_cancelled
       from unnest(p_ended) e
      cross join lateral (select x from sluice.jobs x where x.id = e.job_id and x.operation is null offset 0) y (j)
      where e.next <> 'done')
@@ -121,12 +122,6 @@ begin
   return (select j.expires_at <= fn.at_us(fn.clock_us()) or fn.is_cancelled_with_batch(j)
             from sluice.jobs j where j.id = p_job) is true;
 end $$;
-
--- Whether the last lookup of a waiting or running job has begun. One from before a person's retry does not count. The
--- times are compared because release 1.2.0 has left `last_lookup_since` set after a retry.
-create function fn.has_last_lookup(j sluice.jobs) returns boolean language sql immutable as $$
-  select j.last_lookup_since >= coalesce(j.retried_at, '-infinity') is true
-$$;
 
 -- Whether no lookup can leave until a person acts. 'infinity' means a rate window that is paused or has the limit 0.
 create function fn.is_paused_or_stopped(p_lane bigint) returns boolean language plpgsql stable as $$

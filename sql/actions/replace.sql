@@ -36,7 +36,7 @@ declare
   cancelled fn.waiting_job[] := '{}';
   is_undecided boolean;
   was_at_conflict boolean;
-  ended record;
+  ended sluice.done_jobs;
 begin
   for nth in 1 .. cardinality(p_old) loop
     -- If the item is a duplicate, its job is not new, and may have been replaced since. Such a job replaces nothing.
@@ -46,7 +46,7 @@ begin
     is_undecided := exists (select 1 from sluice.parked_jobs p where p.job_id = p_old[nth] and p.reason = k_reason)
       or exists (select 1 from sluice.done_jobs d join sluice.jobs j on j.id = d.job_id
                   where d.job_id = p_old[nth] and d.calls = 0 and d.state = 'cancelled' and j.retried_at is null
-                    and fn.inherited_doubt_at(p_old[nth]) is not null);
+                    and j.inherited_doubt_at is not null);
     -- After a 409, the old job may be waiting for its own earlier call, which the API is still processing.
     was_at_conflict := fn.waits_at_conflict(p_old[nth]);
     -- Cancel the old job if it waits, and mark it as replaced.
@@ -56,10 +56,11 @@ begin
       cancelled := cancelled || old_waiting[1];
     end if;
     update sluice.done_jobs d set dismissed_at = coalesce(d.dismissed_at, fn.at_us(fn.clock_us())), replaced_by = p_new[nth]
-     where d.job_id = p_old[nth] and d.state <> 'succeeded' returning d.outcome_unknown, d.reason into ended;
+     where d.job_id = p_old[nth] and d.state <> 'succeeded' returning d.* into ended;
     if not found then
       raise exception 'the job % was started before it could be replaced', p_old[nth] using errcode = 'serialization_failure';
     end if;
+    perform fn.pass_on_doubt(ended);
     -- Hold the new job if sending it could repeat the effect of an old call.
     if is_undecided or was_at_conflict or fn.holds_replacement(p_old[nth], ended.outcome_unknown, ended.reason) then
       new_waiting := fn.take_waiting(array[p_new[nth]]);
@@ -67,8 +68,6 @@ begin
       if new_waiting <> '{}' then held := held || p_new[nth]; end if;
     end if;
   end loop;
-  -- Note in the new jobs that an old call may have taken effect, because the old jobs may be deleted first.
-  perform fn.store_inherited_doubts(p_new);
   perform fn.wake_lanes_of(cancelled);
   perform fn.wake_lanes(p_lanes);
   return held;

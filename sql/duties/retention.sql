@@ -92,27 +92,22 @@ declare
   v_with_keys uuid[];
   v_renewed uuid[];
   v_packs uuid[];
-  v_replacements uuid[];
   v_gone int;
 begin
   perform set_config('synchronous_commit', 'off', true);
   -- 1. Lock the old jobs. The job of a duplicate item belongs to another batch, and is deleted here only if that batch
   -- is gone. v_with_keys: the jobs whose keys stay. v_renewed: the jobs whose batch was recently submitted again.
-  -- v_replacements: the corrected jobs that have replaced some of the old ones.
   select array_agg(x.job_id), array_agg(x.job_id) filter (where greatest(x.ended_at, x.renewed_at) >= p_keys_before),
-         array_agg(x.job_id) filter (where x.renewed_at >= p_keys_before),
-         array_agg(x.replaced_by) filter (where x.replaced_by is not null and x.reason <> 'superseded')
-    into v_jobs, v_with_keys, v_renewed, v_replacements from (
-    select d.job_id, d.ended_at, d.replaced_by, d.reason,
+         array_agg(x.job_id) filter (where x.renewed_at >= p_keys_before)
+    into v_jobs, v_with_keys, v_renewed from (
+    select d.job_id, d.ended_at,
            (select r.renewed_at from sluice.retired_batches r where r.batch_id = j.batch_id) as renewed_at
       from sluice.batch_items i join sluice.jobs j on j.id = i.job_id join sluice.done_jobs d on d.job_id = i.job_id
      where i.batch_id = any (p_batches) and i.index >= p_from and i.index < p_to and i.verdict in ('accepted', 'duplicate')
        and (j.batch_id = i.batch_id or (select true from sluice.batches b where b.id = j.batch_id) is null)
        and coalesce(d.ended_again_at, d.ended_at) < p_before
      order by d.job_id for update of d skip locked) x;
-  -- 2. Save what must outlast the jobs. If a job's call may have taken effect, the corrected job that replaces it must
-  -- still know that (sql/jobs/doubts.sql). A key that stays needs its receipt.
-  perform fn.store_inherited_doubts(v_replacements);
+  -- 2. Save the receipts of the keys that stay.
   perform fn.archive_receipts(v_with_keys);
   update sluice.receipts r
      set renewed_at = (select b.renewed_at from sluice.jobs j join sluice.retired_batches b on b.batch_id = j.batch_id

@@ -151,27 +151,18 @@ begin
 end $$;
 
 -- When the last call in doubt ended among the jobs that this one replaces; null: none. Superseded jobs do not count.
--- Release 1.2.0 has not stored the time, so this also reads the replaced jobs.
-create function fn.inherited_doubt_at(p_job uuid) returns timestamptz language plpgsql stable
-set sluice.plan = 'lookups' as $$
+create function fn.inherited_doubt_at(p_job uuid) returns timestamptz language plpgsql stable as $$
 begin
-  return (
-    with recursive chain as (
-      select p_job as job_id, null::timestamptz as at
-       union
-      select d.job_id,
-             case when fn.own_doubt(d.job_id, d.outcome_unknown) is not null
-                  then coalesce(fn.last_doubt_at(d.job_id), d.ended_at) end
-        from chain c
-       cross join lateral (select * from sluice.done_jobs x
-                            where x.replaced_by = c.job_id and x.reason <> 'superseded' offset 0) d)
-    select max(greatest(c.at, (select j.inherited_doubt_at from sluice.jobs j where j.id = c.job_id))) from chain c);
+  return (select j.inherited_doubt_at from sluice.jobs j where j.id = p_job);
 end $$;
 
--- Stores the doubt that these jobs inherit, so that it outlasts the jobs that they replace.
-create function fn.store_inherited_doubts(p_jobs uuid[]) returns void language plpgsql strict as $$
+-- Stores the doubt about a replaced job in its replacement, because retention may delete the replaced job first.
+create function fn.pass_on_doubt(d sluice.done_jobs) returns void language plpgsql as $$
+declare
+  v_at timestamptz := greatest(fn.inherited_doubt_at(d.job_id),
+                               case when fn.own_doubt(d.job_id, d.outcome_unknown) is not null
+                                    then coalesce(fn.last_doubt_at(d.job_id), d.ended_at) end);
 begin
-  update sluice.jobs j set inherited_doubt_at = d.at
-    from (select u.id, fn.inherited_doubt_at(u.id) as at from unnest(p_jobs) u (id) offset 0) d
-   where j.id = any (array[d.id]) and j.inherited_doubt_at is distinct from d.at;
+  update sluice.jobs j set inherited_doubt_at = v_at
+   where j.id = d.replaced_by and v_at > coalesce(j.inherited_doubt_at, '-infinity');
 end $$;

@@ -33,8 +33,8 @@ begin
                and fn.has_left(u.former_addresses, u.target_changed_at, greatest(p_since, a.target_changed_at))));
 end $$;
 
--- Whether a row, last moved at p_moved, has left its address of p_since and has not returned. Release 1.2.0 has moved
--- rows without updating p_former, so that list counts only if its last period ends at p_moved.
+-- Whether a row, last moved at p_moved, has left its address of p_since and has not returned. An account can get its
+-- upstream's p_moved without a new period, so p_former counts only if its last period ends at p_moved.
 create function fn.has_left(p_former jsonb, p_moved timestamptz, p_since timestamptz) returns boolean
 language sql stable as $$
   select p_moved > p_since is true and not exists (

@@ -35,7 +35,7 @@ begin
   if j.created_at < p_since then
     return exists (select from fn.undecided_calls(j.id) a where a.ended_at >= p_since);
   end if;
-  return fn.own_doubt(j.id, done.outcome_unknown) is not null or fn.inherited_doubt_at(j.id) is not null;
+  return fn.own_doubt(j.id, done.outcome_unknown) is not null or j.inherited_doubt_at is not null;
 end $$;
 
 -- The newest other job with this job's key and request that may have done its work since it was accepted; null: none.

@@ -40,7 +40,7 @@ begin
       from (select distinct on (k.kind) k.kind, a.*, max(a.ended_at) over (partition by k.kind) as last_ended_at from sluice.attempts a
              cross join lateral (select case when a.outcome = 'throttled' then 'throttle'
                                              when a.outcome = 'rejected' and a.charged = 'none' and a.number = p_calls
-                                                  and fn.attempt_code(a.code, a.error) is distinct from 'stop_probe' then 'stop'
+                                                  and a.code is distinct from 'stop_probe' then 'stop'
                                              when a.outcome not in ('success', 'rejected') and a.charged <> 'throttle' then 'failure' end) k (kind)
              where a.job_id = p_job and k.kind is not null
                -- A bulk call that failed with a status below 500 is left out: it shows that the API works.
@@ -49,11 +49,6 @@ begin
                and a.started_at >= coalesce((select j.retried_at from sluice.jobs j where j.id = p_job), '-infinity')
              order by k.kind, a.number) x);
 end $$;
-
--- The `AttemptCode` of an attempt, or null. Attempts that release 1.0.0 stored have it only in their error text.
-create function fn.attempt_code(p_code text, p_error text) returns text language sql immutable as $$
-  select coalesce(p_code, case when p_error like '%(stop_probe)' then 'stop_probe' end)
-$$;
 
 -- Replaces each of these jobs by the *head* of its ordering key, the one job of the key that may run now. A job stays
 -- if it has no key, or its key has no head.

@@ -1206,7 +1206,7 @@ export const attempts = sluice.table(
     contentType: text('content_type'),
     /** JSON text of the response's headers that an answer keeps; null: it has none of them. */
     headers: text('headers'),
-    /** An `AttemptCode`. Read it through `fn.attempt_code`, because release 1.0.0 has left it null. */
+    /** An `AttemptCode`. */
     code: text('code'),
     ...inPack(),
     /** The stored body is the job's element of this `list` of the response. null: it is the response itself. */

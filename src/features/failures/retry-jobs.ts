@@ -302,13 +302,13 @@ const moveText = `
     returning p.job_id, a.lane_id, p.epoch, p.calls, p.first_sent_at, p.outcome_unknown, p.reason,
               p.reason = any ($6::text[]) is not true as was_held),
   gone as materialized (
-    select x.job_id, x.lane_id, x.epoch, x.calls, x.first_sent_at, known.polls, known.inherited_at, lookup.sent_at,
+    select x.job_id, x.lane_id, x.epoch, x.calls, x.first_sent_at, known.polls, lookup.sent_at,
            plan.is_unknown, plan.resumes, x.was_held or not (plan.is_unknown or plan.resumes) as renewed,
            not known.repeats_pack and (x.was_held or not (plan.keeps_key_age or plan.resumes)) as restarts_key_age,
            x.outcome_unknown and not $3 or plan.is_unknown and not plan.resumes as is_noted
       from (select * from ended union all select * from held) x
      cross join lateral (
-       select j as job, ${fn}.own_doubt(j.id, x.outcome_unknown) as doubt, ${fn}.inherited_doubt_at(j.id) as inherited_at,
+       select j as job, ${fn}.own_doubt(j.id, x.outcome_unknown) as doubt, j.inherited_doubt_at as inherited_at,
               ${fn}.retry_polls(j, x.reason) as polls,
               $5 and not $4 and x.was_held and j.sealed_pack is not null as repeats_pack,
               j.asks_first and x.first_sent_at is not null as was_asking
@@ -332,7 +332,7 @@ const moveText = `
            fresh_keys = j.fresh_keys + case when $3 then 1 else 0 end,
            pack_cap = case when g.renewed and g.is_unknown then j.pack_cap end,
            operation = case when g.polls then j.operation end,
-           asks_first = g.polls or g.sent_at is not null, inherited_doubt_at = g.inherited_at, last_lookup_since = null,
+           asks_first = g.polls or g.sent_at is not null, last_lookup_since = null,
            call_asked_at = case when $4 then null
                                 when g.sent_at is not null and not g.resumes and ${fn}.seal_without_pack(j.id, g.calls) is null
                                 then c.now else j.call_asked_at end,

@@ -1,6 +1,6 @@
 /** Resumes a batch at a person's request. */
 
-import { resumeLanesOfBatch, wasHeldByFuse } from '../../engine/io/jobs/stopped-lanes.ts';
+import { readBlownFuses, resumeLanesOfBatch } from '../../engine/io/jobs/stopped-lanes.ts';
 import { type BatchDependencies, type BatchProgress, getBatch, requireBatch } from '../batches/get-batch.ts';
 import { actOnFailures } from '../failures/failures.ts';
 import { retryAction } from '../failures/retry-action.ts';
@@ -14,7 +14,7 @@ export async function resumeBatch(deps: BatchDependencies, tenant: string, batch
   await requireBatch(database, tenant, batchId);
   await resumeLanesOfBatch(database, batchId);
   deps.notifyWorkers?.();
-  if (await wasHeldByFuse(database, batchId)) {
+  if ((await readBlownFuses(database, [batchId])).size > 0) {
     const filter = { states: ['held'], reason: 'fuse', batchId } as const;
     await actOnFailures(deps, tenant, filter, retryAction({}), false);
   }

@@ -61,7 +61,7 @@ function inState(table: string, state: JobState): string {
  */
 const wasCalled = '(s.calls > 0 or s.outcome_unknown)::int = 1';
 
-/** These two have each job for which `inDoubtOfRows` can be true. They use only columns that earlier releases write too. */
+/** These two have each job for which `inDoubtOfRows` can be true. */
 const mayHaveOwnDoubt: Record<JobState, string[]> = {
   scheduled: [`${inState('parked_jobs', 'scheduled')} and ${wasCalled}`],
   ready: [
@@ -75,10 +75,7 @@ const mayHaveOwnDoubt: Record<JobState, string[]> = {
   cancelled: [`${inState('done_jobs', 'cancelled')} and ${wasCalled}`],
   expired: [`${inState('done_jobs', 'expired')} and ${wasCalled}`],
 };
-const mayInheritDoubt = [
-  'select j.id from sluice.jobs j where j.inherited_doubt_at is not null',
-  `select s.replaced_by as id from sluice.done_jobs s where s.replaced_by is not null and s.reason <> 'superseded'`,
-];
+const inheritsDoubt = 'select j.id from sluice.jobs j where j.inherited_doubt_at is not null';
 
 const leads = {
   ids: ({ jobIds }, values) => `select distinct unnest(${values.add(jobIds)}::uuid[]) as id`,
@@ -113,7 +110,7 @@ const leads = {
     ),
   doubts: (filter, values, next) => {
     const own = filter.states?.map((state) => mayHaveOwnDoubt[state]) ?? Object.values(mayHaveOwnDoubt);
-    return unite([...own.flat(), ...mayInheritDoubt], filter, values, next);
+    return unite([...own.flat(), inheritsDoubt], filter, values, next);
   },
   unfinished: (filter, values) => `
     select r.job_id as id

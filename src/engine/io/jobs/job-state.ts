@@ -79,14 +79,9 @@ export const holdsReplacementOfRows = ifCalled(
   `${fn}.waits_at_conflict(job.id) is true or ${fn}.holds_replacement(job.id, ${outcomeUnknownOfRows}, done.reason)`,
 );
 
-/**
- * Whether the job `replaces` one that is in doubt. A job of release 1.2.0 may lack `inherited_doubt_at`, so the reason
- * of its hold and the replaced job are checked too.
- */
+/** Whether the job `replaces` one that is in doubt, or is held because that one's call may still be running. */
 export const inheritsDoubtOfRows = `
-  (job.inherited_doubt_at is not null or parked.reason is not distinct from 'replaced_outcome_unknown'
-   or (select true from sluice.done_jobs x where x.replaced_by = job.id and x.reason <> 'superseded' limit 1) is not null
-      and ${fn}.inherited_doubt_at(job.id) is not null)`;
+  (job.inherited_doubt_at is not null or parked.reason is not distinct from 'replaced_outcome_unknown')`;
 
 /**
  * Whether the job is in doubt. A job that polls for an operation is not, until it ends or is held without the result.

@@ -9,11 +9,8 @@
  * The statements are in sql/reports/batch-stops.sql, sql/actions/resume.sql and sql/actions/resume-questions.sql.
  */
 
-import { eq } from 'drizzle-orm';
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
-import { orm } from '../../../db/orm.ts';
-import { blownFuses } from '../../../db/schema.ts';
 import type { HeldBy } from '../../decisions/reports/states.ts';
 import { jobRows, stateOfRows } from './job-state.ts';
 
@@ -52,16 +49,8 @@ export async function resumeUpstreamNow(
 }
 
 /**
- * Older releases did not stop a lane after a 401. They held all jobs of the batch with the reason `fuse`, and wrote a
- * row into `blown_fuses`. Returns whether this batch has such a row.
- */
-export async function wasHeldByFuse(database: Database, batchId: string): Promise<boolean> {
-  const rows = await orm(database).select().from(blownFuses).where(eq(blownFuses.batchId, batchId));
-  return rows.length > 0;
-}
-
-/**
- * For each batch that still has jobs held as `fuse`: the response that caused the hold, in the form of a stopped lane.
+ * Release 0.1.0 held all jobs of a batch after a 401, with the reason `fuse`. For each batch that still has such jobs,
+ * this returns the response that caused the hold, in the form of a stopped lane.
  */
 export async function readBlownFuses(database: Database, batchIds: readonly string[]): Promise<Map<string, HeldBy>> {
   if (batchIds.length === 0) return new Map();

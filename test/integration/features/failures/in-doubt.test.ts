@@ -174,20 +174,17 @@ t.test('retry_statuses makes no repeat safe that relies on a key which the API d
   t.equal(await counted(), 1);
 });
 
-for (const writer of ['this release', '1.2.0']) {
-  t.test(`a replacement by ${writer} keeps the doubt after retention has deleted the replaced job`, async (t) => {
-    const store = await setup(t);
-    const { add, work, act, job, names, database } = store;
-    await add(create('first'));
-    await work(heldUnknown);
-    await add(create('second', { replaces: 'first' }));
-    if (writer === '1.2.0') await database.query('update sluice.jobs set inherited_doubt_at = null');
-    await act('second', 'cancel');
-    const batches = [(await job('first')).batch_id];
-    await database.query(`select ${fn}.retire_batches($1, 0, 1, 'infinity')`, [batches]);
-    await database.query(`select ${fn}.delete_items($1, 0, 1, 'infinity', 'infinity')`, [batches]);
-    t.strictSame([await names('/v1/jobs'), await names('/v1/jobs?in_doubt=true')], [['second'], ['second']]);
-    await add(create('third', { replaces: 'second' }));
-    t.has(await job('third'), { state: 'held', reason: 'replaced_outcome_unknown', in_doubt: true });
-  });
-}
+t.test('a replacement keeps the doubt after retention has deleted the replaced job', async (t) => {
+  const store = await setup(t);
+  const { add, work, act, job, names, database } = store;
+  await add(create('first'));
+  await work(heldUnknown);
+  await add(create('second', { replaces: 'first' }));
+  await act('second', 'cancel');
+  const batches = [(await job('first')).batch_id];
+  await database.query(`select ${fn}.retire_batches($1, 0, 1, 'infinity')`, [batches]);
+  await database.query(`select ${fn}.delete_items($1, 0, 1, 'infinity', 'infinity')`, [batches]);
+  t.strictSame([await names('/v1/jobs'), await names('/v1/jobs?in_doubt=true')], [['second'], ['second']]);
+  await add(create('third', { replaces: 'second' }));
+  t.has(await job('third'), { state: 'held', reason: 'replaced_outcome_unknown', in_doubt: true });
+});

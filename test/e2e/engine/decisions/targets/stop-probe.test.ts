@@ -149,7 +149,7 @@ t.test('the jobs that have tried do not fail if the API accepts one call and the
   t.strictSame(await store.database.query('select state from sluice.done_jobs where job_id = any ($1)', [tried]), []);
 });
 
-t.test('a refused try is known by its code, or by the sentence of 1.0.0', async (t) => {
+t.test('a refused try is known by its code', async (t) => {
   const { store, claimAfter } = await setup(t, 4);
   const jobs = await claimAfter(60);
   await store.settle(jobs, plain401);
@@ -168,6 +168,5 @@ t.test('a refused try is known by its code, or by the sentence of 1.0.0', async 
     return (await store.database.query(refusals, [jobId])).length > 0;
   };
   t.notOk(await countsAgainstJob('stop_probe', 'other words'));
-  t.notOk(await countsAgainstJob(null, sentence));
-  t.ok(await countsAgainstJob(null, 'other words'), 'the control');
+  t.ok(await countsAgainstJob(null, sentence), 'the control');
 });

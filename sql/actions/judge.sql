@@ -104,7 +104,7 @@ end $$;
 
 -- Moves the locked jobs to their new states, and records in their last attempts what the responses mean now. A job that
 -- changes between succeeded and failed keeps the time of its end.
--- p_verdicts: as above, with the "laneId" of each job that is held. A lane is one account's waiting jobs in a queue.
+-- p_verdicts: as above, with the "laneId" of each job that is held.
 create function fn.store_judged(p_verdicts jsonb) returns void language plpgsql
 set sluice.plan = 'lookups' as $$
 declare

@@ -31,8 +31,8 @@ begin
   perform fn.end_jobs(cancelled, 'cancelled', 'cancelled', p_now);
   perform fn.end_jobs(expired, 'expired', 'expired', p_now);
   perform fn.park(held, 'held', 'outcome_unknown', null);
-  -- Claims, which lease jobs to workers, may be skipping a lane (one account's jobs in a queue) because its first job
-  -- would expire before it could start. That job may be gone now, so let them look again.
+  -- Claims, which lease jobs to workers, may be skipping a lane because its first job would expire before it could
+  -- start. That job may be gone now, so let them look again.
   perform fn.wake_lanes(array(select distinct j.lane_id from sluice.jobs j where j.id = any (p_jobs)));
 end $$;
 

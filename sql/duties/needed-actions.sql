@@ -2,8 +2,8 @@
 -- callback (src/features/submit/callbacks.ts). A batch needs a person in these cases:
 --
 -- - A job is *held*: for example, its POST has timed out, and a person must decide whether to repeat it.
--- - The API refuses the OAuth token, or refuses all calls of an account, as with a 401. Sluice then *stops* the *lane*
---   (one account's jobs in a queue) in which these jobs wait.
+-- - The API refuses the OAuth token, or refuses all calls of an account, as with a 401. Sluice then *stops* the lane in
+-    which these jobs wait.
 -- - Only jobs that keep failing are left (sql/reports/only-failing.sql).
 --
 -- fn.take_action_checks picks the batches, and fn.batch_waits lists the reasons for one batch. The search begins at the

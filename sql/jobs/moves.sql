@@ -2,8 +2,8 @@
 -- server knows nothing of earlier calls, so it cannot detect a repeat or say whether a call took effect. A mistaken
 -- move is often undone, so each row keeps its `former_addresses`: after A → B → A, Sluice can ask about a call to A.
 
--- Whether the calls of a *lane* (one account's jobs in a queue) were affected by a move since p_since. A move of the
--- upstream counts only if the account has no base_url of its own.
+-- Whether the calls of a lane were affected by a move since p_since. A move of the upstream counts only if the account
+-- has no base_url of its own.
 create function fn.has_moved(p_upstream text, p_lane bigint, p_since timestamptz) returns boolean
 language plpgsql stable as $$
 begin

@@ -62,7 +62,7 @@ create function fn.hash_of_entry(p_entry jsonb) returns uuid language sql stable
   select left(encode(sha256(convert_to(p_entry::text, 'UTF8')), 'hex'), 32)::uuid
 $$;
 
--- The most jobs in the next call of a *lane*: one account's jobs in a queue.
+-- The most jobs in the next call of a lane.
 create function fn.next_pack_size(g sluice.lane_groups, p_lane bigint) returns int language plpgsql stable as $$
 declare
   v_entries jsonb := fn.pack_entries_of(g);

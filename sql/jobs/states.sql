@@ -8,8 +8,8 @@
 -- calls fn.wake_lanes, so that workers notice the jobs, because it must lock all its lanes in one order. A null counter
 -- means 0. The functions are strict, so the null that array_agg returns for no rows costs no call.
 
--- Returns the *lanes* (each has one account's jobs in a queue) that have gained a job; null: none. `question_rank` lets
--- a job go before older ones if its next request only asks the API about an earlier call (`asks_first`, questions.sql).
+-- Returns the lanes that have gained a job; null: none. `question_rank` lets a job go before older ones if its next
+-- request only asks the API about an earlier call (`asks_first`, questions.sql).
 create function fn.make_ready(p_jobs fn.waiting_job[]) returns bigint[] language plpgsql strict as $$
 declare
   lanes bigint[];

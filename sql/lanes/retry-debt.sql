@@ -1,8 +1,8 @@
--- Keeps failing retries from starving the other jobs of their *lane*, which is one account's jobs in a queue. Suppose
--- that 23 of 73 records hang for 15 s, and the worker has one slot. A retry keeps its position, so the 23 would take
--- every call for hours. Instead, each retry that fails puts the lane's retries in *debt*. They *yield* to the other
--- jobs until these have made four first calls, and four times the failed call's duration has passed, here 60 s. So
--- failing retries get about a fifth of the calls. A retry that succeeds costs nothing.
+-- Keeps failing retries from starving the other jobs of their lane. Suppose that 23 of 73 records hang for 15 s, and
+-- the worker has one slot. A retry keeps its position, so the 23 would take every call for hours. Instead, each retry
+-- that fails puts the lane's retries in *debt*. They *yield* to the other jobs until these have made four first calls,
+-- and four times the failed call's duration has passed, here 60 s. So failing retries get about a fifth of the calls. A
+-- retry that succeeds costs nothing.
 --
 -- fn.settle updates the debt when calls end, and the claim obeys it (sql/claim/7-take/retries.sql). It only changes the
 -- order: no job waits while its lane has nothing else to send, and none ends sooner. repeats.sql saves quota instead.

@@ -1,5 +1,5 @@
--- Reads the first ready jobs of a *lane* (one account's jobs in a queue) without scanning dead index entries. The index
--- orders them by `rank` (priority) and `seq` (age).
+-- Reads the first ready jobs of a lane without scanning dead index entries. The index orders them by `rank` (priority)
+-- and `seq` (age).
 --
 -- While another session keeps a snapshot open, as a backup does, vacuum cannot remove the entries of claimed jobs. If
 -- jobs 1 to 9,000 of 10,000 are gone, each claim would read 9,000 dead entries. So a claim stores a *mark* on the lane,

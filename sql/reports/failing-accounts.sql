@@ -51,7 +51,7 @@ begin
                 and u.definition -> 'outage' is distinct from 'null' as is_remembered) k;
 end $$;
 
--- The *lanes* (the jobs of one queue and account) that have failing jobs.
+-- The lanes that have failing jobs.
 -- `jobs`: the newest ten with at least p_calls calls. `jobs_since`: when each of them began to fail.
 -- `is_target`: the account has its own row of `targets`, because its outages are tracked apart from its upstream.
 -- `moved_at`: when its address last changed. Earlier failures say nothing about the new one.

@@ -16,8 +16,8 @@ language sql stable as $$
    where t.kind = 'upstream' and t.overload_in_flight is not null and fn.overload_limit(t, p_now) is not null
 $$;
 
--- A *lane* has the waiting jobs of one queue and account. Calls through the gateway (`fn.is_live`) do not wait for this
--- limit, so their lanes have no such finding. `room`: how many more calls may start.
+-- Calls through the gateway (`fn.is_live`) do not wait for this limit, so their lanes have no such finding. `room`: how
+-- many more calls may start.
 create function fn.find_overloads(p_lanes fn.lane_ref[], p_now timestamptz) returns setof fn.finding
 language sql stable as $$
   select f.* from (select distinct l.upstream, l.scope from unnest(p_lanes) l where fn.is_live(l.tenant) is not true) s

@@ -27,8 +27,8 @@ begin
   end loop;
 end $$;
 
--- When the credentials of a *lane* (the jobs of one queue and account) may last have changed: with the upstream, the
--- account or an OAuth token. An earlier refusal says nothing about the next try. 'infinity': a new token is on its way.
+-- When the credentials of a lane may last have changed: with the upstream, the account or an OAuth token. An earlier
+-- refusal says nothing about the next try. 'infinity': a new token is on its way.
 create function fn.credentials_since(p_lane bigint, p_now timestamptz) returns timestamptz language plpgsql stable as $$
 begin
   return (

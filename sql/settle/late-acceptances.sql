@@ -3,8 +3,8 @@
 -- `unknown`. The worker then wakes up, and reports a 202. This file adds that response to the attempt, and lets the job
 -- begin to poll, unless it has ended or was sent again.
 
--- fn.settle calls this before it ends the leases. Returns the lanes (the queues of single accounts) of these jobs. The
--- caller must wake them, so that workers look at them again.
+-- fn.settle calls this before it ends the leases. Returns the lanes of these jobs. The caller must wake them, so that
+-- workers look at them again.
 create function fn.follow_late_acceptances(p_worker uuid, p_outcomes fn.outcome[], p_now timestamptz) returns bigint[]
 language plpgsql as $$
 declare

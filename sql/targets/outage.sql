@@ -6,7 +6,7 @@
 -- - Otherwise, the submission *invites* the new job to be the next probe, and ends the pause early. It does so at most
 --   three times, at least a second apart.
 --
--- A *lane* is one account's jobs in a queue. A *gate* tells a claim how many calls may start, and for which job.
+-- A *gate* tells a claim how many calls may start, and for which job.
 
 create function fn.is_small_outage(t sluice.targets) returns boolean language sql immutable as $$
   select fn.was_closed_by_outage(t) and t.ramp is not null and fn.have_few_jobs_failed(t)

@@ -19,9 +19,9 @@ create function fn.overload_call_ms(target sluice.targets) returns int language 
   select round((target.overload_memory ->> 'callMs')::float8)::int
 $$;
 
--- Counts the calls in flight at the targets of these *lanes* (one account's jobs in a queue). It counts only at targets
--- that the rule already watches, unless a call was slow (p_is_slow). fn.calls_left sees only the leases that were
--- marked as `counted` because a bound applied. This function sees all. A bulk call counts once (`rides` is null).
+-- Counts the calls in flight at the targets of these lanes. It counts only at targets that the rule already watches,
+-- unless a call was slow (p_is_slow). fn.calls_left sees only the leases that were marked as `counted` because a bound
+-- applied. This function sees all. A bulk call counts once (`rides` is null).
 create function fn.loads_of(p_lanes bigint[], p_is_slow boolean) returns json[] language plpgsql stable as $$
 begin
   return array(

@@ -1,6 +1,6 @@
 -- Chooses which job may try after the API has refused an account's credentials. Suppose that job 1 of 100 gets a 401.
--- Either the credentials are wrong, or only that job is. So a *stop* begins for its *lane*, the account's jobs in that
--- queue, and job 2 tries alone. If that is refused too, job 100 tries (testing-job.sql), and then the lane waits.
+-- Either the credentials are wrong, or only that job is. So a *stop* begins for its lane, and job 2 tries alone. If
+-- that is refused too, job 100 tries (testing-job.sql), and then the lane waits.
 --
 -- The entry is fn.judge_stop, which runs when a worker claims jobs. The other functions serve it, or the reports.
 -- src/engine/decisions/targets/stop.ts writes the row of `stops`, whose `state` is:

@@ -14,7 +14,7 @@
 --   at most until `patient_at`, the end of the job's longest pause between retries.
 --
 -- No job is delayed beyond `latest_at`, its last useful moment (fn.latest_repeat). fn.settle locks the budgets by id,
--- after its lanes (a *lane* is one account's jobs in a queue).
+-- after its lanes.
 create function fn.note_repeats(p_ended fn.ended[], p_now timestamptz) returns void language plpgsql as $$
 declare
   booking record;

@@ -41,7 +41,7 @@ begin
     select d.job_id, d.lane_id, d.due_at from sluice.parked_jobs d
      where d.due_at <= p_now and d.due_at > (select max(o.due_at) from oldest o)
      order by d.due_at desc limit p_max / 10 for update skip locked)
-  -- Keep only the jobs whose lane (one account's jobs in a queue) can be locked without waiting.
+  -- Keep only the jobs whose lane can be locked without waiting.
   select array(
     select unnest(l.jobs)
       from (select d.lane_id, array_agg(d.job_id) as jobs

@@ -66,8 +66,8 @@ begin
     -- 4. Lease the picked jobs to the worker. fn.record_visit then adds their cost to the flow's usage.
     filled := least(slots, cardinality(v_result.picks));
     p_claim := fn.lease_visit(p_claim, v_member, v_flow, v_result, filled, v_now);
-    -- Exception: the visit has found no more jobs in some *lanes* (one account's jobs), so they are closed
-    -- (../../lanes/wake.sql). A lane that is getting new jobs stays open, and must not be visited again and again.
+    -- Exception: the visit has found no more jobs in some lanes, so they are closed (../../lanes/wake.sql). A lane that
+    -- is getting new jobs stays open, and must not be visited again and again.
     if v_result.emptied <> '{}' and fn.close_empty_lanes(v_result.emptied, v_now) = 0 and v_result.picks = '{}' then
       v_result.has_more := false;
     end if;

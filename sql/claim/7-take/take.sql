@@ -1,6 +1,6 @@
 -- Step 7 of a *claim*, the transaction in which a worker leases jobs: the rate limits admit calls. fn.take goes through
--- the ready jobs of one *lane* (one account's jobs in a queue) in order. It picks jobs while the counter (*window*) of
--- each rate limit has room for the next job's cost, which is usually 1. It then adds these costs to the windows.
+-- the ready jobs of one lane in order. It picks jobs while the counter (*window*) of each rate limit has room for the
+-- next job's cost, which is usually 1. It then adds these costs to the windows.
 --
 -- With 98 of 100 calls used, two jobs go. The third waits, and so do all jobs behind it. A job that costs more than a
 -- whole window fails at once. The claim has locked the windows, so no other replica can use the same room.

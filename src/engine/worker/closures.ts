@@ -6,8 +6,8 @@
  * left return to the queue. It does the same for a claim that is still in progress.
  *
  * After a 429, such a *closure* covers a *target*: an upstream or one of its accounts. After a 401, it covers one
- * *lane*: the jobs of one account in one queue. The worker has either `read` the closure in a response, or `heard` it
- * in a notification. A heard one recalls only *booked* calls, which wait for a start time that their claim has set.
+ * lane. The worker has either `read` the closure in a response, or `heard` it in a notification. A heard one recalls
+ * only *booked* calls, which wait for a start time that their claim has set.
  */
 
 import type { Recall } from '../../db/notices.ts';

@@ -24,9 +24,7 @@ const max = 1_000;
  * A sweep also reads rows that are in use. The next sweep is delayed so that these reads take at most 2% of the time.
  */
 const searchShare = 0.02;
-/**
- * An empty *lane* (the row for one account's jobs in a queue) is kept this long, so that not every job must create it.
- */
+/** An empty lane is kept this long, so that not every job must create it. */
 const idleLaneSeconds = 60;
 
 export interface SweepOptions {

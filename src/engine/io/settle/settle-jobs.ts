@@ -135,7 +135,7 @@ async function writeRows(
 interface SettleRequest {
   readonly workerId: string;
   readonly onlyExpired: boolean;
-  /** The ids of the jobs' *lanes*. A lane is one account's jobs in a queue. */
+  /** The ids of the jobs' lanes. */
   readonly lanes: readonly number[];
   /** Ids of the jobs whose calls were refused. */
   readonly refused: readonly string[];

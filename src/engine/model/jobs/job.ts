@@ -218,7 +218,7 @@ interface LeasedJob extends Ledger, BodyKind, CallOptions {
   readonly writeGapMs: number | null;
   /** How long the job has waited for its start since it was due. */
   readonly slotWaitMs: number;
-  /** The job's *lane*: the line of jobs of one account in one queue. */
+  /** The job's *lane*: the waiting jobs of its tenant, queue, upstream and partition key. */
   readonly laneId: number;
   /** The job's *group*: all jobs of its queue at its upstream. */
   readonly groupId: number;

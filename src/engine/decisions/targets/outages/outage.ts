@@ -149,8 +149,8 @@ function hasLastedTooLong(outage: Outage, { nowMs, row }: Call): boolean {
 }
 
 /**
- * In a FIFO queue, each account's jobs (a *lane*) run one at a time, so two faulty jobs could block the rest for
- * `max_s`. There, a 500 or a timeout is an outage only if another lane has a failure too.
+ * In a FIFO queue, the jobs of a lane run one at a time, so two faulty jobs could block the rest for `max_s`. There, a
+ * 500 or a timeout is an outage only if another lane has a failure too.
  */
 function mayBeOutage(outage: Outage, call: Call): boolean {
   if (hasLastedTooLong(outage, call)) return false;

@@ -3,7 +3,7 @@
 --
 -- - A job is *held*: for example, its POST has timed out, and a person must decide whether to repeat it.
 -- - The API refuses the OAuth token, or refuses all calls of an account, as with a 401. Sluice then *stops* the lane in
--    which these jobs wait.
+--   which these jobs wait.
 -- - Only jobs that keep failing are left (sql/reports/only-failing.sql).
 --
 -- fn.take_action_checks picks the batches, and fn.batch_waits lists the reasons for one batch. The search begins at the

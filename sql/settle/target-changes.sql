@@ -6,8 +6,7 @@
 -- In each function, `p` has the controller's changes (stored-state.ts in its folder). Three functions write them:
 -- - fn.store_targets: the waits, outages, spacing of calls and reported quota of upstreams, accounts, hosts or limits.
 -- - fn.store_verdicts: attempts that jobs get back after an outage, and OAuth tokens to drop or confirm.
--- - fn.store_stops: the lanes that must stop, because the API refuses their
---   credentials.
+-- - fn.store_stops: the lanes that must stop, because the API refuses their credentials.
 
 -- Takes the locks for these changes: upstreams, then limits, then accounts, each sorted, so that two settles cannot
 -- deadlock. If a change delays the calls of a whole upstream, its lock is exclusive. It then waits for the *claims* in

@@ -1,7 +1,7 @@
 -- Fetches OAuth access tokens on demand, so that an idle account is never refreshed. Suppose that a job of the account
 -- `acme` is due, but its token has expired:
 -- - The *claim*, the transaction that leases jobs, sets `fetch_at` in the token's row. It also closes the lane, so that
--    later claims skip it (fn.judge_token).
+--   later claims skip it (fn.judge_token).
 -- - A worker (src/engine/io/tokens) leases the fetch (fn.lease_tokens), and calls the OAuth provider.
 -- - The worker stores the token, and wakes the lanes (fn.end_fetch).
 --

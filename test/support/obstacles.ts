@@ -1,4 +1,4 @@
-/** An example of each member of `Obstacle`. A new member does not compile until it has one. */
+/** An example of each member of `Obstacle`. views.test.ts fails if a row of `traitsTable` has none. */
 import { type Obstacle, type ObstacleOf, ofService } from '../../src/engine/decisions/reports/obstacle.ts';
 
 export const exampleNow = new Date(1_790_000_000_000);
@@ -10,6 +10,7 @@ const api = { ...service, kind: 'upstream', name: 'api' } as const;
 const limit = { ...service, kind: 'limit', name: 'ten' } as const;
 const lane = { ...api, partitions: 1, partition_keys: [''], job_id: 'j-1' };
 const refusal = { ...lane, status: 401, message: 'bad key', room: 0 };
+const paced = { ...api, status: 429, busy: true, message: null };
 const throttle = { ...api, reason: 'throttled', status: 429, header: '600', closed_until: until, message: 'slow down' };
 
 export const examples: { readonly [Is in Obstacle['is']]: ObstacleOf<Is> } = {
@@ -28,12 +29,12 @@ export const examples: { readonly [Is in Obstacle['is']]: ObstacleOf<Is> } = {
     needed: null,
     is_overloaded: false,
   },
-  overload: { ...api, is: 'overload', max_in_flight: 4, call_ms: 7_480, room: 0 },
+  overload: { ...api, is: 'overload', max_in_flight: 4, call_ms: 7_480, room: 0, is_searching: false },
   missed_permits: { ...api, is: 'missed_permits', queue: 'default', misses: 12 },
   unreadable: { ...api, is: 'unreadable', queue: 'default' },
   process_limit: { ...limit, is: 'process_limit', limit: 10, per: 1 },
   paused: { ...api, is: 'paused', by: null, reason: null, is_zero: false },
-  stop: { ...refusal, is: 'stop', refused: false, of_account: false, jobs: 5, has_untried: true },
+  stop: { ...refusal, is: 'stop', refused: false, of_account: false, jobs: 5, has_untried: true, response: null },
   checking: { ...refusal, is: 'checking', is_resumed: false },
   no_token: { ...api, is: 'no_token', failures: 5, error: 'The token endpoint answered 500' },
   unsent: { ...api, is: 'unsent', error: 'DEPTH_ZERO_SELF_SIGNED_CERT' },
@@ -50,8 +51,8 @@ export const examples: { readonly [Is in Obstacle['is']]: ObstacleOf<Is> } = {
   },
   cooldown: { ...throttle, is: 'cooldown', until },
   probing: { ...throttle, is: 'probing', room: 0, busy: true, after_cooldown: true, is_answered: false },
-  pace: { ...api, is: 'pace', per_second: 0.001, status: 429, busy: true, until },
-  concurrency: { ...api, is: 'concurrency', per_second: 2.5, status: 429, max_in_flight: 5, room: 0, busy: true },
+  pace: { ...paced, is: 'pace', per_second: 0.001, until },
+  concurrency: { ...paced, is: 'concurrency', per_second: 2.5, max_in_flight: 5, room: 0 },
   full: { ...limit, is: 'full', until },
   in_flight: { ...limit, is: 'in_flight', calls: 2 },
   saved: { ...limit, is: 'saved' },

@@ -11,8 +11,8 @@ import {
   stuckCondition,
   unfinishedCondition,
 } from '../../engine/decisions/reports/condition.ts';
-import { hasEta } from '../../engine/decisions/reports/obstacle.ts';
 import { heldByOf } from '../../engine/decisions/reports/states.ts';
+import { hasEta } from '../../engine/decisions/reports/traits.ts';
 import { readBlownFuses } from '../../engine/io/jobs/stopped-lanes.ts';
 import type { Obstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { ProblemError } from '../../system/errors.ts';

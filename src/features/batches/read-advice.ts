@@ -2,7 +2,8 @@
 
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
-import { type Obstacle, traitsOf } from '../../engine/decisions/reports/obstacle.ts';
+import type { Obstacle } from '../../engine/decisions/reports/obstacle.ts';
+import { traitsOf } from '../../engine/decisions/reports/traits.ts';
 import { adviseOnBatch } from '../advice/advise.ts';
 import { adviseOnFailing, type FailingFacts } from '../advice/failing.ts';
 import { type Finding, outlookOfSuspects } from '../advice/outlook.ts';

@@ -1,7 +1,8 @@
 /** Compares the claims with the obstacles that Sluice reports (sql/reports/obstacles.sql). Throws a Violation where the two disagree. */
 import type { Database } from '../../../src/db/database.ts';
 import { fn } from '../../../src/db/functions.ts';
-import { type Obstacle, traitsOf } from '../../../src/engine/decisions/reports/obstacle.ts';
+import type { Obstacle } from '../../../src/engine/decisions/reports/obstacle.ts';
+import { traitsOf } from '../../../src/engine/decisions/reports/traits.ts';
 import type { Claim } from '../../../src/engine/io/claim/claim-jobs.ts';
 import { Violation } from './invariants.ts';
 

@@ -111,6 +111,11 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
   }
 }
 
+export function outlookOf(obstacle: Obstacle, now: Date): string | null {
+  if (obstacle.is === 'stop') return obstacle.refused ? `${obstacle.message}.` : nextTryOf(obstacle, now);
+  return obstacle.is === 'failing' ? giveUpOf(obstacle, now) : null;
+}
+
 export function stopCause(stop: ObstacleOf<'stop'>): string {
   const { words } = accountsOf(stop);
   return stop.refused

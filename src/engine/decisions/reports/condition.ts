@@ -11,9 +11,10 @@
  * `unfinishedCondition` and `sampledCondition`. The fields of each obstacle are in `obstacle.ts`.
  */
 import type { JobState } from '../../model/jobs/job.ts';
-import { causeOf, giveUpOf, heldCause, maxCounted, nextTryOf, numberOfJobs } from './cause.ts';
-import { isOfSingleJobs, type Obstacle, traitsOf } from './obstacle.ts';
+import { causeOf, heldCause, maxCounted, nextTryOf, numberOfJobs, outlookOf } from './cause.ts';
+import { isOfSingleJobs, type Obstacle, type ObstacleOf } from './obstacle.ts';
 import { remediesOf } from './remedies.ts';
+import { traitsOf } from './traits.ts';
 
 /** The gravest first. */
 export const conditionStates = [
@@ -58,67 +59,27 @@ const flowingMs = 2_000;
  */
 const shortGapMs = 100;
 
-/** null: calls flow as usual. `open`: they flow, and the cause says what limits them. */
+/** null: calls flow as usual. */
 function conditionOf(obstacle: Obstacle, now: Date): Condition | null {
-  const is = (state: Condition['state'], until: string | null = null) =>
-    condition(state, causeOf(obstacle, now), until);
-  switch (obstacle.is) {
-    case 'restored':
-    case 'paused':
-      return is('paused');
-    case 'stop': {
-      const more = obstacle.refused ? `${obstacle.message}.` : nextTryOf(obstacle, now);
-      return condition('stopped', `${causeOf(obstacle, now)}${more === null ? '' : ` ${more}`}`);
-    }
-    case 'unsent':
-      // A call could not be sent. That is an outage only if the error is unlikely to pass by itself.
-      return traitsOf(obstacle).ends === 'itself' ? null : is('outage');
-    case 'outage':
-      return is('outage');
-    case 'cooldown':
-      return is('cooling', obstacle.until);
-    case 'commits_hang':
-    case 'disk_full':
-    case 'outcomes_unwritten':
-    case 'missed_permits':
-    case 'unreadable':
-    case 'no_workers':
-      return is('waiting');
-    case 'no_token':
-      return obstacle.failures > 0 ? is('waiting') : null;
-    case 'full':
-      return Date.parse(obstacle.until!) > now.getTime() + flowingMs ? is('exhausted', obstacle.until) : null;
-    case 'pace':
-    case 'concurrency':
-      // `busy`: jobs are due or running. `status`: the refusal, such as 429, after which Sluice has slowed down.
-      return obstacle.busy && obstacle.status !== null ? is('slowed') : null;
-    case 'probing':
-      return obstacle.busy && obstacle.after_cooldown ? is('probing') : null;
-    case 'no_slots':
-    case 'process_limit':
-    case 'overload':
-      return is('open');
-    case 'checking':
-    case 'in_flight':
-    case 'saved':
-      return null;
-    case 'order': {
-      // The jobs wait behind an earlier job of their ordering key (`head`), so they share that job's condition.
-      if (obstacle.head === 'held') return is('waiting');
-      const ofHead = gravest(obstacle.obstacles?.filter((each) => traitsOf(each).blocks) ?? [], now);
-      return ofHead && { ...ofHead, cause: `${causeOf(obstacle, now)} ${ofHead.cause}` };
-    }
-    case 'failing':
-      // Some jobs keep failing. `is_ahead`: other jobs wait behind one of them.
-      return condition(obstacle.is_ahead ? 'waiting' : 'open', `${causeOf(obstacle, now)} ${giveUpOf(obstacle, now)}`);
-  }
+  const { condition: state } = traitsOf(obstacle);
+  if (state === undefined) return obstacle.is === 'order' ? conditionOfHead(obstacle, now) : null;
+  const isLong = Date.parse(obstacle.until!) > now.getTime() + flowingMs;
+  if (state === 'exhausted' && !isLong) return null;
+  const cause = [causeOf(obstacle, now), outlookOf(obstacle, now)].filter((each) => each !== null).join(' ');
+  return condition(state, cause, state === 'cooling' || state === 'exhausted' ? obstacle.until : null);
+}
+
+/** The jobs wait behind an earlier job of their ordering key (`head`), so they share that job's condition. */
+function conditionOfHead(order: ObstacleOf<'order'>, now: Date): Condition | null {
+  const ofHead = gravest(order.obstacles?.filter((each) => traitsOf(each).blocks) ?? [], now);
+  return ofHead && { ...ofHead, cause: `${causeOf(order, now)} ${ofHead.cause}` };
 }
 
 /**
  * The obstacles that have a condition, the gravest first. The slow restart after a pause (`probing`) is left out if it
  * still allows calls and something else limits them, such as the worker slots.
  */
-function byGravity(obstacles: readonly Obstacle[], now: Date): Obstacle[] {
+function byGravity(obstacles: readonly Obstacle[], now: Date): Array<{ obstacle: Obstacle; shown: Condition }> {
   const areCallsLimited = obstacles.some(({ is }) => is === 'no_slots' || is === 'process_limit' || is === 'overload');
   // A failure to connect explains an outage, and a slow API explains why the slots are in use.
   const explainsOthers = ({ is }: Obstacle) => Number(is === 'unsent' || is === 'overload');
@@ -128,8 +89,7 @@ function byGravity(obstacles: readonly Obstacle[], now: Date): Obstacle[] {
       const shown = conditionOf(obstacle, now);
       return shown === null ? [] : [{ obstacle, shown }];
     })
-    .sort((a, b) => compare(a.shown, b.shown) || explainsOthers(b.obstacle) - explainsOthers(a.obstacle))
-    .map(({ obstacle }) => obstacle);
+    .sort((a, b) => compare(a.shown, b.shown) || explainsOthers(b.obstacle) - explainsOthers(a.obstacle));
 }
 
 /**
@@ -374,14 +334,14 @@ function flowingCondition(status: 'incomplete' | 'processing', hasDue: boolean, 
  */
 function obstacleOfBatch(obstacles: readonly Obstacle[], now: Date): Condition | null {
   const [first] = byGravity(obstacles, now);
-  if (first === undefined || conditionOf(first, now)?.state === 'open') return null;
-  if (first.is !== 'stop' || first.has_untried) return gravest(obstacles, now);
-  const nextTry = nextTryOf(first, now);
+  if (first === undefined || first.shown.state === 'open') return null;
+  if (first.obstacle.is !== 'stop' || first.obstacle.has_untried) return gravest(obstacles, now);
+  const nextTry = nextTryOf(first.obstacle, now);
   const advice =
     nextTry !== null
       ? `${nextTry} Resume the batch to try at once, or cancel the refused jobs if only their requests are wrong.`
       : 'No other job can try. Correct the cause and resume the batch, or cancel the refused jobs if only their requests are wrong.';
-  return condition('stopped', `${causeOf(first, now)} ${advice}`);
+  return condition('stopped', `${causeOf(first.obstacle, now)} ${advice}`);
 }
 
 function condition(state: Condition['state'], cause: string | null = null, until: string | null = null): Condition {
@@ -391,8 +351,7 @@ function condition(state: Condition['state'], cause: string | null = null, until
 function gravest(obstacles: readonly Obstacle[], now: Date): Condition | null {
   const [first] = byGravity(obstacles, now);
   if (first === undefined) return null;
-  const shown = conditionOf(first, now)!;
-  return { ...shown, cause: [shown.cause, ...remediesOf(first, obstacles)].join(' ') };
+  return { ...first.shown, cause: [first.shown.cause, ...remediesOf(first.obstacle, obstacles)].join(' ') };
 }
 
 /** Of two with the same state, the one that ends later is graver. */

@@ -1,13 +1,11 @@
 /**
  * An `Obstacle` is one reason why calls do not start, as sql/reports/obstacles.sql finds it. After a 429, for example,
  * it is `{"is": "cooldown", "kind": "upstream", "name": "crm", "status": 429, "until": "…"}`. Others are a pause by an
- * operator, a full rate limit, or a lack of workers. `traitsOf` says whether an obstacle blocks all calls, and whether
- * it ends by itself.
+ * operator, a full rate limit, or a lack of workers. `traits.ts` classifies them, and `cause.ts` words them.
  *
  * Each obstacle has the fields of `Common`, and those that `Details` lists under its `is`. A *lane* is the waiting jobs
  * of one tenant, queue, upstream and account. Times are texts, as PostgreSQL writes them into JSON.
  */
-import { isResolverFailure, lastingFailure } from '../../model/jobs/connection-failure.ts';
 import type { PaceRate } from '../../model/windows/pace-in-force.ts';
 import type { PlainRefusal } from './stated-limit.ts';
 
@@ -206,76 +204,10 @@ interface Details {
 export type ObstacleOf<Is extends keyof Details> = { readonly is: Is } & Common & Details[Is];
 export type Obstacle = { [Is in keyof Details]: ObstacleOf<Is> }[keyof Details];
 
-export interface Traits {
-  /** No call of the lane starts. Otherwise it only slows or thins the calls. */
-  readonly blocks: boolean;
-  /** `itself`: at `until`, or within moments. `unknown`: when something outside recovers. `person`: when a person acts. */
-  readonly ends: 'itself' | 'unknown' | 'person';
-}
-
-export function traitsOf(obstacle: Obstacle): Traits {
-  switch (obstacle.is) {
-    case 'restored':
-    case 'no_workers':
-    case 'paused':
-    case 'unreadable':
-      return { blocks: true, ends: 'person' };
-    case 'stop':
-      return { blocks: obstacle.room < 1, ends: 'person' };
-    case 'commits_hang':
-      return { blocks: true, ends: 'unknown' };
-    case 'disk_full':
-    case 'outcomes_unwritten':
-    case 'missed_permits':
-    case 'failing':
-      return { blocks: false, ends: 'unknown' };
-    case 'no_token':
-      return { blocks: true, ends: obstacle.failures === 0 ? 'itself' : 'unknown' };
-    case 'unsent':
-      if (isResolverFailure(obstacle.error)) return { blocks: false, ends: 'unknown' };
-      return { blocks: false, ends: lastingFailure(obstacle.error) === undefined ? 'itself' : 'person' };
-    case 'outage':
-      return { blocks: obstacle.room < 1, ends: 'unknown' };
-    case 'checking':
-    case 'probing':
-    case 'concurrency':
-      return { blocks: obstacle.room < 1, ends: 'itself' };
-    case 'cooldown':
-    case 'full':
-    case 'in_flight':
-      return { blocks: true, ends: 'itself' };
-    case 'order': {
-      const ends = obstacle.obstacles?.map((each) => traitsOf(each).ends).find((each) => each !== 'itself');
-      return { blocks: true, ends: obstacle.head === 'held' ? 'person' : (ends ?? 'itself') };
-    }
-    case 'no_slots':
-    case 'process_limit':
-    case 'pace':
-    case 'overload':
-    case 'saved':
-      return { blocks: false, ends: 'itself' };
-  }
-}
-
 /** The stop of a lane of these jobs, or else of a job ahead of them. */
 export function findStop(obstacles: readonly Obstacle[]): ObstacleOf<'stop'> | undefined {
   const ahead = obstacles.flatMap((each) => (each.is === 'order' && each.obstacles) || []);
   return [...obstacles, ...ahead].find((each) => each.is === 'stop');
-}
-
-/** Whether the end of work behind these obstacles can be estimated. */
-export function hasEta(obstacles: readonly Obstacle[]): boolean {
-  return obstacles
-    .filter((each) => !isOfSingleJobs(each))
-    .every(
-      (each) =>
-        traitsOf(each).ends === 'itself' && !(each.is === 'order' && each.head === 'following') && !isSpentQuota(each),
-    );
-}
-
-/** A run of 403s without Retry-After. The quota may return only tomorrow, so the end of the present pause says nothing. */
-function isSpentQuota(obstacle: Obstacle): boolean {
-  return obstacle.is === 'cooldown' && obstacle.status === 403 && obstacle.throttled_in_row !== undefined;
 }
 
 /** A held or failing job keeps back only the jobs behind it. */

@@ -11,6 +11,7 @@
 import { type CoveringLimit, isOfAccounts, obstaclesOf, obstaclesOverLimit } from './condition.ts';
 import type { Obstacle } from './obstacle.ts';
 import { statedLimitRule } from './stated-limit.ts';
+import { traitsOf } from './traits.ts';
 
 /** The gravest first. */
 const upstreamStates = ['paused', 'stopped', 'cooling', 'probing', 'slowed', 'open'] as const;
@@ -95,44 +96,12 @@ function gravestOf<State extends string>(
   obstacles: readonly Obstacle[],
   now: Date,
 ): State | 'open' {
-  return states.find((state) => obstacles.some((each) => stateOf(each, now) === state)) ?? 'open';
+  const shown: readonly string[] = obstacles.map((each) => stateOf(each, now));
+  return states.find((state) => shown.includes(state)) ?? 'open';
 }
 
 function stateOf(obstacle: Obstacle, now: Date): UpstreamState | WindowState {
+  const { state = 'open' } = traitsOf(obstacle);
   const isOver = obstacle.until === null || Date.parse(obstacle.until) <= now.getTime();
-  switch (obstacle.is) {
-    case 'restored':
-    case 'paused':
-      return 'paused';
-    case 'stop':
-      return 'stopped';
-    case 'outage':
-    case 'cooldown':
-      return isOver ? 'probing' : 'cooling';
-    case 'probing':
-      return obstacle.after_cooldown ? 'probing' : 'open';
-    case 'pace':
-    case 'concurrency':
-      // Without a status, no refusal has slowed the calls. They only follow the user's settings.
-      return obstacle.status === null ? 'open' : 'slowed';
-    case 'full':
-      return 'exhausted';
-    case 'commits_hang':
-    case 'disk_full':
-    case 'outcomes_unwritten':
-    case 'missed_permits':
-    case 'unreadable':
-    case 'no_workers':
-    case 'no_slots':
-    case 'process_limit':
-    case 'overload':
-    case 'checking':
-    case 'no_token':
-    case 'unsent':
-    case 'in_flight':
-    case 'saved':
-    case 'order':
-    case 'failing':
-      return 'open';
-  }
+  return state === 'cooling' && isOver ? 'probing' : state;
 }

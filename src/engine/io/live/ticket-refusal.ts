@@ -7,7 +7,8 @@
  * start.
  */
 import { causeOf } from '../../decisions/reports/cause.ts';
-import { type Obstacle, ofService, traitsOf } from '../../decisions/reports/obstacle.ts';
+import { type Obstacle, ofService } from '../../decisions/reports/obstacle.ts';
+import { traitsOf } from '../../decisions/reports/traits.ts';
 import { wasClosedByOutage } from '../../decisions/targets/phase.ts';
 import type { Refusal } from './ticket.ts';
 import type { Prospect } from './ticket-store.ts';
@@ -46,8 +47,8 @@ export function refusalOf(
   const endsInMs = ({ until }: Obstacle) => (until === null ? null : Date.parse(until) - now.getTime());
   // First, the cases in which waiting cannot help: a pause, unusable credentials, or a cost that never fits.
   for (const obstacle of obstacles) {
-    const reason = reasonToRefuse(obstacle);
-    if (reason === null) continue;
+    const reason = traitsOf(obstacle).refusal;
+    if (reason === undefined) continue;
     const cause = quoting(causeOf(obstacle, now), obstacle.is === 'stop' ? obstacle.message : null);
     return { refusal: { kind: 'unavailable', reason, retryAfterMs: endsInMs(obstacle), cause }, isCertain: true };
   }
@@ -75,39 +76,4 @@ export function refusalOf(
   const [longest] = waits.toSorted((a, b) => (b.ms ?? 0) - (a.ms ?? 0));
   const named = longest?.obstacle ?? obstacles.find(({ is }) => is === 'no_token');
   return { refusal: late(longest?.ms ?? 0, named && causeOf(named, now)), isCertain };
-}
-
-/** null: waiting may help. */
-function reasonToRefuse(obstacle: Obstacle): 'stopped' | 'paused' | 'unreachable' | null {
-  switch (obstacle.is) {
-    case 'restored':
-    case 'paused':
-      return 'paused';
-    case 'stop':
-      return obstacle.refused ? 'stopped' : null;
-    case 'no_token':
-      return obstacle.failures > 0 && obstacle.until !== null ? 'unreachable' : null;
-    case 'commits_hang':
-    case 'disk_full':
-    case 'outcomes_unwritten':
-    case 'missed_permits':
-    case 'unreadable':
-    case 'no_workers':
-    case 'no_slots':
-    case 'process_limit':
-    case 'overload':
-    case 'checking':
-    case 'unsent':
-    case 'outage':
-    case 'cooldown':
-    case 'probing':
-    case 'pace':
-    case 'concurrency':
-    case 'full':
-    case 'in_flight':
-    case 'saved':
-    case 'order':
-    case 'failing':
-      return null;
-  }
 }

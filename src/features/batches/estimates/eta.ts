@@ -9,7 +9,8 @@
  */
 
 import { type PackLimit, sumsItems } from '../../../engine/decisions/items/count-calls.ts';
-import { hasEta, type Obstacle } from '../../../engine/decisions/reports/obstacle.ts';
+import type { Obstacle } from '../../../engine/decisions/reports/obstacle.ts';
+import { hasEta } from '../../../engine/decisions/reports/traits.ts';
 import type { WindowSize } from '../../../engine/io/windows/account-sizes.ts';
 import type { CostFactors } from '../../../engine/model/definitions/costs.ts';
 import { givesRate } from '../../../engine/model/definitions/stated-rate.ts';
@@ -134,49 +135,15 @@ export function projectEnd(facts: EtaFacts): ProjectedEnd | null {
   return { ...latest, atUs: Math.ceil(latest.atUs + (observed.callMs ?? 0) * 1_000) };
 }
 
-/** When the first job of a lane can start, and what it waits for. */
+/** When a cooldown lets the first job of a lane start. Other waits are in the gates, are brief, or leave no estimate. */
 function startOf(lane: BatchLane, { obstacles, nowUs }: EtaFacts): ProjectedEnd {
   let start: ProjectedEnd = { atUs: nowUs, limitedBy: null };
   for (const obstacle of obstacles) {
-    const atUs = delaysStart(obstacle) && obstacle.until !== null ? Date.parse(obstacle.until) * 1_000 : nowUs;
+    const atUs = obstacle.is === 'cooldown' && obstacle.until !== null ? Date.parse(obstacle.until) * 1_000 : nowUs;
     if (atUs <= start.atUs || !concerns(obstacle, lane)) continue;
     start = { atUs, limitedBy: obstacle.name };
   }
   return start;
-}
-
-function delaysStart({ is }: Obstacle): boolean {
-  switch (is) {
-    case 'cooldown':
-      return true;
-    // The gates below include these waits.
-    case 'full':
-    case 'in_flight':
-    case 'pace':
-    case 'concurrency':
-    case 'no_slots':
-    case 'process_limit':
-    case 'overload':
-    case 'order':
-    // These end within moments, or leave no estimate.
-    case 'saved':
-    case 'probing':
-    case 'checking':
-    case 'no_token':
-    case 'unsent':
-    case 'outage':
-    case 'failing':
-    case 'stop':
-    case 'paused':
-    case 'restored':
-    case 'missed_permits':
-    case 'unreadable':
-    case 'no_workers':
-    case 'commits_hang':
-    case 'disk_full':
-    case 'outcomes_unwritten':
-      return false;
-  }
 }
 
 /** An obstacle names only some of its partitions. If it has more, each lane may be one of them. */

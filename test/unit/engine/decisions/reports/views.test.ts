@@ -8,12 +8,7 @@ import {
   unfinishedCondition,
   upstreamCondition,
 } from '../../../../../src/engine/decisions/reports/condition.ts';
-import {
-  hasEta,
-  isOfSingleJobs,
-  type Obstacle,
-  traitsOf,
-} from '../../../../../src/engine/decisions/reports/obstacle.ts';
+import { isOfSingleJobs, type Obstacle } from '../../../../../src/engine/decisions/reports/obstacle.ts';
 import {
   heldByOf,
   type UpstreamState,
@@ -21,6 +16,7 @@ import {
   type WindowState,
   windowState,
 } from '../../../../../src/engine/decisions/reports/states.ts';
+import { hasEta, traitsOf, traitsTable } from '../../../../../src/engine/decisions/reports/traits.ts';
 import { explainWait, type WaitKind } from '../../../../../src/features/jobs/explain.ts';
 import { problemOf } from '../../../../../src/features/overview/problem-of.ts';
 import type { Problem } from '../../../../../src/features/overview/schemas.ts';
@@ -119,6 +115,13 @@ const job = {
   fifo: null,
   windows: [],
 } as const;
+
+t.test('each row of the table has an example, and its views here', async (t) => {
+  const reasons = Object.keys(traitsTable).sort();
+  t.strictSame(Object.keys(examples).sort(), reasons);
+  t.strictSame(Object.keys(members).sort(), reasons);
+  for (const [reason, { is }] of Object.entries(examples)) t.equal(is, reason);
+});
 
 const rows = Object.values(examples).map((obstacle) => [obstacle.is, obstacle, members[obstacle.is]] as const);
 

@@ -75,7 +75,7 @@ export function explanationLines(job: Job, explanation: Explanation, caller: Cal
   for (const { kind, detail, until } of waiting_on) {
     // The detail of a held job ends with the advice.
     const why = detail.replace(advice ?? '', '').trimEnd();
-    if (kind !== 'ended') lines.push(`waits: ${why}${until === null ? '' : `, until ${until}`}`);
+    if (kind !== 'ended') lines.push(`waits${until === null ? '' : ` until ${until}`}: ${why}`);
   }
   return [...lines, ...adviceLines(explanation, caller)];
 }

@@ -4,22 +4,16 @@
  */
 
 import { credentialsRequest } from '../../engine/decisions/credentials/credentials-request.ts';
-import {
-  accountsOf,
-  because,
-  causeOf,
-  failingSince,
-  giveUpOf,
-  slotAdvice,
-} from '../../engine/decisions/reports/cause.ts';
+import { accountsOf, causeOf, failingSince, giveUpOf, numberOfJobs } from '../../engine/decisions/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
 import { remediesOf } from '../../engine/decisions/reports/remedies.ts';
+import { traitsOf } from '../../engine/decisions/reports/traits.ts';
 import type { CostFactors, Costs } from '../../engine/model/definitions/costs.ts';
 import type { RateLimit } from '../../engine/model/definitions/definitions.ts';
 import type { WrittenBy } from '../../engine/model/definitions/written-by.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import { isEnded } from '../../engine/model/jobs/state-machine.ts';
-import { describePace, lastStartUs } from '../../engine/model/windows/pace-in-force.ts';
+import { lastStartUs } from '../../engine/model/windows/pace-in-force.ts';
 import {
   emptyWindow,
   rollWindow,
@@ -281,131 +275,69 @@ function laneWaits(facts: WaitFacts): Wait[] {
 
 /** null: it does not keep this job waiting. */
 function waitOf(obstacle: Obstacle, facts: WaitFacts): Wait | null {
-  const { name } = obstacle;
-  const { nowUs, ahead, upstream } = facts;
-  const cause = causeOf(obstacle, new Date(nowUs / 1000));
+  const { wait: kind } = traitsOf(obstacle);
+  if (kind === undefined) return null;
+  const { nowUs, ahead } = facts;
+  const detail = detailOf(obstacle, facts);
   const partitionKey = accountsOf(obstacle).only;
-  const is = (kind: WaitKind, detail = cause, untilUs = usOf(obstacle.until)) =>
-    wait(kind, name || null, { partitionKey, untilUs, detail: withRemedies(detail, obstacle) });
+  const ofLane = wait(kind, obstacle.name || null, { partitionKey, untilUs: usOf(obstacle.until), detail });
   switch (obstacle.is) {
     case 'restored':
-      return wait('upstream_paused', upstream, {
-        detail: 'the database was restored from a backup, so all calls are paused; POST /admin/resume',
-      });
-    case 'commits_hang':
-    case 'unreadable':
-      return is('slot');
-    case 'no_workers':
-      return is('slot', 'no process with the role worker is running');
-    case 'no_slots': {
-      const { slots, workers, kept, needed, is_overloaded } = obstacle;
-      const taken = `all ${slots} slots of ${workers} worker${workers === 1 ? '' : 's'} are taken${kept === 0 ? '' : ' or kept for other work'}`;
-      return wait('slot', null, {
-        detail: needed === null || is_overloaded ? taken : `${taken}; ${slotAdvice(obstacle)}`,
-      });
-    }
+      return wait(kind, facts.upstream, { detail });
+    case 'no_slots':
+      return wait(kind, null, { detail });
     case 'missed_permits':
-      return { ...is('window'), name: null };
-    case 'process_limit':
-      return is('window');
-    case 'paused':
-      if (obstacle.kind !== 'limit') {
-        return is(
-          obstacle.kind === 'queue' ? 'queue_paused' : 'upstream_paused',
-          `the ${obstacle.kind} ${name} is paused; resume it`,
-        );
-      }
-      return is('window', `the rate limit ${name} is ${obstacle.is_zero ? '0, which pauses it' : 'paused; resume it'}`);
-    case 'stop':
-      return is('stopped', stopDetail(obstacle, facts));
-    case 'checking':
-      if (obstacle.is_resumed && obstacle.room >= 1) return null;
-      return is('stopped', `${refusalOf(obstacle)}; one job of the lane is sent to check whether all calls fail`);
-    case 'no_token': {
-      const { failures, error } = obstacle;
-      const requests = failures === 1 ? 'the last request' : `the last ${failures} requests`;
-      return is(
-        'token',
-        error === null
-          ? 'it needs an access token, which a worker fetches when nothing else holds the job'
-          : `it needs an access token, and ${requests} for one failed (${error}); it waits for the next request`,
-      );
-    }
-    case 'outage':
-      if (obstacle.room >= 1) return null;
-      return is(
-        'cooldown',
-        `outage: its calls fail, and one at a time tries again${answerOf(obstacle)}${because(null, obstacle.error)}`,
-      );
-    case 'cooldown': {
-      const why = obstacle.is_failover
-        ? ': the database may have forgotten calls, so the limit waits for one period'
-        : '';
-      return is('cooldown', `${obstacle.reason}${why}${answerOf(obstacle)}${because(null, obstacle.message)}`);
-    }
-    case 'probing':
-      if (obstacle.room >= 1) return null;
-      return obstacle.after_cooldown
-        ? is(
-            'cooldown',
-            'the cooldown is over and the rate is coming back: the allowed number of calls is already in flight',
-          )
-        : is('cooldown');
+      return { ...ofLane, name: null };
     case 'pace': {
-      const untilUs = lastStartUs({ ...obstacle, next_us: usOf(obstacle.until) }, nowUs, ahead.count + 1);
-      const before = ahead.count === 0 ? '' : `; ${ahead.count} before it in its lane go first`;
-      return untilUs > nowUs ? is('pace', `calls to ${name} are ${describePace(obstacle)}${before}`, untilUs) : null;
+      const untilUs = lastStartUs({ ...obstacle, next_us: ofLane.untilUs }, nowUs, ahead.count + 1);
+      return untilUs > nowUs ? { ...ofLane, untilUs } : null;
     }
     case 'concurrency':
-      return obstacle.room > ahead.count ? null : is('pace', `calls to ${name} are ${describePace(obstacle)}`);
     case 'overload':
-      return obstacle.room > ahead.count ? null : is('pace');
+      return obstacle.room > ahead.count ? null : ofLane;
     case 'full': {
-      const window = facts.windows.find((each) => each.name === name);
-      return (window && windowWait(window, facts)) ?? is('window');
+      const window = facts.windows.find(({ name }) => name === obstacle.name);
+      return (window && windowWait(window, facts)) ?? ofLane;
     }
-    case 'in_flight':
-      return is('window', `${obstacle.calls} calls are in flight, as many as max_in_flight of the rate limit ${name}`);
-    case 'saved':
-      return is('window', `the rate limit ${name} saves its room for a job whose turn is earlier`);
     case 'order':
-      return fifoWait(facts) ?? (facts.state === 'ready' ? is('fifo') : null);
-    // Its call would start. The attempts of a job show why it was not sent.
-    case 'unsent':
-    case 'failing':
-    case 'disk_full':
-    case 'outcomes_unwritten':
-      return null;
+      return fifoWait(facts) ?? (facts.state === 'ready' ? ofLane : null);
+    default:
+      return ofLane;
   }
 }
 
-function withRemedies(detail: string, obstacle: Obstacle): string {
-  const remedies = remediesOf(obstacle);
-  return remedies.length === 0 ? detail : `${detail.replace(/\.$/, '')}. ${remedies.join(' ')}`;
+/** The sentence of the `condition`, without the lane's `until`: the job has its own. */
+function detailOf(obstacle: Obstacle, facts: WaitFacts): string {
+  const cause = causeOf({ ...obstacle, until: null }, new Date(facts.nowUs / 1000));
+  return [cause, ...notesOf(obstacle, facts), ...remediesOf(obstacle)].join(' ');
+}
+
+function notesOf(obstacle: Obstacle, facts: WaitFacts): string[] {
+  const { count } = facts.ahead;
+  if (obstacle.is === 'restored') return ['Resume them with POST /admin/resume.'];
+  if (obstacle.is === 'paused' && !obstacle.is_zero) return ['Resume it.'];
+  if (obstacle.is === 'pace' && count > 0) return [`It waits behind ${numberOfJobs(count)} of its lane.`];
+  if (obstacle.is === 'checking') return [refusalOf(obstacle)];
+  return obstacle.is === 'stop' ? notesOfStop(obstacle, facts) : [];
+}
+
+function notesOfStop(stop: ObstacleOf<'stop'>, { batchId, partitionKey, writtenBy }: WaitFacts): string[] {
+  const request = credentialsRequest(stop.name, stop.of_account ? partitionKey : null, writtenBy);
+  if (stop.refused) return [`${stop.message} (${request}).`];
+  const resume = `POST /v1/batches/${batchId}/resume`;
+  const step = stop.of_account
+    ? `New credentials continue its jobs (${request}). After any other correction, ${resume}.`
+    : `Correct the cause, for example the credentials, then ${resume}.`;
+  const orCancel = stop.has_untried ? [] : ['No other job can try, so cancel the job if only its request is wrong.'];
+  return [refusalOf(stop), step, ...orCancel];
+}
+
+function refusalOf({ job_id, since }: ObstacleOf<'stop' | 'checking'>): string {
+  return `Job ${job_id} got that response at ${new Date(since!).toISOString()}.`;
 }
 
 function usOf(instant: string | null): number | null {
   return instant === null ? null : Date.parse(instant) * 1000;
-}
-
-function stopDetail(stop: ObstacleOf<'stop'>, { batchId, partitionKey, writtenBy }: WaitFacts): string {
-  if (stop.refused) {
-    return `the token endpoint of ${stop.name} gives no token. ${stop.message} (${credentialsRequest(stop.name, stop.of_account ? partitionKey : null, writtenBy)})`;
-  }
-  const orCancel = stop.has_untried ? '' : '; no other job can try, so cancel the job if only its request is wrong';
-  const resume = `POST /v1/batches/${batchId}/resume`;
-  const advice = stop.of_account
-    ? `new credentials continue its jobs (${credentialsRequest(stop.name, partitionKey, writtenBy)}); after any other correction, ${resume}`
-    : `correct the cause, for example the credentials, then ${resume}`;
-  return `${refusalOf(stop)}; ${advice}${orCancel}`;
-}
-
-function refusalOf({ job_id, status, message, since }: ObstacleOf<'stop' | 'checking'>): string {
-  return `job ${job_id} was answered ${status ?? 'with a stop'}${because(null, message)} at ${new Date(since!).toISOString()}`;
-}
-
-function answerOf({ status }: { readonly status: number | null }): string {
-  return status === null ? '' : `; it answered ${status}`;
 }
 
 function fifoWait({ fifo, queue }: WaitFacts): Wait | null {

@@ -152,15 +152,7 @@ function fieldsOf(obstacle: Obstacle, title: string, now: Date): Fields | null {
       const until = gives_up_at !== null && Date.parse(gives_up_at) > now.getTime() ? gives_up_at : null;
       return { kind: 'failing', needs_action: false, advice, jobs, tenant, until };
     }
-    case 'no_slots':
-    case 'process_limit':
-    case 'overload':
-    case 'checking':
-    case 'probing':
-    case 'full':
-    case 'in_flight':
-    case 'saved':
-    case 'order':
+    default:
       return null;
   }
 }

@@ -3,8 +3,8 @@
  * pause after a 429 becomes "crm is cooling until 14:05 UTC (429, Retry-After 600).", and a missing worker "No worker
  * is running, so no call is made."
  *
- * The `condition` of a batch or an upstream, the overview's problems, callbacks and `sluice run` all use these
- * sentences.
+ * The `condition` of a batch or an upstream, the explanation of a job, the overview's problems, callbacks and
+ * `sluice run` all use these sentences.
  */
 import { maxSlots } from '../../../system/max-slots.ts';
 import { adviceOnUnsent, lastingFailure, unreadableResponse } from '../../model/jobs/connection-failure.ts';
@@ -67,8 +67,10 @@ export function causeOf(obstacle: Obstacle, now: Date): string {
       if (unreadable) return `Sluice cannot read the responses of ${name}${words}: ${unreadable} (${obstacle.error}).`;
       return `${name} is down${words}: many calls in a row have failed${because(obstacle.status, obstacle.error)}.${addressHint(obstacle, obstacle.error)}`;
     }
-    case 'cooldown':
-      return `${name} is cooling${words}${untilThen} (${evidenceOf(obstacle)}).`;
+    case 'cooldown': {
+      const why = obstacle.is_failover ? ': the database may have forgotten calls, so it waits for one period' : '';
+      return `${name} is cooling${words}${untilThen} (${evidenceOf(obstacle)}${why}).`;
+    }
     case 'probing':
       return obstacle.after_cooldown
         ? `Calls to ${name}${words} start again step by step after a cooldown (${evidenceOf(obstacle)}).`
@@ -152,7 +154,7 @@ export function giveUpOf({ gives_up_at, jobs }: ObstacleOf<'failing'>, now: Date
  * The advice when all worker slots are in use. It has a condition, because more slots only cause timeouts at an API
  * that queues its calls.
  */
-export function slotAdvice(lack: ObstacleOf<'no_slots'>): string {
+function slotAdvice(lack: ObstacleOf<'no_slots'>): string {
   return `if ${lack.name} handles more calls at once, ${moreSlots(lack)}; otherwise, set max_in_flight in a rate limit`;
 }
 

@@ -87,7 +87,7 @@ t.test('explain names the pace over a job, unless the job may start now', async 
   t.match(await explain(0), strictly({ runnable: true, waiting_on: { length: 0 } }));
   const last = await explain(36);
   const detail =
-    'calls to api are slowed to 18 per second, because the API refused faster calls; 36 before it in its lane go first';
+    'Calls to api are slowed to 18 per second, because the API refused faster calls. It waits behind 36 jobs of its lane.';
   t.match(
     last,
     strictly({

@@ -27,7 +27,7 @@ t.test('a paused queue', async (t) => {
   for (const name of ['a2', 'a3', 'a4', 'a5', 'a6', 'a7', 'z1']) await add(update(name));
   const { kinds, order, condition, listed, eta } = await views('a2');
   t.strictSame(kinds, ['order', 'queue_paused']);
-  t.match(order.detail, containing('the queue slow is paused'));
+  t.match(order.detail, containing('The queue slow is paused'));
   const cause = `${behind('a1')} cannot start. The queue slow is paused.`;
   t.strictSame([condition, eta], [{ state: 'paused', cause, until: null }, null]);
   t.strictSame(listed, condition);

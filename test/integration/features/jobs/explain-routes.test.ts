@@ -121,7 +121,7 @@ t.test(
     t.equal((await claim(5)).jobs.length, 1);
     t.match(
       (await explain(3)).waiting_on,
-      strictly([{ kind: 'cooldown', name: 'api', until: null, detail: /coming back/ }]),
+      strictly([{ kind: 'cooldown', name: 'api', until: null, detail: /start again step by step/ }]),
     );
 
     await database.query('delete from sluice.targets');
@@ -129,7 +129,10 @@ t.test(
     await inTransaction(database, (client) =>
       closeWindow(client, { limit: 'wide', partitionKey: '' }, 20, 'maintenance'),
     );
-    t.match((await explain(3)).waiting_on, strictly([{ kind: 'cooldown', name: 'wide', detail: 'maintenance' }]));
+    t.match(
+      (await explain(3)).waiting_on,
+      strictly([{ kind: 'cooldown', name: 'wide', detail: 'wide is cooling (maintenance).' }]),
+    );
   },
 );
 
@@ -206,11 +209,11 @@ t.test('no slot is free, or no worker is there: runnable, and waits for a slot',
     strictly({
       runnable: true,
       position: 8,
-      waiting_on: [{ kind: 'slot', name: null, until: null, detail: 'all 32 slots of 1 worker are taken' }],
+      waiting_on: [{ kind: 'slot', name: null, until: null, detail: /^All 32 worker slots are in use/ }],
     }),
   );
   await database.query(`update sluice.workers set lease_expires_at = clock_timestamp() where id = $1`, [workerId]);
-  t.match((await explain(40)).waiting_on, strictly([{ kind: 'slot', detail: /no process/ }]));
+  t.match((await explain(40)).waiting_on, strictly([{ kind: 'slot', detail: /No worker is running/ }]));
 });
 
 t.test('as many calls in flight as a limit allows', async (t) => {

@@ -49,7 +49,7 @@ t.test('a job that waits for its first token is no problem, and has a time at wh
 t.test('a token endpoint that fails is a notice, and needs action if it keeps failing', async (t) => {
   const { account, read } = await setup(t);
   const job = await account('a', failing(2));
-  const detail = 'the last 2 requests for one failed (It answered 503)';
+  const detail = 'for a. It answered 503.';
   t.match(
     (await read(`${job}/explain`)).waiting_on,
     strictly([{ kind: 'token', until: String, detail: containing(detail) }]),

@@ -1,5 +1,6 @@
 /** What a job waits for, from facts alone: each cause by itself, several at once, and how long a window takes for a place. */
 import t from 'tap';
+import { causeOf } from '../../../../src/engine/decisions/reports/cause.ts';
 import { type RateLimit, rateLimitSchema } from '../../../../src/engine/model/definitions/definitions.ts';
 import {
   chargeWindow,
@@ -8,7 +9,7 @@ import {
   type WindowState,
 } from '../../../../src/engine/model/windows/rate-window.ts';
 import { explainWait, type WaitFacts, type WindowFacts } from '../../../../src/features/jobs/explain.ts';
-import { examples } from '../../../support/obstacles.ts';
+import { exampleNow, examples } from '../../../support/obstacles.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 
 const second = 1_000_000;
@@ -65,10 +66,10 @@ t.test('slots: taken ones are waited for, by a job that is runnable all the same
   t.equal(runnable, true);
   t.match(
     waitingOn,
-    strictly([{ kind: 'slot', name: null, untilUs: null, detail: 'all 8 slots of 2 workers are taken' }]),
+    strictly([{ kind: 'slot', name: null, untilUs: null, detail: causeOf(examples.no_slots, exampleNow) }]),
   );
   const none = explainWait(facts({ obstacles: [examples.no_workers] }));
-  t.match(none, strictly({ runnable: true, waitingOn: [{ kind: 'slot', detail: /no process/ }] }));
+  t.match(none, strictly({ runnable: true, waitingOn: [{ kind: 'slot', detail: /No worker is running/ }] }));
   t.same(kinds({ obstacles: [queuePaused, examples.no_workers] }), ['queue_paused'], 'not what it waits for');
 });
 
@@ -81,6 +82,8 @@ t.test('cooldowns: until their time, and after it while the ramp is full', async
       waitingOn: [{ kind: 'cooldown', name: 'api', partitionKey: 'a', untilUs: nowUs + 1000, detail: /429/ }],
     }),
   );
+  const failover = { ...examples.cooldown, reason: 'failover', status: null, is_failover: true } as const;
+  t.match(explainWait(facts({ obstacles: [failover] })).waitingOn[0]!.detail, /may have forgotten calls/);
   t.same(kinds({ obstacles: [{ ...examples.probing, room: 1 }] }), [], 'a probe may go');
   t.match(
     explainWait(facts({ obstacles: [examples.probing] })).waitingOn,
@@ -165,7 +168,7 @@ t.test('a stopped lane tells which answer stopped it, and what to do', async (t)
   }
   t.match(
     explainWait(facts({ obstacles: [examples.checking] })).waitingOn,
-    strictly([{ kind: 'stopped', detail: /one job of the lane is sent/ }]),
+    strictly([{ kind: 'stopped', detail: /One more call checks .* Job j-1 / }]),
   );
   t.same(kinds({ state: 'scheduled', dueAtUs: nowUs + second, obstacles: [stop] }), ['scheduled', 'stopped']);
   t.same(
@@ -179,8 +182,8 @@ t.test('the advice names the account that needs credentials, and the queue that 
   const detailOf = (overrides: Partial<WaitFacts>) => explainWait(facts(overrides)).waitingOn[0]!.detail;
   const stop = { ...examples.stop, of_account: true, partition_keys: ['a/1'] };
   const detail = detailOf({ partitionKey: 'a/1', obstacles: [stop] });
-  t.ok(detail.includes('new credentials continue its jobs (PATCH /admin/upstreams/api/accounts/a%2F1)'), detail);
-  t.equal(detailOf({ obstacles: [queuePaused] }), 'the queue default is paused; resume it');
+  t.ok(detail.includes('New credentials continue its jobs (PATCH /admin/upstreams/api/accounts/a%2F1)'), detail);
+  t.equal(detailOf({ obstacles: [queuePaused] }), 'The queue default is paused. Resume it.');
 });
 
 t.test('scheduled, running, ended', async (t) => {

@@ -63,7 +63,7 @@ for (const reason of ['maintenance', 'outage', 'failover']) {
     t.ok(Date.parse(batch.eta?.at) >= Date.parse(batch.condition.until), 'it has an end, and the batch has an ETA');
     const explained = await app.inject(`/v1/jobs/${job!.id}/explain`);
     t.match(explained.body, new RegExp(reason));
-    t.notMatch(explained.body, /its calls fail|forgotten calls/);
+    t.notMatch(explained.body, /is down|forgotten calls/);
     await reset();
     t.same(await store.claimAll(2), [], 'a reset of the count does not end it');
   });

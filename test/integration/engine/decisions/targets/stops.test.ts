@@ -144,7 +144,7 @@ t.test('explain names the lane and the answer; while one other job tries, the ba
     strictly({
       state: 'ready',
       runnable: false,
-      waiting_on: [{ kind: 'stopped', name: 'api', partition_key: 'a', until: null, detail: /one job of the lane/ }],
+      waiting_on: [{ kind: 'stopped', name: 'api', partition_key: 'a', until: null, detail: /One more call checks/ }],
     }),
   );
   t.match(await read(`/v1/jobs/${jobs[1]}`), strictly({ state: 'ready', next_eligible_at: null }));

@@ -156,6 +156,7 @@ for (const [name, obstacle, expected] of [...rows, ...variants]) {
     const sentence = causeOf(obstacle, now).slice(0, -1);
     for (const text of [batch.cause, problem?.title])
       if (text != null) t.equal(text.slice(0, sentence.length), sentence);
+    if (wait) t.ok(wait.detail.startsWith(causeOf({ ...obstacle, until: null }, now)), 'explain has the same words');
     const ofWindow = limitCondition(obstacles, limit, now, { isOneWindow: true });
     const isOfLimit = obstacle.kind === 'upstream' || obstacle.kind === 'limit' || obstacle.is === 'restored';
     if (isOfLimit && batch.state !== 'processing') t.strictSame(ofWindow, batch);

@@ -13,8 +13,6 @@ const PARTS = {
   RuleInput: 'UpstreamDefinitionInput.rules.items',
   PackInput: 'UpstreamDefinitionInput.packs.items',
   LookupInput: 'UpstreamDefinitionInput.lookups.items',
-  ReconcileMatch: 'Upstream.reconcile.oneOf.0.applied_when.items',
-  ReconcileMatchInput: 'UpstreamDefinitionInput.reconcile.oneOf.0.applied_when.items',
   CredentialsPatch: 'UpstreamPatchInput.credentials.anyOf.0',
   ItemCounts: 'BatchProgress.counts',
   ItemError: 'BatchItem.errors.items',

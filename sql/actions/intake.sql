@@ -74,7 +74,7 @@ begin
     'dependsOnAccounts', depends_on_accounts, 'limits', coalesce(v_limits, '[]'),
     'hasAccounts', v_group.has_accounts or p_upstream_json ->> 'accounts' is not null,
     'tenants', p_upstream_json -> 'tenants',
-    'packs', (fn.packing_of(p_upstream_json, p_queue_json ->> 'ordering' = 'fifo' is true)).entries);
+    'packs', fn.pack_entries(p_upstream_json, p_queue_json ->> 'ordering' = 'fifo' is true));
 end $$;
 
 -- The ones among these request keys that a batch of the tenant has. Index used: batches_request_key.

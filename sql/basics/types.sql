@@ -125,12 +125,6 @@ create type fn.wait as (
   needs_call_to_end boolean     -- it waits for a call in flight to end
 );
 
--- What an upstream says about bulk calls (packs.sql).
-create type fn.packing as (
-  entries jsonb,
-  reconciles boolean      -- after a lost response, a lookup asks for each job alone whether it took effect
-);
-
 -- A group that competes for slots and room in a fn.contest. Its weight is null if it could not be locked. A *target* is
 -- the upstream or account that a 429 or an outage makes wait.
 create type fn.contender as (
@@ -146,7 +140,7 @@ create type fn.contender as (
   has_targets boolean,    -- its lanes may belong to different targets (targets.sql)
   beat fn.beat,           -- null: it books only what its pace needs
   pace_mode text,         -- `auto` or `even`; null: no pace is in force at the upstream
-  packing fn.packing,     -- null: its jobs share no calls
+  pack_entries jsonb,     -- the upstream's `packs`; null: its jobs share no calls
   is_paced boolean,       -- all its lanes share the pace of the whole upstream
   stated_pace fn.stated_pace  -- of the whole upstream, if `is_paced`
 );
@@ -284,7 +278,7 @@ create type fn.allowance as (
   bookings int,           -- how many of the jobs have a slot, and so may start later
   lanes int,              -- how many lanes share these jobs
   lead float8,            -- how much more the next lane has had, in virtual time; null: there is no next lane
-  packing fn.packing, fills_packs boolean, pack_bytes bigint,
+  pack_entries jsonb, fills_packs boolean, pack_bytes bigint,
   tickets uuid[]          -- in a lane of tickets: those that this claim may take; null: it is a lane of jobs
 );
 

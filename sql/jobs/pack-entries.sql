@@ -2,12 +2,9 @@
 -- an *entry* in the list `packs` of its upstream, and the array in its body must have exactly one *element*, as in
 -- {"records": [{"id": 7}]}. sql/claim/7-take/packs.sql forms the packs.
 
--- An upstream's settings for packs. null: it has none, or the queue is FIFO.
-create function fn.packing_of(p_upstream jsonb, p_is_fifo boolean) returns fn.packing language sql immutable as $$
-  select case when p_upstream ? 'packs' and not p_is_fifo then row(
-    p_upstream -> 'packs',  -- entries
-    p_upstream ->> 'idempotency_header' is null and p_upstream ->> 'reconcile' is not null  -- reconciles
-  )::fn.packing end
+-- An upstream's entries. null: it has none, or the queue is FIFO.
+create function fn.pack_entries(p_upstream jsonb, p_is_fifo boolean) returns jsonb language sql immutable as $$
+  select case when not p_is_fifo then p_upstream -> 'packs' end
 $$;
 
 -- As `matchPath`: only * is a wildcard, within one segment.
@@ -77,5 +74,5 @@ end $$;
 -- The entries of `packs` that apply to one queue at one upstream (g). null: there are none.
 create function fn.pack_entries_of(g sluice.lane_groups) returns jsonb language plpgsql stable as $$
 begin
-  return (select (fn.packing_of(u.definition, g.fifo)).entries from sluice.upstreams u where u.name = g.upstream);
+  return (select fn.pack_entries(u.definition, g.fifo) from sluice.upstreams u where u.name = g.upstream);
 end $$;

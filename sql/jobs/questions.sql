@@ -20,8 +20,7 @@ begin
   select e.job_id, e.epoch, e.admitted_at,
          case when e.rides is null then e.sent_at end,  -- only a pack's leader has sent something
          e.ended_at, o.status, o.verdict, case when o.concludes is null then o.error end,
-         -- A question costs 1 in the rate limits if `asks_first` has announced it.
-         (select 1 from sluice.jobs x where x.id = e.job_id and x.asks_first) as cost,  -- null: that of the job's call
+         1 as cost,  -- in the rate limits
          answer.*
     from unnest(p_outcomes) o
     join unnest(p_ended) e on (e.job_id, e.epoch) = (o.job_id, o.epoch)

@@ -9,31 +9,23 @@
 --   live     a request whose caller waits at Sluice's gateway
 
 -- PostgreSQL inlines this function, so the first call of a job reads no table. A corrected job that `replaces` another
--- may first search for the record of that job. It has made no call then, but has `p_first_sent`.
-create function fn.step_of(
-  p_job uuid, p_rank int, p_probes_path boolean, p_pack uuid, p_calls int, p_first_sent timestamptz,
-  p_outcome_unknown boolean
-) returns text language sql stable as $$
+-- may first search for the record of that job. It has made no call then, but has `p_sent`.
+create function fn.step_of(p_job uuid, p_rank int, p_probes_path boolean, p_pack uuid, p_calls int, p_sent timestamptz)
+returns text language sql stable as $$
   select coalesce(
     case when p_rank = fn.ticket_rank() then 'live'
          when p_probes_path then 'probe'
-         when p_calls > 0 or p_first_sent is not null
-         then fn.question_of(p_job, p_pack is not null, p_outcome_unknown) end,
+         when p_calls > 0 or p_sent is not null then fn.question_of(p_job, p_pack is not null) end,
     case when p_pack is null then 'call' else 'pack' end)
 $$;
 
--- What a job must ask instead of making its call: `poll`, `lookup` or null. `asks_first` says that a lookup is due. An
--- upstream with `reconcile` gets a lookup after each unknown outcome, even if a repeat would be safe.
-create function fn.question_of(p_job uuid, p_is_packed boolean, p_outcome_unknown boolean) returns text
-language plpgsql stable as $$
+-- What a job must ask instead of making its call: `poll`, `lookup` or null. `asks_first` says that a lookup is due.
+create function fn.question_of(p_job uuid, p_is_packed boolean) returns text language plpgsql stable as $$
 begin
   return (
     select case
       when j.operation is not null then 'poll'
       when p_is_packed then null  -- a lookup is for one job alone
       when j.asks_first then 'lookup'
-      when p_outcome_unknown and not fn.is_callback(j.key_source, j.idempotency_key)
-       and (select jsonb_typeof(u.definition -> 'reconcile') = 'object'
-              from sluice.upstreams u where u.name = j.upstream collate "C") then 'lookup'
     end from sluice.jobs j where j.id = p_job);
 end $$;

@@ -28,8 +28,7 @@ begin
              fn.own_doubt(j.id, s.outcome_unknown) is not null or j.inherited_doubt_at is not null as in_doubt,
              a.status is not distinct from 409 and fn.waits_at_conflict(j.id) as waits,
              fn.risky_status(j, a.status) as repeats, j.method, j.tenant,
-             fn.question_of(j.id, j.sealed_pack is not null, s.outcome_unknown)
-               is not distinct from 'lookup' as looks_up
+             fn.question_of(j.id, j.sealed_pack is not null) is not distinct from 'lookup' as looks_up
         from unnest(p_jobs) u (id)
        cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
         left join lateral fn.failing_state(j.id, j.lane_id, j.rank, j.seq) s on true

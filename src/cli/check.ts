@@ -105,19 +105,13 @@ export function describeKeyLife(written: unknown): string[] {
 
 /** What happens to a create whose response is lost, where `lookups` could do better. */
 export function describeDoubts(written: unknown): string[] {
-  const {
-    idempotency_header,
-    on_unknown,
-    resend_paths,
-    reconcile,
-    lookups = [],
-  } = soundFields(upstreamSchema, written);
+  const { idempotency_header, on_unknown, resend_paths, lookups = [] } = soundFields(upstreamSchema, written);
   const notes = lookups
     .filter(({ absent_after_s }) => absent_after_s === undefined)
     .map(
       ({ method, path }) => `holds ${method} ${path} if its lookup finds no record, because it has no absent_after_s`,
     );
-  if (idempotency_header !== null || reconcile || lookups.length > 0 || on_unknown === 'resend') return notes;
+  if (idempotency_header !== null || lookups.length > 0 || on_unknown === 'resend') return notes;
   const exception = resend_paths !== undefined && on_unknown !== 'hold' ? ', except at its resend_paths' : '';
   return [
     `holds a POST whose response is lost for a person${exception}. To let Sluice search for its record instead, add "lookups"`,

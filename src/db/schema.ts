@@ -63,7 +63,7 @@ const inPack = () => ({
   rides: boolean('rides'),
 });
 
-/** Consecutive reconcile calls without a clear result. A manual retry resets it. */
+/** Consecutive lookups without a clear result. A manual retry resets it. */
 const reconcileFailures = () => integer('reconcile_failures').notNull().default(0);
 
 /** When its first failed call began, or that of a job that it has superseded; null: none has failed. A manual retry resets it. */

@@ -101,12 +101,12 @@ language sql stable as $$
 $$;
 
 -- How many extra jobs a visit may *prefetch*. They wait in the worker for a slot of their group, so the group must have
--- a slot. Calls that are evenly spaced or counted in flight must not wait there. Jobs for bulk calls (`packing`) stay
+-- a slot. Calls that are evenly spaced or counted in flight must not wait there. Jobs for bulk calls stay
 -- in the database, where more jobs can join them.
 create function fn.visit_prefetch(c fn.claim_state, m fn.contender, f fn.flow, p_starts int) returns int
 language sql stable as $$
   select case when f.is_live or m.tracks_in_flight or m.is_paced or p_starts + fn.count_of(c.used, f.group_id) = 0
-                or (m.packing).entries is not null
+                or m.pack_entries is not null
               then 0
               else fn.count_of(c.prefetch, f.group_id) end
 $$;
@@ -121,7 +121,7 @@ begin
   if p_result.picks <> '{}' then
     p_claim.leases := p_claim.leases || fn.lease(
       p_claim.worker_id, p_claim.claim_id, p_flow.group_id,
-      case when (m.packing).entries is null then p_result.picks else fn.with_packed_jobs(p_result.picks) end,
+      case when m.pack_entries is null then p_result.picks else fn.with_packed_jobs(p_result.picks) end,
       p_result.tracks_in_flight, nullif(p_starts, cardinality(p_result.picks)), p_now);
     p_claim.has_prefetched := p_claim.has_prefetched or cardinality(p_result.picks) > p_starts;
     p_claim.upstreams := array_remove(p_claim.upstreams, g.upstream::text) || g.upstream::text;

@@ -18,7 +18,7 @@
 --   ../next-calls.sql            another worker has opened connections for these jobs, so this worker leaves them
 --   slow-lanes.sql               slow calls or large responses limit a lane's share of the worker (`shares`)
 --   ../7-take/other-tickets.sql  a *live* flow has no jobs, but calls that wait at the gateway (*tickets*)
---   ../7-take/packs.sql          several jobs share one bulk call (`packing`, `fills_packs`, `pack_bytes`)
+--   ../7-take/packs.sql          several jobs share one bulk call (`pack_entries`, `fills_packs`, `pack_bytes`)
 create function fn.serve_flow(
   p_member fn.contender, p_flow fn.flow, p_windows fn.locked_window[], p_jobs int, p_slots int, p_claim fn.claim_state,
   p_now_us bigint
@@ -57,7 +57,7 @@ begin
   if p_flow.is_live then  -- exceptions: live calls and packs
     allowance.tickets := case when p_claim.live_slots > 0 then p_claim.tickets else '{}' end;
   else
-    allowance.packing := p_member.packing;
+    allowance.pack_entries := p_member.pack_entries;
   end if;
   allowance.fills_packs := p_claim.fills_packs;
   allowance.pack_bytes := p_claim.pack_bytes;

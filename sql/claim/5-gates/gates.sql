@@ -30,7 +30,7 @@ begin
   end loop;
   -- Read again under the locks, because a change may have been committed before they were taken.
   select y as lane_group, q.definition as queue, fn.is_paused(u.definition) as is_paused,
-         fn.pace_mode(u) as pace_mode, fn.packing_of(u.definition, y.fifo) as packing,
+         fn.pace_mode(u) as pace_mode, fn.pack_entries(u.definition, y.fifo) as pack_entries,
          (select t.name from sluice.targets t where t.name = any (y.upstream || y.shared_limits || y.partition_limits)
            limit 1) is not null as has_target_rows,
          (select a.upstream from sluice.accounts a where a.upstream = y.upstream and a.base_url is not null
@@ -46,7 +46,7 @@ begin
   v_group := v_found.lane_group;
   v_member.lane_group := v_group;
   v_member.weight := fn.weight_of(v_found.queue);
-  v_member.packing := v_found.packing;
+  v_member.pack_entries := v_found.pack_entries;
   v_member.has_hosts := v_found.has_hosts;
   v_member.has_targets := v_found.has_hosts or v_group.partition_limits <> '{}';
   -- The group's gate: a pause, or else the waits in the table `targets`. A *target* is the upstream or account that a

@@ -26,14 +26,14 @@ declare
 begin
   select * into leader from sluice.jobs j where j.id = p_job.job_id;
   -- There is no pack without an entry, or if the next call is only a GET that tests the API (`probe_path`).
-  v_entry := fn.pack_entry_of(leader, (p_allowance.packing).entries);
+  v_entry := fn.pack_entry_of(leader, p_allowance.pack_entries);
   if v_entry is null or (p_gate.choice).payload = 'probe_path' then return pack; end if;
   -- The job was already sent in a pack, and its next request polls for the result.
   if leader.operation ->> 'pack' is not null then return fn.join_poll(pack, leader, v_entry); end if;
   if leader.asks_first then return pack; end if;  -- its next request asks the API what became of this job alone
   v_element := fn.pack_element_of(leader.body, fn.path_of_pointer(v_entry ->> 'items'), fn.key_path_of(v_entry));
   if v_element.bytes is null  -- the body has no element that can join a pack
-     or (select fn.must_go_alone(r, p_allowance.packing) from sluice.ready_jobs r where r.ctid = p_job.at) then
+     or (select fn.must_go_alone(r) from sluice.ready_jobs r where r.ctid = p_job.at) then
     return pack;
   end if;
   pack.id := gen_random_uuid();
@@ -74,12 +74,9 @@ create function fn.is_long_claim() returns boolean language sql as $$
   select clock_timestamp() - statement_timestamp() > interval '25 milliseconds'
 $$;
 
--- A job must go alone in two cases:
--- - Its last call has an unknown outcome, and Sluice must first ask the API whether it took effect (`reconciles`).
--- - The API may know the job's own idempotency key from an earlier call. A pack would not send that key.
-create function fn.must_go_alone(r sluice.ready_jobs, p fn.packing) returns boolean language sql stable as $$
-  select r.outcome_unknown and p.reconciles
-      or r.first_sent_at is not null and fn.has_own_effect(r.job_id, r.first_sent_at)
+-- Whether the API may know the job's own idempotency key from an earlier call. A pack would not send that key.
+create function fn.must_go_alone(r sluice.ready_jobs) returns boolean language sql stable as $$
+  select r.first_sent_at is not null and fn.has_own_effect(r.job_id, r.first_sent_at)
 $$;
 
 -- Adds the next ready jobs that can share the call of this leader, and locks them. Of the price, it sets only the
@@ -127,7 +124,7 @@ begin
                                  leader.payload_version, leader.pack_cap, leader.headers::jsonb)
        -- Leave out jobs of an unchangeable pack, bodies that are not JSON, callbacks, and jobs that must go alone.
        and j.sealed_pack is null and not j.body_is_text and not fn.is_callback(j.key_source, j.idempotency_key)
-       and not j.asks_first and not fn.must_go_alone(r, p_allowance.packing)
+       and not j.asks_first and not fn.must_go_alone(r)
      order by r.rank, r.seq
        for update of r skip locked
   loop

@@ -10,8 +10,8 @@
 
 -- The entry. p_search has the next jobs that a claim could lease, and this keeps a sealed job apart from the others. Of
 -- X, Y, A and Z, only X and Y stay. If A comes first, the result is one job (a *candidate*) that stands for A, B and C,
--- or none if the pack cannot go. p_packing has the upstream's bulk endpoints, and p_windows the rate limits' counters.
-create function fn.up_to_seal(p_search fn.search, p_packing fn.packing, p_windows fn.locked_window[], p_now timestamptz)
+-- or none if the pack cannot go. p_entries has the upstream's bulk endpoints, and p_windows the rate limits' counters.
+create function fn.up_to_seal(p_search fn.search, p_entries jsonb, p_windows fn.locked_window[], p_now timestamptz)
 returns fn.search language plpgsql as $$
 declare
   job fn.candidate := p_search.jobs[1];
@@ -21,7 +21,7 @@ begin
   p_search.has_all := false;  -- more jobs wait than the result has
   p_search.jobs := p_search.jobs[:nth - 1];
   if nth > 1 then return p_search; end if;
-  p_search.sealed := fn.gather_pack(job, p_packing, p_windows, p_now);
+  p_search.sealed := fn.gather_pack(job, p_entries, p_windows, p_now);
   if (p_search.sealed).id is null then return p_search; end if;
   -- The candidate now points to the row of the pack's first job, and has the costs, bytes and earliest expiry of the
   -- whole pack. It keeps the position (rank and seq) of the job that was found.
@@ -39,12 +39,12 @@ end $$;
 -- has the rows of all its jobs, even the first, which the caller takes out.
 -- null: the pack cannot go. Its jobs then wait for 500 ms, or have lost their seal.
 create function fn.gather_pack(
-  p_job fn.candidate, p_packing fn.packing, p_windows fn.locked_window[], p_now timestamptz
+  p_job fn.candidate, p_entries jsonb, p_windows fn.locked_window[], p_now timestamptz
 ) returns fn.pack language plpgsql as $$
 declare
   stored sluice.packs := (select p from sluice.packs p where p.id = p_job.sealed_pack);
   -- Today's definition of the bulk endpoint: an entry of the upstream's `packs`.
-  v_entry jsonb := (select fn.pack_entry_of(j, p_packing.entries) from sluice.jobs j where j.id = p_job.job_id);
+  v_entry jsonb := (select fn.pack_entry_of(j, p_entries) from sluice.jobs j where j.id = p_job.job_id);
   members uuid[] := array(
     select j.id from sluice.jobs j
      where j.id = any (stored.job_ids || p_job.job_id) and j.sealed_pack = p_job.sealed_pack);

@@ -45,7 +45,7 @@ begin
   -- A bulk call whose response was lost must be repeated with exactly the same jobs, which are *sealed*. If the search
   -- has met such a job, sealed-packs.sql gathers the others, or decides what happens if it cannot.
   if search.has_seal and p_choice.payload <> 'probe_path' then
-    search := fn.up_to_seal(search, p_allowance.packing, p_room.windows, p_now);
+    search := fn.up_to_seal(search, p_allowance.pack_entries, p_room.windows, p_now);
   end if;
   return search;
 end $$;

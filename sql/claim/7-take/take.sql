@@ -70,7 +70,7 @@ begin
     exit when fits is not true;
 
     -- Only at a bulk endpoint: the job takes others along (a *pack*), and the whole call is priced.
-    if (p_allowance.packing).entries is not null then
+    if p_allowance.pack_entries is not null then
       pack := coalesce(
         search.sealed, fn.form_pack(job, price, p_gate, p_allowance, room, taken, room.booking, p_now_us));
       pack := fn.ending_long_claim(pack, p_allowance);

@@ -21,8 +21,7 @@ begin
     returning x.*, pick.permit_ms, pick.charges, pick.settle_from, pick.starts_at, pick.nth,
               pick.write_gap_ms, pick.pack, pick.pack_id, pick.pack_size, pick.rides,
               p_tracks and pick.rides is null as counted,
-              fn.step_of(x.job_id, x.rank, pick.probes_path, pick.pack_id, x.calls, x.first_sent_at,
-                         x.outcome_unknown) as step),
+              fn.step_of(x.job_id, x.rank, pick.probes_path, pick.pack_id, x.calls, x.first_sent_at) as step),
   leased as (
     insert into sluice.running_jobs (
       job_id, lane_id, group_id, rank, seq, cost, expires_at, eligible_at, worker_id, admitted_at, charged, counted,
@@ -71,7 +70,6 @@ create function fn.leased_jobs(p_leases fn.leased[], p_slots jsonb) returns seto
                      then fn.last_call(x.job_id, j.key_age_from, start.at) end as "lastCall",
                 case when x.calls > 0 and own.needs_calls
                      then fn.last_server_error(x.job_id, x.first_sent_at, start.at) end as "lastServerError",
-                j.asks_first as "asksFirst",
                 case when j.operation is not null
                      then (select fn.claimed_operation(y, start.at) from sluice.jobs y where y.id = j.id)
                 end as operation,

@@ -12,24 +12,15 @@ const ambiguousStatuses = [500, 502, ...gatewayTimeouts];
 
 export function repeatWarnings(definition: unknown): Issue[] {
   const upstream = soundFields(upstreamSchema, definition);
-  return [
-    ...(upstream.reconcile ? [reconcileWarning(upstream)] : []),
-    ...(upstream.idempotency_header === null ? keylessWarnings(upstream) : []),
-  ];
+  return upstream.idempotency_header === null ? keylessWarnings(upstream) : [];
 }
 
-function reconcileWarning({ lookups = [] }: Partial<Upstream>): Issue {
-  const calls = `every call of the upstream${lookups.length > 0 ? ' that has no lookup' : ''}`;
-  const message = `"reconcile" judges ${calls} by one search. A call for another kind of record can then take effect twice. Use "lookups" instead`;
-  return { pointer: '/reconcile', code: 'one_search', message };
-}
-
-function keylessWarnings({ on_unknown, reconcile, retry_statuses, rules = [] }: Partial<Upstream>): Issue[] {
+function keylessWarnings({ on_unknown, retry_statuses, rules = [] }: Partial<Upstream>): Issue[] {
   const code = 'unsafe_repeat';
   if (on_unknown === 'resend') {
     const message =
       '"on_unknown": "resend" repeats a POST whose response is lost, so it can take effect twice. If that does harm, set on_unknown to null, list the paths that create nothing in "resend_paths", and add "lookups" to search for a record first';
-    return reconcile ? [] : [{ pointer: '/on_unknown', code, message }];
+    return [{ pointer: '/on_unknown', code, message }];
   }
   const warn = (pointer: string, subject: string, statuses: readonly number[]): Issue[] => {
     const message = `a POST can take effect twice, because ${subject} repeats it after a ${statuses.join(' or ')}, which can come after the API has done the work. Remove that status, unless the API documents that it has applied nothing`;

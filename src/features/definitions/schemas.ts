@@ -179,7 +179,7 @@ export const storedSchemas = {
   upstreams: z
     .object({
       name: definitionName,
-      ...upstreamSchema.shape,
+      ...upstreamSchema.omit({ reconcile: true }).shape,
       key_ttl_s: upstreamSchema.shape.key_ttl_s
         .unwrap()
         .optional()
@@ -233,7 +233,6 @@ export const storedSchemas = {
           rules: [],
           on_unknown: null,
           outage: { failures: 10, within_s: 30, max_s: 86_400 },
-          reconcile: null,
           pace: 'auto',
           rate_headers: 'off',
           answers: { keep: 'full', max_bytes: 4_194_304, headers: [] },

@@ -35,7 +35,7 @@ export function judgeRoute(app: FastifyInstance, deps: JobDependencies): void {
         operationId: 'judgeBatch',
         summary: 'Apply the present rules to the answers of a batch',
         description:
-          'Judges the last response of each job behind the items of the batch again, and makes no call. Jobs of duplicates are included. A succeeded job that a rule now refuses fails; it is held instead if it is a POST or PATCH, or if the rule says `hold`. A failed or held job whose response now counts as a success succeeds. A job stays as it is if it is dismissed, if a receipt or a reconcile call ended it, or if a rule needs a part of the response that is not stored. If the request breaks off, repeat it.',
+          'Judges the last response of each job behind the items of the batch again, and makes no call. Jobs of duplicates are included. A succeeded job that a rule now refuses fails; it is held instead if it is a POST or PATCH, or if the rule says `hold`. A failed or held job whose response now counts as a success succeeds. A job stays as it is if it is dismissed, if a receipt or a lookup ended it, or if a rule needs a part of the response that is not stored. If the request breaks off, repeat it.',
         tags: ['batches'],
         params: batchParameter,
         body: requestSchema,

@@ -27,7 +27,7 @@ export interface SentJob extends JobRequest, Omit<RepeatedCall, keyof JobRequest
 
 export interface Doubt extends Pick<SentJob, 'method' | 'seen' | 'mayLookUp' | 'operationEnded'> {
   /** What Sluice sends in place of the job's next call. */
-  readonly search: 'lookup' | 'reconcile call' | 'poll' | null;
+  readonly search: 'lookup' | 'poll' | null;
   readonly hasLookup: boolean;
   readonly risk: RepeatRisk | null;
   /** If the job has ended, a retry can apply it twice. The claim would only hold it for an expired key. */
@@ -40,14 +40,12 @@ export function findDoubt(job: SentJob, reason: string | null, upstream: Upstrea
     const { method, seen } = job;
     return { method, seen, search: 'poll', hasLookup: false, mayLookUp: false, risk: null, isRetryUnsafe: false };
   }
-  const asks = job.question !== null;
-  if (!asks && !job.outcomeUnknown && reason !== 'outcome_unknown') return null;
+  if (job.question === null && !job.outcomeUnknown && reason !== 'outcome_unknown') return null;
   const hasLookup = findLookup(job, upstream) !== null;
-  const search = hasLookup ? 'lookup' : upstream.reconcile && 'reconcile call';
   return {
     method: job.method,
     seen: job.seen,
-    search: asks && job.question !== 'poll' ? search : null,
+    search: job.question === 'lookup' && hasLookup ? 'lookup' : null,
     hasLookup,
     mayLookUp: job.mayLookUp,
     operationEnded: job.operationEnded,

@@ -33,7 +33,7 @@ export interface JobView extends Omit<StoredJob, 'headers' | 'maxAttempts'>, Ove
   /** null: the upstream has no `key_format`, or the job is erased. */
   readonly outboundKey: string | null;
   readonly attempts: readonly StoredAttempt[];
-  /** Reconcile calls, which asked for the outcome of an attempt. */
+  /** Lookups and polls, which asked for the outcome of an attempt. */
   readonly reconciliations: readonly StoredLookup[];
   /** The response that ended the job, from an attempt or from a receipt. */
   readonly response: Response | null;

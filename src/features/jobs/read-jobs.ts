@@ -1,5 +1,5 @@
 /**
- * Reads one job, its attempts and its reconcile calls. Uses primary keys and ordered_jobs_position. Callers read the job
+ * Reads one job, its attempts and its lookups. Uses primary keys and ordered_jobs_position. Callers read the job
  * before its attempts, so that an ended job never lacks the attempt that ended it.
  */
 

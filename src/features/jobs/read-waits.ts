@@ -15,7 +15,6 @@ import type { JobDefinitions } from '../../engine/io/definitions/stored-definiti
 import {
   hasUnknownOutcomeOfRows,
   jobRows,
-  outcomeUnknownOfRows,
   reasonOfRows,
   retryPollsOfRows,
   type StoredState,
@@ -88,7 +87,7 @@ async function readPosition(client: TransactionClient, tenant: string, jobId: st
 async function readSentJob(client: TransactionClient, jobId: string): Promise<SentJob> {
   const [job] = await client.query<SentJob>(
     `select job.method, job.path, job.body, job.body_is_text as "bodyIsText", job.supersede,
-            ${fn}.question_of(job.id, false, ${outcomeUnknownOfRows}) as question, ${retryPollsOfRows} as "retryPolls",
+            ${fn}.question_of(job.id, false) as question, ${retryPollsOfRows} as "retryPolls",
             (select a.accepted_status is not null from sluice.attempts a
               where a.job_id = job.id order by a.number desc limit 1) as "operationEnded",
             ${hasUnknownOutcomeOfRows} as "outcomeUnknown",

@@ -226,7 +226,7 @@ export const jobSchema = z
       .enum(['response', 'receipt', 'reconciled'])
       .nullable()
       .describe(
-        "The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit)",
+        "The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit)",
       ),
     suspect: suspectSchema
       .nullable()

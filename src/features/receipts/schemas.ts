@@ -22,7 +22,7 @@ export const receiptSchema = z
       .enum(['response', 'receipt', 'reconciled'])
       .nullable()
       .describe(
-        "The source of the outcome: the upstream's answer, a receipt from the receiver, or the response to a lookup or a reconcile call",
+        "The source of the outcome: the upstream's answer, a receipt from the receiver, or the response to a lookup",
       ),
     note: z.string().nullable().describe('What the receiver said with its evidence'),
     first_sent_at: instant.nullable().describe('First call that may have had an effect'),

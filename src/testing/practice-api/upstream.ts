@@ -279,8 +279,13 @@ export class Upstream {
   #lookUp({ method, path }: ArrivedRequest): Answer | undefined {
     const { lookupPath } = this.#options;
     if (lookupPath === undefined || method !== 'GET' || !path.startsWith(lookupPath)) return undefined;
-    const known = this.#stored.hasEverStored(decodeURIComponent(path.slice(lookupPath.length)));
-    return { status: known ? 200 : 404, effect: false, tells: true };
+    const key = decodeURIComponent(path.slice(lookupPath.length));
+    return {
+      status: this.#stored.hasEverStored(key) ? 200 : 404,
+      body: JSON.stringify({ key }),
+      effect: false,
+      tells: true,
+    };
   }
 
   /** Applies the effect, or finds the stored one, or refuses. */

@@ -28,10 +28,11 @@ t.test('every metric changes in a scripted run', async (t) => {
       { path: '/refuses/*', answer: { status: 401 } },
       { path: '/later/task', answer: { status: 200 } },
       { path: '/later/*', answer: { status: 202, headers: [['Location', '/later/task']] } },
+      { path: '/found/*', answer: { status: 200, body: '{"ref":"left"}' } },
       { path: '/slow/*', answer: { gate: 'slow' } },
     ],
   });
-  const definition = { timeout_ms: 120_000, reconcile: { path: '/{key}', applied_when: [200], absent_when: [404] } };
+  const definition = { timeout_ms: 120_000 };
   for (const name of ['api', 'hourly', 'busy', 'slow'])
     await client.putUpstream(name, `${upstream.url}/${name}`, definition);
   const submit = (name: string, count = 1) => client.submit(name, numberedItems(crypto.randomUUID(), count));
@@ -81,8 +82,9 @@ t.test('every metric changes in a scripted run', async (t) => {
   await submit('slow');
   await shows('worker_slots', 1);
   await shows('worker_slots_used', 1);
-  await client.putUpstream('left', upstream.url, definition);
-  await submit('left');
+  const lookups = [{ method: 'POST', path: '/left', key: '/ref', get: '/found/{key}' }];
+  await client.putUpstream('left', upstream.url, { ...definition, on_unknown: 'hold', lookups, retry: { base_ms: 1 } });
+  await client.submit('left', [{ idempotency_key: 'left', path: '/left', body: { ref: 'left' } }]);
   await shows('oldest_eligible_job_age_seconds{queue="default"}', 0.1, 120);
   // As if a wake-up were lost.
   await database.query(

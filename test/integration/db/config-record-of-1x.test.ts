@@ -19,8 +19,7 @@ interface Case {
 }
 
 const retry = (fields: object) => ({ retry: { ...storedBy1x().retry, ...fields } });
-const reconcile = (absent_when: number[]) => ({ reconcile: { path: '/a/{key}', applied_when: [200], absent_when } });
-const search = { reconcile: { path: '/a/{key}' } };
+const search = { reconcile: { path: '/a/{key}', applied_when: [200], absent_when: [404] } };
 const token = { headers: { 'x-key': 'patched' } };
 const keyed = { idempotency_header: 'Idempotency-Key' };
 const faulty = { idempotency_header: 'none', gateway: true, headers: { 'x-key': '$API_KEY' } };
@@ -28,22 +27,21 @@ const faulty = { idempotency_header: 'none', gateway: true, headers: { 'x-key': 
 /** The tenant `acme` has used each upstream, so the migration lists it where `tenants` is missing. */
 const cases: Record<string, Case> = {
   'new-defaults': {
-    agreed: reconcile([404]),
-    file: search,
-    expected: { ...retry({ for_s: null }), ...reconcile([]), tenants: ['default', 'acme'] },
+    agreed: search,
+    file: {},
+    expected: { ...retry({ for_s: null }), tenants: ['default', 'acme'] },
   },
   'stated-old-defaults': {
-    agreed: reconcile([404]),
-    file: { ...reconcile([404]), retry: { for_s: 0 }, accounts: 'optional' },
-    expected: { ...retry({ for_s: 0 }), ...reconcile([404]), accounts: 'optional' },
+    agreed: search,
+    file: { retry: { for_s: 0 }, accounts: 'optional' },
+    expected: { ...retry({ for_s: 0 }), accounts: 'optional' },
   },
   'values-of-api': {
-    agreed: reconcile([404]),
-    stored: { ...retry({ for_s: 600 }), ...reconcile([410]), timeout_ms: 7, key_format: 'uuid', accounts: 'required' },
-    file: { ...search, timeout_ms: 15_000, key_format: null, accounts: 'optional' },
+    agreed: search,
+    stored: { ...retry({ for_s: 600 }), timeout_ms: 7, key_format: 'uuid', accounts: 'required' },
+    file: { timeout_ms: 15_000, key_format: null, accounts: 'optional' },
     expected: {
       ...retry({ for_s: 600 }),
-      ...reconcile([410]),
       timeout_ms: 7,
       key_format: 'uuid',
       accounts: 'required',
@@ -51,10 +49,10 @@ const cases: Record<string, Case> = {
     differs: true,
   },
   'turned-off': {
-    agreed: reconcile([404]),
+    agreed: search,
     stored: { outage: null },
-    file: { ...search, outage: { probe_path: null } },
-    expected: { reconcile: null, outage: null },
+    file: { outage: { probe_path: null } },
+    expected: { outage: null },
     differs: true,
   },
   'unapplied-edits': {
@@ -142,7 +140,7 @@ t.test(
 t.test('only a higher revision brings the new defaults, and no fault of an applied entry refuses it', async (t) => {
   const { start, stored, upstreams } = await setup(t);
   await start({ upstreams, revision: 0 });
-  t.hasStrict(await stored('upstreams', 'new-defaults'), { ...retry({ for_s: 0 }), ...reconcile([404]) });
+  t.hasStrict(await stored('upstreams', 'new-defaults'), { ...retry({ for_s: 0 }) });
   await start({ upstreams, revision: 1 });
   const { expected } = cases['new-defaults']!;
   t.strictSame(picked(await stored('upstreams', 'new-defaults'), expected), expected);

@@ -1,14 +1,13 @@
-/** An upstream that 1.x has stored keeps the old defaults of `retry.for_s` and `absent_when`. */
+/** An upstream that 1.x has stored keeps the old default of `retry.for_s`. */
 import t from 'tap';
 import { getDefinition } from '../../../src/features/definitions/manage-definitions.ts';
 import { definitionDependencies } from '../../support/definitions.ts';
 import { storedBy1x, upgradedFrom1x } from '../../support/releases/database-of-1x.ts';
 
 const { retry } = storedBy1x();
-const reconcile = { path: '/find?key={key}', applied_when: [200], absent_when: [404] };
 const cases = {
-  usual: [{ reconcile }, 0],
-  patient: [{ reconcile, retry: { ...retry, for_s: 3_600 } }, 3_600],
+  usual: [{}, 0],
+  patient: [{ retry: { ...retry, for_s: 3_600 } }, 3_600],
 } as const;
 
 t.test('the jobs of a stored upstream are tried for as long as before', async (t) => {
@@ -19,7 +18,7 @@ t.test('the jobs of a stored upstream are tried for as long as before', async (t
   });
   for (const [name, [, for_s]] of Object.entries(cases)) {
     const { definition } = await getDefinition(definitionDependencies(database), 'upstreams', name);
-    t.strictSame([definition.retry, definition.reconcile], [{ ...retry, for_s }, reconcile], name);
+    t.strictSame(definition.retry, { ...retry, for_s }, name);
     const rows = await database.query('select retry_for_s from sluice.upstreams where name = $1', [name]);
     t.strictSame(rows, [{ retry_for_s: for_s }], name);
   }

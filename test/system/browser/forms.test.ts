@@ -268,9 +268,8 @@ t.test('a wrong name of a tenant gets its rule in words', async (t) => {
 t.test('an edit keeps the credentials, the other fields and what others have changed meanwhile', async (t) => {
   const path = '/admin/upstreams/api';
   const rules = [{ body: { '/errors': { empty: false } }, then: 'throttle', retry_after_ms: '/wait' }];
-  const absent_when = [{ status: 200, body: { '': { empty: true } } }];
-  const reconcile = { path: '/search?q={key}', applied_when: [200], absent_when };
-  t.has(await ask('PUT', path, { ...(await ask('GET', path)), rules, reconcile }), { rules, reconcile });
+  const lookups = [{ method: 'POST', path: '/orders', key: '/ref', get: '/search?q={key}', list: '' }];
+  t.has(await ask('PUT', path, { ...(await ask('GET', path)), rules, lookups }), { rules, lookups });
   await page.goto(`${url}/#/upstreams/api?edit`);
   await field('Time limit of a call, in milliseconds').fill('9000');
   await page.getByText('More settings').click();
@@ -292,7 +291,7 @@ t.test('an edit keeps the credentials, the other fields and what others have cha
   const retry = { ...(before.retry as object), max_attempts: 7 };
   // The pace of the earlier test calls ends by the clock, which can happen between the two reads.
   t.strictSame(after, { ...before, timeout_ms: 9000, retry, updated_at: after.updated_at, paces: after.paces });
-  t.strictSame([after.rules, after.reconcile], [rules, reconcile]);
+  t.strictSame([after.rules, after.lookups], [rules, lookups]);
 });
 
 t.test('a test call to a paused upstream is cancelled, and says why', async (t) => {

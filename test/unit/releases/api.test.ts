@@ -8,7 +8,7 @@ const document = readFileSync(new URL('../../../openapi/openapi.json', import.me
 
 /** Each has a row in the changelog. */
 const removed =
-  /^GET \/v1\/me .* \.features$|^\w+ \/admin\/upstreams.*\.fuse(\.statuses)?$|^GET \S+\/(failures|groups) .*\.retry(\.for_s)?$/;
+  /^GET \/v1\/me .* \.features$|^\w+ \/admin\/upstreams.*\.(fuse(\.statuses)?|reconcile\b.*)$|^GET \S+\/(failures|groups) .*\.retry(\.for_s)?$/;
 
 for (const release of releases) {
   t.test(`no operation, parameter or member of ${release} has disappeared`, async (t) => {

@@ -2130,7 +2130,7 @@ export interface JobSummary {
    * @format date-time
    */
   gives_up_at: string | null;
-  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
+  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
   evidence: "response" | "receipt" | "reconciled" | null;
   /** The job has succeeded, but its response looks like an error; else null */
   suspect: Suspect | null;
@@ -3560,7 +3560,7 @@ export interface Receipt {
   truncated: boolean;
   /** SHA-256 of the response bytes that were read, in hex */
   sha256: string | null;
-  /** The source of the outcome: the upstream's answer, a receipt from the receiver, or the response to a lookup or a reconcile call */
+  /** The source of the outcome: the upstream's answer, a receipt from the receiver, or the response to a lookup */
   evidence: "response" | "receipt" | "reconciled" | null;
   /** What the receiver said with its evidence */
   note: string | null;
@@ -3692,7 +3692,7 @@ export interface Result {
   ordering_key: string | null;
   /** A finished call of the job, or of a job that it replaces, may have taken effect, and nothing has decided it. A cancel, an expiry or a dismissal does not end the doubt */
   in_doubt: boolean;
-  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup or a reconcile call. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
+  /** The source of the outcome. `response`: the upstream's answer to the call, a success or one that failed the job at once; `receipt`: a receipt from the receiver; `reconciled`: the response to a lookup. null: it has not ended, or no answer decided it (a budget was spent, it was cancelled, it expired, its cost fits no limit) */
   evidence: "response" | "receipt" | "reconciled" | null;
   /**
    * When the request and the answers of the job were erased; null: they were not
@@ -4510,28 +4510,6 @@ export interface Upstream {
     absent_after_s?: number;
   }[];
   /**
-   * The older form of `lookups`, which judges every call that no lookup matches. If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job
-   * @default null
-   */
-  reconcile: {
-    /**
-     * Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that
-     * @pattern ^/
-     */
-    path: string;
-    /**
-     * Statuses, or conditions as in a rule, that mean the call took effect, so the job succeeds. A bare status does not match an empty JSON list
-     * @minItems 1
-     * @default [200]
-     */
-    applied_when: ReconcileMatch[];
-    /**
-     * Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. List only what proves that, because a search can lag. The conditions of both lists are tried before their bare statuses
-     * @default []
-     */
-    absent_when: ReconcileMatch[];
-  } | null;
-  /**
    * `auto`: if the API refuses calls for which the limits had room, Sluice spreads the calls evenly, at the highest rate that the API accepts. `even`: also spreads them from the first call on, at the rate of the tightest limit of a minute or less. With both, an API that becomes slow gets fewer calls at once. `off`: only limits and cooldowns apply
    * @default "auto"
    */
@@ -4856,27 +4834,10 @@ export interface UpstreamDefinitionInput {
    */
   lookups?: LookupInput[];
   /**
-   * The older form of `lookups`, which judges every call that no lookup matches. If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job
-   * @default null
+   * Has no effect, and must be null. Use `lookups`
+   * @deprecated
    */
-  reconcile?: {
-    /**
-     * Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that
-     * @pattern ^/
-     */
-    path: string;
-    /**
-     * Statuses, or conditions as in a rule, that mean the call took effect, so the job succeeds. A bare status does not match an empty JSON list
-     * @minItems 1
-     * @default [200]
-     */
-    applied_when?: ReconcileMatchInput[];
-    /**
-     * Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. List only what proves that, because a search can lag. The conditions of both lists are tried before their bare statuses
-     * @default []
-     */
-    absent_when?: ReconcileMatchInput[];
-  } | null;
+  reconcile?: null;
   /**
    * `auto`: if the API refuses calls for which the limits had room, Sluice spreads the calls evenly, at the highest rate that the API accepts. `even`: also spreads them from the first call on, at the rate of the tightest limit of a minute or less. With both, an API that becomes slow gets fewer calls at once. `off`: only limits and cooldowns apply
    * @default "auto"
@@ -5133,21 +5094,8 @@ export interface UpstreamPatchInput {
    * @maxItems 50
    */
   lookups?: LookupInput[] | null;
-  /** The older form of `lookups`, which judges every call that no lookup matches. If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job */
-  reconcile?: {
-    /**
-     * Sluice sends a GET to this path. `{key}` is the outbound key, percent-encoded, or the item's key if the request contains only that
-     * @pattern ^/
-     */
-    path?: string | null;
-    /**
-     * Statuses, or conditions as in a rule, that mean the call took effect, so the job succeeds. A bare status does not match an empty JSON list
-     * @minItems 1
-     */
-    applied_when?: ReconcileMatchInput[] | null;
-    /** Statuses, or conditions as in a rule, that mean the call had no effect, so the job is sent again. List only what proves that, because a search can lag. The conditions of both lists are tried before their bare statuses */
-    absent_when?: ReconcileMatchInput[] | null;
-  } | null;
+  /** Has no effect, and must be null. Use `lookups` */
+  reconcile?: null;
   /** `auto`: if the API refuses calls for which the limits had room, Sluice spreads the calls evenly, at the highest rate that the API accepts. `even`: also spreads them from the first call on, at the rate of the tightest limit of a minute or less. With both, an API that becomes slow gets fewer calls at once. `off`: only limits and cooldowns apply */
   pace?: "auto" | "even" | "off" | null;
   /** The rate-limit headers that are read from every response. They can close the upstream early */
@@ -5681,40 +5629,6 @@ type LookupInput = {
    */
   absent_after_s?: number;
 };
-
-type ReconcileMatch =
-  | number
-  | {
-      /** A status, a class such as `"5xx"`, or a list of them */
-      status?: (number | string) | (number | string)[];
-      /** Values by header name. `*` at the end of a value matches any remainder */
-      header?: Partial<Record<string, string>>;
-      /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-      body?: Partial<Record<string, ExpectedValue>>;
-      /**
-       * A text in the body, in the same letter case. The body need not be JSON
-       * @minLength 1
-       * @maxLength 1000
-       */
-      contains?: string;
-    };
-
-type ReconcileMatchInput =
-  | number
-  | {
-      /** A status, a class such as `"5xx"`, or a list of them */
-      status?: (number | string) | (number | string)[];
-      /** Values by header name. `*` at the end of a value matches any remainder */
-      header?: Partial<Record<string, string>>;
-      /** Values by JSON pointer, in which a segment `*` matches any member or index. The pointer `""` is the whole body. `*` at the end of a text matches any remainder */
-      body?: Partial<Record<string, ExpectedValueInput>>;
-      /**
-       * A text in the body, in the same letter case. The body need not be JSON
-       * @minLength 1
-       * @maxLength 1000
-       */
-      contains?: string;
-    };
 
 /** Merged into the stored credentials. A new `type` keeps only the members that it has too */
 type CredentialsPatch =

@@ -3,19 +3,15 @@
  * field does not hide the others. A message never repeats the value of a header or of `tls`.
  */
 
-import { isDeepStrictEqual } from 'node:util';
 import type { Issue } from '../../../system/errors.ts';
 import { jsonPointer } from '../../../system/json/schema-issues.ts';
 import { didYouMean } from '../../../system/near-name.ts';
 import { headerIssue, isConnectionHeader, secretPattern } from '../../../system/request/request-rules.ts';
 import { everyName } from '../../model/definitions/access-fields.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
-import type { Reconcile } from '../../model/definitions/reconcile.ts';
 import { type Listed, secretsIn } from '../credentials/fill-secrets.ts';
-import { asConditions, isBareStatus } from '../outcome/lookups/reconcile-verdict.ts';
 import { checkPath } from '../requests/check-item.ts';
 import { isPublicAddress } from '../requests/ip-address.ts';
-import { keyPlaceholder } from '../requests/outbound-key.ts';
 import { pemIssues, type Tls } from './pem-issues.ts';
 
 export interface CheckOptions {
@@ -29,7 +25,7 @@ export interface CheckOptions {
 
 /** The JSON pointer of each error is relative to the definition. */
 export function upstreamIssues(upstream: Partial<Upstream>, options: CheckOptions): Issue[] {
-  const { base_url, allow_private_addresses = false, idempotency_header = null, headers = {}, reconcile } = upstream;
+  const { base_url, allow_private_addresses = false, idempotency_header = null, headers = {} } = upstream;
   const userAdvice = `use a \${NAME} in the header "authorization" instead`;
   const issues = [
     ...(base_url === undefined ? [] : baseUrlIssues(base_url, allow_private_addresses, userAdvice)),
@@ -43,7 +39,6 @@ export function upstreamIssues(upstream: Partial<Upstream>, options: CheckOption
       ...secretIssues(`\${${name}}`, options).map((issue) => ({ ...issue, pointer: `/account_secrets/${at}` })),
     );
   }
-  if (reconcile != null) issues.push(...reconcileIssues(reconcile));
   for (const [at, { get }] of (upstream.lookups ?? []).entries()) {
     const issue = checkPath(get);
     if (issue !== null) issues.push({ pointer: `/lookups/${at}/get`, code: 'invalid', message: issue.message });
@@ -96,33 +91,6 @@ function tlsIssues(tls: Tls, options: CheckOptions): Issue[] {
   return issues;
 }
 
-/** `reconcile` describes the request that asks the API whether a call with a lost response has taken effect. */
-function reconcileIssues({ path, applied_when, absent_when }: Reconcile): Issue[] {
-  const issues: Issue[] = [];
-  const pathIssue = checkPath(path);
-  if (pathIssue !== null) issues.push({ pointer: '/reconcile/path', code: 'invalid', message: pathIssue.message });
-  else if (!path.includes(keyPlaceholder)) {
-    const message = `must have ${keyPlaceholder}, which stands for the key that is asked about`;
-    issues.push({ pointer: '/reconcile/path', code: 'invalid', message });
-  }
-  for (const [list, entries] of Object.entries({ applied_when, absent_when })) {
-    for (const [at, entry] of entries.map(asConditions).entries()) {
-      if (entry.status !== undefined || !isBareStatus(entry)) continue;
-      const message = 'must have a condition: status, header, body or contains';
-      issues.push({ pointer: `/reconcile/${list}/${at}`, code: 'invalid', message });
-    }
-  }
-  const both = absent_when.filter((entry) =>
-    applied_when.some((other) => isDeepStrictEqual(asConditions(entry), asConditions(other))),
-  );
-  if (both.length > 0) {
-    const listed = both.map((entry) => JSON.stringify(entry)).join(', ');
-    const message = `has ${listed}, which applied_when also has: an entry can be in only one of them`;
-    issues.push({ pointer: '/reconcile/absent_when', code: 'invalid', message });
-  }
-  return issues;
-}
-
 /** @param userAdvice where a user and a password belong, which depends on the owner of the URL */
 export function baseUrlIssues(baseUrl: string, allowPrivateAddresses: boolean, userAdvice: string): Issue[] {
   const pointer = '/base_url';
@@ -150,12 +118,10 @@ function isPrivateHost({ hostname }: URL): boolean {
   return isAddress && !isPublicAddress(hostname.replace(/^\[|\]$/g, ''));
 }
 
-function keyFormatIssues({ key_format, idempotency_header, reconcile }: Partial<Upstream>): Issue[] {
-  if (!key_format) return [];
-  const invalid = (message: string): Issue[] => [{ pointer: '/key_format', code: 'invalid', message }];
-  if (idempotency_header === null)
-    return invalid('needs an "idempotency_header". Name the header, or remove "key_format"');
-  return reconcile ? invalid('cannot be combined with "reconcile". Remove one of them') : [];
+function keyFormatIssues({ key_format, idempotency_header }: Partial<Upstream>): Issue[] {
+  if (!key_format || idempotency_header !== null) return [];
+  const message = 'needs an "idempotency_header". Name the header, or remove "key_format"';
+  return [{ pointer: '/key_format', code: 'invalid', message }];
 }
 
 function idempotencyHeaderIssues(name: string | null): Issue[] {

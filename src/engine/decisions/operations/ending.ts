@@ -61,7 +61,7 @@ export function decidePackEnding(
 
 function beforeCall(job: ClaimedJob): ClaimedJob {
   const { failingAgeMs, hadDoubt: outcomeUnknown = false } = job.operation!;
-  return { ...job, calls: job.calls - 1, failingAgeMs, outcomeUnknown, firstSentAgeMs: null, asksFirst: false };
+  return { ...job, calls: job.calls - 1, failingAgeMs, outcomeUnknown, firstSentAgeMs: null };
 }
 
 /** A bulk endpoint can succeed, and still refuse the record of a job that went alone. null: it has not. */

@@ -2,8 +2,6 @@
  * Tests a response against the conditions that a user has written, such as
  * `{"status": "4xx", "body": {"/error/code": "rate_*"}}`. That one matches any 4xx whose JSON has a code that begins
  * with `rate_`. A condition can also name a header, or a text that the body `contains`.
- *
- * An upstream's `rules` use these conditions, and so do `applied_when` and `absent_when` of its `reconcile`.
  */
 import { valuesAt } from '../../../system/json/json-pointer.ts';
 import type { BodyConditions, Conditions } from '../../model/definitions/conditions.ts';

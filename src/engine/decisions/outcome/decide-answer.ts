@@ -97,7 +97,7 @@ function throttled({ job, upstream, context, reading: { rule, retryAfter, status
   const areSpent = job.throttles >= upstream.retry.max_throttles;
   if (areSpent && !outlastsThrottle(job, upstream, status, throttle.delayMs ?? 0)) {
     next = { kind: 'done', state: 'failed', reason: 'throttled_too_long', evidence: null };
-  } else if (upstream.reconcile === null && keyMayBeForgotten(job, upstream, throttle.delayMs ?? 0)) {
+  } else if (keyMayBeForgotten(job, upstream, throttle.delayMs ?? 0)) {
     // After the pause, the API may no longer know the idempotency key, so a repeat could take effect twice.
     next = afterForgottenKey(job, upstream, throttle.delayMs ?? 0);
   } else if (areSpent && status !== 503) {
@@ -227,16 +227,13 @@ const firstProbeSeconds = 60;
  * Stops the job's lane. `probeSeconds`: when it tries one call again.
  * @param rule the index of the upstream's rule that has matched. null: a plain 401
  */
-export function stoppedBy({ rules }: Upstream, rule: number | null): Next {
+function stoppedBy({ rules }: Upstream, rule: number | null): Next {
   const probeSeconds = rule === null ? firstProbeSeconds : rules[rule]?.probe_s;
   return { kind: 'stopped', ...(probeSeconds !== undefined && { probeSeconds }) };
 }
 
 /** Whether a call may have had its effect although the response is an error, and must not simply be repeated. */
 function hidesEffect({ job, upstream, reading: { status, declared }, isOfGateway }: AnsweredCall): boolean {
-  // With `reconcile`, Sluice repeats a call only after a GET has found no effect of the earlier call. A 409 to the
-  // repeat suggests that the earlier call was still running at that time.
-  if (status === 409) return upstream.reconcile !== null && job.attemptsUsed > 0;
   // The upstream's definition says what this response means (`declared`), or a repeat is safe anyway.
   if (declared || !isNeverRepeated(job, upstream)) return false;
   // Some redirects are sent after the work is done.

@@ -34,10 +34,7 @@ export function retryOrEnd(
   if (givesUp(job, upstream, { spent: 1, nextInMs, mayHaveActed: effect !== 'none' })) return exhausted;
   // If this is the first call that the API may have handled, the lifetime of the idempotency key starts now.
   const withKeyAge = { ...job, firstSentAgeMs: job.firstSentAgeMs ?? (effect === 'in_doubt' ? 0 : null) };
-  // With `reconcile`, a GET checks for the effect before the next call, so a forgotten key does no harm.
-  if (upstream.reconcile === null && keyMayBeForgotten(withKeyAge, upstream, delayMs ?? 0)) {
-    return afterForgottenKey(job, upstream, nextInMs);
-  }
+  if (keyMayBeForgotten(withKeyAge, upstream, delayMs ?? 0)) return afterForgottenKey(job, upstream, nextInMs);
   const next = scheduleRepeat(withKeyAge, upstream, context, delayMs);
   return next.kind === 'scheduled' && attemptsSpent(job, upstream, 1) ? { ...next, isOvertime: true } : next;
 }
@@ -53,10 +50,9 @@ export function scheduleRepeat(
   delayMs: number | null,
 ): Next {
   if (delayMs === null) return laterOrNow(delayMs); // ready at once, with no delay to bound
-  // The call must come while the API still knows the idempotency key. That does not matter if a GET first checks
-  // whether the earlier call took effect. An upstream defines such a GET in `reconcile`, or for some paths in
-  // `lookups`.
-  const keyMs = upstream.reconcile === null && findLookup(job, upstream) === null ? keyLeftMs(job, upstream) : Infinity;
+  // The call must come while the API still knows the idempotency key. That does not matter if a lookup first checks
+  // whether the earlier call took effect.
+  const keyMs = findLookup(job, upstream) === null ? keyLeftMs(job, upstream) : Infinity;
   const next = {
     kind: 'scheduled',
     delayMs,

@@ -163,7 +163,7 @@ export function forMethod<U extends Upstream>(upstream: U, ofCall: string, ofReq
 export function withRules<U extends Upstream & RunSettings>(upstream: U, rules: readonly Rule[]): U {
   // Only for `sluice run --expect`: the upstream's own rules are gone, so their count is 0.
   const expectation = upstream.expectation && { ...upstream.expectation, ownRules: 0 };
-  return { ...upstream, rules, reconcile: null, expectation };
+  return { ...upstream, rules, expectation };
 }
 
 export function readsBody(rule: Rule): boolean {

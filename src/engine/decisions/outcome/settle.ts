@@ -109,7 +109,7 @@ export function lookFirst<S extends Settlement>(
  * failure except a 410 is retried. The receiver recognises repeats by `webhook-id`.
  */
 function decideCallback(job: SettledJob, upstream: Upstream, result: SettledCall, context: SettleContext): Settlement {
-  const receiver = { ...upstream, rules: [], success_statuses: null, reconcile: null };
+  const receiver = { ...upstream, rules: [], success_statuses: null };
   const settlement = decideCall(job, receiver, result, context);
   const { outcome, retryAfterMs } = settlement;
   const status = result.kind === 'answered' ? result.answer.status : null;
@@ -128,8 +128,7 @@ function decideCallback(job: SettledJob, upstream: Upstream, result: SettledCall
 export function refuseLateResend(job: SettledJob, upstream: Upstream): Settlement | null {
   if (!keyMayBeForgotten(job, upstream) || isCallback(job)) return null;
   const next = afterForgottenKey(job, upstream, 0);
-  // The upstream can define the search in `lookups`, or in the older `reconcile`.
-  const canAsk = upstream.reconcile !== null || (next === heldUnknown && findLookup(job, upstream) !== null);
+  const canAsk = next === heldUnknown && findLookup(job, upstream) !== null;
   return { ...spendNothing(job, null), ...(canAsk ? { asksFirst: true } : { next }) };
 }
 

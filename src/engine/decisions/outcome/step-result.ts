@@ -25,9 +25,6 @@ type Reception = 'answered' | 'refused' | 'failed';
 export interface LookupResult {
   /** `applied`: the earlier call had its effect. `absent`: it had none. `failed`, `held` and `unfinished` describe its record. */
   readonly verdict?: 'applied' | 'absent' | 'failed' | 'held' | 'unfinished' | 'throttled' | 'unclear';
-  /**
-   * Absent if the upstream's `reconcile` defines the search. That search affects other calls as an ordinary call does.
-   */
   readonly reception?: Reception;
   /**
    * A job is held for a person after too many lookups without a result. This lookup does not count towards that number.

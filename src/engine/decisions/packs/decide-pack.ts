@@ -141,7 +141,6 @@ function forPack(upstream: Upstream, { isRepeatable }: Pack): Upstream {
     ...upstream,
     answers: { ...upstream.answers, keep: 'full' },
     on_unknown: !isRepeatable && mayActTwice(upstream, { method: 'POST' }) ? 'hold' : upstream.on_unknown,
-    reconcile: upstream.idempotency_header === null ? upstream.reconcile : null,
     // A search for a record must match the job's own method, which `asOrdinaryJob` changes. So `decidePack` adds the
     // search afterwards.
     lookups: undefined,
@@ -251,7 +250,7 @@ function decideByWholeResponse(
   if (fate !== 'in_doubt') return { ...asSplit(usual, size, mayBeApplied), needsNoSeal: true };
   // The fate is `in_doubt`, as after a timeout. A repeatable job goes again, and splits instead of spending its last
   // attempt.
-  if (!pack.isRepeatable || hasOneCall || usual.next.kind === 'held' || usual.asksFirst) return usual;
+  if (!pack.isRepeatable || hasOneCall || usual.next.kind === 'held') return usual;
   // If an outage later gives this attempt back, the last attempt may never come. So a repeated call then splits too.
   if (!attemptsSpent(job, upstream, 1)) return { ...usual, splitsIfExcused: job.calls > 0 };
   const pause = laterOrNow(backoffMs(upstream.retry, job.attemptsUsed + 1, context.random01));

@@ -14,9 +14,6 @@ import type { ClaimedJob, KeySource } from '../../model/jobs/job.ts';
 
 export const derivedPrefix = 'sluice-';
 
-/** The outbound key replaces this text in the path of `reconcile`. */
-export const keyPlaceholder = '{key}';
-
 /**
  * The key before `key_format` applies. This is the job's key, unless it has unsafe characters or could equal a
  * derived key or the key of another tenant. In these cases, it is a hash of tenant and key. It changes only if a person

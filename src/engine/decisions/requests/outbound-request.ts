@@ -15,7 +15,7 @@ export interface OutboundRequest {
   readonly connectTimeoutMs: number;
   /** How much of the response's body is kept. */
   readonly keepBytes: number;
-  /** Rules, `reconcile` or `settle_from` read so many bytes of the body, also beyond `keepBytes`. */
+  /** Rules or `settle_from` read so many bytes of the body, also beyond `keepBytes`. */
   readonly ruleBytes?: number;
   readonly allowPrivateAddresses: boolean;
   /** PEM texts, with their secrets filled in; null: public authorities, and no client certificate. */

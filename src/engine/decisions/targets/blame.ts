@@ -133,8 +133,7 @@ export function refusalKindOf(row: SettleRow): RefusalKind | null {
 
 export function isSuccess(row: SettleRow): boolean {
   const question = questionOf(row);
-  if (question === null) return row.outcome === 'success';
-  return question.verdict === 'applied' || question.verdict === 'absent' || question.reception === 'answered';
+  return question === null ? row.outcome === 'success' : question.reception === 'answered';
 }
 
 /**

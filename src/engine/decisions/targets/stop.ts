@@ -21,7 +21,6 @@
  */
 
 import { messageOfRow } from '../outcome/settle-row.ts';
-import { questionOf } from '../outcome/step-result.ts';
 import { amend } from '../packs/job-rows.ts';
 import { isSuccess, refusalKindOf, surelyWorkedMs } from './blame.ts';
 import { excuse } from './outages/excuse.ts';
@@ -190,18 +189,14 @@ export function refuseLiveCall(token: Token, call: Call): void {
 /** The stop after a response that is no refusal. It usually ends if the response shows that the credentials work. */
 export function accept(stop: Stop | null, token: Token | null, call: Call): Stop | null {
   const { row, seq } = call;
-  // A `reconcile` request searches for the effect of a lost call. Even an unclear answer can show that the credentials
-  // work.
-  const isUnclear = questionOf(row)?.verdict === 'unclear';
   // A 5xx, a throttle or a timeout says nothing about the credentials.
   const isAccepted =
     isSuccess(row) ||
     (row.answeredWithoutThrottle &&
-      (row.outcome === 'rejected' || row.outcome === 'error' || isUnclear) &&
+      (row.outcome === 'rejected' || row.outcome === 'error') &&
       (row.status ?? 500) < 500 &&
       row.outage === null);
-  const isRecorded = row.outcome !== null || questionOf(row)?.verdict !== undefined;
-  const hasProbed = stop !== null && isProbe(stop, call) && isRecorded;
+  const hasProbed = stop !== null && isProbe(stop, call) && row.outcome !== null;
   // A probe that fails, with a 500 for example, costs its job no attempt.
   if (hasProbed && (!isAccepted || row.outcome === 'error')) excuse(call);
   if (hasProbed && !isAccepted) return postponeProbe(stop, call);

@@ -54,7 +54,7 @@ export const retryPollsOfRows = `
        then (select ${fn}.retry_polls(x, parked.reason) from sluice.jobs x where x.id = job.id) else false end`;
 
 /** `outcome_unknown`, by the same rows. */
-export const outcomeUnknownOfRows =
+const outcomeUnknownOfRows =
   'coalesce(done.outcome_unknown, running.outcome_unknown, parked.outcome_unknown, ready.outcome_unknown)';
 
 /**

@@ -12,7 +12,6 @@ import { costFromSchema } from './costs.ts';
 import { definitionName, maxPeriodSeconds, status } from './field-forms.ts';
 import { lookupsSchema } from './lookup.ts';
 import { packsSchema, pathPatternSchema } from './pack-entry.ts';
-import { reconcileSchema } from './reconcile.ts';
 import { retryPolicySchema } from './retry-policy.ts';
 import { rulesSchema } from './rule.ts';
 
@@ -98,6 +97,9 @@ export const headersSchema = z.record(headerName, z.string().max(8192)).default(
 /** The longest `base_url` that can be newly set. Few servers take a longer request line. */
 export const longestBaseUrl = 8192;
 export const baseUrlSchema = z.url({ protocol: /^https?$/, error: 'must be an http or https URL' });
+
+const insteadOfReconcile =
+  'is not supported. Describe each create in "lookups" instead, such as [{"method": "POST", "path": "/orders", "key": "/reference", "get": "/orders?reference={key}", "list": "/data"}]. Also remove "on_unknown": "resend", which repeats a call without a search. Sluice then holds a call in doubt that no lookup fits, unless its repeat is safe';
 
 export const upstreamSchema = z.strictObject({
   base_url: baseUrlSchema.meta({
@@ -211,12 +213,11 @@ export const upstreamSchema = z.strictObject({
     .describe(
       'If a create may have taken effect, Sluice searches for its record instead of holding the job, and at a retry. The first entry that matches applies',
     ),
-  reconcile: reconcileSchema
-    .nullable()
-    .default(null)
-    .describe(
-      'The older form of `lookups`, which judges every call that no lookup matches. If the response to a call was lost, Sluice asks the API whether the call took effect before it sends the call again. This spends no attempt. After an unclear answer, Sluice asks again with backoff, at most `retry.max_throttles` times in a row, and then holds the job',
-    ),
+  reconcile: z
+    .literal(null, insteadOfReconcile)
+    .overwrite(unlessUnused)
+    .optional()
+    .meta({ deprecated: true, description: 'Has no effect, and must be null. Use `lookups`' }),
   pace: z
     .enum(['auto', 'even', 'off'])
     .default('auto')

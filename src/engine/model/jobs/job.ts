@@ -63,8 +63,6 @@ export interface Ledger {
   readonly doubtAgeMs?: number | null;
   /** Lookups for its record in a row without a clear result. */
   readonly reconcileFailures: number;
-  /** The job must search for its record before it may call again. Without a lookup, it would be held for a person. */
-  readonly asksFirst?: boolean;
   readonly lastCall?: LastCall | null;
   readonly lastServerError?: LastServerError | null;
   /** The API is working on its last call, so a poll takes the place of the next one. */

@@ -70,18 +70,19 @@ t.test('a redrive holds the job too, and later items with its partition key use 
   t.match(own.calls, strictly({ length: 1, 0: { headers: { authorization: 'Bearer operator' } } }));
 });
 
-t.test('a job with an unknown outcome makes no reconcile call to the upstream', async (t) => {
+t.test('a job with an unknown outcome makes no lookup to the upstream', async (t) => {
   const own = await recordingServer(t);
   const shop = await recordingServer(t, ({ url }) => ({ status: url === '/shop' ? 500 : 503 }));
   const api = await useVault(t, own.url);
   await api.putApi({
     on_unknown: 'hold',
-    reconcile: { path: '/{key}' },
-    retry: { base_ms: 1, max_throttles: 1, for_s: 0 },
+    lookups: [{ method: 'POST', path: '/shop', key: '/ref', get: '/{key}' }],
+    retry: { base_ms: 1, cap_ms: 1, for_s: 0 },
+    outage: null,
   });
   await api.putAccount('shop', { base_url: shop.url });
   await api.work();
-  const [id] = (await api.add(['shop'])) as [string];
+  const [id] = (await api.add(['shop'], { body: { ref: 'a' } })) as [string];
   await api.reach('held', [id]);
   await api.send('POST', `/v1/jobs/${id}/cancel`);
   await api.send('DELETE', accountPath);

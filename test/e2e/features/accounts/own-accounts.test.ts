@@ -99,7 +99,7 @@ async function setup(t: Test) {
     rewrite_urls: false,
     routes: [{ path: '/routed', upstream: 'counted' }],
     packs: [{ method: 'POST', path: '/bulk', items: '', max_items: 10, repeatable: true, unlisted: 'success' }],
-    reconcile: { path: '/find?key={key}' },
+    lookups: [{ method: 'POST', path: '/lost', key: '/ref', get: '/find?key={key}' }],
     retry: { base_ms: 10, cap_ms: 10, for_s: 600 },
     outage: { failures: 2, probe_path: '/health' },
   });
@@ -151,7 +151,7 @@ t.test('no kind of call of an application’s account has anything of the operat
     t.strictSame([(await live(key)).status, (await live(key, '/routed')).status], [200, 200]);
     await jobs(key, { path: '/bulk', body: [1] }, { path: '/bulk', body: [2] }, { path: '/moved' });
   }
-  await jobs('a', { path: '/lost' });
+  await jobs('a', { path: '/lost', body: { ref: 'a' } });
   await jobs('a', { path: '/down', method: 'GET' }, { path: '/down', method: 'GET' });
   for (const call of [
     'one POST /token',

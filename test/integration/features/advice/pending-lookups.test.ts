@@ -23,7 +23,7 @@ t.test('the jobs of a lost pack that is repeated under its key get no advice for
   const s = await useAdvisedJobs(t, {
     packs: [entry],
     idempotency_header: 'Idempotency-Key',
-    reconcile: { path: '/find/{key}' },
+    lookups: [{ ...lookup, path: entry.path, key: `${entry.items}/0${entry.key}` }],
     retry,
   });
   await s.lose(...elements('ab'));

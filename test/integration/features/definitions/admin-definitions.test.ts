@@ -124,6 +124,22 @@ t.test('a definition with faults is a 422 that lists all of them', async (t) => 
   t.same(await version(), before, 'nothing has changed');
 });
 
+t.test('a reconcile object is refused with the form of a lookup, and null is dropped', async (t) => {
+  const { call } = await setup(t);
+  const path = '/admin/upstreams/mail';
+  for (const method of ['PUT', 'PATCH'] as const) {
+    const accepted = await call(method, path, { ...mail, reconcile: null });
+    t.strictSame([accepted.status < 300, 'reconcile' in accepted.body], [true, false], method);
+    const { status, body } = await call(method, path, { ...mail, reconcile: { path: '/{key}' } });
+    const [{ pointer, message }, other] = body.errors;
+    t.strictSame([status, pointer, other], [422, '/reconcile', undefined], method);
+    t.match(message, /remove "on_unknown": "resend".* holds a call in doubt that no lookup fits/);
+    const lookups = JSON.parse(/\[.*\]/.exec(message)![0]);
+    t.equal(lookups[0].absent_after_s, undefined);
+    t.equal((await call(method, path, { ...mail, lookups })).status, 200, 'the example is valid');
+  }
+});
+
 t.test('text that PostgreSQL cannot keep is a fault, never a 500', async (t) => {
   const { call } = await setup(t);
   for (const text of ['\u0000', '\ud800', '\udfff\ud800', '\u0001']) {
@@ -132,7 +148,7 @@ t.test('text that PostgreSQL cannot keep is a fault, never a 500', async (t) => 
       { ...mail, headers: { a: text } },
       { ...mail, headers: { [`a${text}`]: 'v' } },
       { ...mail, idempotency_header: text },
-      { ...mail, reconcile: { path: `/${text}` } },
+      { ...mail, lookups: [{ method: 'POST', path: '/a', key: '/ref', get: `/{key}${text}` }] },
       { ...mail, on_unknown: text },
       { ...mail, [text]: 1 },
     ]) {

@@ -57,7 +57,6 @@ const cases: Array<[kind: string, definition: object, warning?: RegExp, refusedA
   ['upstreams', { ...keyless, gateway: true }, /"rewrite_urls": true.*"rewrite_urls": false/, '/rewrite_urls'],
   ['upstreams', { ...keyless, gateway: true, rewrite_urls: false }],
   ['upstreams', { ...keyless, on_unknown: 'resend' }, /twice.*"lookups"/],
-  ['upstreams', { ...keyless, reconcile: { path: '/orders/{key}' } }, /every call.*"lookups"/],
   ['upstreams', { ...keyless, retry_statuses: [502, 503] }, /twice.*after a 502, /],
   ['upstreams', { ...keyless, retry_statuses: [503, 524] }, /twice.*after a 524, /],
   ['upstreams', { ...keyless, retry_statuses: [409, 503] }],

@@ -97,18 +97,23 @@ t.test('a running job: its worker can write nothing, and what it saw is kept wit
 });
 
 t.test('a worker that only asked about an earlier call has made no attempt', async (t) => {
-  for (const [definition, attempts] of [
-    [{ reconcile: { path: '/{key}' } }, 1],
-    [{}, 2],
+  for (const [asksFirst, attempts] of [
+    [true, 1],
+    [false, 2],
   ] as const) {
     const store = await useClaims(t);
-    await store.putUpstream('api', definition);
+    await store.putUpstream('api', {});
     await store.addJobs({ count: 1 });
-    await store.settle((await store.claim(1)).jobs, { ...held, next: { kind: 'ready' }, outcomeUnknown: true });
+    await store.settle((await store.claim(1)).jobs, {
+      ...held,
+      next: { kind: 'ready' },
+      outcomeUnknown: true,
+      asksFirst,
+    });
     t.equal((await store.claim(1)).jobs[0]?.outcomeUnknown, true);
     await put(store.database, 'k1');
     const rows = await store.database.query('select 1 from sluice.attempts');
-    t.equal(rows.length, attempts, JSON.stringify(definition));
+    t.equal(rows.length, attempts);
   }
 });
 

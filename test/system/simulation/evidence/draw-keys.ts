@@ -43,8 +43,8 @@ export function withLateRetry(scenario: Scenario, by: 'id' | 'batch' | 'redrive'
 }
 
 export function withNextSteps(dice: Dice, scenario: Scenario): Scenario {
-  // `reconcile` and an erasure name a job by its first idempotency key.
-  const mayReplace = !scenario.reconcile && !scenario.acts.some(({ does }) => does === 'erase');
+  // An erasure names a job by its first idempotency key.
+  const mayReplace = !scenario.acts.some(({ does }) => does === 'erase');
   const acts = withAct(scenario, { atS: dice.pick([0.57, 0.57, 12.07, 22.07, 200.07]), does: 'replace', job: 0 });
   return { ...scenario, ...dice.maybe(mayReplace ? 0.3 : 0, { acts }), ...dice.maybe(0.6, { repairs: true }) };
 }

@@ -19,8 +19,8 @@ export function drawEvidence(seed: number): Scenario {
   if (rare < 0.015) return { ...retriedBacklog(dice.int(5, 6)), seed };
   const middleware = seed % 3 === 0;
   const shares = middleware
-    ? { lookups: 0.3, reconcile: 0.1, follow: 0.1, packs: 0.25, keys: 1, fifo: 0.2 }
-    : { lookups: 0.65, reconcile: 0.2, follow: 0.35, packs: 0.45, keys: 0.25, fifo: 0.2 };
+    ? { lookups: 0.3, follow: 0.1, packs: 0.25, keys: 1, fifo: 0.2 }
+    : { lookups: 0.65, follow: 0.35, packs: 0.45, keys: 0.25, fifo: 0.2 };
   const has = Object.fromEntries(Object.entries(shares).map(([name, share]) => [name, dice.next() < share])) as Has;
   has.middleware = middleware;
   // The other times grow with this one, so that a long seed costs few requests too.
@@ -34,7 +34,6 @@ export function drawEvidence(seed: number): Scenario {
   const hashOf = ({ shop }: Job, job: number) =>
     outboundKey({ tenant: tenants[shop]!, key: keyPrefix + job, keySource: 'given' });
   const delayS = (api.searchLagS ?? 0) + (api.lateS ?? 0);
-  const provesAbsence = delayS === 0 && !has.follow;
   const scenario: Scenario = {
     seed,
     tenants,
@@ -49,7 +48,6 @@ export function drawEvidence(seed: number): Scenario {
         ...dice.maybe(0.85, { absentAfterS: delayS }),
       },
     }),
-    ...(has.reconcile && { reconcile: { provesAbsence } }),
     ...(has.follow && {
       follow: {
         get: dice.pick(['/tasks/{/id}', '{header:location}']),
@@ -65,7 +63,6 @@ export function drawEvidence(seed: number): Scenario {
         base_ms: 20_000,
         // A sealed pack that is too slow is repeated for all of this time.
         ...(hasRetryPeriod ? { for_s: api.slow ? 200 : 86_400 } : { max_attempts: dice.int(1, 3) }),
-        ...(has.reconcile && { max_throttles: 12 }),
       },
       // Two sealed packs that always fail look like an outage, which would last for a day.
       outage: { max_s: 300, ...dice.maybe(0.4, { failures: 2 }) },
@@ -86,11 +83,9 @@ export function drawEvidence(seed: number): Scenario {
   return withNextSteps(dice, middleware ? withKeyHabits(dice, scenario) : scenario);
 }
 
-type Has = Record<'lookups' | 'reconcile' | 'follow' | 'packs' | 'keys' | 'fifo' | 'middleware', boolean>;
+type Has = Record<'lookups' | 'follow' | 'packs' | 'keys' | 'fifo' | 'middleware', boolean>;
 
 function drawApi(dice: Dice, has: Has, longestS: number, hasRetryPeriod: boolean): Api {
-  // `reconcile` states that any listed record is the job's own and is good, and that a 404 is final.
-  const isLoose = has.lookups && !has.reconcile;
   const delays = {
     ...dice.maybe(0.3, { searchLagS: dice.pick([3, 20]) }),
     ...dice.maybe(has.keys || has.follow ? 0 : 0.2, { lateS: 40 }),
@@ -98,8 +93,8 @@ function drawApi(dice: Dice, has: Has, longestS: number, hasRetryPeriod: boolean
   };
   const isPrompt = !has.follow && Object.keys(delays).length === 0;
   const loose = [...searches, dice.pick(['unfiltered', 'forbidden'])];
-  // Under `for_s`, a job that always gets a 500, or a 409 beside `reconcile`, would make a seed expensive.
-  const refusal = dice.pick([400, 403, hasRetryPeriod && has.reconcile ? 400 : 409, 422, hasRetryPeriod ? 400 : 500]);
+  // Under `for_s`, a job that always gets a 500 would make a seed expensive.
+  const refusal = dice.pick([400, 403, 409, 422, hasRetryPeriod ? 400 : 500]);
   const tooLarge = dice.pick([{ reply: 413 }, { reply: 504 }, { reply: 'timeout', applies: 'all' }]);
   const atomic = 'all or nothing';
   return {
@@ -107,10 +102,10 @@ function drawApi(dice: Dice, has: Has, longestS: number, hasRetryPeriod: boolean
     refusal,
     ...dice.maybe(refusal === 403 ? 0 : 0.3, { isTerse: true }),
     ...dice.maybe(0.25, { reorders: true }),
-    search: dice.pick(isLoose ? loose : ['exact', isPrompt ? 'single' : 'exact']),
+    search: dice.pick(has.lookups ? loose : ['exact', isPrompt ? 'single' : 'exact']),
     ...delays,
-    ...dice.maybe(isLoose ? 0.2 : 0, { hasBranches: true }),
-    ...dice.maybe(isLoose ? 0.35 : 0, { stores: dice.pick(['failed', isPrompt ? 'failed' : 'unfinished']) }),
+    ...dice.maybe(has.lookups ? 0.2 : 0, { hasBranches: true }),
+    ...dice.maybe(has.lookups ? 0.35 : 0, { stores: dice.pick(['failed', isPrompt ? 'failed' : 'unfinished']) }),
     ...(has.follow && {
       operations: { showsBy: dice.pick(['body', 'body', 'status']), ...dice.maybe(0.15, { keptS: longestS }) },
     }),
@@ -156,7 +151,7 @@ function drawJobs(dice: Dice, has: Has, api: Api, shops: number, longestS: numbe
       ...dice.maybe(isOrder ? (api.stores ? 0.5 : 0.22) : 0, { flaw: dice.pick(flaws) }),
       ...(has.follow && isOrder && { takesS: dice.pick([1, longestS / 2, longestS]) }),
       ...dice.maybe(has.follow && isOrder ? 0.05 : 0, { vanishes: dice.pick(['applied', 'dropped']) }),
-      ...dice.maybe(nth === 0 && (has.lookups || has.reconcile) ? 0.9 : 0.4, {
+      ...dice.maybe(nth === 0 && has.lookups ? 0.9 : 0.4, {
         faults: dice.several(1, dice.pick([1, 2]), () => drawFault(dice, has, api, isOrder)),
       }),
     };

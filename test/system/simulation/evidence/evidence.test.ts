@@ -19,7 +19,6 @@ const invalid = { flaw: 'invalid' };
 const ordered = { orderingKey: 'a' };
 const lookups = { absentAfterS: 0 };
 const withRules = { lookups: { ...lookups, hasRules: true } };
-const reconcile = { provesAbsence: true };
 const follow = { get: '/tasks/{/id}', every_s: 1, for_s: 7200 };
 const packs = { matchesBy: 'key', max_items: 4 };
 const impatient = { upstream: { retry: { max_attempts: 2 } } };
@@ -60,11 +59,9 @@ for (const [name, scenario] of Object.entries({
   }),
   'an expiry during a call does not prevent its lookup': plain([{ ...lost, expiresAfterS: 0.15 }], { lookups }),
   'a refused element fails in a FIFO queue': plain([{}, invalid], { packs, isFifo: true }, { bulk: 'partial' }),
-  "reconcile finds a tenant's order by its item's key": plain([lost], { reconcile, tenants: ['north'] }),
-  'a search for orders does not double a refund': plain([{ ...lost, kind: 'refund' }], { reconcile }),
-  'a search for orders does not hold a PUT': plain([{ ...lost, kind: 'stock' }], {
-    reconcile: { provesAbsence: false },
-  }),
+  "a lookup finds a tenant's order": plain([lost], { lookups, tenants: ['north'] }),
+  'a search for orders does not double a refund': plain([{ ...lost, kind: 'refund' }], { lookups }),
+  'a search for orders does not hold a PUT': plain([{ ...lost, kind: 'stock' }], { lookups: {} }),
   'a cancel and a retry do not double a call whose 202 had no address': plain([lostBehind(202)], {
     lookups,
     follow,
@@ -169,10 +166,6 @@ t.test('the judge finds the harm of a definition that does not fit the API', asy
   for (const [scenario, expected] of [
     [plain([lost], { lookups }, { searchLagS: 60 }), ['job 0 exists 2 times']],
     [plain([{ ...lost, takesS: 60 }], { lookups, follow: { ...follow, for_s: 2 } }), ['job 0 exists 2 times']],
-    [
-      plain([{ faults: [{ reply: 'reset' }] }], { reconcile }, { search: 'fuzzy' }),
-      ['job 0 has succeeded without its effect'],
-    ],
     [
       plain([{}, invalid], { packs: { ...packs, split_on: [400] } }, { bulk: 'one status', isTerse: true }),
       ['job 0 exists 2 times'],

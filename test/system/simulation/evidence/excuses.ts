@@ -61,7 +61,7 @@ export function isAskedFor(run: Run, { job, call }: ApiRecord, second: Request):
 
 /** Whether the API and the definition have left the job's effect open. */
 export function mayNeedPerson(run: Run, { job, atS, reason }: View): boolean {
-  const { jobs, api, reconcile, lostLeases, on5xx } = run.scenario;
+  const { jobs, api, lostLeases, on5xx } = run.scenario;
   if (reason === 'replaced_outcome_unknown') return deedsOf(run, job, 'replace').some(({ seen }) => seen.in_doubt);
   const calls = callsOf(run, job).filter((each) => each.atS <= atS);
   const call = calls.at(-1);
@@ -82,11 +82,9 @@ export function mayNeedPerson(run: Run, { job, atS, reason }: View): boolean {
   if (jobs[job]!.expiresAfterS !== undefined) return true;
   // So does the cancel of its batch during the call, after which the job only searches.
   if (deedsOf(run, job, 'cancel').some(({ by, seen }) => by === 'batch' && seen.state === 'running')) return true;
-  const isReconciled = reconcile && isOrder(jobs[job]!) && !hasLookup(run, job, atS);
-  if (reconcile && !reconcile.provesAbsence && jobs[job]!.kind !== 'stock') return true;
   if (isRepeatable(run, job)) return jobs[job]!.flaw !== undefined;
   if (api.keyTtlS) return isPacked(run, job) || api.keyTtlS < 3600 || jobs[job]!.flaw !== undefined;
-  return !(isReconciled && isSearchSound(run) && !hasBadNeighbour && !isPacked(run, job));
+  return true;
 }
 
 /** undefined: no poll has followed the call, or a lookup may have. */

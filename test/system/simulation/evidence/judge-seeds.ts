@@ -13,7 +13,6 @@ const hasDone = (act: string, states: RegExp) => (run: Run) =>
 /** Where the log can tell, a feature counts only if it has come into play. */
 const features: Record<string, (run: Run) => unknown> = {
   lookups: (run) => run.scenario.lookups && hasSearched(run),
-  reconcile: (run) => run.scenario.reconcile && hasSearched(run),
   following: ({ log }) => log.some(({ kind }) => kind === 'poll'),
   packs: ({ scenario, log }) => scenario.packs && (scenario.isFifo || log.some(({ jobs }) => jobs.length > 1)),
   keys: ({ scenario }) => scenario.api.keyTtlS,
@@ -37,15 +36,12 @@ const features: Record<string, (run: Run) => unknown> = {
   'bad record': ({ records }) => records.some(({ status }) => status === 'failed'),
   paging: (run) => run.scenario.api.search === 'paged' && hasSearched(run),
 };
-/** A FIFO queue has no ordering keys and no priorities. `reconcile` would state something false about a failed record or a page. */
+/** A FIFO queue has no ordering keys and no priorities. */
 const apart = [
   'fifo + ordering',
   'fifo + supersede',
   'fifo + priority',
-  'reconcile + bad record',
-  'reconcile + paging',
   // The draw keeps these apart.
-  'reconcile + replace',
   'erase + replace',
   'following + conflict',
 ];

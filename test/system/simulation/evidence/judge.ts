@@ -49,7 +49,7 @@ function* checkDoubles(run: Run, job: number) {
 }
 
 function* checkSuccess(run: Run, job: number) {
-  const { jobs, packs, lookups, reconcile } = run.scenario;
+  const { jobs, packs, lookups } = run.scenario;
   const { state, atS, body, evidence, suspect, erased_at } = resultsOf(run, job).at(-1) ?? {};
   const answered = body?.results?.length === 1 && state === 'succeeded' ? body.results[0] : body;
   if ((answered?.job ?? job) !== job) yield 'has the answer of another job';
@@ -61,7 +61,7 @@ function* checkSuccess(run: Run, job: number) {
   else if (effects.every((each) => atS! < each.atS)) yield 'has succeeded before its effect';
   const isUnlisted = isPacked(run, job) && /^errors|nothing/.test(packs!.matchesBy);
   const isShort = callsOf(run, job).at(-1)?.fault?.reply === 'short';
-  const needsAnswer = evidence === 'reconciled' ? !reconcile : evidence === 'response' && !isUnlisted && !isShort;
+  const needsAnswer = evidence === 'reconciled' || (evidence === 'response' && !isUnlisted && !isShort);
   if (needsAnswer && !erased_at && answered?.job === undefined) yield 'lacks its answer';
 }
 

@@ -20,7 +20,6 @@ export interface Scenario extends Pick<Story, 'seed' | 'lostLeases'> {
   /** Before the first edit. */
   readonly setting?: Setting;
   readonly lookups?: { readonly hasRules?: boolean; readonly absentAfterS?: number };
-  readonly reconcile?: { readonly provesAbsence: boolean };
   readonly follow?: { readonly get: string; readonly every_s: number; readonly for_s: number };
   readonly packs?: Packs;
   readonly isFifo?: boolean;
@@ -173,7 +172,7 @@ export function storyOf(scenario: Scenario, beginMs: number): Story {
 }
 
 export function upstreamOf(scenario: Scenario, { lacksLookups, baseUrl, wrongGet }: Setting): object {
-  const { api, jobs, lookups, reconcile, follow, packs, on5xx, upstream } = scenario;
+  const { api, jobs, lookups, follow, packs, on5xx, upstream } = scenario;
   const call = { method: 'POST', path: '/orders' };
   const search = api.search === 'path' ? '/orders/{key}' : '/orders?reference={key}';
   const list = api.search === 'single' || api.search === 'path' ? undefined : '/data';
@@ -186,7 +185,6 @@ export function upstreamOf(scenario: Scenario, { lacksLookups, baseUrl, wrongGet
     absent_after_s: lookups.absentAfterS,
     ...((lookups.hasRules || follow) && { rules: rulesAt('/status', { done: 'success', failed: 'fail' }) }),
   };
-  const isEmpty = { status: 200, body: { '/data': { empty: true } } };
   const { matchesBy, ...entry } = packs ?? {};
   return {
     base_url: `https://${baseUrl === 'other' ? 'other' : 'api'}.example.test${baseUrl === 'slash' ? '/' : ''}`,
@@ -207,9 +205,6 @@ export function upstreamOf(scenario: Scenario, { lacksLookups, baseUrl, wrongGet
       ...(packs ? [] : rulesAt('/results/0/error').map((rule) => ({ ...rule, status: 200 }))),
     ],
     ...(lookup && !lacksLookups && { lookups: [lookup] }),
-    ...(reconcile && {
-      reconcile: { path: search, absent_when: list && reconcile.provesAbsence ? [isEmpty] : [404] },
-    }),
     ...(packs && { packs: [{ ...call, items: '/inputs', key: '/name', ...lists[matchesBy!], ...entry }] }),
     ...upstream,
   };

@@ -47,12 +47,11 @@ t.test('only a request that was built gets the hint about base_url', async (t) =
 t.test('the errors of lookups, packs and header names begin as the stored format says', async (t) => {
   const job = claimedJob({ method: 'POST', path: '/a', body: '{"id":"order-17"}' });
   const withLookup = upstream({ lookups: [{ method: 'POST', path: '/a', key: '/id', get: '/a/../{key}' }] });
-  const withReconcile = upstream({ reconcile: { path: '/a/../{key}' } });
   const leader = { ...job, pack: { entry: { items: '/items' }, otherJobs: [] } } as unknown as JobAt<'pack'>;
   const { send } = setupSender(t);
   const url = new URL(`http://127.0.0.1:${(await rawUpstream(t)).port}/`);
   const results = [
-    ...[withLookup, withReconcile].map((api) => openLookup(job as JobAt<'lookup'>, api).build(api, sources, '')),
+    openLookup(job as JobAt<'lookup'>, withLookup).build(withLookup, sources, ''),
     openPack(leader, upstream()).build(upstream(), sources, ''),
     await send({ url, headers: { connection: 'close' } }),
     await send({ url, headers: { 'no name': '1' } }),

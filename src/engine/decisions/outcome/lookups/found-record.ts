@@ -20,7 +20,7 @@ export interface RecordDecision {
   readonly mayBeOld?: boolean;
 }
 
-export const applied: RecordDecision = {
+const applied: RecordDecision = {
   verdict: 'applied',
   next: { kind: 'done', state: 'succeeded', reason: null, evidence: 'reconciled' },
   error: null,

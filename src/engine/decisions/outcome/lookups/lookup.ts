@@ -19,7 +19,14 @@ import { answerUtf8, contentTypeOf } from '../answers/answer-text.ts';
 import { matchesBody } from '../conditions.ts';
 import { hasSearchFailed } from './failed-search.ts';
 import { hasFurtherPage } from './further-page.ts';
-import type { Finding } from './reconcile-verdict.ts';
+
+export type Finding =
+  | { readonly verdict: 'applied'; readonly record: Buffer }
+  | { readonly verdict: 'absent' }
+  /** Several records have the job's reference. */
+  | { readonly verdict: 'several' }
+  /** `why` continues the sentence "the lookup was answered 200". */
+  | { readonly verdict: 'unclear'; readonly why: string };
 
 export interface JobLookup {
   readonly entry: Lookup;

@@ -22,7 +22,6 @@ export function openLive(job: ClaimedJob, upstream: Upstream, caller: LiveCaller
   const settings: Upstream = {
     ...upstream,
     idempotency_header: null,
-    reconcile: null,
     lookups: undefined,
     on_unknown: 'resend',
     answers,

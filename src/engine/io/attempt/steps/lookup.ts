@@ -3,8 +3,8 @@
  *
  * Suppose that `POST /orders` for the reference `A-17` has timed out, at an API without idempotency keys. A repeat
  * could create a second order. So the worker sends a *lookup*, such as `GET /orders?reference=A-17`. An entry of the
- * upstream's `lookups` describes that request, or else its `reconcile` does. `decideLookup` says what the response
- * means for the job. If it finds the order, the order is stored as the job's answer.
+ * upstream's `lookups` describes that request. `decideLookup` says what the response means for the job. If it finds the
+ * order, the order is stored as the job's answer.
  */
 import { hasParentSegment } from '../../../../system/request/path-segments.ts';
 import { splitQuery } from '../../../../system/request/request-rules.ts';
@@ -13,9 +13,7 @@ import { maxParsedBytes } from '../../../decisions/outcome/answers/answer-json.t
 import { decideLookup, withoutLookup } from '../../../decisions/outcome/lookups/decide-lookup.ts';
 import { findLookup } from '../../../decisions/outcome/lookups/lookup.ts';
 import { elementAnswer } from '../../../decisions/packs/element-answer.ts';
-import { keyPlaceholder, outboundKeyOf } from '../../../decisions/requests/outbound-key.ts';
 import { buildQuestion, invalidPath } from '../../../decisions/requests/question.ts';
-import { findSentKey } from '../../../decisions/requests/sent-key.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import type { JobAt } from '../../../model/jobs/job.ts';
 import { responseToStore, toRow } from '../attempt-row.ts';
@@ -23,31 +21,17 @@ import type { OpenStep } from '../step.ts';
 
 export function openLookup(job: JobAt<'lookup'>, upstream: Upstream): OpenStep {
   const lookup = findLookup(job, upstream);
-  let isBlind = false;
   return {
     job,
-    refuse: () => ((lookup ?? upstream.reconcile) ? null : withoutLookup(job)),
+    refuse: () => (lookup ? null : withoutLookup(job)),
     build(ofAccount, sources, traceparent) {
-      if (lookup !== null) {
-        if (hasDotSegment(lookup.path)) return invalidPath('the lookup would lead to another path');
-        return buildQuestion({ path: lookup.path, keepBytes: maxParsedBytes }, job, ofAccount, sources, traceparent);
-      }
-      // The path of `reconcile` has `{key}` in place of the job's key. If the job's request did not contain that key,
-      // the search is *blind*: to find nothing then proves nothing.
-      const sentKey = findSentKey(job, ofAccount, sources);
-      isBlind = sentKey === null;
-      // A function, because `$&` in a replacement text has a special meaning.
-      const path = upstream.reconcile!.path.replaceAll(keyPlaceholder, () =>
-        encodeURIComponent(sentKey ?? outboundKeyOf(job)),
-      );
-      if (!hasDotSegment(path)) return buildQuestion({ path }, job, ofAccount, sources, traceparent);
-      return invalidPath(
-        `the key ${job.idempotencyKey} as a part of the path of reconcile would lead to another path; put {key} into its query`,
-      );
+      const { path } = lookup!;
+      if (hasDotSegment(path)) return invalidPath('the lookup would lead to another path');
+      return buildQuestion({ path, keepBytes: maxParsedBytes }, job, ofAccount, sources, traceparent);
     },
     read(ended, context) {
       const { result, accept } = ended;
-      const { record, ...settlement } = decideLookup(job, upstream, result, context, isBlind);
+      const { record, ...settlement } = decideLookup(job, upstream, result, context);
       if (record === undefined || result.kind !== 'answered')
         return toRow(job, upstream, settlement, { ...ended, response: null });
       const answer = elementAnswer(result.answer, record, keptBytesOf(upstream));

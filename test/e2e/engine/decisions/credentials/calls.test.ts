@@ -48,14 +48,21 @@ t.test("an account's address, headers and credentials go over those of the upstr
   });
 });
 
-t.test('a reconcile call goes to the account, with its credentials', async (t) => {
+t.test('a lookup goes to the account, with its credentials', async (t) => {
   const other = await recordingServer(t, ({ url }) => ({ status: url === '/a' ? 500 : 200 }));
   const api = await useVault(t, (await recordingServer(t)).url);
-  await api.putApi({ on_unknown: 'hold', reconcile: { path: '/asked?key={key}' }, retry: { base_ms: 1 } });
+  await api.putApi({
+    on_unknown: 'hold',
+    lookups: [{ method: 'POST', path: '/a', key: '/ref', get: '/asked?key={key}' }],
+    retry: { base_ms: 1 },
+  });
   await api.putAccount('a', { base_url: other.url, ...header('Bearer account') });
   await api.work();
-  await api.reach('succeeded', await api.add(['a']));
-  t.match(other.calls, strictly([{ url: '/a' }, { url: /^\/asked/, headers: { authorization: 'Bearer account' } }]));
+  await api.reach('held', await api.add(['a'], { body: { ref: 'a' } }));
+  t.match(
+    other.calls.slice(0, 2),
+    strictly([{ url: '/a' }, { url: /^\/asked/, headers: { authorization: 'Bearer account' } }]),
+  );
 });
 
 t.test('a job without an account of its own tenant is held, and is sent once it has one', async (t) => {

@@ -157,7 +157,6 @@ t.test('wrong definitions are refused', async (t) => {
   const put = (fields: object) => client.putUpstream('wrong', upstream.url, fields);
   await t.rejects(put({ key_format: 'ulid' }), /key_format.*uuid/);
   await t.rejects(put({ key_format: 'uuid', idempotency_header: null }), /key_format.*needs an/);
-  await t.rejects(put({ key_format: 'uuid', reconcile: { path: '/{key}' } }), /key_format.*reconcile/);
   for (const method of ['delete', [], ['GET', 7]])
     await t.rejects(put({ rules: [{ method, then: 'fail' }] }), /rules\/0\/method/);
 });

@@ -84,19 +84,6 @@ t.test('without keys, a lost response holds a PUT, and repeats only what is repe
   t.strictSame(await store.states(), { held: 'ab', succeeded: 'cd' });
 });
 
-t.test('without keys, reconcile asks for each job alone', async (t) => {
-  const store = await usePackedJobs(t, { ...withoutKeys, reconcile: { path: '/find/{key}', absent_when: [404] } });
-  await store.add(...elements('abc'));
-  await store.work(lost);
-  await store.later();
-  const questions = await store.work(({ names }) => response(names === 'b' ? 200 : 404, { found: 1 }));
-  t.strictSame(
-    questions.map(({ method, names }) => `${method} ${names}`),
-    ['GET a', 'GET b', 'GET c'],
-  );
-  t.strictSame(await store.names(), ['ac']);
-});
-
 t.test('an outage gives the attempts back to all jobs of a pack', async (t) => {
   const store = await usePackedJobs(t, { outage: { failures: 2 }, pace: 'off' });
   await store.add(...elements('abcdefgh'));

@@ -5,7 +5,10 @@ import { systemClock } from '../../../../../src/system/clock.ts';
 import { passTime } from '../../../../support/counted-clock.ts';
 import { lost, usePackedJobs } from '../../../../support/packed-jobs.ts';
 
-const reconcile = { path: '/orders?key={key}' };
+const search = {
+  on_unknown: 'hold',
+  lookups: [{ method: 'POST', path: '/orders', key: '/ref', get: '/orders/{key}' }],
+};
 
 /** A job whose first call was lost, and which is due again. */
 async function setup(t, upstream, fields = {}) {
@@ -32,22 +35,22 @@ for (const end of ['receipt', 'crash']) {
   t.test(`a ${end} records a running call, although the upstream has got a search since`, async (t) => {
     const store = await setup(t, {});
     const step = await store.lease();
-    await store.define({ reconcile });
+    await store.define(search);
     await store[end]();
     t.same([step, await store.calls()], ['call', 2]);
   });
 
   t.test(`a ${end} records no call for a running search, although the upstream has lost it since`, async (t) => {
-    const store = await setup(t, { reconcile });
+    const store = await setup(t, search);
     const step = await store.lease();
-    await store.define({ reconcile: null });
+    await store.define({ lookups: [] });
     await store[end]();
     t.same([step, await store.calls()], ['lookup', 1]);
   });
 }
 
 t.test('a receipt records the running call of a new value, whose old key needs no search', async (t) => {
-  const store = await setup(t, { reconcile, key_ttl_s: 1 }, { ordering_key: 'a', supersede: true });
+  const store = await setup(t, { lookups: search.lookups, key_ttl_s: 1 }, { ordering_key: 'a', supersede: true });
   await store.database.query('update sluice.parked_jobs set outcome_unknown = false');
   await store.lease();
   await store.receipt();

@@ -2,7 +2,7 @@
 import t from 'tap';
 import { fn } from '../../../../../src/db/functions.ts';
 import { passTime } from '../../../../support/counted-clock.ts';
-import { elements, response, usePackedJobs } from '../../../../support/packed-jobs.ts';
+import { elements, entry, response, usePackedJobs } from '../../../../support/packed-jobs.ts';
 
 const refused = { kind: 'not_sent', code: 'ECONNREFUSED', error: 'refused' };
 
@@ -45,8 +45,15 @@ t.test('a raised limit has no debt from its old size', async (t) => {
   t.equal(await after(901), 'a');
 });
 
-t.test('with reconcile, a job takes turns after key_ttl_s too', async (t) => {
-  const upstream = { key_ttl_s: 600, reconcile: { path: '/orders/{key}', absent_when: [404] } };
+t.test('with a lookup, a job takes turns after key_ttl_s too', async (t) => {
+  const lookup = {
+    method: 'POST',
+    path: entry.path,
+    key: `${entry.items}/0${entry.key}`,
+    get: '/{key}',
+    absent_after_s: 0,
+  };
+  const upstream = { key_ttl_s: 600, lookups: [lookup] };
   const { after, states } = await setup(t, upstream, ({ method }) => response(method === 'GET' ? 404 : 500));
   t.equal(await after(1000), '');
   t.same(await states(), { scheduled: 'a' });

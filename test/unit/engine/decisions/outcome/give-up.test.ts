@@ -12,6 +12,8 @@ const noTime = { retry: { for_s: 0 } };
 const context = { random01: 0.5, nowWallMs: 0 };
 const noConnection = { kind: 'not_sent', code: 'ECONNREFUSED', error: 'refused' } as const;
 const timeout = { kind: 'no_answer', reason: 'timeout', error: 'timeout', sentAfterMs: 1 } as const;
+const order = { path: '/orders', body: '{"ref":"a"}' };
+const lookups = [{ method: 'POST', path: '/orders', key: '/ref', get: '/orders/{key}', absent_after_s: 0 }];
 const maintenance = { rules: [{ status: 200, then: 'unavailable' }] };
 
 function answered(status: number, headers = {}): CallResult {
@@ -98,20 +100,13 @@ t.test('a time outlasts the usual throttles, and a stated number only for a fail
   t.equal(fate(answered(429), { throttles: 7 }, stated), 'throttled_too_long');
   t.equal(fate(answered(429), { ...job, throttles: 7 }, stated), 'scheduled');
   t.equal(fate(answered(429), { throttles: 100, maxAttempts: 5 }, forADay), 'throttled_too_long');
-  const asking = claimedJob({ outcomeUnknown: true, reconcileFailures: 100 });
-  const reconciling = upstream({ reconcile: { path: '/find?key={key}' } });
-  const { next, beginsPeriod } = decideLookup(asking, reconciling, answered(429), context);
-  t.strictSame([next.kind, beginsPeriod], ['ready', true]);
 });
 
-t.test('reconcile calls go on while the API is down and the job has time', async (t) => {
-  const job = { outcomeUnknown: true, reconcileFailures: 100, failingAgeMs: hourMs };
-  const reconcile = { path: '/find?key={key}' };
-  t.equal(fate(answered(502), job, { ...forADay, reconcile }, decideLookup), 'scheduled');
-  t.equal(fate(answered(502), job, { ...noTime, reconcile }, decideLookup), 'outcome_unknown');
-  t.equal(fate(answered(429), job, { ...forADay, reconcile }, decideLookup), 'ready', 'when it comes back');
-  t.equal(fate(answered(429), job, { ...noTime, reconcile }, decideLookup), 'outcome_unknown');
-  t.equal(fate(answered(400), job, { ...forADay, reconcile }, decideLookup), 'outcome_unknown');
+t.test('lookups go on while the API is down and the job has time', async (t) => {
+  const job = { ...order, outcomeUnknown: true, reconcileFailures: 100, failingAgeMs: hourMs };
+  t.equal(fate(answered(502), job, { ...forADay, lookups }, decideLookup), 'scheduled');
+  t.equal(fate(answered(502), job, { ...noTime, lookups }, decideLookup), 'outcome_unknown');
+  t.equal(fate(answered(400), job, { ...forADay, lookups }, decideLookup), 'outcome_unknown');
 });
 
 t.test('the probe of a path passes with any response that does not say that the API is down', async (t) => {
@@ -165,8 +160,8 @@ t.test('under `resend`, only its attempts bound a call that can take effect twic
   for (const result of [answered(503), noConnection]) t.equal(fate(result, last, resend), 'scheduled');
   t.equal(fate(answered(200), last, { ...resend, ...maintenance }), 'scheduled');
   t.equal(fate(answered(200), last, { ...resend, rules: [{ status: 200, then: 'retry' }] }), 'attempts_exhausted');
-  const searched = { ...resend, reconcile: { path: '/find?key={key}', absent_when: [404] } };
-  const lost = { ...last, attemptsUsed: 5, outcomeUnknown: true };
+  const searched = { ...resend, lookups };
+  const lost = { ...order, ...last, attemptsUsed: 5, outcomeUnknown: true };
   t.equal(fate(answered(404), lost, searched, decideLookup), 'attempts_exhausted', 'whatever a lookup says');
   t.equal(fate(answered(502), { ...lost, reconcileFailures: 100 }, searched, decideLookup), 'scheduled');
 });

@@ -12,7 +12,7 @@ function settle(
 ) {
   const answer = { status, headers, body: Buffer.alloc(0), complete: true, excerpt: '', truncated: false, sha256: '' };
   const settlement = decideSettlement(
-    claimedJob({ method }),
+    claimedJob({ method, path: '/orders', body: '{"ref":"a"}' }),
     upstream({ idempotency_header: null, ...definition }),
     { kind: 'answered', answer, sentAfterMs: 1 },
     { random01: 0.5, nowWallMs: 0 },
@@ -50,10 +50,10 @@ t.test('the message of a held redirect names the location, and the rules that de
   t.equal(settle(303, 'GET').message, 'Redirected to /orders/17');
 });
 
-t.test('a definition that names the status decides, and reconcile asks the API', async (t) => {
+t.test('a definition that names the status decides, and a lookup asks the API', async (t) => {
   t.equal(settle(302, 'POST', { success_statuses: [200, 302] }).state, 'succeeded');
   const retried = settle(302, 'POST', { retry_statuses: [302] });
   t.same([retried.state, retried.outcomeUnknown], ['scheduled', false]);
-  const asking = settle(302, 'POST', { reconcile: { path: '/{key}' } });
+  const asking = settle(302, 'POST', { lookups: [{ method: 'POST', path: '/orders', key: '/ref', get: '/{key}' }] });
   t.same([asking.state, asking.outcomeUnknown], ['scheduled', true]);
 });

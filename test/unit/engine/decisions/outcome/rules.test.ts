@@ -124,7 +124,7 @@ t.test('a body that broke off is no success, whatever a rule says of its status'
 
 t.test('a throttle in a 200 does not tell that a call was applied', async (t) => {
   const asked = upstream({
-    reconcile: { path: '/charges?key={key}' },
+    lookups: [{ method: 'POST', path: '/charges', key: '/ref', get: '/charges/{key}' }],
     rules: [
       { body: { '/throttled': true }, then: 'throttle' },
       { body: { '/stopped': true }, then: 'stop' },
@@ -133,9 +133,9 @@ t.test('a throttle in a 200 does not tell that a call was applied', async (t) =>
   });
   const ask = (body: object) =>
     decideLookup(
-      claimedJob({ outcomeUnknown: true }),
+      claimedJob({ path: '/charges', body: '{"ref":"a"}', outcomeUnknown: true }),
       asked,
-      { kind: 'answered', answer: answer(200, body), sentAfterMs: 1 },
+      { kind: 'answered', answer: answer(200, { ref: 'a', ...body }), sentAfterMs: 1 },
       context,
     );
   t.match(ask({}), strictly({ verdict: 'applied' }));
@@ -143,10 +143,10 @@ t.test('a throttle in a 200 does not tell that a call was applied', async (t) =>
     ask({ throttled: true }),
     strictly({
       verdict: 'throttled',
-      next: { kind: 'ready' },
+      next: { kind: 'scheduled' },
     }),
   );
-  t.match(ask({ stopped: true }), strictly({ verdict: 'unclear', next: { kind: 'stopped' } }));
+  t.match(ask({ stopped: true }), strictly({ verdict: 'unclear', reception: 'refused' }));
   t.match(ask({ failed: true }), strictly({ verdict: 'unclear', next: { kind: 'scheduled' } }));
 });
 

@@ -213,11 +213,10 @@ t.test('buildSearch', async (t) => {
     definition: Record<string, unknown> = {},
     secrets: Record<string, string> = {},
   ) => {
-    const { reconcile, ...others } = upstream({ ...definition, reconcile: { path } });
-    if (reconcile === null) throw new Error('cannot be');
+    const body = JSON.stringify({ ref: job.idempotencyKey ?? 'ord-1' });
     return buildSearch(
-      claimedJob(job),
-      { ...others, reconcile },
+      claimedJob({ path: '/v1/charges', ...job, body }),
+      upstream({ ...definition, lookups: [{ method: 'POST', path: '/v1/charges', key: '/ref', get: path }] }),
       { readSecret: (name) => secrets[name], clock: { wallMs: () => 0 } },
       trace,
     );
@@ -272,25 +271,18 @@ t.test('buildSearch', async (t) => {
     );
   });
 
-  t.test('carries the key that the call carried, percent-encoded, wherever the path has it', async (t) => {
-    const href = (idempotencyKey: string, path?: string, tenant = 'default') =>
-      sent({ idempotencyKey, tenant }, path).url.href;
+  t.test('carries the reference, percent-encoded, wherever the path has it', async (t) => {
+    const href = (idempotencyKey: string, path?: string) => sent({ idempotencyKey }, path).url.href;
     t.equal(href('a/b?c&d=e#f%+'), 'https://api.example.test/charges?key=a%2Fb%3Fc%26d%3De%23f%25%2B');
     t.equal(href('$&$1', '/{key}/x?y={key}'), 'https://api.example.test/%24%26%241/x?y=%24%26%241');
-    const outbound = outboundKey({ tenant: 'other', key: 'ord-1', keySource: 'given' });
-    t.equal(href('ord-1', undefined, 'other'), `https://api.example.test/charges?key=${outbound}`);
-    t.equal(
-      href('é'),
-      `https://api.example.test/charges?key=${outboundKey({ tenant: 'default', key: 'é', keySource: 'given' })}`,
-    );
   });
 
   t.test('is not sent where the key would lead to another path, or a secret is missing', async (t) => {
-    for (const idempotencyKey of ['.', '..']) {
-      t.match(question({ idempotencyKey }, '/charges/{key}'), strictly({ kind: 'not_sent', code: 'invalid_path' }));
-      t.equal(sent({ idempotencyKey }).url.href, `https://api.example.test/charges?key=${idempotencyKey}`);
-    }
-    for (const idempotencyKey of ['...', 'a..b', '.a']) {
+    t.match(
+      question({ idempotencyKey: '../a' }, '/charges/{key}'),
+      strictly({ kind: 'not_sent', code: 'invalid_path' }),
+    );
+    for (const idempotencyKey of ['a..b', '.a']) {
       t.equal(sent({ idempotencyKey }, '/charges/{key}').url.pathname, `/charges/${idempotencyKey}`);
     }
     t.match(
@@ -299,11 +291,13 @@ t.test('buildSearch', async (t) => {
     );
   });
 
-  t.test('property: no key leaves the path of reconcile', async () => {
+  t.test('property: no key leaves the path of the lookup', async () => {
     await fc.assert(
       fc.property(
         fc.oneof(fc.string({ unit: fc.constantFrom('.', '/', '%', '2', 'e', '?', '#', '\\') }), fc.string()),
         (key) => {
+          // Such a job gets no lookup.
+          fc.pre(!/^\.*$|["'\\]/.test(key));
           const built = question({ idempotencyKey: key }, '/a/{key}/b');
           return 'kind' in built || /^\/a\/[^/]*\/b$/.test(built.url.pathname);
         },

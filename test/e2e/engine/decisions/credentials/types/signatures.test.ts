@@ -142,10 +142,10 @@ t.test('a job that has waited for an hour has a fresh signature, and an id witho
   t.equal(toAws.headers.authorization, await signedByAws(toAws));
 });
 
-t.test('a probe, a reconcile call and a live call are signed too', async (t) => {
+t.test('a probe, a lookup and a live call are signed too', async (t) => {
   const vault = new Vault([newKey()]);
   const sources = { vault, readSecret: () => undefined, clock: systemClock };
-  const api = upstream({ reconcile: { path: '/find?key={key}', applied_when: [200], absent_when: [404] } });
+  const api = upstream({ lookups: [{ method: 'POST', path: '/a', key: '/ref', get: '/find?key={key}' }] });
   const jobWith = (credentials: object) => {
     const sealed = vault.seal(JSON.stringify(credentials), { upstream: claimedJob().upstream, partitionKey: '' });
     return claimedJob({ holder: { partitionKey: '', credentials: sealed.toString('base64') } });
@@ -154,7 +154,7 @@ t.test('a probe, a reconcile call and a live call are signed too', async (t) => 
   const build = (job: ReturnType<typeof claimedJob>) =>
     [
       buildQuestion({ path: '/health' }, job, api, sources, ''),
-      buildSearch(job, { ...api, reconcile: api.reconcile! }, sources, ''),
+      buildSearch({ ...job, path: '/a', body: '{"ref":"a"}' }, api, sources, ''),
       buildLiveRequest(live, job, api, sources),
     ].map((request) => {
       const { method, url, headers, body } = request as OutboundRequest;

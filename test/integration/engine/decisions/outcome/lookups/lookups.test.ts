@@ -214,35 +214,3 @@ for (const [idempotency_header, doubt, packs] of [
     },
   );
 }
-
-t.test('reconcile proves nothing about a request without its key', async (t) => {
-  const { lose, after, act, states } = await setup(t, { lookups: [], reconcile: { path: '/orders/{key}' } });
-  await lose(order('a', { path: '/refunds', body: {} }), order('b', { method: 'PUT', path: '/stock/7', body: {} }));
-  await after(1, ({ names }) => (names === 'a' ? response(404) : response(200, [])));
-  t.same(await after(1, created), ['PUT /stock/7']);
-  t.same(await states(), { held: 'a', succeeded: 'b' });
-  await act('a', 'retry');
-  await after(1, response(404));
-  t.same(await after(1, created), ['POST /refunds'], 'a person has decided');
-});
-
-t.test('the refusal of a reconcile call fails no job', async (t) => {
-  const { lose, add, after, states } = await setup(t, { lookups: [], reconcile: { path: '/orders/{key}' } });
-  await lose(order('a'));
-  await add(order('b'));
-  t.same(await after(1, response(401), 1), ['GET /orders/a']);
-  await after(1, created, 1);
-  t.same(await states(), { ready: 'a', succeeded: 'b' });
-});
-
-t.test('if `reconcile` cannot see an absence, a retry asks as before, and then sends the call', async (t) => {
-  const reconcile = { path: '/orders?ref={key}', applied_when: [{ body: { '/orders': { empty: false } } }] };
-  const store = await setup(t, { lookups: undefined, reconcile, retry: { max_throttles: 1 } });
-  const questions = Array(2).fill('GET /orders?ref=a');
-  await store.lose(order('a'));
-  t.strictSame(await store.repeat(3, listing()), questions);
-  await store.act('a', 'retry');
-  t.strictSame(await store.repeat(3, response(400)), questions, 'unless the search is broken');
-  await store.act('a', 'retry');
-  t.strictSame(await store.repeat(3, listing()), [...questions, 'POST /orders']);
-});

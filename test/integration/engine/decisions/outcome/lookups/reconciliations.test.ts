@@ -27,6 +27,7 @@ const applied: Partial<SettleRow> = {
   outcomeUnknown: false,
   step: 'lookup',
   verdict: 'applied',
+  reception: 'answered',
 };
 const absent: Partial<SettleRow> = {
   ...asked,
@@ -35,6 +36,7 @@ const absent: Partial<SettleRow> = {
   outcomeUnknown: false,
   step: 'lookup',
   verdict: 'absent',
+  reception: 'answered',
 };
 const unclear: Partial<SettleRow> = {
   ...asked,
@@ -42,6 +44,7 @@ const unclear: Partial<SettleRow> = {
   status: 500,
   step: 'lookup',
   verdict: 'unclear',
+  reception: 'failed',
   error: 'it answered 500',
 };
 const throttled: Partial<SettleRow> = {
@@ -50,6 +53,7 @@ const throttled: Partial<SettleRow> = {
   status: 429,
   step: 'lookup',
   verdict: 'throttled',
+  reception: 'refused',
   answeredWithoutThrottle: false,
   throttle: { delayMs: 2000, header: '2' },
 };

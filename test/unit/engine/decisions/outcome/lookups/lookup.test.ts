@@ -2,8 +2,6 @@ import t from 'tap';
 import { decideLookup } from '../../../../../../src/engine/decisions/outcome/lookups/decide-lookup.ts';
 import { findLookup, findRecord } from '../../../../../../src/engine/decisions/outcome/lookups/lookup.ts';
 import { decideSettlement } from '../../../../../../src/engine/decisions/outcome/settle.ts';
-import { outboundKeyOf } from '../../../../../../src/engine/decisions/requests/outbound-key.ts';
-import { findSentKey } from '../../../../../../src/engine/decisions/requests/sent-key.ts';
 import { claimedJob, upstream } from '../../../../../support/claimed-job.ts';
 import { response } from '../../../../../support/packed-jobs.ts';
 import { buildSearch } from '../../../../../support/questions.ts';
@@ -103,23 +101,11 @@ t.test('an empty page proves an absence only if the search is complete', async (
 
 t.test('a question has no header that describes a body or a condition', async (t) => {
   const headers = { 'if-none-match': '*', 'content-md5': 'x', 'x-http-method-override': 'PUT', 'x-shop': '1' };
-  const request = buildSearch(order('{"ref":7}', { headers, asksFirst: true }), withLookup(), sources);
+  const request = buildSearch(order('{"ref":7}', { headers }), withLookup(), sources);
   t.same(
     Object.keys(headers).filter((name) => name in request.headers),
     ['x-shop'],
   );
-});
-
-t.test('reconcile searches for the key that the request contains', async (t) => {
-  const jobOf = (idempotencyKey, fields) => order('{}', { tenant: 'shop', idempotencyKey, ...fields });
-  const sent = (key, fields) => findSentKey(jobOf(key, fields), withLookup(), sources);
-  t.equal(sent('ü/1', { body: String.raw`{"a":"\u00fc\/1"}` }), 'ü/1');
-  t.equal(sent('a b', { path: '/x?ref=a%20b' }), 'a b');
-  t.equal(sent('a&b', { body: '<ref>a&amp;b</ref>', bodyIsText: true }), 'a&b');
-  t.equal(sent('o-1', { headers: { 'x-ref': 'o-1' } }), 'o-1');
-  t.equal(sent('17', { body: '[170, 17.5, 0.17, "a17"]' }), null);
-  const hash = outboundKeyOf(jobOf('o-1'));
-  t.equal(sent('o-1', { body: JSON.stringify(['o-1', hash]) }), hash);
 });
 
 function searchAfter(ageMs: number, members: object, headers = {}, rules: object[] = []) {

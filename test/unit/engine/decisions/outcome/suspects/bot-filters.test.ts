@@ -2,10 +2,8 @@
 // cspell:ignore sgcaptcha Imunify Incapsula sucuri cloudproxy Iinfo SWJIYLWA
 import t from 'tap';
 import { headersToKeep } from '../../../../../../src/engine/decisions/outcome/answer-headers.ts';
-import { findVerdict } from '../../../../../../src/engine/decisions/outcome/lookups/reconcile-verdict.ts';
 import { findRuling } from '../../../../../../src/engine/decisions/outcome/rules.ts';
 import { findSuspect } from '../../../../../../src/engine/decisions/outcome/suspects/suspect.ts';
-import type { Reconcile } from '../../../../../../src/engine/model/definitions/reconcile.ts';
 import { ruleSchema } from '../../../../../../src/engine/model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../../../../../src/engine/model/jobs/outcome.ts';
 
@@ -66,8 +64,6 @@ for (const [name, then, given] of filtered) {
     const stored = { ...given, headers: { 'content-type': given.headers['content-type'], ...kept } };
     t.strictSame(findSuspect(stored), suspect, 'the stored response can be judged again');
     t.equal(findSuspect({ ...given, status: 403 }), null);
-    const reconcile = { applied_when: [200, 202], absent_when: [404] } as Reconcile;
-    t.equal(findVerdict(reconcile, given, given.status).verdict, 'unclear', 'it proves no effect');
   });
 }
 

@@ -1,10 +1,8 @@
 /** Responses that are not JSON: `contains`, and pages in place of JSON. */
 import t from 'tap';
 import { maxParsedBytes } from '../../../../../../src/engine/decisions/outcome/answers/answer-json.ts';
-import { findVerdict } from '../../../../../../src/engine/decisions/outcome/lookups/reconcile-verdict.ts';
 import { findRuling } from '../../../../../../src/engine/decisions/outcome/rules.ts';
 import { findSuspect } from '../../../../../../src/engine/decisions/outcome/suspects/suspect.ts';
-import type { Reconcile } from '../../../../../../src/engine/model/definitions/reconcile.ts';
 import { ruleSchema } from '../../../../../../src/engine/model/definitions/rule.ts';
 import type { UpstreamAnswer } from '../../../../../../src/engine/model/jobs/outcome.ts';
 
@@ -21,22 +19,6 @@ t.test('contains reads the whole body in its declared charset, whatever is store
     answer('', 'text/plain', { uncut: Buffer.from(`${' '.repeat(bytes)}busy and more`) });
   t.same([has('busy', after(maxParsedBytes - 4)), has('busy', after(maxParsedBytes))], [true, true]);
   t.notOk(ruleSchema.safeParse({ contains: '', then: 'fail' }).success);
-});
-
-t.test('contains decides a reconcile call, and neither a page nor a broken body passes for a verdict', async (t) => {
-  const verdict = (applied_when: unknown[], absent_when: unknown[], given: UpstreamAnswer) =>
-    findVerdict({ applied_when, absent_when } as Reconcile, given, 200).verdict;
-  const none = [{ contains: '<Count>0<' }];
-  t.equal(verdict([200], none, answer('<Count>0</Count>')), 'absent');
-  t.equal(verdict([200], none, answer('<Count>1</Count>')), 'applied');
-  t.equal(verdict([200], none, answer(html('Order 7'))), 'applied');
-  t.equal(verdict([200], none, answer(html('Down for maintenance'))), 'unclear');
-  t.equal(verdict([{ contains: '<Id>' }], [200], answer('<Orders/>')), 'absent');
-  t.equal(verdict([{ contains: '<Id>' }], [200], answer('<Orders><', 'text/xml', { ended: false })), 'unclear');
-  const found = [{ body: { '/data/*/id': 7 } }];
-  const long = `{"rows":"${'x'.repeat(maxParsedBytes)}","data":[{"id":7}]}`;
-  t.equal(verdict(found, [200], answer(long)), 'applied');
-  t.equal(verdict(found, [200], answer(long.slice(0, -9), undefined, { overlong: true })), 'unclear');
 });
 
 t.test('only a page that announces downtime gets a rule that repeats calls', async (t) => {

@@ -6,7 +6,8 @@ import { strictly } from '../../support/patterns.ts';
 import { crash, type Service, startService } from '../../support/service.ts';
 
 const lookupPath = '/lookup?key=';
-const definition = { reconcile: { path: `${lookupPath}{key}`, absent_when: [404] } };
+const lookup = { method: 'POST', path: '/charges', key: '/key', get: `${lookupPath}{key}`, absent_after_s: 0 };
+const definition = { on_unknown: 'hold', lookups: [lookup] };
 
 /** Calls that should do the work, and questions, for a key. */
 function callsOf(log: Awaited<ReturnType<typeof waitForLog>>, key: string): string {
@@ -27,7 +28,10 @@ t.test('kill -9 with calls in flight: what had its effect is not called again, w
       ],
     },
   });
-  const batch = await client.submit('api', [{ idempotency_key: 'done' }, { idempotency_key: 'lost' }]);
+  const batch = await client.submit(
+    'api',
+    ['done', 'lost'].map((key) => ({ idempotency_key: key, body: { key } })),
+  );
   await waitForLog(upstream, ({ requests }) => requests.length === 2);
   await crash(services[0] as Service);
   await database.database.query('update sluice.workers set lease_expires_at = now()');
@@ -45,7 +49,7 @@ t.test('kill -9 with calls in flight: what had its effect is not called again, w
     strictly({
       state: 'succeeded',
       evidence: 'reconciled',
-      response: null,
+      response: { status: 200 },
       attempts_used: 1,
       attempts: [{ number: 1, outcome: 'unknown' }],
       reconciliations: [{ at: /^\d{4}-.*Z$/, status: 200, verdict: 'applied' }],
@@ -66,7 +70,7 @@ t.test('kill -9 with calls in flight: what had its effect is not called again, w
     }),
   );
   const receipt = await next.client.call<{ evidence: string; attempts: number }>('GET', '/v1/receipts?key=done');
-  t.match(receipt, strictly({ state: 'succeeded', evidence: 'reconciled', attempts: 1, status: null }));
+  t.match(receipt, strictly({ state: 'succeeded', evidence: 'reconciled', attempts: 1, status: 200 }));
 });
 
 t.test(
@@ -83,7 +87,7 @@ t.test(
         ],
       },
     });
-    const items = numberedItems('order', 40).map((item) => ({ ...item, body: { reference: item.idempotency_key } }));
+    const items = numberedItems('order', 40).map((item) => ({ ...item, body: { key: item.idempotency_key } }));
     const batch = await client.submit('api', items);
     await client.waitForBatch(batch.batch_id);
     const log = await upstream.log();

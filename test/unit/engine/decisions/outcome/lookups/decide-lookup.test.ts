@@ -14,12 +14,14 @@ import { claimedJob, upstream } from '../../../../../support/claimed-job.ts';
 import { strictly } from '../../../../../support/patterns.ts';
 
 const context = { random01: 0.5, nowWallMs: Date.parse('2026-01-01T00:00:00Z') };
-const reconcile = { path: '/charges?key={key}', absent_when: [404] };
-const askable = (more: Record<string, unknown> = {}) => upstream({ reconcile, retry: { for_s: 0 }, ...more });
+const lookups = [{ method: 'POST', path: '/charges', key: '/ref', get: '/charges/{key}', absent_after_s: 0 }];
+const askable = (more: Record<string, unknown> = {}) => upstream({ lookups, retry: { for_s: 0 }, ...more });
+const record = '{"ref":"a"}';
+const charge = (more: Partial<SettledJob>) => claimedJob({ method: 'POST', path: '/charges', body: record, ...more });
 const unknown = { outcomeUnknown: true, firstSentAgeMs: 1_000, attemptsUsed: 1 };
 
 function answered(status: number, headers: UpstreamAnswer['headers'] = {}): CallResult {
-  const body = { body: Buffer.alloc(0), complete: true, excerpt: '', truncated: false, sha256: '00'.repeat(32) };
+  const body = { body: Buffer.from(record), complete: true, excerpt: '', truncated: false, sha256: '00'.repeat(32) };
   const answer = { status, headers, ...body };
   return { kind: 'answered', answer, sentAfterMs: 5 };
 }
@@ -36,7 +38,7 @@ function ask(
   definition: Upstream = askable(),
   random = context,
 ): Settlement {
-  return decideLookup(claimedJob({ ...unknown, ...job }), definition, result, random);
+  return decideLookup(charge({ ...unknown, ...job }), definition, result, random);
 }
 
 const held = { kind: 'held', reason: 'outcome_unknown' } as const;
@@ -44,19 +46,12 @@ const ready = { kind: 'ready' } as const;
 const scheduled = (delayMs: number) => ({ kind: 'scheduled', delayMs, reason: null }) as const;
 const exhausted = { kind: 'done', state: 'failed', reason: 'attempts_exhausted', evidence: null } as const;
 
-t.test('by default, a 404 proves nothing, so only a person sends the call again', async (t) => {
-  const onlyPath = upstream({ idempotency_header: null, reconcile: { path: reconcile.path } });
-  t.has(ask(answered(404), {}, onlyPath), { verdict: 'unclear', next: scheduled(250), outcomeUnknown: true });
-  t.same(ask(answered(404), { reconcileFailures: 100 }, onlyPath).next, held);
-  t.same(ask(answered(404), { lastCall: { isRetried: true } }, onlyPath).next, ready);
-});
-
 t.test('a job whose key may be forgotten searches before its call', async (t) => {
   const hour = { key_ttl_s: 3600 };
-  t.equal(refuseLateResend(claimedJob({ firstSentAgeMs: 3_600_000 }), askable(hour)), null, 'on the edge');
-  const late = claimedJob({ firstSentAgeMs: 3_600_001 });
+  t.equal(refuseLateResend(charge({ firstSentAgeMs: 3_600_000 }), askable(hour)), null, 'on the edge');
+  const late = charge({ firstSentAgeMs: 3_600_001 });
   t.hasStrict(refuseLateResend(late, askable(hour)), { asksFirst: true, next: { kind: 'ready' } });
-  t.hasStrict(refuseLateResend(late, upstream(hour)), { next: { kind: 'held' } }, 'without reconcile');
+  t.hasStrict(refuseLateResend(late, upstream(hour)), { next: { kind: 'held' } }, 'without a lookup');
 });
 
 t.test('applied ends the job as succeeded by what the upstream said, and charges nothing', async (t) => {
@@ -72,6 +67,8 @@ t.test('applied ends the job as succeeded by what the upstream said, and charges
     effect: 'none',
     outcomeUnknown: false,
     verdict: 'applied',
+    reception: 'answered',
+    record: Buffer.from(record),
     error: null,
   });
 });
@@ -97,18 +94,12 @@ t.test('absent, where the call that did not work was the last: the attempts are 
   t.same(ask(answered(200), { attemptsUsed: 5 }).next.kind, 'done', 'applied needs no attempt');
 });
 
-t.test('which statuses say what is the definition’s', async (t) => {
-  const definition = upstream({ reconcile: { ...reconcile, applied_when: [204, 302], absent_when: [200, 410] } });
-  const verdict = (status: number) => ask(answered(status), {}, definition).verdict;
-  t.same([204, 302, 200, 410, 404, 500].map(verdict), ['applied', 'applied', 'absent', 'absent', 'unclear', 'unclear']);
-});
-
-t.test('401 stops the lane, and the outcome is as unknown as before', async (t) => {
+t.test('a 401 stops no lane, and the outcome is as unknown as before', async (t) => {
   const settlement = ask(answered(401), { reconcileFailures: 2, attemptsUsed: 1 });
   t.match(
     settlement,
     strictly({
-      next: { kind: 'stopped', probeSeconds: 60 },
+      next: scheduled(1500),
       verdict: 'unclear',
       outcome: null,
       charge: 'none',
@@ -117,8 +108,6 @@ t.test('401 stops the lane, and the outcome is as unknown as before', async (t) 
     }),
   );
   t.type(settlement.error, 'string');
-  const telling = upstream({ reconcile: { ...reconcile, absent_when: [401] } });
-  t.equal(ask(answered(401), {}, telling).verdict, 'absent', 'an answer that tells something is heard');
 });
 
 t.test('any other answer, and none, is asked again after a backoff and charges nothing', async (t) => {
@@ -133,7 +122,7 @@ t.test('any other answer, and none, is asked again after a backoff and charges n
   ];
   for (const end of ends) {
     const settlement = ask(end);
-    t.same(settlement.next, scheduled(250), JSON.stringify(end));
+    t.same(settlement.next, scheduled(375), JSON.stringify(end));
     t.equal(settlement.verdict, 'unclear');
     t.equal(settlement.charge, 'none');
     t.equal(settlement.outcome, null);
@@ -141,24 +130,23 @@ t.test('any other answer, and none, is asked again after a backoff and charges n
     t.equal(settlement.effect, 'none');
     t.type(settlement.error, 'string');
   }
-  t.same(ask(answered(500), { reconcileFailures: 2, attemptsUsed: 0 }).next, scheduled(1000), 'by failures in a row');
+  t.same(ask(answered(500), { reconcileFailures: 2, attemptsUsed: 0 }).next, scheduled(1500), 'by failures in a row');
   t.same(ask(answered(500, { 'retry-after': '7' })).next, scheduled(7000), 'as it was told');
   t.same(ask(noAnswer('aborted')).next, ready, 'handed back by a drain');
   t.equal(ask(noAnswer('aborted')).verdict, 'unclear', 'it was sent, so it is on record');
 });
 
-t.test('what tells nothing too often in a row is held for a person: max_throttles is the measure', async (t) => {
-  const three = askable({ retry: { max_throttles: 3, for_s: 0 } });
-  for (const end of [answered(500), noAnswer(), noAnswer('aborted'), answered(429), refusedConnection]) {
-    t.not(ask(end, { reconcileFailures: 2 }, three).next.kind, 'held', 'the third');
-    t.same(ask(end, { reconcileFailures: 3 }, three).next, held, 'the fourth');
+t.test('the tenth lookup in a row that tells nothing holds the job', async (t) => {
+  for (const end of [answered(500), noAnswer(), noAnswer('aborted'), answered(403), refusedConnection]) {
+    t.not(ask(end, { reconcileFailures: 8 }).next.kind, 'held', 'the ninth');
+    t.same(ask(end, { reconcileFailures: 9 }).next, held, 'the tenth');
   }
-  t.same(ask(answered(404), { reconcileFailures: 3 }, three).next, ready, 'an answer is an answer');
+  t.same(ask(answered(404), { reconcileFailures: 9 }).next, ready, 'an answer is an answer');
 });
 
-t.test('429, and 503 that names a time, is a throttle: a cooldown, and the job keeps its place', async (t) => {
+t.test('429, and 503 that names a time, is a throttle: a cooldown, which costs the job nothing', async (t) => {
   const settlement = ask(answered(429, { 'retry-after': '30' }));
-  t.same(settlement.next, ready);
+  t.equal(settlement.isUncounted, true);
   t.same(settlement.throttle, { delayMs: 30_000, header: '30' });
   t.equal(settlement.verdict, 'throttled');
   t.equal(settlement.charge, 'none', 'no throttle of the job');
@@ -167,9 +155,6 @@ t.test('429, and 503 that names a time, is a throttle: a cooldown, and the job k
   t.same(ask(answered(429)).throttle, { delayMs: null, header: null });
   t.equal(ask(answered(503, { 'retry-after': '2' })).throttle?.delayMs, 2000);
   t.equal(ask(answered(503)).throttle, null, 'without a time it is a failure');
-  const gone = upstream({ reconcile: { ...reconcile, absent_when: [503, 429] } });
-  t.equal(ask(answered(503, { 'retry-after': '2' }), {}, gone).verdict, 'absent', 'listed');
-  t.equal(ask(answered(429), {}, gone).verdict, 'throttled', '429 is always a throttle');
 });
 
 t.test('what surely never left through us is as if it had not been claimed', async (t) => {
@@ -186,16 +171,16 @@ t.test('what surely never left through us is as if it had not been claimed', asy
 
 t.test('a job whose call got no answer is not held but asked about, also after its last attempt', async (t) => {
   const settle = (job: Partial<SettledJob>, definition: Upstream, end: SettledCall = noAnswer()) =>
-    decideSettlement(claimedJob(job), definition, end, context).next;
+    decideSettlement(charge(job), definition, end, context).next;
   t.same(settle({}, askable({ on_unknown: 'hold' })), scheduled(250));
   t.same(settle({}, upstream({ on_unknown: 'hold' })), held, 'the control');
-  t.same(settle({ attemptsUsed: 4 }, askable()), scheduled(4000));
+  t.same(settle({ attemptsUsed: 4 }, askable({ on_unknown: 'hold' })), scheduled(4000));
   t.same(settle({ attemptsUsed: 4 }, upstream({ retry: { for_s: 0 } })), exhausted, 'the control');
-  t.same(settle({}, askable(), { kind: 'lease_expired' }), ready);
+  t.same(settle({}, askable({ on_unknown: 'hold' }), { kind: 'lease_expired' }), scheduled(250));
   const late = { firstSentAgeMs: 2000 };
   t.same(settle(late, askable({ key_ttl_s: 1 }), answered(500)).kind, 'scheduled', 'asked before it is sent that late');
   t.same(settle(late, upstream({ key_ttl_s: 1 }), answered(500)), held, 'the control');
-  t.same(settle(late, askable({ key_ttl_s: 1 }), answered(429)), ready);
+  t.same(settle(late, askable({ key_ttl_s: 1 }), answered(429)).kind, 'scheduled');
   t.same(settle(late, upstream({ key_ttl_s: 1 }), answered(429)), held, 'the control');
   t.same(settle({ attemptsUsed: 4 }, askable(), answered(500)), exhausted, 'a known failure is no reason to ask');
 });
@@ -226,7 +211,7 @@ t.test('property: asking spends nothing, tells the truth about what is known, an
         outcomeUnknown: fc.boolean(),
       }),
       fc
-        .record({ max_throttles: fc.nat(120), base_ms: fc.integer({ min: 1, max: 5000 }) })
+        .record({ base_ms: fc.integer({ min: 1, max: 5000 }) })
         .map((retry) => askable({ retry: { ...retry, for_s: 0 } })),
       anyEnd,
       fc.double({ min: 0, max: 1, noNaN: true, maxExcluded: true }),
@@ -235,10 +220,7 @@ t.test('property: asking spends nothing, tells the truth about what is known, an
         const { next, verdict } = settlement;
         const rules: Record<string, boolean> = {
           'nothing is charged and no attempt is recorded': settlement.charge === 'none' && settlement.outcome === null,
-          'every move is legal': isLegalTransition(
-            'running',
-            next.kind === 'done' ? next.state : next.kind === 'stopped' ? 'ready' : next.kind,
-          ),
+          'every move is legal': isLegalTransition('running', next.kind === 'done' ? next.state : next.kind),
           'an outcome becomes known by a verdict alone':
             settlement.outcomeUnknown === (job.outcomeUnknown && verdict !== 'applied' && verdict !== 'absent'),
           'success is applied': (next.kind === 'done' && next.state === 'succeeded') === (verdict === 'applied'),
@@ -249,7 +231,8 @@ t.test('property: asking spends nothing, tells the truth about what is known, an
           'questions end':
             next.kind === 'held' ||
             (verdict !== 'unclear' && verdict !== 'throttled') ||
-            job.reconcileFailures < definition.retry.max_throttles,
+            settlement.reception === 'refused' ||
+            job.reconcileFailures < 9,
         };
         for (const [rule, holds] of Object.entries(rules)) if (!holds) throw new Error(`broken: ${rule}`);
       },

@@ -25,10 +25,17 @@ async function setup(
     base_url: upstream.url,
     allow_private_addresses: true,
     retry: { base_ms: 20, cap_ms: 50 },
-    reconcile: { path: `${lookupPath}{key}`, absent_when: [404] },
+    on_unknown: 'hold',
+    lookups: [{ method: 'POST', path: '/x', key: '/key', get: `${lookupPath}{key}`, absent_after_s: 0 }],
     ...definition,
   });
   return { store, upstream };
+}
+
+/** The body of each job has its key as the reference. */
+async function addJobs(store: Claims, count: number): Promise<void> {
+  await store.addJobs({ count });
+  await store.database.query(`update sluice.jobs set body = json_build_object('key', idempotency_key)`);
 }
 
 interface Done {
@@ -60,7 +67,7 @@ t.test(
       const { store, upstream } = await setup(t, {
         rules: [{ path: '/x', times: 1, answer: { ...(reset && { reset }) } }],
       });
-      await store.addJobs({ count: 1 });
+      await addJobs(store, 1);
       await startWorker(t, { connectionString: store.connectionString });
       const [done] = await ended(store, 1);
       if (reset === undefined) {
@@ -86,7 +93,7 @@ t.test(
 
 t.test('the call was lost before the effect: the upstream says so, and it is sent again, once', async (t) => {
   const { store, upstream } = await setup(t, { rules: [{ path: '/x', times: 1, answer: { reset: 'before_effect' } }] });
-  await store.addJobs({ count: 1 });
+  await addJobs(store, 1);
   await startWorker(t, { connectionString: store.connectionString });
   t.same(await ended(store, 1), [
     { state: 'succeeded', reason: null, evidence: 'response', attempts_used: 2, verdicts: ['absent'] },
@@ -104,8 +111,8 @@ t.test(
       { idempotency_header: null },
     );
     // This upstream keeps no keys of its own: it knows the work from its books.
-    upstream.script({ path: `${lookupPath}*`, answer: { status: 200, effect: false } });
-    await store.addJobs({ count: 1 });
+    upstream.script({ path: `${lookupPath}*`, answer: { status: 200, effect: false, body: '{"key":"k1"}' } });
+    await addJobs(store, 1);
     await startWorker(t, { connectionString: store.connectionString });
     t.match(await ended(store, 1), strictly([{ state: 'succeeded', evidence: 'reconciled' }]));
     t.equal(upstream.summary().effects, 1);
@@ -120,7 +127,7 @@ t.test('an upstream that does not know yet is asked again; nothing is sent befor
       { path: `${lookupPath}*`, skip: 2, times: 1, answer: { reset: 'before_effect' } },
     ],
   });
-  await store.addJobs({ count: 1 });
+  await addJobs(store, 1);
   await startWorker(t, { connectionString: store.connectionString });
   t.match(
     await ended(store, 1),
@@ -129,7 +136,7 @@ t.test('an upstream that does not know yet is asked again; nothing is sent befor
   t.equal(calls(upstream), 'POST GET GET GET GET');
 });
 
-t.test('one that never says: the job is held for a person after max_throttles questions', async (t) => {
+t.test('one that never says: the job is held for a person after ten questions', async (t) => {
   const { store, upstream } = await setup(
     t,
     {
@@ -138,9 +145,9 @@ t.test('one that never says: the job is held for a person after max_throttles qu
         { path: `${lookupPath}*`, answer: { status: 500 } },
       ],
     },
-    { retry: { base_ms: 5, cap_ms: 10, max_throttles: 3, for_s: 0 } },
+    { retry: { base_ms: 5, cap_ms: 10, for_s: 0 }, outage: null },
   );
-  await store.addJobs({ count: 1 });
+  await addJobs(store, 1);
   await startWorker(t, { connectionString: store.connectionString });
   await eventually('it is held', async () => {
     const rows = await store.database.query(
@@ -148,7 +155,7 @@ t.test('one that never says: the job is held for a person after max_throttles qu
     );
     return rows.length === 1;
   });
-  t.equal(calls(upstream), 'POST GET GET GET GET');
+  t.equal(calls(upstream), `POST${' GET'.repeat(10)}`);
 });
 
 t.test('a 429 to a question closes the upstream until its time: nothing at all is sent meanwhile', async (t) => {
@@ -158,7 +165,7 @@ t.test('a 429 to a question closes the upstream until its time: nothing at all i
       { path: `${lookupPath}*`, times: 1, answer: { status: 429, headers: [['Retry-After', '1']] } },
     ],
   });
-  await store.addJobs({ count: 1 });
+  await addJobs(store, 1);
   await startWorker(t, { connectionString: store.connectionString });
   await eventually('the question was throttled', () => upstream.log.requests.length === 2);
   await eventually(
@@ -176,7 +183,7 @@ t.test('questions take permits like any other call: the bound holds over both', 
     rules: [{ path: '/x', times: 6, answer: { reset: 'after_effect' } }],
   });
   await store.putLimit('five', { limit: 5, per: 1, upstreams: ['api'] });
-  await store.addJobs({ count: 10 });
+  await addJobs(store, 10);
   const startsMs: number[] = [];
   await startWorker(t, { connectionString: store.connectionString, around: notingStarts(startsMs) });
   const done = await ended(store, 10);
@@ -194,7 +201,7 @@ t.test('a worker that dies while it asks: another asks again, and no attempt is 
       { path: `${lookupPath}*`, times: 1, answer: { status: 200, effect: false, gate: 'first question' } },
     ],
   });
-  await store.addJobs({ count: 1 });
+  await addJobs(store, 1);
   const first = await startWorker(t, { connectionString: store.connectionString, concurrency: 1 });
   await eventually('the first worker asks', () => upstream.log.requests.length === 2);
   await startWorker(t, { connectionString: store.connectionString, awake: true });
@@ -221,9 +228,9 @@ t.test(
     const { store, upstream } = await setup(
       t,
       { rules: [{ path: '/x', times: 1, answer: { status: 500, headers: [['Retry-After', '600']] } }] },
-      { key_ttl_s: 3600 },
+      { key_ttl_s: 3600, on_unknown: null },
     );
-    await store.addJobs({ count: 1 });
+    await addJobs(store, 1);
     const worker = await startWorker(t, { connectionString: store.connectionString });
     await eventually(
       'the first call has failed',

@@ -3,10 +3,10 @@
  * longer to load than Node takes to start.
  */
 
-import { Command } from 'commander';
-import { usageCodeOf } from './clients/commands/usage-code.ts';
+import { Command, CommanderError } from 'commander';
+import { usageCode, usageCodeOf } from './clients/commands/usage-code.ts';
 import { print } from './system/terminal.ts';
-import { version } from './system/version.ts';
+import { oldestNode, version } from './system/version.ts';
 
 type Entry = readonly [description: string, load: () => Promise<Command>];
 
@@ -110,6 +110,7 @@ and its key from SLUICE_API_KEY.`;
 
 /** @param args the arguments after the program's name. A command that they do not name is only listed in the help */
 export async function createProgram(args: readonly string[]): Promise<Command> {
+  refuseOlderNode();
   const program = new Command('sluice')
     .description("Sends your API calls without exceeding the API's rate limit.")
     .version(version);
@@ -147,4 +148,11 @@ function printAsText(command: Command): void {
 
 function linesOf(text: string): string[] {
   return text.replace(/\n$/, '').split('\n');
+}
+
+function refuseOlderNode(): void {
+  if (Number.parseInt(process.versions.node, 10) >= oldestNode) return;
+  const message = `Node ${oldestNode} or newer is needed, but this is Node ${process.versions.node}`;
+  print(`sluice: ${message}`, 'stderr');
+  throw new CommanderError(usageCode, 'sluice.olderNode', message);
 }

@@ -1,5 +1,6 @@
-/** The version of Sluice, such as `1.2.3`. Its only source is package.json. */
+/** The version of Sluice, such as `1.2.3`, and the major version of Node that it needs. Both come from package.json. */
 import { readFileSync } from 'node:fs';
 
-const manifest = new URL('../../package.json', import.meta.url);
-export const { version } = JSON.parse(readFileSync(manifest, 'utf8')) as { version: string };
+const manifest = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'));
+export const version: string = manifest.version;
+export const oldestNode: number = Number(manifest.engines.node.replace('>=', ''));

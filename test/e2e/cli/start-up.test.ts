@@ -59,6 +59,18 @@ t.test('faults of the environment stop the start with a line for each, and no st
   t.equal(stdout, '');
 });
 
+t.test('on an older Node, a command says which Node it needs', async (t) => {
+  const folder = await makeFolder(t);
+  const older = "data:text/javascript,Object.defineProperty(process.versions, 'node', { value: '25.9.0' })";
+  for (const command of ['serve', 'run', '--help']) {
+    t.strictSame(await startNode(t, ['--import', older, builtFile('main.js'), command], { cwd: folder }).ended, {
+      code: 2,
+      stdout: '',
+      stderr: 'sluice: Node 26 or newer is needed, but this is Node 25.9.0\n',
+    });
+  }
+});
+
 t.test('without a key it does not start on an address that others reach', async (t) => {
   const folder = await makeFolder(t);
   const { code, stderr } = await run(t, folder, ['serve'], { HOST: '0.0.0.0', PORT: '0' }).ended;

@@ -3,7 +3,6 @@
  * clients. Each process counts in its own memory. A window starts with the client's first submission, so up to twice
  * the limit can pass around the boundary between two windows.
  */
-import rateLimit from '@fastify/rate-limit';
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
 import { ProblemError } from '../system/errors.ts';
 
@@ -13,11 +12,15 @@ const limitedRoute = 'POST /v1/batches';
 /** Must be called before the routes are registered. @param perMinute undefined: no limit */
 export function addIntakeLimit(app: FastifyInstance, perMinute: number | undefined): void {
   if (perMinute === undefined) return;
-  app.register(rateLimit, { global: false });
+  const plugin = import('@fastify/rate-limit');
+  app.register(plugin, { global: false });
   let count: ReturnType<FastifyInstance['createRateLimit']> | undefined;
 
   const limit = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
-    count ??= app.createRateLimit({ max: perMinute, timeWindow: windowMs, keyGenerator: clientOf });
+    const { normalizeIP } = (await plugin).default;
+    const keyGenerator = ({ principal, ip }: FastifyRequest) =>
+      principal.key === null ? `address ${normalizeIP(ip)}` : `key ${principal.key}`;
+    count ??= app.createRateLimit({ max: perMinute, timeWindow: windowMs, keyGenerator });
     const state = await count(request);
     if (state.isAllowed) return;
     const { remaining, ttlInSeconds, isExceeded } = state;
@@ -44,8 +47,4 @@ export function addIntakeLimit(app: FastifyInstance, perMinute: number | undefin
 
 function hooksOf({ onRequest = [] }: RouteOptions) {
   return Array.isArray(onRequest) ? onRequest : [onRequest];
-}
-
-function clientOf({ principal, ip }: FastifyRequest): string {
-  return principal.key === null ? `address ${rateLimit.normalizeIP(ip)}` : `key ${principal.key}`;
 }

@@ -31,11 +31,13 @@ export function createServer(logger: Logger, clock: Clock, rewriteUrl: (raw: Fas
     return503OnClosing: false,
     routerOptions: { maxParamLength: longestParameter },
     rewriteUrl,
+    // With `setValidatorCompiler`, Fastify would load ajv all the same.
+    schemaController: {
+      compilersFactory: { buildValidator: () => requestValidator, buildSerializer: () => answerSerializer } as never,
+    },
     frameworkErrors: (error, request, reply) => void handleError(error, request, reply),
     clientErrorHandler: answerClientError,
   });
-  app.setValidatorCompiler(requestValidator);
-  app.setSerializerCompiler(answerSerializer);
   app.setErrorHandler(handleError);
   // Bodies are JSON or nothing: a form that another site submits is never read.
   app.removeContentTypeParser('text/plain');

@@ -1,6 +1,6 @@
 /** Turns bytes into text with TextDecoder. A byte order mark decides, else the name that the user gives, else it is UTF-8. */
 
-import { createDecoder } from '../text-decoder.ts';
+import { TextDecoder } from '@exodus/bytes/encoding-browser.js';
 import { startsWith } from './bytes.ts';
 import { excerpt, FileError } from './file-error.ts';
 import { option, sentence } from './sentence.ts';
@@ -22,7 +22,7 @@ export function markedEncoding(head: Uint8Array): string | undefined {
 /** The standard name for a label such as `latin1` or `UTF8`. */
 export function encodingNamed(label: string): string {
   try {
-    return createDecoder(label.replace(/^utf16/i, 'utf-16')).encoding;
+    return new TextDecoder(label.replace(/^utf16/i, 'utf-16')).encoding;
   } catch (cause) {
     const problem = sentence`${option('--encoding')} ${excerpt(label)} is unknown. Use a name such as ${encodingExamples}.`;
     throw new FileError(problem, { cause });
@@ -31,7 +31,7 @@ export function encodingNamed(label: string): string {
 
 /** Decodes piece after piece, without the mark; no piece ends the text. Throws a TypeError for bytes that the encoding lacks. */
 export function decoderFor(encoding: string, fatal = true): (piece?: Uint8Array) => string {
-  const decoder = createDecoder(encoding, { fatal });
+  const decoder = new TextDecoder(encoding, { fatal });
   return (piece) => decoder.decode(piece, { stream: piece !== undefined });
 }
 
@@ -39,12 +39,10 @@ export function decoderFor(encoding: string, fatal = true): (piece?: Uint8Array)
 export function settingsText(bytes: Uint8Array): string {
   const encoding = markedEncoding(bytes) ?? 'utf-8';
   try {
-    const text = createDecoder(encoding, { fatal: true }).decode(bytes);
+    const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
     // UTF-16 without a mark can be valid UTF-8.
     if (!text.includes('\0')) return text;
   } catch {}
-  const [before = ''] = createDecoder(encoding)
-    .decode(bytes)
-    .split(/[\0\ufffd]/, 1);
+  const [before = ''] = new TextDecoder(encoding).decode(bytes).split(/[\0\ufffd]/, 1);
   throw new FileError(`is not readable text; save it as UTF-8 (line ${before.split('\n').length})`);
 }

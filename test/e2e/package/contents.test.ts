@@ -52,8 +52,8 @@ t.test('the dependencies are the packages that the program imports', async (t) =
   const paths = Object.values(metafile.outputs).flatMap(({ imports }) => imports.map(({ path }) => path));
   const imported = paths.filter((path) => !path.startsWith('.') && !isBuiltin(path));
   const names = imported.map((path) => /^(?:@[^/]+\/)?[^/]+/.exec(path)![0]);
-  // The first is loaded with `require`. The other packages of OpenTelemetry need the second as their peer.
-  const indirect = ['@exodus/bytes', '@opentelemetry/api'];
+  // The other packages of OpenTelemetry need it as their peer.
+  const indirect = ['@opentelemetry/api'];
   const { dependencies } = JSON.parse(read(join(root, 'package.json')));
   t.strictSame([...new Set([...names, ...indirect])].sort(), Object.keys(dependencies).sort());
   for (const name of ['aws4', 'pg', 'undici']) t.match(dependencies[name], /^\d+\.\d+\.\d+$/, `${name} is pinned`);

@@ -13,7 +13,6 @@
  */
 
 import type { Clock } from '../../../system/clock.ts';
-import type { Decoder } from '../../../system/text-decoder.ts';
 import { PieceRedactor } from '../../decisions/credentials/redact-pieces.ts';
 import {
   AnswerBody,
@@ -81,7 +80,7 @@ export class Relay implements BodyReader {
    * a stream of events.
    */
   #bodyStart: AnswerBody | null;
-  #decoder: Decoder | undefined;
+  #decoder: ReturnType<typeof textDecoderOf> | undefined;
   #bytes = 0;
   /** The pieces of the first line. null: it has ended. */
   #firstLine: Buffer[] | null = [];

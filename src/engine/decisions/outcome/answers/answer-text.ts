@@ -2,7 +2,7 @@
  * Reads the bytes of a response as text. Rules, costs, messages and exports all use this file, so they read the same text.
  * A byte order mark decides first, then the declared charset, and UTF-8 is the default (https://encoding.spec.whatwg.org/#decode).
  */
-import { createDecoder, type Decoder } from '../../../../system/text-decoder.ts';
+import { TextDecoder } from '@exodus/bytes/encoding-browser.js';
 import type { UpstreamAnswer } from '../../../model/jobs/outcome.ts';
 
 /** Empty: the response has no type. */
@@ -14,7 +14,7 @@ export function contentTypeOf({ headers }: Pick<UpstreamAnswer, 'headers'>): str
 /** Invalid bytes become U+FFFD. */
 export function answerText(bytes: Buffer, contentType: string): string {
   const charset = charsetOf(bytes, contentType);
-  return charset === utf8 ? withoutMark(bytes).toString() : createDecoder(charset).decode(bytes, inPieces);
+  return charset === utf8 ? withoutMark(bytes).toString() : new TextDecoder(charset).decode(bytes, inPieces);
 }
 
 /** Small enough to be read in a few milliseconds. */
@@ -29,8 +29,8 @@ export function* answerTextPieces(bytes: Buffer, contentType: string): Generator
 }
 
 /** @param start the first bytes of the body */
-export function textDecoderOf(start: Buffer, contentType: string): Decoder {
-  return createDecoder(charsetOf(start, contentType));
+export function textDecoderOf(start: Buffer, contentType: string): InstanceType<typeof TextDecoder> {
+  return new TextDecoder(charsetOf(start, contentType));
 }
 
 /** The text as UTF-8. If it is UTF-8 already, it is neither copied nor checked. null: it is not valid in its charset. */
@@ -38,7 +38,7 @@ export function answerUtf8(bytes: Buffer, contentType: string): Buffer | null {
   const charset = charsetOf(bytes, contentType);
   if (charset === utf8) return withoutMark(bytes);
   try {
-    return Buffer.from(createDecoder(charset, { fatal: true }).decode(bytes, inPieces));
+    return Buffer.from(new TextDecoder(charset, { fatal: true }).decode(bytes, inPieces));
   } catch {
     return null;
   }
@@ -67,7 +67,7 @@ function charsetOf(bytes: Buffer, contentType: string): string {
   // Without a mark, the first character shows the byte order, because it is nearly always ASCII.
   if (label === 'utf-16' && bytes[0] === 0) return 'utf-16be';
   try {
-    return createDecoder(label).encoding;
+    return new TextDecoder(label).encoding;
   } catch {
     return utf8;
   }

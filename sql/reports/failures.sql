@@ -99,9 +99,7 @@ returns table (kind text, since timestamptz, is_in_doubt boolean) language sql s
       where f.may_have_unrefused_call and (f.outcome_unknown and f.reason = 'outcome_unknown') is not true) c
    cross join lateral (
      -- inherits: the job is the correction of an earlier job whose call may have taken effect.
-     select j.inherited_doubt_at is not null or f.reason = 'replaced_outcome_unknown'
-         or (select fn.inherited_doubt_at(j.id) from sluice.done_jobs x
-              where x.replaced_by = j.id and x.reason <> 'superseded' limit 1) is not null as inherits
+     select j.inherited_doubt_at is not null or f.reason = 'replaced_outcome_unknown' as inherits
      offset 0) i
    where f.outcome_unknown or i.inherits or c.calls is not null
   offset 0

@@ -2,6 +2,7 @@
  * `sluice serve`: runs the service until a signal stops it. Owns the life of the process: the ready line, signals, exit codes.
  * The first SIGTERM, SIGINT or SIGHUP drains the process. A further SIGTERM or SIGINT ends it at once.
  */
+import { once } from 'node:events';
 import { constants } from 'node:os';
 import { Command } from 'commander';
 import { type Config, inheritedEnvironment, loadConfig } from '../config.ts';
@@ -82,7 +83,7 @@ async function serve(config: Config, logger: Logger): Promise<void> {
   }
   logger.info({ address: service.address, worker_id: service.workerId }, 'ready');
   if (isTerminal('stderr')) printLog(`${readyLine(service.address, config.roles.has('api'))}\n`, 'stderr');
-  await aborted(stop.signal);
+  if (!stop.signal.aborted) await once(stop.signal, 'abort');
   await service.stop();
   logger.info('stopped');
 }
@@ -124,12 +125,5 @@ function endOnUncaughtErrors(logger: Logger): void {
   process.on('uncaughtException', (err) => {
     logger.fatal({ err }, 'unexpected error; the process ends');
     process.exit(1);
-  });
-}
-
-function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    else signal.addEventListener('abort', () => resolve(), { once: true });
   });
 }

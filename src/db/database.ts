@@ -151,10 +151,8 @@ const tenantShares = new WeakMap<Database, Map<string, Database>>();
 
 /** The same dependencies with the tenant's half of the connections, so that other tenants do not wait behind its writes. */
 export function forTenant<T extends { readonly database: Database }>(deps: T, tenant: string): T {
-  const shares = tenantShares.get(deps.database) ?? new Map<string, Database>();
-  const database = shares.get(tenant) ?? halfOf(deps.database);
-  tenantShares.set(deps.database, shares.set(tenant, database));
-  return { ...deps, database };
+  const shares = tenantShares.getOrInsertComputed(deps.database, () => new Map());
+  return { ...deps, database: shares.getOrInsertComputed(tenant, () => halfOf(deps.database)) };
 }
 
 /** The same database, without the wait behind the callers of `shareOf`. */

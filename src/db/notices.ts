@@ -176,8 +176,6 @@ export class Notices implements Recalls {
       if (heardOn === recallChannel) this.#recall(parseRecall(payload));
       else if (payload !== this.#payload) this.#call(this.#onWork);
     });
-    const stop = () => wake.abort();
-    this.#stopping.signal.addEventListener('abort', stop);
     try {
       await client.connect();
       const settings = selectOptionalSettings(database.leaseSeconds);
@@ -186,7 +184,7 @@ export class Notices implements Recalls {
       onListening();
       this.#call(this.#onWork);
       while (!this.#stopping.signal.aborted) {
-        await clock.sleep(heartbeatMs, wake.signal);
+        await clock.sleep(heartbeatMs, AbortSignal.any([wake.signal, this.#stopping.signal]));
         if (this.#stopping.signal.aborted) return;
         if (wake.signal.aborted) throw lost ?? new Error('the connection that listens has ended');
         // After a switchover, the hints are sent on another server.
@@ -196,7 +194,6 @@ export class Notices implements Recalls {
       const wasListening = this.#isListening;
       this.#isListening = false;
       if (wasListening) this.#recall({});
-      this.#stopping.signal.removeEventListener('abort', stop);
       // If a statement still waits for its answer, this cuts the socket, so a dead connection cannot delay it.
       await client.end().catch(() => undefined);
     }

@@ -69,8 +69,7 @@ export class PoolRule {
   }
 
   #loadAt(purpose: Purpose, nowMs: number): Load {
-    const load = this.#loads.get(purpose) ?? { usesMs: [], mean: 0, atMs: nowMs };
-    this.#loads.set(purpose, load);
+    const load = this.#loads.getOrInsertComputed(purpose, () => ({ usesMs: [], mean: 0, atMs: nowMs }));
     this.#firstUseMs ??= nowMs;
     const meanMs = this.#isPooled && nowMs < this.#firstUseMs + pooledStart.lastsMs ? pooledStart.loadMs : loadMs;
     load.mean += (load.usesMs.length - load.mean) * (1 - Math.exp((load.atMs - nowMs) / meanMs));

@@ -30,7 +30,7 @@ function advice(meant: string | undefined): string {
 function patternOf(url: string): RegExp {
   const parts = url.split('/').map((part) => {
     if (part === '*') return '.*';
-    return part.startsWith(':') ? '[^/]+' : part.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
+    return part.startsWith(':') ? '[^/]+' : RegExp.escape(part);
   });
   return new RegExp(`^${parts.join('/')}$`);
 }

@@ -155,17 +155,14 @@ export class Reading {
   async #waitForMemory(): Promise<void> {
     const { memory, memoryWaitMs, closing, onMemoryWait } = this.#shares;
     const stopped = new AbortController();
-    const stop = () => stopped.abort('stopped');
-    if (this.#isOver || closing.aborted) stop();
-    closing.addEventListener('abort', stop);
-    this.#stopWaiting = stop;
+    this.#stopWaiting = () => stopped.abort('stopped');
+    if (this.#isOver) this.#stopWaiting();
     this.waitsForMemory = true;
     onMemoryWait();
     // A stream that has begun cannot become a 503.
     const ms = this.#reply.raw.headersSent ? Number.POSITIVE_INFINITY : memoryWaitMs;
-    const isTaken = await memory.take(this.#owner, workBytes, ms, stopped.signal);
+    const isTaken = await memory.take(this.#owner, workBytes, ms, AbortSignal.any([stopped.signal, closing]));
     this.waitsForMemory = false;
-    closing.removeEventListener('abort', stop);
     if (isTaken && !this.#isOver) {
       this.bytes = workBytes;
       return;

@@ -38,11 +38,7 @@ export class FairTurns {
   /** Waits for a turn, which the caller must end with `give`. */
   async take(owner: string): Promise<void> {
     if (this.#start(owner)) return;
-    await new Promise<void>((resolve) => {
-      const own = this.#waiting.get(owner);
-      if (own === undefined) this.#waiting.set(owner, [resolve]);
-      else own.push(resolve);
-    });
+    await new Promise<void>((resolve) => this.#waiting.getOrInsert(owner, []).push(resolve));
   }
 
   #start(owner: string): boolean {

@@ -130,8 +130,7 @@ export function parseFaultPlan(text: string): FaultPlan | string {
       return `has no point ${JSON.stringify(point)}; there are ${Object.keys(faultPointSpecs).join(', ')}`;
     }
     if (actions === undefined || rest.length > 0) return `must say what happens at ${point}, as in ${point}=kill`;
-    const planned = plan.get(point) ?? [];
-    plan.set(point, planned);
+    const planned = plan.getOrInsert(point, []);
     for (const each of actions.split(',')) {
       const [, name = '', times = '1'] = /^\s*([^*]*?)\s*(?:\*(\d+))?\s*$/.exec(each) ?? [];
       const action = parseAction(name);

@@ -23,11 +23,7 @@ export class LineLimit {
   /** Whether a line of this kind may be written now. */
   allows(kind: string): boolean {
     const key = this.#kinds.size < maxKinds || this.#kinds.has(kind) ? kind : '';
-    let period = this.#kinds.get(key);
-    if (period === undefined) {
-      period = { endsAtMs: this.#clock.monotonicMs() + periodMs, lines: 0 };
-      this.#kinds.set(key, period);
-    }
+    const period = this.#kinds.getOrInsert(key, { endsAtMs: this.#clock.monotonicMs() + periodMs, lines: 0 });
     period.lines += 1;
     return period.lines <= maxLines;
   }

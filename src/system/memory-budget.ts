@@ -48,9 +48,7 @@ export class MemoryBudget {
     const over = new AbortController();
     const waiting = { owner, bytes, isServed: false, wake: () => over.abort('over') };
     this.#waiting.add(waiting);
-    signal?.addEventListener('abort', waiting.wake);
-    if (!signal?.aborted) await this.#clock.sleep(ms, over.signal);
-    signal?.removeEventListener('abort', waiting.wake);
+    if (!signal?.aborted) await this.#clock.sleep(ms, AbortSignal.any([over.signal, signal ?? []].flat()));
     this.#waiting.delete(waiting);
     return waiting.isServed;
   }

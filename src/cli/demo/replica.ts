@@ -70,14 +70,13 @@ export async function startReplica(options: ReplicaOptions): Promise<Replica> {
   });
   endWithUs(child, exited);
   const lastLines: string[] = [];
-  const ready = new Promise<ReadyLine>((resolve) => {
-    forEachLine(child, (line) => {
-      if (!isOfStack(line)) lastLines.push(line);
-      if (lastLines.length > linesInError) lastLines.shift();
-      options.onLine(line);
-      const found = readyLine(line);
-      if (found !== undefined) resolve(found);
-    });
+  const { promise: ready, resolve: onReady } = Promise.withResolvers<ReadyLine>();
+  forEachLine(child, (line) => {
+    if (!isOfStack(line)) lastLines.push(line);
+    if (lastLines.length > linesInError) lastLines.shift();
+    options.onLine(line);
+    const found = readyLine(line);
+    if (found !== undefined) onReady(found);
   });
 
   const timeLimit = new AbortController();

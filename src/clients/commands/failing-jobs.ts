@@ -37,8 +37,7 @@ export class FailingJobs {
 
   async nameIfDue(batchId: string, signal: AbortSignal): Promise<void> {
     const startMs = this.#clock.monotonicMs();
-    if (!this.#dueAtMs.has(batchId)) this.#dueAtMs.set(batchId, startMs + patienceMs);
-    if (startMs < this.#dueAtMs.get(batchId)!) return;
+    if (startMs < this.#dueAtMs.getOrInsert(batchId, startMs + patienceMs)) return;
     try {
       await this.#name(batchId, signal);
     } catch (error) {

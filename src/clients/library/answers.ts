@@ -55,14 +55,13 @@ export async function* readAnswers(
   let isRepeated = false;
   for (;;) {
     const stop = new AbortController();
-    const abort = () => stop.abort(signal?.reason);
-    signal?.addEventListener('abort', abort, { once: true });
+    const ended = AbortSignal.any([stop.signal, signal ?? []].flat());
     try {
       signal?.throwIfAborted();
       const query = { state, status, after, cursor, follow: follow || undefined };
-      const request = { query, headers: { accept: 'application/x-ndjson' }, signal: stop.signal };
+      const request = { query, headers: { accept: 'application/x-ndjson' }, signal: ended };
       const response = await transport.once('GET', path, request);
-      await transport.checked('GET', path, response, stop.signal);
+      await transport.checked('GET', path, response, ended);
       let hasNews = false;
       for await (const { line, text } of linesOf(transport, path, response, () => patience.restored())) {
         if ('error' in line) throw new SluiceError(`GET ${path}`, line.error);
@@ -89,7 +88,6 @@ export async function* readAnswers(
     } catch (error) {
       await patience.wait(error);
     } finally {
-      signal?.removeEventListener('abort', abort);
       // Also if the reader stops early.
       stop.abort();
     }

@@ -67,17 +67,16 @@ async function* connect(
   onRetry: (ms: number) => void,
 ): AsyncGenerator<ServerEvent | 'nothing more'> {
   const stop = new AbortController();
-  const abort = () => stop.abort(signal?.reason);
-  signal?.addEventListener('abort', abort, { once: true });
+  const ended = AbortSignal.any([stop.signal, signal ?? []].flat());
   try {
     const response = await transport.once('GET', path, {
       headers: {
         accept: 'text/event-stream',
         ...(lastEventId === undefined ? {} : { 'last-event-id': lastEventId }),
       },
-      signal: stop.signal,
+      signal: ended,
     });
-    await transport.checked('GET', path, response, stop.signal);
+    await transport.checked('GET', path, response, ended);
     if (response.status === 204) {
       yield 'nothing more';
       return;
@@ -96,7 +95,6 @@ async function* connect(
       throw transport.connectionError(`GET ${path}`, error);
     }
   } finally {
-    signal?.removeEventListener('abort', abort);
     stop.abort();
   }
 }

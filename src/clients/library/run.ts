@@ -54,15 +54,10 @@ export async function* runLines(transport: Transport, lines: Lines, options: Run
   checkNames('run', options, optionNames);
   const { idempotencyKey, defaults = {}, onBatch, onRefused, onOutage, patienceMs = usualPatienceMs, signal } = options;
   const stop = new AbortController();
-  const abort = () => stop.abort(signal?.reason);
-  signal?.addEventListener('abort', abort, { once: true });
-  if (signal?.aborted) abort();
+  const ended = AbortSignal.any([stop.signal, signal ?? []].flat());
   try {
-    let began: (batchId: string) => void = () => undefined;
-    const batch = new Promise<string>((resolve) => {
-      began = resolve;
-    });
-    const patience = { onOutage, patienceMs, signal: stop.signal };
+    const { promise: batch, resolve: began } = Promise.withResolvers<string>();
+    const patience = { onOutage, patienceMs, signal: ended };
     const submission = new LineSubmission(transport, lines, {
       defaults,
       idempotencyKey,
@@ -76,7 +71,7 @@ export async function* runLines(transport: Transport, lines: Lines, options: Run
       },
     });
     // Answers arrive while lines are still sent. If the submission fails, the answers end too.
-    const checked = new CheckedLines(stop.signal);
+    const checked = new CheckedLines(ended);
     let firstRefused: LineVerdict | undefined;
     const submitted = readVerdicts(submission, checked, onRefused ?? ((verdict) => (firstRefused ??= verdict)));
     let failure: { readonly error: unknown } | undefined;
@@ -106,7 +101,6 @@ export async function* runLines(transport: Transport, lines: Lines, options: Run
       throw failure === undefined ? error : failure.error;
     }
   } finally {
-    signal?.removeEventListener('abort', abort);
     stop.abort();
   }
 }

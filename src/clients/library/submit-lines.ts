@@ -185,8 +185,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
     const transport = this.#transport;
     const { signal } = this.#options;
     const stop = new AbortController();
-    const abort = () => stop.abort(signal?.reason);
-    signal?.addEventListener('abort', abort, { once: true });
+    const ended = AbortSignal.any([stop.signal, signal ?? []].flat());
     try {
       signal?.throwIfAborted();
       const response = await transport.once('POST', path, {
@@ -198,9 +197,9 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
           ...(this.#respondsAfterRequest && { prefer: 'respond-after-request' }),
         },
         stream: upload,
-        signal: stop.signal,
+        signal: ended,
       });
-      await transport.checked('POST', path, response, stop.signal);
+      await transport.checked('POST', path, response, ended);
       attempt.acceptedAtMs = systemClock.monotonicMs();
       this.#found(response.headers.get('sluice-batch-id'));
       yield* this.#read(response, attempt);
@@ -213,7 +212,6 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
         ? await this.#mismatch(upload, error)
         : error;
     } finally {
-      signal?.removeEventListener('abort', abort);
       // Also if the reader stopped early: the closed connection tells the service.
       stop.abort();
       upload.close();

@@ -136,9 +136,8 @@ export function troubleLines(troubled: readonly TroubledRecord[], unit: string):
     const [own, shared] = trouble === 'wrong_id' ? [`, ${message}`, null] : [atApi, message];
     const response = describeResponse(status, shared && shortMessage(shared));
     const cause = response === '' ? step : `${response}. ${step}`;
-    const names = causes.get(cause) ?? [];
+    const names = causes.getOrInsert(cause, []);
     names.push(`${quoted(key)} (${row === null ? 'not in the file' : `${unit} ${row}`}${own})`);
-    causes.set(cause, names);
   }
   const lines = [...causes].slice(0, maxCauses).map(([cause, names]) => {
     const more = names.length > maxKeysOfCause ? ` and ${names.length - maxKeysOfCause} more (--json lists all)` : '';

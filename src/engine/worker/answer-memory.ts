@@ -98,9 +98,8 @@ export class AnswerMemory {
   }
 
   #begin(call: Call): Answer {
-    const target = this.#targets.get(call.target) ?? { bytes: 0, calls: new Set() };
+    const target = this.#targets.getOrInsertComputed(call.target, () => ({ bytes: 0, calls: new Set() }));
     target.calls.add(call);
-    this.#targets.set(call.target, target);
     const answer = { target, bytes: 0, wantedBytes: 0 };
     this.#answers.set(call, answer);
     return answer;

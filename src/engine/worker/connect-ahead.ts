@@ -99,8 +99,7 @@ export class ConnectAhead {
     this.#dueSinceMs.delete(upstream);
     this.#quiet.delete(upstream);
     if (this.#recent.size === 0) this.#wake.set();
-    const recent: RecentCalls = this.#recent.get(upstream) ?? new Map();
-    this.#recent.set(upstream, recent);
+    const recent = this.#recent.getOrInsertComputed(upstream, () => new Map());
     if (recent.size >= maxRoutes && !recent.has(spares)) return;
     const untilMs = this.#options.clock.monotonicMs() + Math.min(writeGapMs ?? 0, maxGapMs) + forgetMs;
     const isNewHost = account?.baseUrl !== undefined && spares.taken === 0;
@@ -195,8 +194,7 @@ export class ConnectAhead {
    */
   #noteDue(name: string): void {
     const nowMs = this.#options.clock.monotonicMs();
-    const sinceMs = this.#dueSinceMs.get(name) ?? nowMs;
-    this.#dueSinceMs.set(name, sinceMs);
+    const sinceMs = this.#dueSinceMs.getOrInsert(name, nowMs);
     if (nowMs - sinceMs > maxDueMs) this.#recent.delete(name);
     this.#options.onDue();
   }

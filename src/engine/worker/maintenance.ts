@@ -96,8 +96,7 @@ export async function reap({
   // The jobs of one bulk call (a *pack*) share one outcome.
   for (const jobs of Map.groupBy(orphans, (job) => job.inPack?.id ?? job.jobId).values()) {
     const { workerId, upstream } = jobs[0]!;
-    const rows = byWorker.get(workerId) ?? [];
-    byWorker.set(workerId, rows);
+    const rows = byWorker.getOrInsert(workerId, []);
     rows.push(lostLeaseRow(jobs, upstreams.get(upstream)!, { random01: Math.random(), nowWallMs: clock.wallMs() }));
   }
   let reaped = 0;

@@ -54,8 +54,8 @@ export class SlotShares {
   /** Begins to measure an upstream once its jobs have a partition key or a second tenant, and so several lanes. */
   taken({ upstream, partitionKey, tenant }: ClaimedJob): void {
     if (this.#uses.has(upstream)) return;
-    if (!this.#firstTenants.has(upstream)) this.#firstTenants.set(upstream, tenant);
-    if (partitionKey === null && tenant === this.#firstTenants.get(upstream)) return;
+    const firstTenant = this.#firstTenants.getOrInsert(upstream, tenant);
+    if (partitionKey === null && tenant === firstTenant) return;
     const nowMs = this.#clock.monotonicMs();
     this.#uses.set(upstream, { periods: [newPeriod(nowMs), newPeriod(nowMs)], fastSlots: 0, atMs: nowMs });
   }

@@ -101,9 +101,8 @@ export class Slots<Job> {
 
   #groupOf(job: Job): Group<Job> {
     const { groupId, groupSlots } = this.#options.groupOf(job);
-    const group = this.#groups.get(groupId) ?? { calls: 0, max: 0, waiting: [], unreleased: [] };
+    const group = this.#groups.getOrInsertComputed(groupId, () => ({ calls: 0, max: 0, waiting: [], unreleased: [] }));
     group.max = groupSlots;
-    this.#groups.set(groupId, group);
     return group;
   }
 

@@ -79,8 +79,7 @@ export class BatchCounts {
   ): Promise<BatchProgress> {
     // If two tenants ask for the same batch, one of them gets `not_found`.
     const key = `${batchId} ${tenant}`;
-    const line = this.#lines.get(key) ?? { next: undefined, free: undefined };
-    this.#lines.set(key, line);
+    const line = this.#lines.getOrInsert(key, { next: undefined, free: undefined });
     line.next ??= this.#plan(tenant, batchId, key, line);
     const count = line.next;
     count.mayReuse &&= mayReuse;

@@ -121,7 +121,7 @@ function withoutParts(body: string, type: string, { source }: RegExp): string {
   const [, quoted, boundary = quoted] =
     /^multipart\/form-data\b.*?\bboundary=(?:"([^"]{1,70})"|([^\s;]{1,70}))/i.exec(type) ?? [];
   if (boundary === undefined) return body;
-  const delimiter = `\r\n--${boundary.replace(/\W/g, '\\$&')}`;
+  const delimiter = `\r\n--${RegExp.escape(boundary)}`;
   const part = new RegExp(`${delimiter}\r\n(?:[^\r\n]{1,256}\r\n){1,4}\r\n${source}(?=${delimiter})`, 'g');
   return `\r\n${body}`.replace(part, (found) => (/;\s*filename\*?=/i.test(found) ? found : '')).slice(2);
 }

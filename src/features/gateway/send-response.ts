@@ -62,9 +62,7 @@ async function happens(emitter: EventEmitter, event: string, { clock, signal }: 
   const over = new AbortController();
   const stop = () => over.abort(event);
   emitter.once(event, stop);
-  signal.addEventListener('abort', stop);
-  await clock.sleep(maxStallMs, over.signal);
+  await clock.sleep(maxStallMs, AbortSignal.any([over.signal, signal]));
   emitter.off(event, stop);
-  signal.removeEventListener('abort', stop);
   return over.signal.aborted && !signal.aborted;
 }

@@ -109,8 +109,7 @@ export class Feed {
   ): Promise<Page> {
     if (start?.position === end.position && start.mark === end.mark) return { items: [], next: end };
     await reading.takeTurn();
-    const pages = this.#pagesAfter.get(end) ?? new Map<string, Page>();
-    this.#pagesAfter.set(end, pages);
+    const pages = this.#pagesAfter.getOrInsertComputed(end, () => new Map<string, Page>());
     const key = JSON.stringify([start?.position, start?.mark, request.upstream, request.queue, request.limit]);
     const page = pages.get(key) ?? (await this.#readPage(request, start, signal));
     const bytes = page.items.reduce((sum, { length }) => sum + length, 0);

@@ -69,9 +69,7 @@ export class Polls {
       this.#idle = new AbortController();
       void this.#run(this.#idle.signal);
     }
-    signal.addEventListener('abort', poll.wake);
-    if (!signal.aborted) await this.#clock.sleep(ms, woken.signal);
-    signal.removeEventListener('abort', poll.wake);
+    if (!signal.aborted) await this.#clock.sleep(ms, AbortSignal.any([woken.signal, signal]));
     this.#polls.delete(poll);
     if (this.#polls.size === 0) {
       this.#ends.clear();

@@ -8,8 +8,7 @@ const derived = new WeakMap<z.core.$ZodType, z.core.$ZodType>();
 
 /** The schema with its members, types, choices and defaults, but without formats, bounds and refinements. */
 export function withoutChecks<S extends z.core.$ZodType>(schema: S): S {
-  if (!derived.has(schema)) derived.set(schema, derive(schema));
-  return derived.get(schema) as S;
+  return derived.getOrInsertComputed(schema, derive) as S;
 }
 
 function derive(schema: z.core.$ZodType): z.core.$ZodType {

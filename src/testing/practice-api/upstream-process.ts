@@ -56,13 +56,10 @@ export async function startUpstreamProcess(options: UpstreamOptions = {}): Promi
   // Only the sources need the loader of this process.
   const execArgv = entry.endsWith('.ts') ? process.execArgv : [];
   const child = fork(entry, [JSON.stringify(options)], { serialization: 'advanced', execArgv });
-  const waiting = new Map<number, { resolve: (value: unknown) => void; reject: (error: Error) => void }>();
+  const waiting = new Map<number, PromiseWithResolvers<unknown>>();
   let lastId = 0;
 
-  const answered = (id: number) =>
-    new Promise<unknown>((resolve, reject) => {
-      waiting.set(id, { resolve, reject });
-    });
+  const answered = (id: number) => waiting.getOrInsert(id, Promise.withResolvers()).promise;
   child.on('message', (reply: Reply) => {
     waiting.get(reply.id)?.resolve(reply.value);
     waiting.delete(reply.id);

@@ -325,9 +325,7 @@ export class Upstream {
   }
 
   #gate(name: string): AbortController {
-    const gate = this.#gates.get(name) ?? signalForMany();
-    this.#gates.set(name, gate);
-    return gate;
+    return this.#gates.getOrInsertComputed(name, () => signalForMany());
   }
 
   #changed(): void {

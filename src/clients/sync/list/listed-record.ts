@@ -65,8 +65,7 @@ export function toListed(record: JsonObject, { source, ledger, requests, options
 /** The update body of the first row. It is cached, because the file does not change during a run. */
 function sampleBodyOf(source: Parts['source'], requests: Parts['requests']): Json {
   const [anyRow] = source.rows.values();
-  if (!sampleBodies.has(source)) sampleBodies.set(source, parseExactly(requests.updateBodyOf(anyRow!.request!)));
-  return sampleBodies.get(source)!;
+  return sampleBodies.getOrInsertComputed(source, () => parseExactly(requests.updateBodyOf(anyRow!.request!)));
 }
 
 /** The members in which the record differs from `--delete-body`, such as `{"archived":true}`: it is not archived. */

@@ -51,7 +51,7 @@ export function hasPlainReference(baseUrl: string, allowed: ReadonlySet<string>)
  * @param longestPlain any text of up to this length also counts as a secret, because a short one is not redacted
  */
 export function redactedPathPattern(basePath: string, longestPlain?: number): RegExp {
-  const texts = basePath.split(/\$%7B\w+%7D/).map((text) => text.replace(/\W/g, '\\$&'));
+  const texts = basePath.split(/\$%7B\w+%7D/).map(RegExp.escape);
   const secret = longestPlain === undefined ? '\\*+' : `(?:\\*+|[^/]{0,${longestPlain}})`;
   return new RegExp(`^${texts.join(secret)}(?=/|$)`);
 }

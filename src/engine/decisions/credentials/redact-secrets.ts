@@ -154,8 +154,7 @@ function findEscaped(text: string, secret: string): [start: number, end: number]
     let end = first.lastIndex;
     // A pattern that fails sets `lastIndex` to 0.
     for (let from = pieceLength; from < characters.length && end > 0; from += pieceLength) {
-      const next = later.get(from) ?? piece(from, 'y');
-      later.set(from, next);
+      const next = later.getOrInsertComputed(from, () => piece(from, 'y'));
       next.lastIndex = end;
       next.test(text);
       end = next.lastIndex;

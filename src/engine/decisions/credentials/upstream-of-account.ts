@@ -17,14 +17,11 @@ const bareOnes = new WeakMap<Upstream, Upstream>();
 
 export function upstreamOfAccount(upstream: Upstream, account: Written | undefined): Upstream {
   if (!isIsolated(account)) return upstream;
-  let bare = bareOnes.get(upstream);
-  if (bare === undefined) {
+  return bareOnes.getOrInsertComputed(upstream, () => {
     // The CA certificate stays, because it only verifies the server, and is not sent.
     const tls = upstream.tls?.ca === undefined ? null : { ca: upstream.tls.ca };
-    bare = { ...upstream, base_url: publicPartOf(upstream.base_url), headers: {}, tls, account_secrets: [] };
-    bareOnes.set(upstream, bare);
-  }
-  return bare;
+    return { ...upstream, base_url: publicPartOf(upstream.base_url), headers: {}, tls, account_secrets: [] };
+  });
 }
 
 /**

@@ -26,8 +26,8 @@ export function findMissingPaces(
   // For each `upstreams/NAME` and `queues/NAME`: the names of the limits that list it.
   const listing = new Map<string, string[]>();
   for (const [name, limit] of limits) {
-    for (const upstream of limit.upstreams) append(listing, `upstreams/${upstream}`, name);
-    for (const queue of limit.queues) append(listing, `queues/${queue}`, name);
+    for (const upstream of limit.upstreams) listing.getOrInsert(`upstreams/${upstream}`, []).push(name);
+    for (const queue of limit.queues) listing.getOrInsert(`queues/${queue}`, []).push(name);
   }
   const missingPaces = new Map<string, string[]>();
   for (const upstream of upstreams) {
@@ -39,8 +39,8 @@ export function findMissingPaces(
     const hasRate = covering.map((name) => limits.get(name)!).some((limit) => mayGiveRate(limit) && coversAll(limit));
     const aboveZero = covering.filter((name) => (limits.get(name)!.limit ?? 0) > 0);
     if (hasRate || aboveZero.length === 0) continue;
-    append(missingPaces, `upstreams/${upstream.name}`, upstream.name);
-    for (const name of aboveZero) append(missingPaces, `rate_limits/${name}`, upstream.name);
+    missingPaces.getOrInsert(`upstreams/${upstream.name}`, []).push(upstream.name);
+    for (const name of aboveZero) missingPaces.getOrInsert(`rate_limits/${name}`, []).push(upstream.name);
   }
   return missingPaces;
 }
@@ -52,9 +52,4 @@ export function findMissingPaces(
 function mayGiveRate(rule: RateLimit): boolean {
   const isForSizes = rule.by_partition && rule.limit === null && rule.max_in_flight === null;
   return givesRate(isForSizes ? { ...rule, limit: 1 } : rule);
-}
-
-function append(lists: Map<string, string[]>, key: string, name: string): void {
-  if (!lists.has(key)) lists.set(key, []);
-  lists.get(key)!.push(name);
 }

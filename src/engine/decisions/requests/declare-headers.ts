@@ -103,15 +103,12 @@ interface Prepared {
 const preparedOnes = new WeakMap<Upstream, Prepared>();
 
 export function preparedOf(upstream: Upstream): Prepared {
-  let prepared = preparedOnes.get(upstream);
-  if (prepared === undefined) {
+  return preparedOnes.getOrInsertComputed(upstream, () => {
     const declared = inLowerCase(upstream.headers);
-    prepared = {
+    return {
       declared,
       literalSecrets: [...new Set(literalSecretsIn(declared, null))],
       keyHeader: upstream.idempotency_header?.toLowerCase() ?? null,
     };
-    preparedOnes.set(upstream, prepared);
-  }
-  return prepared;
+  });
 }

@@ -17,11 +17,7 @@ const bases = new WeakMap<Upstream, Base>();
 /** Calls share the result. @param baseUrl that of an account, or one with its secrets filled in; undefined: the upstream's */
 export function targetUrl(upstream: Upstream, baseUrl: string | undefined, path: string): URL {
   if (baseUrl !== undefined) return join(baseOf(baseUrl), path);
-  let base = bases.get(upstream);
-  if (base === undefined) {
-    base = baseOf(upstream.base_url);
-    bases.set(upstream, base);
-  }
+  const base = bases.getOrInsertComputed(upstream, () => baseOf(upstream.base_url));
   return join(base, path);
 }
 

@@ -218,11 +218,10 @@ class Drafts {
 
   get(key: TargetKey, stored?: Target): Target {
     const name = `${key.kind}/${key.name}/${key.partition_key}`;
-    if (!this.#drafts.has(name)) {
+    return this.#drafts.getOrInsertComputed(name, () => {
       const before = stored ?? healthyTarget(key);
-      this.#drafts.set(name, { before, after: { ...before, memory: { ...before.memory } } });
-    }
-    return this.#drafts.get(name)!.after;
+      return { before, after: { ...before, memory: { ...before.memory } } };
+    }).after;
   }
 
   changes(): Reaction['targets'] {

@@ -141,11 +141,7 @@ async function readUsers(scope: SecretScope): Promise<Users> {
       name,
       ...usesOfUpstream(readDefinition('upstreams', name, definition).definition, open(scope, sealed, name, '')),
     };
-    for (const secret of user.secrets) {
-      const all = users.get(secret) ?? [];
-      all.push(user);
-      users.set(secret, all);
-    }
+    for (const secret of user.secrets) users.getOrInsert(secret, []).push(user);
   }
   return users;
 }

@@ -49,9 +49,7 @@ export async function withAccountRules(
     if (destination === undefined || !destination.group.dependsOnAccounts || destination.partitionKey === undefined)
       return undefined;
     const name = `${destination.group.id}/${destination.partitionKey ?? ''}`;
-    const number = numbers.get(name) ?? asked.push(destination) - 1;
-    numbers.set(name, number);
-    return number;
+    return numbers.getOrInsertComputed(name, () => asked.push(destination) - 1);
   });
   const rows = asked.length === 0 ? [] : await readAccountRows(client, asked);
   const rules = asked.map(({ group }, at) => rulesOf(group, rows[at]!, tenant));

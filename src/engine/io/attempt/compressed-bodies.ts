@@ -20,8 +20,8 @@ async function packBodies(call: SettleRow): Promise<SettleRow> {
     const { response } = row;
     if (response?.unpacked === undefined) return row;
     const { unpacked, isConverted } = response;
-    if (!packedOnes.has(unpacked)) packedOnes.set(unpacked, compressBody(unpacked, isConverted));
-    return { ...row, response: { ...response, packed: await packedOnes.get(unpacked)!, unpacked: undefined } };
+    const packed = await packedOnes.getOrInsertComputed(unpacked, () => compressBody(unpacked, isConverted));
+    return { ...row, response: { ...response, packed, unpacked: undefined } };
   };
   if (call.jobRows === undefined) return pack(call);
   const [row, ...jobRows] = await Promise.all([call, ...call.jobRows].map(pack));

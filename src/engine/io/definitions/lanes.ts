@@ -48,9 +48,7 @@ export function askForLanes(lanes: ReadonlyArray<LaneKey | null>): LanesRequest 
   const indexes = lanes.map((lane) => {
     if (lane === null) return null;
     const name = `${lane.groupId}/${lane.partitionKey}`;
-    const index = indexByName.get(name) ?? keys.push(lane) - 1;
-    indexByName.set(name, index);
-    return index;
+    return indexByName.getOrInsertComputed(name, () => keys.push(lane) - 1);
   });
   return {
     values: [column(keys.map(({ groupId }) => groupId)), column(keys.map(({ partitionKey }) => partitionKey))],

@@ -111,36 +111,36 @@ export class Tickets implements LiveCalls {
 
   run(call: LiveCall): Promise<LiveEnd> {
     const { clock } = this.#options;
-    return new Promise((resolve) => {
-      const ticket: Ticket = {
-        id: newId(),
-        call,
-        deadlineMs: clock.monotonicMs() + call.waitMs,
-        over: new AbortController(),
-        resolve,
-        state: 'waiting',
-        posts: 0,
-        checks: 0,
-        checkAtMs: Infinity,
-        isOverdue: false,
-        refusal: late(0),
-        message: null,
-        permit: undefined,
-        isWithheld: true,
-        isRejected: false,
-      };
-      this.#tickets.set(ticket.id, ticket);
-      call.signal.addEventListener('abort', () => {
-        ticket.permit?.abort();
-        this.#review(ticket);
-      });
-      void clock.sleep(Math.max(shortestWaitMs, call.waitMs), ticket.over.signal).then(() => {
-        ticket.isOverdue = true;
-        this.#review(ticket);
-      });
+    const { promise, resolve } = Promise.withResolvers<LiveEnd>();
+    const ticket: Ticket = {
+      id: newId(),
+      call,
+      deadlineMs: clock.monotonicMs() + call.waitMs,
+      over: new AbortController(),
+      resolve,
+      state: 'waiting',
+      posts: 0,
+      checks: 0,
+      checkAtMs: Infinity,
+      isOverdue: false,
+      refusal: late(0),
+      message: null,
+      permit: undefined,
+      isWithheld: true,
+      isRejected: false,
+    };
+    this.#tickets.set(ticket.id, ticket);
+    call.signal.addEventListener('abort', () => {
+      ticket.permit?.abort();
       this.#review(ticket);
-      this.#postSoon();
     });
+    void clock.sleep(Math.max(shortestWaitMs, call.waitMs), ticket.over.signal).then(() => {
+      ticket.isOverdue = true;
+      this.#review(ticket);
+    });
+    this.#review(ticket);
+    this.#postSoon();
+    return promise;
   }
 
   get wantsClaim(): boolean {

@@ -246,8 +246,8 @@ function gatesOver(lane: BatchLane, facts: EtaFacts, turns: Map<string, Turns>):
   const spread = (pace: Parameters<typeof lastStartUs>[0]) => (fromUs: number, work: Work) =>
     lastStartUs(pace, fromUs, work.count * callsPerJob);
   const sharedAt = (gate: string, unit: keyof Work, rivals: () => readonly Rival[]) => {
-    if (!turns.has(gate)) turns.set(gate, turnsAmong(rivals(), unit));
-    return (own: Work) => turns.get(gate)!(lane, own);
+    const turnsOf = turns.getOrInsertComputed(gate, () => turnsAmong(rivals(), unit));
+    return (own: Work) => turnsOf(lane, own);
   };
   const sharedUnder = ({ upstream, partition_key: key }: ReportedQuota | PaceInForce) =>
     sharedAt(`/${upstream}/${key}`, 'count', () =>

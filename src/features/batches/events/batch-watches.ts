@@ -290,9 +290,7 @@ export class BatchWatches {
       const cut = new AbortController();
       const stop = () => cut.abort();
       watched.listeners.add(stop);
-      signal.addEventListener('abort', stop);
-      if (!signal.aborted) await this.#clock.sleep(ms, cut.signal);
-      signal.removeEventListener('abort', stop);
+      if (!signal.aborted) await this.#clock.sleep(ms, AbortSignal.any([cut.signal, signal]));
       watched.listeners.delete(stop);
     }
     if (watched.failure !== undefined) throw watched.failure.error;

@@ -67,8 +67,7 @@ export async function inIntake<T>(
   work: (intake: Intake) => Promise<T>,
   { lockWaitMs }: IntakeOptions = {},
 ): Promise<T> {
-  const last = lastGroups.get(database.pool) ?? new Map<string, LaneGroup>();
-  lastGroups.set(database.pool, last);
+  const last = lastGroups.getOrInsertComputed(database.pool, () => new Map<string, LaneGroup>());
   let mayAssume = true;
 
   const read = async (client: PipelinedClient, { tenant, groups: keys, requestKeys }: FirstRead) => {

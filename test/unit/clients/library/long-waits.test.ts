@@ -83,3 +83,13 @@ for (const isHeldBack of [true, false]) {
     );
   });
 }
+
+t.test('events() with a signal that has already aborted throws its reason, and yields nothing', async (t) => {
+  const client = clientOf((_, { signal }) => {
+    signal?.throwIfAborted();
+    return new Response('event: progress\ndata: {}\n\n');
+  });
+  const reason = new Error('no longer wanted');
+  const events = client.events('b', { signal: AbortSignal.abort(reason) });
+  t.equal(await events.next().catch((error) => error), reason);
+});

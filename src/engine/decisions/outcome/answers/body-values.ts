@@ -39,10 +39,8 @@ export function bodyValues(answer: Body, rules: readonly Asking[]): BodyValues {
   const json = answerJson(answer);
   if (json !== undefined) return (pointer) => valuesAt(json, pointer);
   if (bytes.length <= excerptBytes || !mayBeJson(bytes, contentTypeOf(answer))) return 'not_json';
-  const byRules = scans.get(bytes) ?? new Map<readonly Asking[], BodyValues>();
-  if (!byRules.has(rules)) byRules.set(rules, scan(answerUtf8(bytes, contentTypeOf(answer)) ?? bytes, rules));
-  scans.set(bytes, byRules);
-  return byRules.get(rules)!;
+  const byRules = scans.getOrInsertComputed(bytes, () => new Map());
+  return byRules.getOrInsertComputed(rules, () => scan(answerUtf8(bytes, contentTypeOf(answer)) ?? bytes, rules));
 }
 
 export function isWait(value: unknown): value is string | number {

@@ -43,7 +43,7 @@ function openElement(name: string, attributes: string): Element {
 }
 
 function addMember({ members }: Element, name: string, value: unknown): void {
-  members.set(name, [...(members.get(name) ?? []), value]);
+  members.getOrInsert(name, []).push(value);
 }
 
 function asValue({ name, members, text }: Element): unknown {

@@ -53,9 +53,7 @@ export const listedCallSchema = z
     dismissed: z.boolean().describe('A person has dismissed the job'),
     replaced: z.boolean().describe('Another job was submitted in its place'),
     started_at: instant.describe('When the job was stored, or last retried by a person'),
-    submitted_at: instant
-      .optional()
-      .describe('When the job was stored, or a key of its batch last came again, to within an hour. Absent: not known'),
+    submitted_at: instant.describe('When the job was stored, or a key of its batch last came again, to within an hour'),
     called_at: instant.nullable().describe('When its last attempt ended, or the running one began; null: not known'),
   })
   .meta({ id: 'ListedCall', description: 'What a client needs to compare a row with an earlier call' });

@@ -2497,10 +2497,10 @@ export interface ListedCall {
    */
   started_at: string;
   /**
-   * When the job was stored, or a key of its batch last came again, to within an hour. Absent: not known
+   * When the job was stored, or a key of its batch last came again, to within an hour
    * @format date-time
    */
-  submitted_at?: string;
+  submitted_at: string;
   /**
    * When its last attempt ended, or the running one began; null: not known
    * @format date-time

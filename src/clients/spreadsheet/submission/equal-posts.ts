@@ -101,7 +101,6 @@ function wasTaken(call: StoredCall): boolean {
   return mayHaveActed(call) || call.retryPolls === true;
 }
 
-/** A service of an earlier release shows only when the job began. */
-function submittedMs({ started_at, submitted_at = started_at }: ListedCall): number {
+function submittedMs({ started_at, submitted_at }: ListedCall): number {
   return Math.max(Date.parse(started_at), Date.parse(submitted_at));
 }

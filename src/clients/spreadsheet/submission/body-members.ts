@@ -26,3 +26,8 @@ export function membersByPath(body: unknown, depth = Infinity): Map<string, unkn
 export function overlap(some: readonly string[], others: readonly string[]): boolean {
   return some.some((one) => others.some((other) => one.startsWith(other) || other.startsWith(one)));
 }
+
+/** The members that a call writes. A PUT, a DELETE and a body that is no JSON write all. */
+export function membersIn({ method, body_json }: { method: string | null; body_json: string | null }): string[] {
+  return body_json === null || method === 'PUT' ? [''] : [...membersByPath(JSON.parse(body_json)).keys()];
+}

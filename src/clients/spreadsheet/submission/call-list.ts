@@ -7,7 +7,7 @@
  */
 import type { ListedCall } from '../../library/index.ts';
 import { TextList, withRoomFor } from '../calls/packed-lists.ts';
-import type { KnownCall } from './decide-row.ts';
+import { type KnownCall, mayHaveActed } from './decide-row.ts';
 
 const states = ['waiting', 'running', 'held', 'succeeded', 'failed'] as const;
 const matches = ['same', 'edited', 'reshaped', 'rekeyed'] as const;
@@ -39,6 +39,33 @@ export interface StoredCall
   readonly batch: number;
   readonly startedMs: number;
   readonly name?: { readonly jobId: string; readonly key: string } | undefined;
+}
+
+export function storedCall(listed: ListedCall, repeat = 0, appends = false): StoredCall {
+  return {
+    state: stateOf(listed.state, listed.reason),
+    match: 'edited',
+    attempts: listed.attempts,
+    repeat,
+    // Eight hex digits stand for the batch. The id's last two digits are left out, because they only name the service.
+    batch: Number.parseInt(listed.batch_id?.slice(-10, -2) ?? '0', 16),
+    startedMs: Date.parse(listed.started_at),
+    name: { jobId: listed.job_id, key: listed.idempotency_key },
+    isOutcomeUnknown: listed.outcome_unknown,
+    waitsAtConflict: listed.waits_at_conflict === true,
+    isHeldForEarlier: listed.reason === 'replaced_outcome_unknown',
+    isDismissed: listed.dismissed,
+    retryPolls: listed.retry_polls === true,
+    isDeleted: listed.method === null,
+    isKeyExpiring: listed.key_state === 'expiring' && !appends,
+    isKeyForgotten: listed.key_state === 'forgotten',
+    hasHeaders: listed.has_headers,
+  };
+}
+
+/** The call has ended, and has changed nothing at the API. */
+export function hadNoEffect(call: StoredCall): boolean {
+  return call.state === 'failed' && !mayHaveActed(call) && !call.retryPolls;
 }
 
 export function stateOf(state: ListedCall['state'], reason: string | null): StoredCall['state'] {

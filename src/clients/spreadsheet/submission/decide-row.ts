@@ -27,13 +27,11 @@ export interface KnownCall {
   readonly hasKeyCell?: boolean;
   /** An attempt may have taken effect, although the call has not succeeded. */
   readonly isOutcomeUnknown?: boolean;
-  /** It waits at a 409, so the API may still be working on it. */
+  /** It waits at a 409, so the API may still be working on it, and a new call must not overtake it. */
   readonly waitsAtConflict?: boolean;
   /** A later call to its URL may have undone this PUT, PATCH or DELETE. */
   readonly isOverwritten?: boolean;
-  /**
-   * Its answer counts, but its job cannot be retried for this row: its headers or key differ, or the job is deleted.
-   */
+  /** Its headers or its idempotency key differ from the row's, or its job is deleted. */
   readonly isOutdated?: boolean;
   /** It was never sent. It is held because the call that it replaced may have taken effect. */
   readonly isHeldForEarlier?: boolean;
@@ -64,6 +62,7 @@ export interface Wishes {
   readonly undone?: 'send' | 'keep' | undefined;
   readonly retry?: boolean | undefined;
   readonly held?: 'retry' | 'done' | undefined;
+  /** After the table has gained or lost a column: whether its rows are the earlier ones. */
   readonly columns?: 'same' | 'new' | undefined;
   readonly spelling?: 'new' | undefined;
   /** A changed PUT, PATCH or DELETE joins the queue behind its earlier call, whatever the state of that call. */
@@ -89,7 +88,7 @@ export type NotSent =
   | 'later';
 
 /** What the run does with a row. */
-type RowReport =
+type Action =
   /** Sent now, as a new call. With `replace`, the known call is never sent again. */
   | { readonly action: 'send' | 'replace' }
   /** Sent now, as the known call: it has waited, or is sent once more. */
@@ -101,7 +100,7 @@ type RowReport =
   /** Not sent. */
   | { readonly action: 'report'; readonly why: NotSent };
 
-export type Decision = RowReport & {
+export type Decision = Action & {
   readonly kind: Kind;
   /** Whether the run tells the service that the earlier call took effect, as `--held-done` says. */
   readonly recordsDone?: boolean;
@@ -109,102 +108,127 @@ export type Decision = RowReport & {
   readonly objectsToSpelling?: boolean;
 };
 
-/** `compareRow` decides. Two guards can then keep the row back: an empty query, and a respelled key cell. */
+/** The earlier call decides. Three guards can then keep the row back. */
 export function decideRow(row: RowFacts, wishes: Wishes): Decision {
-  const decision = compareRow(row, wishes);
-  const { kind, action } = decision;
-  const startsCall = action === 'send' || action === 'replace' || action === 'retry';
-  if (row.isUnfiltered && startsCall) return { kind, action: 'report', why: 'unfiltered' };
-  const isSpellingSettled = wishes.again || wishes.spelling === 'new';
-  if (!row.isRespelled || isSpellingSettled || !(startsCall || row.call === undefined)) return decision;
-  if (row.method !== 'POST') return { ...decision, objectsToSpelling: true };
-  return { kind: row.call === undefined ? 'new' : kind, action: 'report', why: 'respelled', objectsToSpelling: true };
+  const decision = unlessShown(row, wishes, decideByCall(row, wishes));
+  if (row.isUnfiltered && startsCall(decision)) return { kind: decision.kind, action: 'report', why: 'unfiltered' };
+  return unlessRespelled(row, wishes, decision);
 }
 
-function compareRow(row: RowFacts, wishes: Wishes): Decision {
-  const { call } = row;
-  // After a table has gained or lost a column, `--columns new` or `--columns same` says whether its rows are new.
-  const isDeclaredNew = call?.match === 'reshaped' && !call.hasKeyCell && wishes.columns === 'new';
-  if (call === undefined || isDeclaredNew) return unlessShown(row, wishes, { kind: 'new', action: 'send' });
+function decideByCall(row: RowFacts, wishes: Wishes): Decision {
+  const { call, method } = row;
+  if (call === undefined) return { kind: 'new', action: 'send' };
+  const relation = relationTo(call, wishes);
+  if (relation === 'unrelated') return { kind: 'new', action: 'send' };
+  const kind = relation === 'changed' ? 'changed' : 'unchanged';
 
-  const isDeclaredSame = call.match === 'reshaped' && wishes.columns === 'same' && mayHaveActed(call);
-  // An equal row still counts as changed if a later call has overwritten its record.
-  const isUnderWay = call.state === 'running' || (wishes.appends && call.state === 'waiting');
-  const isStale = call.isOverwritten && !isUnderWay;
-  const kind = (call.match === 'same' || isDeclaredSame) && !isStale ? 'unchanged' : 'changed';
-  // Whether the job of the earlier call can be sent for this row, so that no new job is needed.
-  const isReusable = kind === 'unchanged' && !isDeclaredSame && !call.isOutdated;
-
-  // `--again` sends every row anew, but does not double an equal call that is still running or waiting.
-  if (wishes.again) {
-    if (call.state === 'running' && kind === 'unchanged') return { kind, action: 'answer', call };
-    if (call.state === 'waiting') return isReusable ? { kind, action: 'continue', call } : { kind, action: 'replace' };
-    return { kind, action: kind === 'changed' && !mayHaveActed(call) ? 'replace' : 'send' };
-  }
-  if (kind === 'changed') return withNewCall(row, call, wishes, kind);
+  if (wishes.again) return { kind, ...sendAgain(call, relation) };
+  if (relation === 'changed') return { kind, ...sendNewCall(method, call, wishes) };
   if (row.isUndone && wishes.undone === 'send') return { kind, action: 'send' };
-  if (isDue(row, call, wishes)) {
-    if (!isReusable) return withNewCall(row, call, wishes, kind);
-    return { kind, action: call.state === 'waiting' ? 'continue' : 'retry', call };
+  if (!isDue(method, call, wishes)) {
+    return { kind, action: 'answer', call, recordsDone: call.state === 'held' && wishes.held === 'done' };
   }
-  return { kind, action: 'answer', call, recordsDone: call.state === 'held' && wishes.held === 'done' };
+  if (relation === 'equivalent') return { kind, ...sendNewCall(method, call, wishes) };
+  return { kind, action: call.state === 'waiting' ? 'continue' : 'retry', call };
 }
 
-/** The method whose rules apply to a row. With `--updates`, the user says that the POSTs update records. */
-export function comparedMethod(method: string, updates = false): string {
-  return updates && method === 'POST' ? 'PATCH' : method;
+/** `identical`: the call's job can be sent for the row. `equivalent`: its answer counts, but sending takes a new job. */
+type Relation = 'identical' | 'equivalent' | 'changed' | 'unrelated';
+
+function relationTo(call: KnownCall, { columns, appends }: Wishes): Relation {
+  const isUnderWay = call.state === 'running' || (appends && call.state === 'waiting');
+  if (call.match === 'reshaped' && columns === 'new' && !call.hasKeyCell) return 'unrelated';
+  if (call.isOverwritten && !isUnderWay) return 'changed';
+  if (call.match === 'reshaped' && columns === 'same' && mayHaveActed(call)) return 'equivalent';
+  if (call.match !== 'same') return 'changed';
+  return call.isOutdated ? 'equivalent' : 'identical';
+}
+
+/** `--again` sends every row anew, but does not double an equal call that is still running or waiting. */
+function sendAgain(call: KnownCall, relation: Relation): Action {
+  if (call.state === 'waiting') return relation === 'identical' ? { action: 'continue', call } : { action: 'replace' };
+  if (relation === 'changed') return { action: mayHaveActed(call) ? 'send' : 'replace' };
+  return call.state === 'running' ? { action: 'answer', call } : { action: 'send' };
+}
+
+/** Whether this run sends an unchanged row. */
+function isDue(method: string, call: KnownCall, { retry = false, held }: Wishes): boolean {
+  // `--held-done` then speaks of the call before the edit. The edit is still to be sent, unless it is a second POST.
+  const isUnsentUpdate = call.isHeldForEarlier === true && method !== 'POST';
+  return {
+    waiting: true,
+    running: false,
+    succeeded: false,
+    failed: retry && !call.isDismissed,
+    held: held === 'retry' || (held === 'done' && isUnsentUpdate),
+  }[call.state];
+}
+
+/** The row needs another call than the known one. */
+function sendNewCall(
+  method: string,
+  call: KnownCall,
+  { appends, held }: Wishes,
+): Action & Pick<Decision, 'recordsDone'> {
+  const { state, match } = call;
+  if (appends && method !== 'POST') return { action: 'send' };
+  switch (effectOf(method, call, held)) {
+    case 'none':
+      return { action: 'replace' };
+    case 'under_way':
+      return { action: 'report', why: match === 'rekeyed' ? match : 'running' };
+    case 'in_doubt':
+      return { action: 'report', why: match === 'rekeyed' ? match : 'held' };
+    case 'applied': {
+      const recordsDone = state === 'held' || state === 'waiting';
+      if (method !== 'POST') return { action: 'send', recordsDone };
+      return { action: 'report', why: match === 'same' ? 'edited' : match, recordsDone };
+    }
+  }
+}
+
+/** What the known call has done at the API. The user's word ends a doubt. */
+function effectOf(method: string, call: KnownCall, held: Wishes['held']) {
+  if (call.state === 'running') return 'under_way';
+  if (call.state === 'succeeded') return 'applied';
+  // The service would repeat such a call anyway, so a new one may take its place.
+  const isWaitingUpdate = call.state === 'waiting' && method !== 'POST';
+  const isInDoubt = call.state === 'held' || call.waitsAtConflict || (call.isOutcomeUnknown && !isWaitingUpdate);
+  if (!isInDoubt || held === 'retry') return 'none';
+  return held === 'done' ? 'applied' : 'in_doubt';
+}
+
+/**
+ * Keeps a POST back if the row's own `state` cell shows that it has succeeded or is held. That cell may be the only
+ * record of a POST that the service has forgotten, or that was sent from another folder's database.
+ */
+function unlessShown({ method, shown, mayBeEdited }: RowFacts, { again, held }: Wishes, decision: Decision): Decision {
+  const looksUnsent = decision.kind === 'new' || decision.action === 'replace';
+  if (!looksUnsent || method !== 'POST' || shown === undefined || again) return decision;
+  const kind = mayBeEdited || decision.kind === 'changed' ? 'changed' : 'unchanged';
+  if (shown === 'succeeded') {
+    return kind === 'changed' ? { kind, action: 'report', why: 'shown' } : { kind, action: 'keep', why: 'kept' };
+  }
+  if (held === 'retry') return { ...decision, kind };
+  return held === 'done' ? { kind, action: 'keep', why: 'done' } : { kind, action: 'report', why: 'shown-held' };
+}
+
+function unlessRespelled({ method, call, isRespelled }: RowFacts, wishes: Wishes, decision: Decision): Decision {
+  if (!isRespelled || wishes.again || wishes.spelling === 'new') return decision;
+  if (call !== undefined && !startsCall(decision)) return decision;
+  if (method !== 'POST') return { ...decision, objectsToSpelling: true };
+  return { kind: call ? decision.kind : 'new', action: 'report', why: 'respelled', objectsToSpelling: true };
+}
+
+function startsCall({ action }: Decision): boolean {
+  return action === 'send' || action === 'replace' || action === 'retry';
 }
 
 export function mayHaveActed({ state, isOutcomeUnknown = false }: Pick<KnownCall, 'state' | 'isOutcomeUnknown'>) {
   return state === 'succeeded' || state === 'held' || state === 'running' || isOutcomeUnknown;
 }
 
-/** The call has ended, and has changed nothing at the API. */
-export function hadNoEffect(call: KnownCall): boolean {
-  return call.state === 'failed' && !mayHaveActed(call) && !call.retryPolls;
-}
-
-/** Whether this run sends an unchanged row. */
-function isDue({ method }: RowFacts, call: KnownCall, { retry = false, held }: Wishes): boolean {
-  if (call.state === 'failed') return retry && !call.isDismissed;
-  if (call.state !== 'held') return call.state === 'waiting';
-  // If this call was held only because of the call before the edit, `--held-done` is about that earlier call. The edit
-  // itself is still to be sent, unless it would be a second POST.
-  return held === 'retry' || (held === 'done' && call.isHeldForEarlier === true && method !== 'POST');
-}
-
-/** The row needs another call than the known one. */
-function withNewCall(row: RowFacts, call: KnownCall, wishes: Wishes, kind: Kind): Decision {
-  const { state, match } = call;
-  const isPost = row.method === 'POST';
-  if (wishes.appends && !isPost) return { kind, action: 'send' };
-  if (state === 'running') return { kind, action: 'report', why: match === 'rekeyed' ? match : 'running' };
-  // The earlier call is in doubt if it may have taken effect, and the user must then decide. A waiting PUT, PATCH or
-  // DELETE with an unknown outcome is exempt, because the service would repeat it anyway. But after a 409, the API may
-  // still be working on it, and the new call must not overtake it.
-  const isInDoubt =
-    state === 'held' || call.waitsAtConflict || (call.isOutcomeUnknown === true && (state === 'failed' || isPost));
-  if (state === 'succeeded' || (isInDoubt && wishes.held === 'done')) {
-    const recordsDone = state === 'held' || state === 'waiting';
-    if (!isPost) return { kind, action: 'send', recordsDone };
-    return { kind, action: 'report', why: match === 'same' ? 'edited' : match, recordsDone };
-  }
-  if (isInDoubt && wishes.held !== 'retry')
-    return { kind, action: 'report', why: match === 'rekeyed' ? match : 'held' };
-  return unlessShown(row, wishes, { kind, action: 'replace' });
-}
-
-/**
- * Returns `sending`, unless the row's own `state` cell shows that its POST has succeeded or is held. That cell may be
- * the only record of a POST that the service has forgotten, or that was sent from another folder's database.
- */
-function unlessShown({ method, shown, mayBeEdited }: RowFacts, { again, held }: Wishes, sending: Decision): Decision {
-  if (method !== 'POST' || shown === undefined || again) return sending;
-  const kind = mayBeEdited || sending.kind === 'changed' ? 'changed' : 'unchanged';
-  if (shown === 'held') {
-    if (held === 'retry') return { ...sending, kind };
-    if (held === undefined) return { kind, action: 'report', why: 'shown-held' };
-    return { kind, action: 'keep', why: 'done' };
-  }
-  return kind === 'changed' ? { kind, action: 'report', why: 'shown' } : { kind, action: 'keep', why: 'kept' };
+/** The method whose rules apply to a row. With `--updates`, the user says that the POSTs update records. */
+export function comparedMethod(method: string, updates = false): string {
+  return updates && method === 'POST' ? 'PATCH' : method;
 }

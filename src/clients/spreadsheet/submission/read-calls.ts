@@ -50,15 +50,15 @@ async function bodyOf({ client, signal }: Submission, { job_id }: ListedCall): P
 const maxCharacters = 1_000_000;
 
 /**
- * Finds the rows whose earlier calls were made with another `--header`, and returns their positions in `known`. A row's
- * key does not cover a fixed header, and the service never shows headers. But it answers a known key with another
- * request as a `conflict`, so this submits the items as a dry run.
+ * Finds the rows whose earlier calls were made with another `--header`. A row's key does not cover a fixed header, and
+ * the service never shows headers. But it answers a known key with another request as a `conflict`, so this submits the
+ * items as a dry run.
  */
-export async function withOtherHeaders(
+export async function withOtherHeaders<Row extends { readonly text: string; readonly key: string }>(
   { client, defaults, signal }: Submission,
-  known: ReadonlyArray<{ readonly text: string; readonly key: string }>,
-): Promise<number[]> {
-  const found: number[] = [];
+  known: readonly Row[],
+): Promise<Row[]> {
+  const found: Row[] = [];
   const { upstream, partition_key } = defaults;
   const start = JSON.stringify({ defaults: { upstream, partition_key } }).slice(0, -1);
   for (let from = 0; from < known.length;) {
@@ -75,7 +75,8 @@ export async function withOtherHeaders(
       if (error instanceof SluiceError && error.status < 500) return undefined;
       throw error;
     });
-    for (const { index, verdict } of verdicts?.items ?? []) if (verdict === 'conflict') found.push(from + index);
+    for (const { index, verdict } of verdicts?.items ?? [])
+      if (verdict === 'conflict') found.push(known[from + index]!);
     from += items.length;
   }
   return found;

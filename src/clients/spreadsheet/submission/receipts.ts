@@ -5,6 +5,7 @@
  */
 import type { Receipt, SluiceClient } from '../../library/index.ts';
 import { patiently } from '../../library/patience.ts';
+import { type StoredCall, stateOf } from './call-list.ts';
 import { keyIn } from './item-keys.ts';
 
 /** Keys in one request. A receipt has up to 64 KiB of the answer. */
@@ -61,4 +62,11 @@ export async function* inLookups<T>(values: AsyncIterable<T> | Iterable<T>): Asy
     group = [];
   }
   if (group.length > 0) yield group;
+}
+
+export function callOfReceipt(receipt: Receipt, repeat: number): StoredCall {
+  const { state, reason, attempts, job_id: jobId, idempotency_key: key, first_sent_at } = receipt;
+  const startedMs = first_sent_at === null ? 0 : Date.parse(first_sent_at);
+  const ownCall = { match: 'same', hasOwnKey: true, hasHeaders: true, batch: 0 } as const;
+  return { ...ownCall, state: stateOf(state, reason), attempts, repeat, startedMs, name: { jobId, key } };
 }

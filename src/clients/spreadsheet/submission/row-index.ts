@@ -4,10 +4,29 @@
  * finds it by its cell in `--key-column`, or `byUrl` by `/customers/7`. A file can have a million rows, so the index
  * keeps only hashes in typed arrays, and no text of a row.
  */
-import { membersByPath } from './body-members.ts';
+import type { ListedCall } from '../../library/index.ts';
+import type { Calls } from '../calls/calls.ts';
+import type { PathPattern } from '../calls/path-pattern.ts';
+import { membersByPath, membersIn, overlap } from './body-members.ts';
 import { comparedMethod } from './decide-row.ts';
 import { HashIndex, hashOf } from './hash-index.ts';
 import { type KeyedItem, rowKeyOf } from './item-keys.ts';
+import { LaterWrites } from './later-writes.ts';
+import { hasRows, type OwnKeys } from './submission.ts';
+
+export async function indexRows(calls: Calls, own: OwnKeys, { literals }: PathPattern, updates = false) {
+  const rows = new RowIndex(calls.total, hasRows(calls), updates);
+  // In `/customers/{id}?x=1`, the path names the record. In `/customers?id={id}`, the query does.
+  const hasIdInPath = !literals[0]!.includes('?') || calls.total === 1;
+  let writes: LaterWrites | undefined;
+  for await (const item of own.items()) {
+    rows.add(item);
+    if (literals.length === 1) continue;
+    writes ??= new LaterWrites(calls.total, hasIdInPath && rows.comparedAs !== 'POST');
+    writes.addRow(item.index, String(item.fields.path));
+  }
+  return { rows, writes };
+}
 
 export class RowIndex {
   count = 0;
@@ -88,6 +107,11 @@ export class RowIndex {
 
   membersOf(index: number): readonly string[] {
     return this.shapes[this.#shapeOf[index]!]!;
+  }
+
+  /** A PATCH is affected only by a call that writes one of the same members. */
+  isAffectedBy(index: number, call: ListedCall): boolean {
+    return this.comparedAs !== 'PATCH' || overlap(membersIn(call), this.membersOf(index));
   }
 
   /** @param head the first row with the URL */

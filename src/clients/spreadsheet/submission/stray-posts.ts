@@ -24,6 +24,7 @@ export class StrayPosts {
    * The first row that an earlier run has sent with another `--key-column`. `column` is undefined if that run had none.
    */
   rekeyed: { readonly index: number; readonly column: string | undefined } | undefined;
+  readonly areSought: boolean;
   readonly #rows: RowIndex;
   /** Whether the path takes a cell, as in `/customers/{id}/notes`, so that it can tell rows apart without the body. */
   readonly #hasPlaceholder: boolean;
@@ -40,10 +41,15 @@ export class StrayPosts {
   /** The members of today's bodies. */
   #members: readonly string[] | undefined;
 
-  constructor(rows: RowIndex, hasPlaceholder: boolean, body = '') {
+  constructor(rows: RowIndex, calls: Calls, hasPlaceholder: boolean, columns: 'same' | 'new' | undefined) {
+    const method = rows.comparedAs;
+    // If the bodies of PUTs or PATCHes have different members, a gained member can be an edited cell.
+    const hasFixedMembers = rows.shapes.length === 1 && calls.options?.empty !== 'omit';
+    const ignoresColumns = method !== 'GET' && columns === 'same' && hasFixedMembers;
+    this.areSought = calls.kind === 'table' && (method === 'POST' || ignoresColumns);
     this.#rows = rows;
-    this.#hasPlaceholder = hasPlaceholder;
-    this.#hasNestedCells = rows.shapes.length > 1 && /:\s*json\s*}/i.test(body);
+    this.#hasPlaceholder = hasPlaceholder && method === 'POST';
+    this.#hasNestedCells = rows.shapes.length > 1 && /:\s*json\s*}/i.test(calls.options?.body ?? '');
   }
 
   /** Notes an earlier call whose idempotency key no row has. */

@@ -28,7 +28,8 @@ t.test('the answers take one request, none without a DELETE, and a second parse 
   const { calls, items } = await plan(`n,quantity\n${numbers.map((n) => `x${n},1\n`).join('')}`, { path: '/c' });
   const listed = (method: string, path: string, n: number, time: string) => ({
     ...{ method, path, job_id: `${method}${n}`.padEnd(36), batch_id: method, state: 'succeeded', key_state: 'kept' },
-    ...{ started_at: time, called_at: time, attempts: 1, body_json: null, idempotency_key: `other-${n}` },
+    ...{ started_at: time, submitted_at: time, called_at: time },
+    ...{ attempts: 1, body_json: null, idempotency_key: `other-${n}` },
   });
   const posts = items.map(({ idempotency_key, body }, n) => ({
     ...listed('POST', '/c', n, '2026-01-01'),

@@ -15,6 +15,8 @@ import { sample } from '../../http/schemas.ts';
 import { membersOfPatch, patchCredentialsSchema } from './merge-patch.ts';
 import { putCredentialsSchema, shownCredentialsSchema } from './shown-credentials.ts';
 
+const currentUpstreamSchema = upstreamSchema.omit({ reconcile: true });
+
 const putUpstreamSchema = givenUpstreamSchema.extend({ credentials: putCredentialsSchema }).meta({
   id: 'UpstreamDefinition',
   description: 'A third-party API, or a group of its endpoints with a quota of its own',
@@ -43,7 +45,7 @@ queueSchema.register(z.globalRegistry, {
 export const putSchemas = { upstreams: putUpstreamSchema, rate_limits: rateLimitSchema, queues: queueSchema } as const;
 
 export const patchSchemas = {
-  upstreams: z.strictObject({ ...membersOfPatch(upstreamSchema), credentials: patchCredentialsSchema }).meta({
+  upstreams: z.strictObject({ ...membersOfPatch(currentUpstreamSchema), credentials: patchCredentialsSchema }).meta({
     id: 'UpstreamPatch',
     description:
       'The members to change. Objects merge by member. null removes a member or restores its default, but turns `idempotency_header` and `outage` off',
@@ -179,7 +181,7 @@ export const storedSchemas = {
   upstreams: z
     .object({
       name: definitionName,
-      ...upstreamSchema.omit({ reconcile: true }).shape,
+      ...currentUpstreamSchema.shape,
       key_ttl_s: upstreamSchema.shape.key_ttl_s
         .unwrap()
         .optional()

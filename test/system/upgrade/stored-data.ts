@@ -44,6 +44,8 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
   if (changing.test(at)) return [];
   // An upstream's `fuse` has become rules. The test of the stop at a 403 checks them.
   if (/^\.items\.\d+\.fuse$/.test(at) && now === undefined) return [];
+  // `reconcile.test.ts` checks the upstreams that had a search in this field.
+  if (/^\.items\.\d+\.reconcile$/.test(at) && then === null && now === undefined) return [];
   // A key is kept for 30 days, and no longer for 7.
   if (at === '.expires_at' && Date.parse(String(now)) - Date.parse(String(then)) === 23 * 86_400_000) return [];
   // The words of advice are for people, but it must not vanish.

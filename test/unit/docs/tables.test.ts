@@ -104,7 +104,7 @@ function fieldsOf(schema: z.ZodObject, prefix = ''): (string | undefined)[][] {
 }
 
 for (const [heading, schema] of [
-  ['### Upstream', upstreamSchema],
+  ['### Upstream', upstreamSchema.omit({ reconcile: true })],
   ['### Rate limit', rateLimitSchema],
   ['### Queue', queueSchema],
 ] as const) {

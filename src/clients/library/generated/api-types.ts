@@ -5094,8 +5094,6 @@ export interface UpstreamPatchInput {
    * @maxItems 50
    */
   lookups?: LookupInput[] | null;
-  /** Has no effect, and must be null. Use `lookups` */
-  reconcile?: null;
   /** `auto`: if the API refuses calls for which the limits had room, Sluice spreads the calls evenly, at the highest rate that the API accepts. `even`: also spreads them from the first call on, at the rate of the tightest limit of a minute or less. With both, an API that becomes slow gets fewer calls at once. `off`: only limits and cooldowns apply */
   pace?: "auto" | "even" | "off" | null;
   /** The rate-limit headers that are read from every response. They can close the upstream early */

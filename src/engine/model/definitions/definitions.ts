@@ -217,7 +217,7 @@ export const upstreamSchema = z.strictObject({
     .literal(null, insteadOfReconcile)
     .overwrite(unlessUnused)
     .optional()
-    .meta({ deprecated: true, description: 'Has no effect, and must be null. Use `lookups`' }),
+    .meta({ const: undefined, deprecated: true, description: 'Has no effect, and must be null. Use `lookups`' }),
   pace: z
     .enum(['auto', 'even', 'off'])
     .default('auto')

@@ -48,24 +48,8 @@ begin
   as_json.body_is_text := false;
   return exists (select from sluice.upstreams u
                   where u.name = j.upstream collate "C"
-                    and (fn.pack_entry_of(as_json, u.definition -> 'lookups') is not null
-                         or fn.has_rule_that_holds_puts(u.definition -> 'rules')));
+                    and (u.holds_puts or fn.pack_entry_of(as_json, u.definition -> 'lookups') is not null));
 end $$;
-
--- Whether the upstream's rules hold a PUT after some 5xx, as in `isPutHeldByRule`. An example is `{"status": [502],
--- "then": "hold"}`. Only rules that test nothing but status and method count. For some status from 500 to 599, such a
--- rule must be the first that matches. `\m5` tests that one of its statuses begins with a 5.
-create function fn.has_rule_that_holds_puts(p_rules jsonb) returns boolean language sql immutable as $$
-  with general as materialized (
-    select r.nth, r.rule ->> 'then' as meaning, coalesce(r.rule -> 'status', '"5xx"') as statuses
-      from jsonb_array_elements(p_rules) with ordinality r (rule, nth)
-     where r.rule ->> 'then' <> 'follow' and not r.rule ?| array['header', 'body', 'contains']
-       and coalesce(r.rule -> 'method' ? 'PUT', true))
-  select exists (
-    select from general h cross join generate_series(500, 599) s (status)
-     where h.meaning = 'hold' and h.statuses::text ~ '\m5'
-       and h.nth = (select min(g.nth) from general g where g.statuses ? '5xx' or g.statuses @> to_jsonb(s.status)))
-$$;
 
 -- Whether the upstream's `resend_paths` declares that this POST creates nothing, as in `isAtResendPath`.
 create function fn.is_at_resend_path(j sluice.jobs) returns boolean language plpgsql stable as $$

@@ -36,29 +36,11 @@ create function fn.is_still_declared(a sluice.attempts) returns boolean language
 begin
   return fn.has_same_target(a.job_id, a.started_at) and (
     select case when u.updated_at <= a.started_at then u.definition -> 'rules' -> a.rule::int ->> 'then' = 'retry'
-                else fn.surely_retries(u.definition -> 'rules', j.method, a.status) end
+                else u.retried_errors -> j.method @> to_jsonb(a.status) end
       from sluice.jobs j
       join sluice.upstreams u on u.name = j.upstream collate "C"
      where j.id = a.job_id) is true;
 end $$;
-
--- Whether these rules say `retry` to this method and status, whatever the headers and the body of the response are. A
--- rule that also tests those may or may not match. It is skipped if it denies an effect too, and otherwise spoils the
--- proof. Both lists below name what is harmless, so a field or a `then` that a later release adds is no proof.
-create function fn.surely_retries(p_rules jsonb, p_method text, p_status int) returns boolean
-language sql immutable as $$
-  select r.rule ->> 'then' = 'retry'
-    from jsonb_array_elements(p_rules) with ordinality r (rule, nth)
-   cross join lateral (
-     select coalesce(r.rule -> 'status', case r.rule ->> 'then' when 'follow' then '"2xx"'::jsonb end) as statuses,
-            r.rule - '{method,status,then,retry_after,retry_after_ms,probe_s}'::text[] = '{}' as surely_matches,
-            r.rule ->> 'then' in ('retry', 'fail', 'unavailable', 'throttle', 'stop') as denies_effect) x
-   where coalesce(r.rule -> 'method' @> to_jsonb(p_method), true)
-     and coalesce(x.statuses @> any (array[to_jsonb(p_status), to_jsonb(p_status / 100 || 'xx')]), true)
-     and (x.surely_matches or not x.denies_effect)
-   order by r.nth
-   limit 1
-$$;
 
 -- Whether the job matches a bulk endpoint (`packs`) that the upstream declares safe to repeat.
 create function fn.has_repeatable_entry(p_job uuid) returns boolean language plpgsql stable as $$

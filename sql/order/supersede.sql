@@ -72,8 +72,7 @@ declare
   v_refusals jsonb;
 begin
   update sluice.jobs j set seq = p_from.seq where j.id = p_job
-  returning coalesce(j.max_attempts, (select (u.definition #>> '{retry,max_attempts}')::int
-                                        from sluice.upstreams u where u.name = j.upstream)),
+  returning coalesce(j.max_attempts, (select u.max_attempts from sluice.upstreams u where u.name = j.upstream)),
             j.run_at > fn.at_us(fn.clock_us())
        into v_max_attempts, is_for_later;
   update sluice.parked_jobs p

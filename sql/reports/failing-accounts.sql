@@ -19,10 +19,9 @@ declare
   k_results_of_tenant constant int := 10000;
   k_results_of_all constant int := 50000;
   u sluice.upstreams := (select x from sluice.upstreams x where x.name = p_upstream collate "C");
-  v_attempts int := coalesce((u.definition #>> '{retry,max_attempts}')::int, 5); -- the field's default
 begin
   return query
-    with lane as materialized (select * from fn.failing_lanes(u, p_tenant, v_attempts)),
+    with lane as materialized (select * from fn.failing_lanes(u, p_tenant, u.max_attempts)),
     feed as materialized (
       select t.tenant, e.*
         from (select l.tenant, count(*) over () as tenants from lane l group by 1) t
@@ -43,7 +42,7 @@ begin
      cross join lateral jsonb_to_record(coalesce(f.by_key -> l.partition_key, '{}'))
            e (succeeded_at timestamptz, failed_at timestamptz)
       left join lateral (select x.* from unnest(l.jobs, l.jobs_since) j (id, since)
-                          cross join lateral fn.spent_attempts(j.id, j.since, v_attempts) x limit 1) s on true
+                          cross join lateral fn.spent_attempts(j.id, j.since, u.max_attempts) x limit 1) s on true
      cross join lateral (
        select least(f.known_from, l.refused_since) as known_from,
               -- `targets` remembers a 5xx or a lack of response, unless a user's rule decided or `outage` is off.

@@ -120,8 +120,7 @@ create function fn.has_spent_throttles(j sluice.jobs) returns boolean language p
 begin
   return (select count(*) from sluice.attempts a
            where a.job_id = j.id and a.charged = 'throttle' and a.ended_at >= coalesce(j.retried_at, '-infinity'))
-      >= (select (u.definition #>> '{retry,max_throttles}')::int from sluice.upstreams u
-           where u.name = j.upstream collate "C");
+      >= (select u.max_throttles from sluice.upstreams u where u.name = j.upstream collate "C");
 end $$;
 
 -- Up to p_max unfinished jobs of a batch that have made a call.

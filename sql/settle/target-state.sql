@@ -89,7 +89,7 @@ begin
   return array(
     select json_build_object(
              'id', l.id, 'upstream', g.upstream, 'scope', r.scope, 'host', r.host, 'isFifo', g.fifo, 'paceMode', fn.pace_mode(u),
-             'maxAttempts', coalesce((u.definition #>> '{retry,max_attempts}')::int, 5),
+             'maxAttempts', u.max_attempts,
              'hasRetryPeriod', u.retry_for_s > 0,
              -- The rate limits that a 429 may pause. Each is listed twice: as a whole (k is ''), and for this lane's
              -- partition key. `sharesCooldown` marks the one to pause: the second under `by_partition`, or else the

@@ -9,10 +9,10 @@ import type { CheckOptions } from '../engine/decisions/definitions/check-upstrea
 import { expandVariables, type Variables } from '../engine/decisions/definitions/expand-variables.ts';
 import { findMissingPaces } from '../engine/decisions/definitions/missing-paces.ts';
 import { repeatRisk } from '../engine/decisions/outcome/doubts/effect.ts';
-import { backoffMs } from '../engine/decisions/outcome/retry-policy.ts';
-import { rateLimitSchema, type Upstream, upstreamSchema } from '../engine/model/definitions/definitions.ts';
-import { boundsDoubts, hasUsualDayWithoutKeys, retryForSeconds } from '../engine/model/definitions/retry-time.ts';
+import { rateLimitSchema, upstreamSchema } from '../engine/model/definitions/definitions.ts';
+import { retryForSeconds } from '../engine/model/definitions/retry-time.ts';
 import { soundFields } from '../engine/model/definitions/sound-fields.ts';
+import { describeTries, inWords, withDefaults } from '../features/definitions/retry-warnings.ts';
 import { findWarnings, type WarningOptions } from '../features/definitions/warnings.ts';
 import type { Issue } from '../system/errors.ts';
 import { methods } from '../system/job-values.ts';
@@ -73,24 +73,6 @@ function warningsOfFile(file: unknown, options: WarningOptions): Issue[] {
   return [...ofDefinitions, ...ofAccounts];
 }
 
-/** How long a single job is tried if each of its calls fails at once. */
-export function describeTries(written: unknown): string {
-  const upstream = withDefaults(written);
-  const { retry } = upstream;
-  const attempts = retry.max_attempts;
-  const forSeconds = retryForSeconds(upstream);
-  let pauseSeconds = 0;
-  for (let failures = 1; failures < attempts; failures++) pauseSeconds += backoffMs(retry, failures, 1) / 1000;
-  if (attempts === 1) {
-    const once = 'sends a failing job once';
-    return forSeconds > 0 ? `${once}, and tries for ${inWords(forSeconds)} if it cannot connect` : once;
-  }
-  const isBound = boundsDoubts(upstream) || (hasUsualDayWithoutKeys(upstream) && upstream.resend_paths !== undefined);
-  const exception = isBound ? `, but only ${attempts} times if each call can take effect` : '';
-  if (forSeconds >= pauseSeconds) return `tries a failing job for ${inWords(forSeconds)}${exception}`;
-  return `tries a failing job ${attempts} times, with pauses of up to ${inWords(pauseSeconds)} in total`;
-}
-
 /** The methods whose repeats `key_ttl_s` ends before `for_s` does. */
 export function describeKeyLife(written: unknown): string[] {
   const upstream = withDefaults(written);
@@ -116,16 +98,6 @@ export function describeDoubts(written: unknown): string[] {
   return [
     `holds a POST whose response is lost for a person${exception}. To let Sluice search for its record instead, add "lookups"`,
   ];
-}
-
-function withDefaults(written: unknown): Upstream {
-  const defaults = upstreamSchema.parse({ base_url: 'https://example.com' });
-  return { ...defaults, ...soundFields(upstreamSchema, written) } as Upstream;
-}
-
-function inWords(seconds: number): string {
-  const [size, unit] = seconds >= 7200 ? [3600, 'h'] : seconds >= 120 ? [60, 'min'] : [1, 's'];
-  return `${Number((seconds / size).toPrecision(3))} ${unit}`;
 }
 
 export function findIssues(

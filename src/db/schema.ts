@@ -89,10 +89,15 @@ export const upstreams = sluice.table(
     createdAt: instant('created_at').default(clock),
     /** When `lookups` last changed, so that a new search can have another result. null: not since release 1.5.0. */
     lookupsChangedAt: instant('lookups_changed_at'),
-    /** The effect of `retry.for_s`, also if that is null (src/engine/model/definitions/retry-time.ts). */
+    /** The effects of three fields of `retry`, also if they are null (src/engine/model/definitions/retry-time.ts). */
+    maxAttempts: integer('max_attempts').notNull().default(5),
+    maxThrottles: integer('max_throttles').notNull().default(100),
     retryForSeconds: integer('retry_for_s').notNull().default(0),
     /** That time does not apply to an unsafe call that is in doubt (`boundsDoubts` in the same file). */
     boundsDoubts: boolean('bounds_doubts').notNull().default(false),
+    /** What its `rules` say about a 5xx (src/engine/decisions/outcome/doubts/rule-facts.ts). */
+    holdsPuts: boolean('holds_puts').notNull().default(false),
+    retriedErrors: jsonb('retried_errors').notNull().default({}),
     updatedAt: instant('updated_at').notNull().default(clock),
   },
   (t) => [

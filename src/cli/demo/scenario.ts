@@ -46,7 +46,7 @@ export function upstreamDefinition(url: string): UpstreamDefinitionInput {
     idempotency_header: 'Idempotency-Key',
     key_ttl_s: 86_400,
     timeout_ms: 5000,
-    retry: { max_attempts: 12, base_ms: 200, cap_ms: 2000 },
+    retry: { max_attempts: 12, base_ms: 200, cap_ms: 2000, for_s: 0 },
     // The simulator listens on loopback, which an upstream must allow.
     allow_private_addresses: true,
   };

@@ -49,7 +49,7 @@ export const patchSchemas = {
     id: 'UpstreamPatch',
     description:
       'The members to change. Objects merge by member. null removes a member or restores its default, but turns `idempotency_header` and `outage` off',
-    examples: [{ timeout_ms: 30_000, retry: { max_attempts: 8 } }],
+    examples: [{ timeout_ms: 30_000, retry: { for_s: 3600 } }],
   }),
   rate_limits: z.strictObject(membersOfPatch(rateLimitSchema)).meta({
     id: 'RateLimitPatch',
@@ -222,10 +222,10 @@ export const storedSchemas = {
           live_streams: false,
           connect_timeout_ms: 5_000,
           retry: {
-            max_attempts: 5,
+            max_attempts: null,
             base_ms: 500,
             cap_ms: 30_000,
-            max_throttles: 100,
+            max_throttles: null,
             retry_after_cap_s: 86_400,
             for_s: null,
           },

@@ -17,6 +17,7 @@ import type { Issue } from '../../system/errors.ts';
 import { membersOf } from '../../system/json/members.ts';
 import { jsonPointer } from '../../system/json/schema-issues.ts';
 import { repeatWarnings } from './repeat-warnings.ts';
+import { retryWarnings } from './retry-warnings.ts';
 
 export interface WarningOptions {
   /** The names in SLUICE_SECRETS. undefined: every name counts as listed. */
@@ -30,7 +31,7 @@ export interface WarningOptions {
 type Check = (definition: unknown, options: WarningOptions) => Issue[];
 
 const checks: Readonly<Record<FiledKind, readonly Check[]>> = {
-  upstreams: [repeatWarnings, addressWarnings, secretWarnings, packWarnings, missingPaceAt('/pace')],
+  upstreams: [repeatWarnings, retryWarnings, addressWarnings, secretWarnings, packWarnings, missingPaceAt('/pace')],
   rate_limits: [limitWarnings, missingPaceAt('/limit')],
   queues: [],
   accounts: [accountWarnings],

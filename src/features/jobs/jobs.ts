@@ -6,6 +6,7 @@ import type { WorkHints } from '../../db/notices.ts';
 import { headerKeyOf } from '../../engine/decisions/requests/outbound-key.ts';
 import { readStored } from '../../engine/io/definitions/stored-definitions.ts';
 import { hasLostOperation } from '../../engine/io/jobs/operation-addresses.ts';
+import { allowedAttempts } from '../../engine/model/definitions/retry-time.ts';
 import { isEnded } from '../../engine/model/jobs/state-machine.ts';
 import { ProblemError } from '../../system/errors.ts';
 import { type Overtaking, withOvertaking } from './overtaken.ts';
@@ -61,7 +62,7 @@ export async function getJob(
     outboundKey: keyParts ? headerKeyOf({ ...job, ...keyParts, tenant }, upstream!.definition) : null,
     retryPolls: job.retryPolls || (await hasLostOperation(database, jobId, job)),
     headers: job.headers === null ? {} : masked(JSON.parse(job.headers) as Record<string, string>),
-    maxAttempts: job.maxAttempts ?? upstream?.definition.retry.max_attempts ?? null,
+    maxAttempts: job.maxAttempts ?? (upstream ? allowedAttempts(upstream.definition) : null),
     attempts,
     reconciliations: await readLookups(database, jobId),
     response: await responseOf(database, job, attempts),

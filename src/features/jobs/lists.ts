@@ -1,7 +1,9 @@
 /** The jobs of a tenant, in pages of limited cost: as a list shows them, or as an action needs them. */
+
 import type { Database } from '../../db/database.ts';
 import { readAllStored } from '../../engine/io/definitions/stored-definitions.ts';
 import { jobRows, stateOfRows } from '../../engine/io/jobs/job-state.ts';
+import { allowedAttempts } from '../../engine/model/definitions/retry-time.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { JobDependencies } from './jobs.ts';
 import { readListedJobs, listJobs as readPageOfJobs, type ListedJob as StoredListedJob } from './list-jobs.ts';
@@ -35,7 +37,7 @@ export async function summarizeJobs(database: Database, jobIds: readonly string[
 
 async function completeJobs(database: Database, items: readonly StoredListedJob[]): Promise<ListedJob[]> {
   const upstreams = await readAllStored(database, 'upstreams', [...new Set(items.map(({ upstream }) => upstream))]);
-  const usual = new Map(upstreams.map(({ name, definition }) => [name, definition.retry.max_attempts]));
+  const usual = new Map(upstreams.map(({ name, definition }) => [name, allowedAttempts(definition)]));
   // From the job, or else from the current definition of the upstream. null: the upstream is deleted.
   const maxAttemptsOf = ({ maxAttempts, upstream }: StoredListedJob) => maxAttempts ?? usual.get(upstream) ?? null;
   return (await withOvertaking(database, items)).map((job) => ({ ...job, maxAttempts: maxAttemptsOf(job) }));

@@ -46,7 +46,7 @@ const login = /^(auth|authorization|authentication|token|bearer|api_key|secret|u
 const cures: Readonly<Record<keyof typeof kinds, ReadonlyArray<readonly [name: RegExp, cure: string]>>> = {
   upstream: [
     [quota, limitCure],
-    [/^((max_)?retries|attempts|retry_limit)$/, 'write "retry": {"max_attempts": 5}, which also counts the first call'],
+    [/^((max_)?retries|attempts|retry_limit)$/, 'Sluice retries for a day, unless "retry" has "max_attempts"'],
     [/^(backoff|retry_delay)(_ms)?$/, 'write "retry": {"base_ms": 1000}'],
     [login, 'use "credentials", such as {"type": "bearer", "token": "…"}'],
     [

@@ -19,6 +19,7 @@ interface Case {
 }
 
 const retry = (fields: object) => ({ retry: { ...storedBy1x().retry, ...fields } });
+const upgradedRetry = (fields: object) => retry({ max_attempts: null, max_throttles: null, ...fields });
 const search = { reconcile: { path: '/a/{key}', applied_when: [200], absent_when: [404] } };
 const token = { headers: { 'x-key': 'patched' } };
 const keyed = { idempotency_header: 'Idempotency-Key' };
@@ -29,19 +30,19 @@ const cases: Record<string, Case> = {
   'new-defaults': {
     agreed: search,
     file: {},
-    expected: { ...retry({ for_s: null }), tenants: ['default', 'acme'] },
+    expected: { ...upgradedRetry({ for_s: null }), tenants: ['default', 'acme'] },
   },
   'stated-old-defaults': {
     agreed: search,
     file: { retry: { for_s: 0 }, accounts: 'optional' },
-    expected: { ...retry({ for_s: 0 }), accounts: 'optional' },
+    expected: { ...upgradedRetry({ for_s: 0 }), accounts: 'optional' },
   },
   'values-of-api': {
     agreed: search,
     stored: { ...retry({ for_s: 600 }), timeout_ms: 7, key_format: 'uuid', accounts: 'required' },
     file: { timeout_ms: 15_000, key_format: null, accounts: 'optional' },
     expected: {
-      ...retry({ for_s: 600 }),
+      ...upgradedRetry({ for_s: 600 }),
       timeout_ms: 7,
       key_format: 'uuid',
       accounts: 'required',

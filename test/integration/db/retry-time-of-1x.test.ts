@@ -18,7 +18,7 @@ t.test('the jobs of a stored upstream are tried for as long as before', async (t
   });
   for (const [name, [, for_s]] of Object.entries(cases)) {
     const { definition } = await getDefinition(definitionDependencies(database), 'upstreams', name);
-    t.strictSame(definition.retry, { ...retry, for_s }, name);
+    t.strictSame(definition.retry, { ...retry, max_attempts: null, max_throttles: null, for_s }, name);
     const rows = await database.query('select retry_for_s from sluice.upstreams where name = $1', [name]);
     t.strictSame(rows, [{ retry_for_s: for_s }], name);
   }

@@ -44,7 +44,7 @@ const mistakes = [
   ['GET /admin/rate-limits/b/usage', undefined, 'did you mean GET /admin/rate-windows/{limit}?'],
   ['PUT /admin/upstreams/b', { base_url, rate_limit: 5 }, 'PUT /admin/rate-limits/{name}'],
   ['PUT /admin/upstreams/b', { base_url, rate: 5 }, 'PUT /admin/rate-limits/{name}'],
-  ['PUT /admin/upstreams/b', { base_url, retries: 5 }, '"retry": {"max_attempts": 5}'],
+  ['PUT /admin/upstreams/b', { base_url, retries: 5 }, 'Sluice retries for a day'],
   ['PUT /admin/upstreams/b', { base_url, retry: { maxRetries: 5 } }, '"max_attempts", which also counts the first'],
   ['PUT /admin/upstreams/b', { base_url, apiKey: 'k' }, 'use "credentials"'],
   ['PUT /admin/upstreams/b', { base_url, fuse: { statuses: [401] } }, '(delete it; it needs no rule in its place)'],

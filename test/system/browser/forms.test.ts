@@ -275,11 +275,11 @@ t.test('an edit keeps the credentials, the other fields and what others have cha
   await page.getByText('More settings').click();
   const json = field('Other fields, as JSON');
   const others = await json.inputValue();
-  await json.fill(others.replace('"max_attempts": 5', '"max_attempts": 0'));
+  await json.fill(others.replace('"max_attempts": null', '"max_attempts": 0'));
   await page.getByText('More settings').click();
   await field('Address').press('Enter');
   t.match(await errorAt('Other fields, as JSON'), containing('retry.max_attempts'));
-  await json.fill(others.replace('"max_attempts": 5', '"max_attempts": 7'));
+  await json.fill(others.replace('"max_attempts": null', '"max_attempts": 7'));
 
   await ask('PUT', path, { ...(await ask('GET', path)), retry: { cap_ms: 4000 }, headers: { 'x-team': 'a' } });
   const before = await ask('POST', `${path}/pause`);

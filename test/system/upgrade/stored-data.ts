@@ -34,6 +34,7 @@ const changing =
 const newDefaults = [
   /^\.items\.\d+\.accounts: "optional" became null$/,
   /^\.items\.\d+\.account_secrets: null became \[("\*")?\]$/,
+  /^\.items\.\d+\.retry\.(max_attempts: 5|max_throttles: 100) became null$/,
   // A GET leaves out a default that has no effect.
   /^\.items\.\d+\.(key_ttl_s: 86400|rewrite_urls: false) became undefined$/,
   /^\.items\.\d+\.tenants: null became \[.*"default".*\]$/,

@@ -1,6 +1,7 @@
 /** What `sluice check` says about how long an upstream tries. */
 import t from 'tap';
-import { describeDoubts, describeKeyLife, describeTries } from '../../../src/cli/check.ts';
+import { describeDoubts, describeKeyLife } from '../../../src/cli/check.ts';
+import { describeTries } from '../../../src/features/definitions/retry-warnings.ts';
 import { containing } from '../../support/patterns.ts';
 
 for (const [upstream, words] of [

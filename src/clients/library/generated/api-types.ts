@@ -4233,16 +4233,16 @@ export interface Upstream {
   connect_timeout_ms: number;
   /**
    * How often, and after which waits, a call is made again
-   * @default {"max_attempts":5,"base_ms":500,"cap_ms":30000,"max_throttles":100,"retry_after_cap_s":86400,"for_s":null}
+   * @default {"max_attempts":null,"base_ms":500,"cap_ms":30000,"max_throttles":null,"retry_after_cap_s":86400,"for_s":null}
    */
   retry: {
     /**
-     * Attempts a job may spend; throttles are counted separately
+     * Attempts a job may spend; throttles are counted separately. Without `for_s`, the job then fails. null: five attempts, and then the period of `for_s`
      * @min 1
      * @max 1000
-     * @default 5
+     * @default null
      */
-    max_attempts: number;
+    max_attempts: number | null;
     /**
      * First backoff, in milliseconds, before jitter
      * @min 1
@@ -4258,12 +4258,12 @@ export interface Upstream {
      */
     cap_ms: number;
     /**
-     * Throttled answers a job may get. At the default, the next one begins the period of `for_s` instead of ending the job
+     * Throttled answers a job may get. The next one fails it. null: the 101st begins the period of `for_s`
      * @min 0
      * @max 1000000
-     * @default 100
+     * @default null
      */
-    max_throttles: number;
+    max_throttles: number | null;
     /**
      * Upper limit for Retry-After, in seconds; longer waits are shortened to it
      * @min 1
@@ -4272,7 +4272,7 @@ export interface Upstream {
      */
     retry_after_cap_s: number;
     /**
-     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is not 5. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`
+     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is a number. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`
      * @min 0
      * @max 2592000
      * @default null
@@ -4715,16 +4715,16 @@ export interface UpstreamDefinitionInput {
   connect_timeout_ms?: number;
   /**
    * How often, and after which waits, a call is made again
-   * @default {"max_attempts":5,"base_ms":500,"cap_ms":30000,"max_throttles":100,"retry_after_cap_s":86400,"for_s":null}
+   * @default {"max_attempts":null,"base_ms":500,"cap_ms":30000,"max_throttles":null,"retry_after_cap_s":86400,"for_s":null}
    */
   retry?: {
     /**
-     * Attempts a job may spend; throttles are counted separately
+     * Attempts a job may spend; throttles are counted separately. Without `for_s`, the job then fails. null: five attempts, and then the period of `for_s`
      * @min 1
      * @max 1000
-     * @default 5
+     * @default null
      */
-    max_attempts?: number;
+    max_attempts?: number | null;
     /**
      * First backoff, in milliseconds, before jitter
      * @min 1
@@ -4740,12 +4740,12 @@ export interface UpstreamDefinitionInput {
      */
     cap_ms?: number;
     /**
-     * Throttled answers a job may get. At the default, the next one begins the period of `for_s` instead of ending the job
+     * Throttled answers a job may get. The next one fails it. null: the 101st begins the period of `for_s`
      * @min 0
      * @max 1000000
-     * @default 100
+     * @default null
      */
-    max_throttles?: number;
+    max_throttles?: number | null;
     /**
      * Upper limit for Retry-After, in seconds; longer waits are shortened to it
      * @min 1
@@ -4754,7 +4754,7 @@ export interface UpstreamDefinitionInput {
      */
     retry_after_cap_s?: number;
     /**
-     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is not 5. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`
+     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is a number. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`
      * @min 0
      * @max 2592000
      * @default null
@@ -5000,7 +5000,7 @@ export interface UpstreamPatchInput {
   /** How often, and after which waits, a call is made again */
   retry?: {
     /**
-     * Attempts a job may spend; throttles are counted separately
+     * Attempts a job may spend; throttles are counted separately. Without `for_s`, the job then fails. null: five attempts, and then the period of `for_s`
      * @min 1
      * @max 1000
      */
@@ -5018,7 +5018,7 @@ export interface UpstreamPatchInput {
      */
     cap_ms?: number | null;
     /**
-     * Throttled answers a job may get. At the default, the next one begins the period of `for_s` instead of ending the job
+     * Throttled answers a job may get. The next one fails it. null: the 101st begins the period of `for_s`
      * @min 0
      * @max 1000000
      */
@@ -5030,7 +5030,7 @@ export interface UpstreamPatchInput {
      */
     retry_after_cap_s?: number | null;
     /**
-     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is not 5. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`
+     * A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is a number. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`
      * @min 0
      * @max 2592000
      */

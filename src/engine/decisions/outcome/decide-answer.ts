@@ -12,7 +12,9 @@
  * job's `next` state, what the call has spent (`charge`), and whether it may have changed something at the API
  * (`effect`).
  */
+
 import type { Upstream } from '../../model/definitions/definitions.ts';
+import { allowedThrottles } from '../../model/definitions/retry-time.ts';
 import { isCallback } from '../../model/jobs/callback.ts';
 import type { CallResult, OutcomeClass } from '../../model/jobs/outcome.ts';
 import { waitAfterServerError, waitAfterUnknown } from './doubts/earlier-call.ts';
@@ -94,7 +96,7 @@ interface AnsweredCall {
 function throttled({ job, upstream, context, reading: { rule, retryAfter, status } }: AnsweredCall): Settlement {
   const throttle = throttleOf(retryAfter, upstream);
   let next: Next = { kind: 'ready' };
-  const areSpent = job.throttles >= upstream.retry.max_throttles;
+  const areSpent = job.throttles >= allowedThrottles(upstream);
   if (areSpent && !outlastsThrottle(job, upstream, status, throttle.delayMs ?? 0)) {
     next = { kind: 'done', state: 'failed', reason: 'throttled_too_long', evidence: null };
   } else if (keyMayBeForgotten(job, upstream, throttle.delayMs ?? 0)) {

@@ -7,8 +7,8 @@
  * It does not matter here whether the job or the API causes the failures. An outage (../targets/outages/outage.ts) only
  * gives attempts back, and slows the calls down.
  */
-import { usualThrottles } from '../../model/definitions/retry-policy.ts';
 import {
+  allowedAttempts,
   boundsDoubts,
   hasUsualDayWithoutKeys,
   type RetrySettings,
@@ -60,12 +60,12 @@ export function isBoundByAttempts(call: Call, upstream: RetrySettings): boolean 
  */
 export function afterDoubt<J extends FailingJob & Call>(job: J, upstream: RetrySettings): J {
   if (!isBoundByAttempts(job, upstream)) return job;
-  return { ...job, maxAttempts: job.maxAttempts ?? upstream.retry.max_attempts };
+  return { ...job, maxAttempts: job.maxAttempts ?? allowedAttempts(upstream) };
 }
 
 /** Whether the job has no attempt left after `more` attempts. */
-export function attemptsSpent(job: FailingJob, { retry }: RetrySettings, more = 0): boolean {
-  return job.attemptsUsed + more >= (job.maxAttempts ?? retry.max_attempts);
+export function attemptsSpent(job: FailingJob, upstream: RetrySettings, more = 0): boolean {
+  return job.attemptsUsed + more >= (job.maxAttempts ?? allowedAttempts(upstream));
 }
 
 /** Whether `for_s` allows a call that starts `inMs` after the claimed one. */
@@ -75,13 +75,13 @@ export function hasTime(job: FailingJob, upstream: RetrySettings, inMs = 0): boo
 }
 
 /**
- * Whether a job goes on until `for_s` is up, although it has been throttled (as by a 429) `max_throttles` times. With
- * the default `max_throttles`, it does. A value that the user has chosen ends the job, with two exceptions: many APIs
+ * Whether a job goes on until `for_s` is up, although it has been throttled (as by a 429) `max_throttles` times. By
+ * default, it does. A stated `max_throttles` ends the job, with two exceptions: many APIs
  * announce maintenance with a 503 and Retry-After, and an outage can use up the throttles of a job that is failing.
  */
 export function outlastsThrottle(job: FailingJob, upstream: RetrySettings, status: number, inMs = 0): boolean {
-  const isUsual = upstream.retry.max_throttles === usualThrottles;
-  return (isUsual || status === 503 || job.failingAgeMs != null) && hasTime(job, upstream, inMs);
+  const isStated = upstream.retry.max_throttles !== null;
+  return (!isStated || status === 503 || job.failingAgeMs != null) && hasTime(job, upstream, inMs);
 }
 
 /** Whether `for_s` applies to the job, and is up `inMs` after the start of the claimed call. */

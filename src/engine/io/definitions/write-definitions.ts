@@ -14,6 +14,7 @@ import { codeOf } from '../../../system/error-code.ts';
 import { ProblemError } from '../../../system/errors.ts';
 import { jobLimitName } from '../../../system/job-limit.ts';
 import { readDefinition } from '../../decisions/definitions/read-stored.ts';
+import { findRetriedErrors, holdsPuts } from '../../decisions/outcome/doubts/rule-facts.ts';
 import {
   algorithmOfLimit,
   type DefinitionKind,
@@ -21,7 +22,12 @@ import {
   type RateLimit,
   type Upstream,
 } from '../../model/definitions/definitions.ts';
-import { boundsDoubts, retryForSeconds } from '../../model/definitions/retry-time.ts';
+import {
+  allowedAttempts,
+  allowedThrottles,
+  boundsDoubts,
+  retryForSeconds,
+} from '../../model/definitions/retry-time.ts';
 import { completeRule } from '../../model/windows/rate-window.ts';
 import { limitColumns, type Stored } from './stored-definitions.ts';
 
@@ -57,11 +63,7 @@ export async function writeStored<K extends DefinitionKind>(
   revision: number,
 ): Promise<Stored<K>> {
   const definition = kind === 'rate_limits' ? (asStored(parsed as RateLimit) as DefinitionOf[K]) : parsed;
-  // Two values that follow from an upstream's retry settings are stored in columns of their own.
-  const derived = kind === 'upstreams' && {
-    retryForSeconds: retryForSeconds(definition as Upstream),
-    boundsDoubts: boundsDoubts(definition as Upstream),
-  };
+  const derived = kind === 'upstreams' && deriveColumns(definition as Upstream);
   const set = { definition, revision, updatedAt: clockTime, ...derived };
   const table = kind === 'queues' ? queues : upstreams;
   const update = kind === 'upstreams' ? { ...set, lookupsChangedAt } : set;
@@ -75,6 +77,18 @@ export async function writeStored<K extends DefinitionKind>(
           .returning({ updated_at: table.updatedAt });
   if (kind === 'rate_limits') await writeJobLimit(client, name, definition as RateLimit);
   return { name, definition, unreadable: null, revision, updatedAt: row!.updated_at };
+}
+
+/** What SQL needs to know about `retry` and `rules`. */
+export function deriveColumns(upstream: Upstream): Partial<typeof upstreams.$inferInsert> {
+  return {
+    maxAttempts: allowedAttempts(upstream),
+    maxThrottles: allowedThrottles(upstream),
+    retryForSeconds: retryForSeconds(upstream),
+    boundsDoubts: boundsDoubts(upstream),
+    holdsPuts: holdsPuts(upstream.rules),
+    retriedErrors: findRetriedErrors(upstream.rules),
+  };
 }
 
 /** A definition as a read would return it after it was stored, so that the two can be compared. */

@@ -10,6 +10,7 @@ import { contentTypeOf } from '../../decisions/outcome/answers/answer-text.ts';
 import { isEventStream } from '../../decisions/outcome/answers/event-stream.ts';
 import { matchesHeaders, matchesStatus } from '../../decisions/outcome/conditions.ts';
 import type { Upstream } from '../../model/definitions/definitions.ts';
+import { allowedThrottles } from '../../model/definitions/retry-time.ts';
 import type { Rule } from '../../model/definitions/rule.ts';
 import type { ClaimedJob } from '../../model/jobs/job.ts';
 import type { ResponseHead } from '../../model/jobs/outcome.ts';
@@ -17,8 +18,8 @@ import type { ResponseHead } from '../../model/jobs/outcome.ts';
 type LiveJob = Pick<ClaimedJob, 'throttles' | 'token'>;
 
 /** Only a throttle and a new token repeat a live call. */
-export function causesRepeat(meaning: Rule['then'], job: LiveJob, { retry }: Upstream): boolean {
-  if (meaning === 'throttle') return job.throttles < retry.max_throttles;
+export function causesRepeat(meaning: Rule['then'], job: LiveJob, upstream: Upstream): boolean {
+  if (meaning === 'throttle') return job.throttles < allowedThrottles(upstream);
   return meaning === 'stop' && job.token !== undefined;
 }
 

@@ -5,17 +5,16 @@ import { maxPeriodSeconds } from './field-forms.ts';
 /** 30 days. */
 const maxTrySeconds = 2_592_000;
 
-export const usualAttempts = 5;
-export const usualThrottles = 100;
-
 export const retryPolicySchema = z.strictObject({
   max_attempts: z
-    .number()
     .int()
     .min(1)
     .max(1000)
-    .default(usualAttempts)
-    .describe('Attempts a job may spend; throttles are counted separately'),
+    .nullable()
+    .default(null)
+    .describe(
+      'Attempts a job may spend; throttles are counted separately. Without `for_s`, the job then fails. null: five attempts, and then the period of `for_s`',
+    ),
   base_ms: z
     .number()
     .int()
@@ -25,14 +24,12 @@ export const retryPolicySchema = z.strictObject({
     .describe('First backoff, in milliseconds, before jitter'),
   cap_ms: z.number().int().min(1).max(86_400_000).default(30_000).describe('Longest backoff, in milliseconds'),
   max_throttles: z
-    .number()
     .int()
     .min(0)
     .max(1_000_000)
-    .default(usualThrottles)
-    .describe(
-      'Throttled answers a job may get. At the default, the next one begins the period of `for_s` instead of ending the job',
-    ),
+    .nullable()
+    .default(null)
+    .describe('Throttled answers a job may get. The next one fails it. null: the 101st begins the period of `for_s`'),
   retry_after_cap_s: z
     .number()
     .int()
@@ -47,7 +44,7 @@ export const retryPolicySchema = z.strictObject({
     .nullable()
     .default(null)
     .describe(
-      'A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is not 5. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`',
+      'A job whose attempts are spent keeps trying until this many seconds after its first failed call. null: 86400, but 0 if `max_attempts` is a number. Under null, if an upstream without an idempotency header says `resend` or retries a 5xx, only the attempts count after a call that could take effect twice. It does not apply to an item with its own `max_attempts`',
     ),
 });
 

@@ -1,18 +1,18 @@
 /**
- * Decides for how long a failing job is tried if its upstream does not set `retry.for_s`.
+ * Decides how often and for how long a failing job is tried, where `retry` says null. By default, a job goes on trying
+ * for a day, so that it outlasts an outage. If `max_attempts` is stated, only the attempts count. The day also does not
+ * apply where each repeat could act twice (`boundsDoubts`).
  *
- * With the default of 5 attempts, a job goes on trying for a day, so that it outlasts an outage. With any other
- * `max_attempts`, only the attempts count. The day also does not apply where each repeat could act twice
- * (`boundsDoubts`). Each write of an upstream stores both results in the columns `retry_for_s` and `bounds_doubts`, so
- * SQL has no rule of its own.
+ * Each write of an upstream stores the results in its row, so SQL has no rule of its own.
  */
 import type { Upstream } from './definitions.ts';
-import { usualAttempts } from './retry-policy.ts';
 import type { Rule } from './rule.ts';
 import { coversServerError, isServerError } from './server-errors.ts';
 
 /** Longer than nearly any outage. */
 const usualSeconds = 86_400;
+const usualAttempts = 5;
+export const usualThrottles = 100;
 
 export type RetrySettings = Pick<Upstream, 'retry'> &
   Partial<
@@ -25,9 +25,17 @@ export type RetrySettings = Pick<Upstream, 'retry'> &
     readonly boundsDoubts?: boolean;
   };
 
+export function allowedAttempts({ retry }: RetrySettings): number {
+  return retry.max_attempts ?? usualAttempts;
+}
+
+export function allowedThrottles({ retry }: RetrySettings): number {
+  return retry.max_throttles ?? usualThrottles;
+}
+
 /** For how long a failing job is tried. 0: only its attempts count. */
 export function retryForSeconds({ retry }: RetrySettings): number {
-  return retry.for_s ?? (retry.max_attempts === usualAttempts ? usualSeconds : 0);
+  return retry.for_s ?? (retry.max_attempts === null ? usualSeconds : 0);
 }
 
 /**
@@ -42,7 +50,7 @@ export function boundsDoubts(upstream: RetrySettings): boolean {
 }
 
 export function hasUsualDayWithoutKeys({ retry, idempotency_header }: RetrySettings): boolean {
-  return retry.for_s === null && retry.max_attempts === usualAttempts && idempotency_header === null;
+  return retry.for_s === null && retry.max_attempts === null && idempotency_header === null;
 }
 
 function repeatsServerErrors(rule: Rule): boolean {

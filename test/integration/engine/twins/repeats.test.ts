@@ -8,10 +8,8 @@ import t from 'tap';
 import { fn } from '../../../../src/db/functions.ts';
 import { isUnsafeCall, keyMayBeForgotten } from '../../../../src/engine/decisions/outcome/doubts/effect.ts';
 import { holdsAlone } from '../../../../src/engine/decisions/outcome/doubts/repeat-proof.ts';
-import { findFollowRule, findRuling, forMethod } from '../../../../src/engine/decisions/outcome/rules.ts';
 import { decideSettlement } from '../../../../src/engine/decisions/outcome/settle.ts';
 import { findUnsafeRepeats, proveRepeats } from '../../../../src/engine/io/jobs/repeats.ts';
-import { meanings } from '../../../../src/engine/model/definitions/rule.ts';
 import { methods } from '../../../../src/system/job-values.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { passTime } from '../../../support/counted-clock.ts';
@@ -182,47 +180,3 @@ function isHeldWithoutKey(call, rules): boolean {
   const api = upstream({ idempotency_header: null, rules });
   return decideSettlement(claimedJob(), api, toResult(call), { random01: 0.5, nowWallMs: 0 }).next.kind === 'held';
 }
-
-const conditions = [{ header: { 'x-busy': '1' } }, { body: { '/busy': true } }, { contains: 'locked' }];
-const rule = fc
-  .tuple(
-    oneOf({}, {}, { method: 'PUT' }, { method: ['POST', 'PATCH'] }),
-    oneOf({}, { status: 500 }, { status: '5xx' }, { status: [502, '4xx'] }),
-    oneOf({}, {}, ...conditions),
-    fc.oneof(
-      oneOf({ then: 'retry' }, { then: 'retry', retry_after: 1, retry_after_ms: 1 }),
-      oneOf(...meanings.map((then) => ({ then })), { then: 'follow', follow: {} }),
-    ),
-  )
-  .map((parts) => Object.assign({}, ...parts));
-
-t.test('SQL is sure of a `retry` rule only if the worker finds no effect in any such response', async (t) => {
-  const { database } = await createTestDatabase(t);
-  const pickSure = async (lists: object[][]) => {
-    const text = `select rules from jsonb_array_elements($1) rules where ${fn}.surely_retries(rules, 'POST', 500)`;
-    return (await database.query(text, [JSON.stringify(lists)])).map(({ rules }) => rules);
-  };
-  const responses = [[], [{}, { 'x-busy': '1' }], [{ busy: true }], ['locked']].map((rest) => response(500, ...rest));
-  const sure = await pickSure(await fc.sample(fc.array(rule, { maxLength: 4 }), { seed, numRuns: 2_000 }));
-  const wrong = sure.filter((list) => {
-    const { rules } = forMethod({ rules: list }, 'POST');
-    return responses.some(({ answer }) => {
-      const meaning = findFollowRule(rules, answer, 500) === null ? findRuling(rules, answer)?.meaning : 'follow';
-      return [undefined, 'success', 'hold', 'follow'].includes(meaning);
-    });
-  });
-  t.ok(sure.length > 100);
-  t.strictSame(wrong.slice(0, 3), []);
-
-  const retry = { status: 500, then: 'retry' };
-  const unknown = [[{ ...retry, new_condition: 1 }], [{ contains: 'a', then: 'new_meaning' }, retry]];
-  t.strictSame(await pickSure(unknown), [], 'what SQL does not know is no proof');
-  const harmless = [
-    [
-      { contains: 'a', then: 'follow' },
-      { contains: 'a', then: 'fail' },
-      { ...retry, retry_after: 1 },
-    ],
-  ];
-  t.strictSame(await pickSure(harmless), harmless);
-});

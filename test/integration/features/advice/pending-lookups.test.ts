@@ -5,7 +5,7 @@ import { listing, lookup, order } from '../../../support/looked-up-jobs.ts';
 import { accepting, elements, entry, response } from '../../../support/packed-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 
-const retry = { max_attempts: 5 };
+const retry = { max_attempts: null };
 
 t.test('jobs that wait for their lookups need no search by hand, and no replacement', async (t) => {
   const s = await useAdvisedJobs(t, { lookups: [lookup], retry });

@@ -113,6 +113,16 @@ t.test('an untried job, a success and a throttle each keep the batch going', asy
   t.equal(await s.conclusion('bad'), 'action_required', 'its throttles are spent');
 });
 
+t.test('by default, throttles count as failures from the 100th on', async (t) => {
+  const s = await setup(t);
+  await s.add(order('bad'));
+  await s.after(0, failing(500));
+  for (let throttles = 1; throttles < 100; throttles++) await s.after(700, failing(429));
+  t.equal(await s.conclusion('bad'), null);
+  await s.after(700, failing(429));
+  t.equal(await s.conclusion('bad'), 'action_required');
+});
+
 for (const fields of [{ queue: 'line' }, { ordering_key: 'k' }]) {
   t.test(`jobs behind a failing one count, and are not offered for a cancel: ${JSON.stringify(fields)}`, async (t) => {
     const s = await setup(t);

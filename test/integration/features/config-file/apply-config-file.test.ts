@@ -203,7 +203,7 @@ t.test('the overview shows a difference without the values of headers, until it 
       {
         upstream: 'api',
         title:
-          'The upstream api differs from the config file: headers/x-key is (hidden) in the file and (hidden) in use; retry/max_attempts is 2 in the file and 5 in use.',
+          'The upstream api differs from the config file: headers/x-key is (hidden) in the file and (hidden) in use; retry/max_attempts is 2 in the file and null in use.',
         advice: /PUT the file's definition to \/admin\/upstreams\/api/,
       },
     ]),

@@ -38,7 +38,7 @@ t.test('PUT answers 201, then 200, with the stored definition; GET and the list 
       {
         idempotency_header: 'Idempotency-Key',
         timeout_ms: 15000,
-        retry: { max_attempts: 5 },
+        retry: { max_attempts: null },
         paused: false,
         cooldowns: [],
         paces: [],

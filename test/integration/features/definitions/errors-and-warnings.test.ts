@@ -263,3 +263,18 @@ t.test('only a new base_url has a longest length', async (t) => {
   t.match(await send('PUT', 'upstreams/long/accounts/a', long), strictly(refused));
   t.strictSame(newAddressIssues(long, long), []);
 });
+
+t.test('a stated number of attempts or throttles says how soon jobs give up', async (t) => {
+  const cases = [
+    [{}, []],
+    [{ max_attempts: 5, max_throttles: 100 }, [/5 times, with pauses of up to 7.5 s/, /more than 100 times/]],
+    [{ max_attempts: 5, max_throttles: 100, for_s: 0 }, []],
+    [{ max_attempts: 25, max_throttles: 8_640, for_s: 3_600 }, []],
+  ] as const;
+  for (const [retry, expected] of cases) {
+    const { warnings = [], ...shown } = await send('PUT', 'upstreams/stated', { ...keyed, retry });
+    t.hasStrict(shown.retry, { max_attempts: null, max_throttles: null, ...retry });
+    t.match(warnings, strictly([...expected]), JSON.stringify(retry));
+    t.strictSame((await check(t, { upstreams: { stated: { ...keyed, retry } } })).warnings, warnings);
+  }
+});

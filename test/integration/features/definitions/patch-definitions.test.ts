@@ -56,7 +56,7 @@ t.test('a patch keeps all that it does not name', async (t) => {
   t.strictSame(changed, {
     ...renewed,
     headers: { a: fields.headers.a },
-    retry: { ...paused.retry, max_attempts: 5 },
+    retry: { ...paused.retry, max_attempts: null },
     timeout_ms: 5,
     updated_at: changed.updated_at,
   });

@@ -39,7 +39,7 @@ const kept = {
     rate_limits: 'name algorithm calendar timezone scope cost_from settle_from upstreams queues',
     revoked_keys: 'hash',
     tokens: 'access_token refresh_token error error_code',
-    upstreams: 'name definition former_addresses',
+    upstreams: 'name definition former_addresses retried_errors',
   },
   "numbers, names of definitions, and Sluice's own words": {
     action_callbacks: 'last_key',

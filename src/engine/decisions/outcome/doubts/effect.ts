@@ -16,9 +16,9 @@
 import { parseJson } from '../../../../system/json/json-pointer.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
 import { matchPath } from '../../../model/definitions/path-pattern.ts';
-import { coversServerError } from '../../../model/definitions/server-errors.ts';
 import type { ClaimedJob, JobRequest, Method } from '../../../model/jobs/job.ts';
-import { matchesBody, matchesStatus } from '../conditions.ts';
+import { matchesBody } from '../conditions.ts';
+import { holdsPuts } from './rule-facts.ts';
 
 export type Effect =
   | 'applied'
@@ -87,25 +87,12 @@ export function mayActTwice(upstream: RepeatSettings, call: Call): boolean {
 /**
  * Whether only a key makes a repeat safe. That is true of POST and PATCH.
  *
- * The exception is an API that creates records with another method, such as PUT. The next two functions recognize it
- * from the upstream's definition.
+ * The exception is an API that creates records with another method, such as PUT. Its `lookups` or `rules` show that.
  */
 export function isUnsafeCall(call: Call, upstream: Pick<RepeatSettings, 'lookups' | 'rules'>): boolean {
   if (isUnsafeMethod(call.method)) return true;
-  return call.supersede !== true && (mayCreateRecord(call, upstream) || isPutHeldByRule(call, upstream));
-}
-
-const serverErrors = Array.from({ length: 100 }, (_, at) => 500 + at);
-
-/**
- * A rule that holds a PUT after a 5xx says that its repeat does harm. So the PUT is not repeated after a timeout
- * either.
- */
-function isPutHeldByRule({ method }: Call, { rules = [] }: Pick<RepeatSettings, 'rules'>): boolean {
-  if (method !== 'PUT') return false;
-  const general = rules.filter((rule) => rule.then !== 'follow' && coversServerError(rule, method));
-  const decides = (status: number) => general.find((rule) => matchesStatus(rule.status, status));
-  return general.length > 0 && serverErrors.some((status) => decides(status)?.then === 'hold');
+  if (call.supersede === true) return false;
+  return mayCreateRecord(call, upstream) || (call.method === 'PUT' && holdsPuts(upstream.rules));
 }
 
 /**

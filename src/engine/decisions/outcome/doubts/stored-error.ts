@@ -8,6 +8,7 @@
 
 import { storedPhrases } from '../../../../system/stored-phrases.ts';
 import type { Upstream } from '../../../model/definitions/definitions.ts';
+import { allowedAttempts, allowedThrottles } from '../../../model/definitions/retry-time.ts';
 import type { ResponseHead } from '../../../model/jobs/outcome.ts';
 import type { Reading } from '../meaning.ts';
 import type { SettledJob, Settlement } from '../settlement.ts';
@@ -58,7 +59,7 @@ export function decideStoredError(
 }
 
 /** The job as if it had spent its attempts, its throttles and its time. `for_s` does not apply to a job with its own attempts. */
-function withNothingLeft(job: SettledJob, { retry }: Upstream): SettledJob {
-  const maxAttempts = job.maxAttempts ?? retry.max_attempts;
-  return { ...job, maxAttempts, attemptsUsed: maxAttempts, throttles: retry.max_throttles };
+function withNothingLeft(job: SettledJob, upstream: Upstream): SettledJob {
+  const maxAttempts = job.maxAttempts ?? allowedAttempts(upstream);
+  return { ...job, maxAttempts, attemptsUsed: maxAttempts, throttles: allowedThrottles(upstream) };
 }

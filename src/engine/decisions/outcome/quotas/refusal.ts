@@ -8,6 +8,7 @@
  */
 
 import type { Upstream } from '../../../model/definitions/definitions.ts';
+import { allowedThrottles } from '../../../model/definitions/retry-time.ts';
 import { isCallback } from '../../../model/jobs/callback.ts';
 import { hasTime } from '../give-up.ts';
 import type { SettledJob, Settlement } from '../settlement.ts';
@@ -27,11 +28,10 @@ export function ifRefused(
   { outcome, rule, mayBeLost, asksFirst, isNoRefusal, isFailurePage }: Settlement,
   status: number | null,
 ): IfRefused | null {
-  const { retry } = upstream;
   const isError = outcome === 'error' || (outcome === 'unknown' && mayBeLost);
   if (status !== 503 || !isError || rule !== null || isFailurePage) return null;
-  if (isNoRefusal || isCallback(job) || (job.maxAttempts ?? retry.max_attempts) === 1) return 'keep';
-  if (job.throttles < retry.max_throttles || hasTime(job, upstream)) return 'repeat';
+  if (isNoRefusal || isCallback(job) || (job.maxAttempts ?? upstream.retry.max_attempts) === 1) return 'keep';
+  if (job.throttles < allowedThrottles(upstream) || hasTime(job, upstream)) return 'repeat';
   // `asksFirst`: the job will search the API for its record, in case the call took effect. It must not fail before
   // that.
   return asksFirst ? 'keep' : 'end';

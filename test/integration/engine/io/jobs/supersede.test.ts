@@ -40,6 +40,14 @@ t.test('a job that returns from its call is superseded by the value that arrived
   t.strictSame(await workAfter(5_000), ['a3', 'c1']);
 });
 
+t.test('by default, a new value keeps one of its five attempts', async (t) => {
+  const { add, workAfter, job } = await setup(t);
+  await add(value('a1'));
+  for (let calls = 0; calls < 7; calls++) await workAfter(1_000, { ...backsOff, ...after(1_000) });
+  await add(value('a2'));
+  t.match([await job('a1'), await job('a2')], strictly([{ attempts_used: 7 }, { attempts_used: 4, max_attempts: 5 }]));
+});
+
 t.test('a value is not superseded while the API may still be working on it', async (t) => {
   const { add, work, workAfter } = await setup(t);
   await add(value('a1'));

@@ -141,7 +141,7 @@ t.test("a run spaces GitHub's writes, but neither its reads nor GraphQL", async 
 });
 
 t.test('only its attempts count, also under a preset that tries for a day', async (t) => {
-  t.hasStrict(plan({}).definition.retry, { max_attempts: 5, for_s: 0 });
+  t.hasStrict(plan({}).definition.retry, { max_attempts: null, for_s: 0 });
   const ofPreset = plan({ preset: 'notion' }, { NOTION_TOKEN: 'a-token-of-the-test' });
   t.hasStrict(ofPreset.definition.retry, { max_attempts: 25, for_s: 0 });
 });

@@ -141,10 +141,10 @@ t.test(
 t.test('only a higher revision brings the new defaults, and no fault of an applied entry refuses it', async (t) => {
   const { start, stored, upstreams } = await setup(t);
   await start({ upstreams, revision: 0 });
-  t.hasStrict(await stored('upstreams', 'new-defaults'), { ...retry({ for_s: 0 }) });
+  t.hasStrict(await stored('upstreams', 'new-defaults'), { ...upgradedRetry({ for_s: 0 }) });
   await start({ upstreams, revision: 1 });
   const { expected } = cases['new-defaults']!;
   t.strictSame(picked(await stored('upstreams', 'new-defaults'), expected), expected);
-  t.hasStrict(await stored('upstreams', 'values-of-api'), retry({ for_s: null }));
+  t.hasStrict(await stored('upstreams', 'values-of-api'), upgradedRetry({ for_s: null }));
   t.hasStrict(await stored('upstreams', 'mended-faults'), faulty);
 });

@@ -1,5 +1,5 @@
 /**
- * The migration of 2.0.0 locks 1.12.0 out, also if an operator has left its replicas running. A start that is refused for its
+ * The migration locks the previous release out, also if an operator has left its replicas running. A start that is refused for its
  * settings does not migrate. The logs of the APIs show what became of each job, and which version has made each call.
  */
 import { writeFileSync } from 'node:fs';
@@ -20,14 +20,16 @@ import { useUpstream } from '../../support/upstream.ts';
 import { repeat } from './repeat.ts';
 import { readVersion } from './troubled-work.ts';
 
-/** 1.12.0, the latest release that this version locks out. */
-const release = 'd862c587';
+/** 3.0.0, the latest release that this version locks out. */
+const release = 'b18150e4';
+/** 1.12.0, whose config files this version can refuse. */
+const releaseOf1x = 'd862c587';
 const stepsBack = /has taken over the database: this process starts no more calls/;
-const refusesToStart = /has taken over the database: it needs version 2\.0\.0 or later/;
+const refusesToStart = /has taken over the database: it needs version 4\.0\.0 or later/;
 const [inFlight, backlog] = [3, 20];
 
-async function setup(t: Test) {
-  const dist = releaseFile(release, 'dist');
+async function setup(t: Test, commit = release) {
+  const dist = releaseFile(commit, 'dist');
   const database = await createEmptyDatabase(t);
   return { dist, database, stage: new Stage(t, database) };
 }
@@ -46,7 +48,7 @@ async function startWork(t: Test, { client }: Member, name: string, definition: 
   return { api, batchId: batch_id, keys: items.map((item) => item.idempotency_key) };
 }
 
-t.test('replicas of 1.12.0 that are left running do no harm', needsCommit(release), async (t) => {
+t.test('replicas of 3.0.0 that are left running do no harm', needsCommit(release), async (t) => {
   const { dist, database, stage } = await setup(t);
   const lines: string[] = [];
   const [oldWorker, oldApi] = await Promise.all([
@@ -112,14 +114,14 @@ t.test('replicas of 1.12.0 that are left running do no harm', needsCommit(releas
   t.equal(lines.filter((line) => stepsBack.test(line)).length, 1, 'the old worker logs the cause once');
   for (const roles of ['api', 'worker']) {
     const start = stage.add({ dist, env: { SLUICE_ROLES: roles }, onLine: () => undefined });
-    await t.rejects(start, refusesToStart, `1.12.0 refuses to start with the role ${roles}`);
+    await t.rejects(start, refusesToStart, `3.0.0 refuses to start with the role ${roles}`);
   }
   await Promise.all([oldWorker, oldApi].map((replica) => stage.kill(replica)));
   await Promise.all(stage.replicas.map((replica) => stage.stop(replica)));
   await assertInvariants(database.connectionString);
 });
 
-t.test('a migration beside a busy worker of 1.12.0 loses and doubles no job', needsCommit(release), async (t) => {
+t.test('a migration beside a busy worker of 3.0.0 loses and doubles no job', needsCommit(release), async (t) => {
   const { dist, database, stage } = await setup(t);
   const old = await stage.add({ dist, onLine: () => undefined });
   const api = await useUpstream(t, { rules: [{ answer: { delayMs: 100 } }] });
@@ -150,68 +152,73 @@ t.test('a migration beside a busy worker of 1.12.0 loses and doubles no job', ne
   await assertInvariants(database.connectionString);
 });
 
-t.test('a start that is refused for its settings leaves the database to 1.12.0', needsCommit(release), async (t) => {
-  const { dist, database, stage } = await setup(t);
-  const api = await useUpstream(t);
-  const file = join(t.testdir(), 'sluice.json');
-  const withFile = (content: object | string, env?: StartOptions['env']) => {
-    writeFileSync(file, typeof content === 'string' ? content : JSON.stringify(content));
-    return { SLUICE_CONFIG: file, DATABASE_URL: serviceUrl(database.connectionString), ...env };
-  };
-  const start = (content: object | string, { env, ...options }: StartOptions = {}) =>
-    stage.add({ ...options, env: withFile(content, env) });
-  const migrate = (main: string, content: object | string, env?: StartOptions['env']) =>
-    startNode(t, [main, 'migrate'], { env: withFile(content, env) }).ended;
-  const sendOne = async ({ client }: Member, key: string) => {
-    const { batch_id } = await client.submit('shop', [{ idempotency_key: key }]);
-    return (await client.waitForBatch(batch_id)).jobs.succeeded;
-  };
-  const countMigrations = async () => (await stage.query('select from sluice_migrations.__drizzle_migrations')).length;
+t.test(
+  'a start that is refused for its settings leaves the database to 1.12.0',
+  needsCommit(releaseOf1x),
+  async (t) => {
+    const { dist, database, stage } = await setup(t, releaseOf1x);
+    const api = await useUpstream(t);
+    const file = join(t.testdir(), 'sluice.json');
+    const withFile = (content: object | string, env?: StartOptions['env']) => {
+      writeFileSync(file, typeof content === 'string' ? content : JSON.stringify(content));
+      return { SLUICE_CONFIG: file, DATABASE_URL: serviceUrl(database.connectionString), ...env };
+    };
+    const start = (content: object | string, { env, ...options }: StartOptions = {}) =>
+      stage.add({ ...options, env: withFile(content, env) });
+    const migrate = (main: string, content: object | string, env?: StartOptions['env']) =>
+      startNode(t, [main, 'migrate'], { env: withFile(content, env) }).ended;
+    const sendOne = async ({ client }: Member, key: string) => {
+      const { batch_id } = await client.submit('shop', [{ idempotency_key: key }]);
+      return (await client.waitForBatch(batch_id)).jobs.succeeded;
+    };
+    const countMigrations = async () =>
+      (await stage.query('select from sluice_migrations.__drizzle_migrations')).length;
 
-  // `sluice check` refuses the header `none`, and `burst` in a sliding window.
-  const common = { base_url: api.url, allow_private_addresses: true };
-  const stopRules = { rules: [{ status: 403, then: 'stop' }] };
-  const fileWith = (shop: object, stops: object = stopRules, burst = 5) => ({
-    upstreams: { shop: { ...common, ...shop }, stopping: { ...common, idempotency_header: 'none', ...stops } },
-    rate_limits: { all: { limit: 1000, per: 1, burst, queues: ['default'] } },
-  });
-  // 1.12.0 shows `fuse` in each GET, so files have it.
-  const [header, fuse] = [{ idempotency_header: 'Idempotency-Key' }, { fuse: { statuses: [401, 403] } }];
-  const [applied, stated] = [fileWith({}, fuse), fileWith(header)];
-  const mended = fileWith({ ...header, key_ttl_s: 86_400 }, { ...stopRules, idempotency_header: null }, 0);
-  const running = await start(applied, { dist });
-  const migrations = await countMigrations();
+    // `sluice check` refuses the header `none`, and `burst` in a sliding window.
+    const common = { base_url: api.url, allow_private_addresses: true };
+    const stopRules = { rules: [{ status: 403, then: 'stop' }] };
+    const fileWith = (shop: object, stops: object = stopRules, burst = 5) => ({
+      upstreams: { shop: { ...common, ...shop }, stopping: { ...common, idempotency_header: 'none', ...stops } },
+      rate_limits: { all: { limit: 1000, per: 1, burst, queues: ['default'] } },
+    });
+    // 1.12.0 shows `fuse` in each GET, so files have it.
+    const [header, fuse] = [{ idempotency_header: 'Idempotency-Key' }, { fuse: { statuses: [401, 403] } }];
+    const [applied, stated] = [fileWith({}, fuse), fileWith(header)];
+    const mended = fileWith({ ...header, key_ttl_s: 86_400 }, { ...stopRules, idempotency_header: null }, 0);
+    const running = await start(applied, { dist });
+    const migrations = await countMigrations();
 
-  const refusals: Array<[name: string, content: object | string, message: RegExp, env?: StartOptions['env']]> = [
-    ['a bad variable', mended, /SLUICE_LEASE_SECONDS/, { SLUICE_LEASE_SECONDS: 'soon' }],
-    ['a malformed file', '{"upstreams": {', /sluice\.json/],
-    ['the field fuse', fileWith(header, fuse), /upstreams\/stopping\/fuse/],
-    ['an upstream without idempotency_header', fileWith({}), /upstreams\/shop\/idempotency_header/],
-    ['a header without key_ttl_s', stated, /upstreams\/shop\/key_ttl_s/],
-  ];
-  for (const [name, content, message, env] of refusals) {
-    await t.rejects(start(content, { env, onLine: () => undefined }), message, `serve refuses ${name}`);
-    const { code, stderr } = await migrate(programFile(), content, env);
-    t.not(code, 0, `migrate refuses ${name}`);
-    t.ok(message.test(stderr), 'it names the cause', { stderr });
-    t.equal(await countMigrations(), migrations, 'no migration has run');
-  }
-  t.equal(await sendOne(running, 'running'), 1, 'a replica of 1.12.0 runs on');
-  await stage.stop(running);
-  const { code, stderr } = await migrate(join(dist, 'main.js'), applied);
-  t.equal(code, 0, 'migrate of 1.12.0 succeeds', { stderr });
-  const old = await start(applied, { dist });
-  t.equal(await sendOne(old, 'restarted'), 1, '1.12.0 starts again');
-  await stage.stop(old);
+    const refusals: Array<[name: string, content: object | string, message: RegExp, env?: StartOptions['env']]> = [
+      ['a bad variable', mended, /SLUICE_LEASE_SECONDS/, { SLUICE_LEASE_SECONDS: 'soon' }],
+      ['a malformed file', '{"upstreams": {', /sluice\.json/],
+      ['the field fuse', fileWith(header, fuse), /upstreams\/stopping\/fuse/],
+      ['an upstream without idempotency_header', fileWith({}), /upstreams\/shop\/idempotency_header/],
+      ['a header without key_ttl_s', stated, /upstreams\/shop\/key_ttl_s/],
+    ];
+    for (const [name, content, message, env] of refusals) {
+      await t.rejects(start(content, { env, onLine: () => undefined }), message, `serve refuses ${name}`);
+      const { code, stderr } = await migrate(programFile(), content, env);
+      t.not(code, 0, `migrate refuses ${name}`);
+      t.ok(message.test(stderr), 'it names the cause', { stderr });
+      t.equal(await countMigrations(), migrations, 'no migration has run');
+    }
+    t.equal(await sendOne(running, 'running'), 1, 'a replica of 1.12.0 runs on');
+    await stage.stop(running);
+    const { code, stderr } = await migrate(join(dist, 'main.js'), applied);
+    t.equal(code, 0, 'migrate of 1.12.0 succeeds', { stderr });
+    const old = await start(applied, { dist });
+    t.equal(await sendOne(old, 'restarted'), 1, '1.12.0 starts again');
+    await stage.stop(old);
 
-  const lines: string[] = [];
-  const upgraded = await start(mended, { onLine: (line) => lines.push(line) });
-  const { rules } = await upgraded.client.admin.upstreams.get('stopping');
-  t.strictSame(rules, [{ status: 403, then: 'stop' }], 'the corrected file applies');
-  t.notMatch(lines.join('\n'), /differs from a definition|"level":[56]0/, 'it logs no difference and no error');
-  t.equal(await sendOne(upgraded, 'upgraded'), 1, 'the new version sends');
-  t.strictSame(
-    api.log.requests.map(({ key }) => key),
-    ['running', 'restarted', 'upgraded'],
-  );
-});
+    const lines: string[] = [];
+    const upgraded = await start(mended, { onLine: (line) => lines.push(line) });
+    const { rules } = await upgraded.client.admin.upstreams.get('stopping');
+    t.strictSame(rules, [{ status: 403, then: 'stop' }], 'the corrected file applies');
+    t.notMatch(lines.join('\n'), /differs from a definition|"level":[56]0/, 'it logs no difference and no error');
+    t.equal(await sendOne(upgraded, 'upgraded'), 1, 'the new version sends');
+    t.strictSame(
+      api.log.requests.map(({ key }) => key),
+      ['running', 'restarted', 'upgraded'],
+    );
+  },
+);

@@ -13,7 +13,6 @@ import { findUnsafeRepeats, proveRepeats } from '../../../../src/engine/io/jobs/
 import { methods } from '../../../../src/system/job-values.ts';
 import { claimedJob, upstream } from '../../../support/claimed-job.ts';
 import { passTime } from '../../../support/counted-clock.ts';
-import { createTestDatabase } from '../../../support/database.ts';
 import { failedServer } from '../../../support/gateway-pages.ts';
 import { lookup } from '../../../support/looked-up-jobs.ts';
 import { element, entry, lost, response, usePackedJobs } from '../../../support/packed-jobs.ts';

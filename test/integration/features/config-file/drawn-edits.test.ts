@@ -20,7 +20,7 @@ const choices: Record<Kind, Record<string, unknown[]>> = {
     'headers.x-a': [undefined, '1', '2'],
     'headers.x-b': [undefined, '1'],
     timeout_ms: [15_000, 1, 2],
-    'retry.max_attempts': [5, 2, 3],
+    'retry.max_attempts': [null, 5, 3],
     'retry.base_ms': [500, 9],
     retry_statuses: [null, [408], [408, 425]],
     key_ttl_s: [86_400, 300],

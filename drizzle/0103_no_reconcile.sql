@@ -17,7 +17,9 @@ BEGIN
     WITH unfinished AS (
       SELECT job_id, first_sent_at, outcome_unknown FROM sluice.ready_jobs WHERE calls > 0 OR outcome_unknown
        UNION ALL
-      SELECT job_id, first_sent_at, outcome_unknown FROM sluice.parked_jobs WHERE state <> 'held' AND (calls > 0 OR outcome_unknown)
+      SELECT job_id, first_sent_at, outcome_unknown FROM sluice.parked_jobs
+       -- A later migration lets the jobs wait that release 0.1.0 has held with the reason `fuse`.
+       WHERE (state <> 'held' OR reason = 'fuse' AND dismissed_at IS NULL) AND (calls > 0 OR outcome_unknown)
        UNION ALL
       -- A running call loses its response, unless its worker has only prefetched it.
       SELECT r.job_id, r.first_sent_at,

@@ -63,9 +63,7 @@ create function fn.hold_sent_jobs(p_lanes bigint[], p_moved bigint[]) returns vo
   select fn.park(fn.take_waiting(array(
     select x.job_id
       from (select p.job_id, p.lane_id from sluice.parked_jobs p
-             where p.lane_id = any (p_lanes) and p.first_sent_at is not null
-               -- A job that is held only because its batch is stopped (`fuse`) would be sent when the batch is resumed.
-               and (p.state <> 'held' or p.reason = 'fuse')
+             where p.lane_id = any (p_lanes) and p.first_sent_at is not null and p.state <> 'held'
             union all
             select r.job_id, r.lane_id from sluice.ready_jobs r
              where r.lane_id = any (p_lanes) and r.first_sent_at is not null) x

@@ -77,7 +77,6 @@ begin
      order by b.id for update skip locked) x;
   insert into sluice.retired_batches (batch_id, renewed_at)
   select b.id, b.renewed_at from sluice.batches b where b.id = any (v_gone);
-  delete from sluice.blown_fuses f where f.batch_id = any (v_gone);
   delete from sluice.batches b where b.id = any (v_gone);
   return coalesce(v_gone, '{}');
 end $$;

@@ -718,20 +718,6 @@ export const actionCallbacks = sluice.table(
   (t) => [index('action_callbacks_due').on(t.checkAt)],
 );
 
-/** Written by versions before `stops`, which put all jobs of a batch on hold after a 401, with the reason `fuse`. */
-export const blownFuses = sluice.table(
-  'blown_fuses',
-  {
-    batchId: uuid('batch_id').primaryKey(),
-    state: text('state', { enum: ['holding', 'held', 'resuming', 'resumed'] }).notNull(),
-    jobId: uuid('job_id').notNull(),
-    status: smallint('status').notNull(),
-    at: instant('at').notNull(),
-    resumedAt: instant('resumed_at'),
-  },
-  (t) => [index('blown_fuses_open').on(t.state).where(sql`${t.state} <> 'resumed'`)],
-);
-
 /**
  * Batches that retention has deleted, while their items and jobs are still being deleted piece by piece. After a crash the next
  * round finds them here.

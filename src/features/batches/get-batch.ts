@@ -13,7 +13,6 @@ import {
 } from '../../engine/decisions/reports/condition.ts';
 import { heldByOf } from '../../engine/decisions/reports/states.ts';
 import { hasEta } from '../../engine/decisions/reports/traits.ts';
-import { readBlownFuses } from '../../engine/io/jobs/stopped-lanes.ts';
 import type { Obstacles } from '../../engine/io/reports/read-obstacles.ts';
 import { ProblemError } from '../../system/errors.ts';
 import type { BatchProgress } from './batch-progress.ts';
@@ -112,12 +111,11 @@ type Waits = Obstacles & Pick<BatchProgress, 'heldBy' | 'following' | 'waitsForP
 /** What the unfinished jobs wait for. Reads nothing for a batch that has ended. */
 async function readWaits(database: Database, batch: CountedBatch, details: Details): Promise<Waits> {
   const { obstacles, now, following, canMove } = details;
-  const fuses = await readBlownFuses(database, batch.jobs.held > 0 ? [batch.batchId] : []);
   return {
     obstacles,
     now,
     following,
-    heldBy: heldByOf(obstacles) ?? fuses.get(batch.batchId) ?? null,
+    heldBy: heldByOf(obstacles),
     waitsForPerson: batch.status === 'processing' && !canMove && (await isStuck(database, batch)),
   };
 }

@@ -2,17 +2,9 @@
 import { randomUUID } from 'node:crypto';
 import type pg from 'pg';
 import t from 'tap';
-import { storedBy1x, upgradedFrom1x } from '../../support/releases/database-of-1x.ts';
+import { insertRow as insert, storedBy1x, upgradedFrom1x } from '../../support/releases/database-of-1x.ts';
 
 const at = (minute: number) => new Date(Date.UTC(2026, 0, 1, 0, minute));
-
-async function insert(client: pg.Client, table: string, row: object): Promise<void> {
-  const columns = Object.keys(row).join();
-  await client.query(
-    `insert into sluice.${table} (${columns}) select ${columns} from jsonb_populate_record(null::sluice.${table}, $1)`,
-    [row],
-  );
-}
 
 let seq = 0;
 async function addJob(client: pg.Client, key: string, fields: object = {}): Promise<string> {

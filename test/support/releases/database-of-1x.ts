@@ -41,6 +41,15 @@ export async function createDatabaseOf1x(t: Test, fill: (client: pg.Client) => P
   return connectionString;
 }
 
+/** The columns that `row` lacks get their defaults. */
+export async function insertRow(client: pg.Client, table: string, row: object): Promise<void> {
+  const columns = Object.keys(row).join();
+  await client.query(
+    `insert into sluice.${table} (${columns}) select ${columns} from jsonb_populate_record(null::sluice.${table}, $1)`,
+    [row],
+  );
+}
+
 /** An upstream without idempotency keys, with all defaults of 1.12.0. */
 export function storedBy1x(fields: object = {}) {
   return {

@@ -71,6 +71,26 @@ function differences(then: unknown, now: unknown, at = ''): string[] {
   return names.flatMap((name) => differences(Reflect.get(then, name), Reflect.get(now, name), `${at}.${name}`));
 }
 
+interface Read {
+  readonly job_id?: string;
+  readonly job_state?: string;
+  readonly items?: readonly Read[];
+  readonly held_by?: Read | null;
+  readonly jobs?: object;
+}
+
+/** A read of 0.1.0 as it must be after the upgrade. The `fused` jobs, which that release has held, are ready. */
+function withoutFuse(path: string, body: unknown, fused: readonly string[]): unknown {
+  if (fused.length === 0) return body;
+  const read = body as Read;
+  const isFused = (each?: Read | null) => fused.includes(each?.job_id ?? '');
+  if (path === '/admin/dead-letter') return { ...read, items: read.items!.filter((item) => !isFused(item)) };
+  if (read.items) return { ...read, items: read.items.map((item) => withoutFuse(path, item, fused)) };
+  if (isFused(read.held_by)) return { ...read, jobs: { ...read.jobs, held: 0, ready: fused.length } };
+  if (!isFused(read)) return read;
+  return read.job_state ? { ...read, job_state: 'ready' } : { ...read, state: 'ready', reason: null };
+}
+
 /** Adds a test for each of these releases to the running file. */
 export async function testStoredData(chosen: readonly (typeof releases)[number][]): Promise<void> {
   const debian = givenServer === undefined ? await useInstalledPostgres(thisFile) : undefined;
@@ -125,8 +145,13 @@ async function checkUpgrade(t: Test, release: string, databaseUrl: string) {
 
   await t.test('reads as it did in that release', async (t) => {
     t.equal(new Set(jobs.map(({ state }) => state)).size, 8, 'it has jobs in every state');
+    const fused = jobs.filter(({ reason }) => reason === 'fuse').map(({ job_id }) => job_id);
     for (const { path, apiKey, body } of reads) {
-      t.strictSame(differences(body, await new TestClient(url, apiKey).call('GET', path)), [], path);
+      t.strictSame(
+        differences(withoutFuse(path, body, fused), await new TestClient(url, apiKey).call('GET', path)),
+        [],
+        path,
+      );
     }
   });
 

@@ -11,7 +11,6 @@
 
 import type { Database } from '../../../db/database.ts';
 import { fn } from '../../../db/functions.ts';
-import type { HeldBy } from '../../decisions/reports/states.ts';
 import { jobRows, stateOfRows } from './job-state.ts';
 
 /** Whether every job of the batch that has not ended and is not held waits in a stopped lane. */
@@ -46,24 +45,4 @@ export async function resumeUpstreamNow(
 ): Promise<void> {
   await database.query(`select ${fn}.resume_questions(${fn}.asking_lanes($1, $2), true)`, [upstream, partitionKey]);
   await database.query(`select ${fn}.resume_upstream($1, $2)`, [upstream, partitionKey]);
-}
-
-/**
- * Release 0.1.0 held all jobs of a batch after a 401, with the reason `fuse`. For each batch that still has such jobs,
- * this returns the response that caused the hold, in the form of a stopped lane.
- */
-export async function readBlownFuses(database: Database, batchIds: readonly string[]): Promise<Map<string, HeldBy>> {
-  if (batchIds.length === 0) return new Map();
-  const fuses = await database.query<NonNullable<HeldBy> & { id: string }>(
-    `select f.batch_id as id, 'stopped' as reason, h.upstream, nullif(h.partition_key, '') as partition_key, f.job_id, f.status,
-            null as message, f.at
-       from sluice.blown_fuses f cross join lateral (
-         select j.upstream, j.partition_key from sluice.jobs j join sluice.parked_jobs p on p.job_id = j.id
-          where j.batch_id = f.batch_id and p.state = 'held' and p.reason = 'fuse'
-          order by j.id = f.job_id desc limit 1) h
-      where f.batch_id = any ($1)`,
-    [batchIds],
-    'read-blown-fuses',
-  );
-  return new Map(fuses.map(({ id, ...fuse }) => [id, { ...fuse, at: new Date(fuse.at).toISOString() }]));
 }

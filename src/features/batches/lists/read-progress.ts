@@ -8,7 +8,6 @@ import { fn } from '../../../db/functions.ts';
 import { type Condition, sampledCondition } from '../../../engine/decisions/reports/condition.ts';
 import type { Obstacle } from '../../../engine/decisions/reports/obstacle.ts';
 import { type HeldBy, heldByOf } from '../../../engine/decisions/reports/states.ts';
-import { readBlownFuses } from '../../../engine/io/jobs/stopped-lanes.ts';
 import { withClock, withDatabaseObstacles } from '../../../engine/io/reports/read-obstacles.ts';
 import { deadlines } from '../../../system/deadlines.ts';
 import { type BatchStatus, countActive, hasEnded, withCounts } from '../batch-status.ts';
@@ -72,10 +71,6 @@ export async function readProgress(
     const waitsForPerson = read.status === 'processing' && row.isStuck;
     return { ...read, obstacles, now, following, heldBy, waitsForPerson };
   });
-  const fuses = await readBlownFuses(
-    database,
-    counted.flatMap(({ batchId, jobs }) => (jobs.held > 0 ? batchId : [])),
-  );
   // A batch may have ended since the page was read.
   const failures = await countUnreplacedFailures(
     database,
@@ -89,7 +84,7 @@ export async function readProgress(
     listed.set(batch.batchId, {
       condition: conditionOf(batch, batch, failures.get(batch.batchId) ?? noFailures),
       waitsForPerson: batch.waitsForPerson,
-      heldBy: batch.heldBy ?? fuses.get(batch.batchId) ?? null,
+      heldBy: batch.heldBy,
       progress: { progress: batch.progress, eta: etas.get(batch.batchId) ?? null },
     });
   }

@@ -47,7 +47,6 @@ const kept = {
     batch_changes: 'kind',
     batch_ends: 'events state last_end',
     batches: 'upstreams api_key_id',
-    blown_fuses: 'state',
     done_jobs: 'state reason evidence answer_missing',
     function_schemas: 'name',
     history: 'durations live',

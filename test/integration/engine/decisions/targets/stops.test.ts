@@ -162,30 +162,6 @@ t.test('a new definition of the upstream ends its stops, also while it is paused
   t.same(await claim(9), ['a']);
 });
 
-t.test('jobs that the previous version has held behind a fuse are retried by a resume', async (t) => {
-  const { database, batch, send, read, claim } = await setup(t);
-  // More than one step of a redrive.
-  const { id } = await batch(...Array.from({ length: 450 }, (_, i) => item(`k${i}`)));
-  await database.query(
-    `with gone as (delete from sluice.ready_jobs returning *)
-     insert into sluice.parked_jobs (job_id, lane_id, rank, seq, state, reason, cost)
-     select job_id, lane_id, rank, seq, 'held', 'fuse', cost from gone`,
-  );
-  await database.query(
-    `insert into sluice.blown_fuses (batch_id, state, job_id, status, at) select $1, 'held', $1, 401, clock_timestamp()`,
-    [id],
-  );
-  t.match(
-    await read(`/v1/batches/${id}`),
-    strictly({ jobs: { held: 450 }, held_by: { upstream: 'api', status: 401 } }),
-  );
-  t.match(
-    await send('POST', `/v1/batches/${id}/resume`),
-    strictly({ body: { jobs: { ready: 450, held: 0 }, held_by: null } }),
-  );
-  t.equal((await claim(5)).length, 5);
-});
-
 t.test('a lane counts as stopped while no other job can try', async (t) => {
   const { database, batch, claim, settle, read, send } = await setup(t);
   const { id, jobs } = await batch(item('a1', ofA));

@@ -15,11 +15,11 @@ export function retryWarnings(written: unknown): Issue[] {
   const { max_attempts, max_throttles, for_s } = withDefaults(written).retry;
   const warnings: Issue[] = [];
   if (max_attempts !== null && for_s === null) {
-    const message = `with "max_attempts", Sluice ${describeTries(written)}. Without it, Sluice tries for a day. If you want only these attempts, set "for_s" to 0`;
+    const message = `with "max_attempts", Sluice ${describeTries(written)}. Remove it, and Sluice tries for a day. If you want only these attempts, set "for_s" to 0`;
     warnings.push({ pointer: '/retry/max_attempts', code: 'gives_up_early', message });
   }
   if (max_throttles !== null && max_throttles <= usualThrottles && for_s !== 0) {
-    const message = `with "max_throttles", a job fails when it is throttled more than ${max_throttles} times. Without it, the job's retry period begins after ${usualThrottles} throttles`;
+    const message = `with "max_throttles", a job fails when it is throttled more than ${max_throttles} times. Remove it, and the job's retry period begins after ${usualThrottles} throttles`;
     warnings.push({ pointer: '/retry/max_throttles', code: 'gives_up_early', message });
   }
   return warnings;

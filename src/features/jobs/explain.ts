@@ -369,7 +369,7 @@ function windowWait(
     return is(`the rate limit ${name} starts no call within ${rule.slack_ms} ms of a new ${rule.calendar}`, startsUs);
   }
   const needs = cost === 1 ? '' : `, but this job needs ${cost}`;
-  const why = ahead.count === 0 ? needs : `, and ${ahead.count} before it in its lane go first`;
+  const why = ahead.count === 0 ? needs : `, and it waits behind ${numberOfJobs(ahead.count)} of its lane`;
   const period = rule.calendar ?? `${rule.per} s`;
   return is(
     `the rate limit ${name} (${capacity} per ${period}) has ${room} left${why}`,

@@ -144,7 +144,7 @@ t.test(
         runnable: false,
         position: 11,
         waitingOn: [
-          { kind: 'window', detail: containing('(10 per 60 s) has 10 left, and 10 before it in its lane go first') },
+          { kind: 'window', detail: containing('(10 per 60 s) has 10 left, and it waits behind 10 jobs of its lane') },
         ],
       }),
     );

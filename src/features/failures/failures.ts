@@ -79,9 +79,9 @@ export async function actOnFailures(
   const { database } = deps;
   if (filter.withDuplicates) await requireBatch(database, tenant, filter.batchId!);
   const request = { tenant, filter: { ...filter, notDismissed: true }, dryRun };
-  const alike = await narrowToGroup(database, tenant, likeJob);
+  const keepRequestedGroup = await narrowToGroup(database, tenant, likeJob);
   const act = (narrow: Narrow) => actOnJobs(deps, action, { ...request, narrow }, options);
-  return safeToRetry ? retrySafely({ ...request, database, alike }, act) : act(alike);
+  return safeToRetry ? retrySafely({ ...request, database, keepRequestedGroup }, act) : act(keepRequestedGroup);
 }
 
 async function narrowToGroup(database: Database, tenant: string, likeJob: string | undefined): Promise<Narrow> {

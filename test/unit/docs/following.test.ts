@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { decideAcceptance } from '../../../src/engine/decisions/operations/accept.ts';
-import { decidePackEnding } from '../../../src/engine/decisions/operations/ending.ts';
+import { decidePackEnding } from '../../../src/engine/decisions/operations/pack-ending.ts';
 import { findEnding } from '../../../src/engine/decisions/operations/poll.ts';
 import { readAnswer, requestedDelayMs } from '../../../src/engine/decisions/outcome/meaning.ts';
 import { readSetup } from '../../../src/testing/read-setup.ts';

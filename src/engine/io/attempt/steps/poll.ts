@@ -5,7 +5,8 @@
  * the upstream's `follow` matches, such as one for `"status": "succeeded"`, this response counts as the result of the
  * POST. After a bulk call, it counts for all jobs of that call. Otherwise, `decidePoll` says when the job asks again.
  */
-import { decideEnding, decidePackEnding } from '../../../decisions/operations/ending.ts';
+import { decideEnding } from '../../../decisions/operations/ending.ts';
+import { decidePackEnding } from '../../../decisions/operations/pack-ending.ts';
 import { decidePoll, findEnding, refusePoll } from '../../../decisions/operations/poll.ts';
 import { forAllJobs, type SettleRow } from '../../../decisions/outcome/settle-row.ts';
 import { buildQuestion } from '../../../decisions/requests/question.ts';

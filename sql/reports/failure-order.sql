@@ -6,9 +6,26 @@
 --
 -- An *order* is a sequence of jobs that run one at a time. It has either the jobs with one ordering key, or the jobs of
 -- a FIFO queue with one upstream, tenant and partition key (a *lane*). No job is in both kinds.
---
--- The main function is fn.order_of_groups. It finds the earlier failures with fn.failures_ahead for ordering keys, and
--- with fn.fifo_failures_before for FIFO queues.
+
+-- The entry: the p_max largest groups (failures.sql), each with the facts of fn.order_of_groups and fn.earlier_doubts.
+create function fn.largest_failure_groups(p_tenant text, p_batch uuid, p_max int, p_jobs uuid[]) returns table (
+  jobs int, "oldestId" uuid, "jobId" uuid, "firstAt" timestamptz, "lastAt" timestamptz, "isOvertaken" boolean,
+  "inDoubt" int, doubts uuid[], kinds json, "hasFifo" boolean,
+  "firstId" uuid, head uuid, passed uuid, "followsOutsider" boolean, earlier uuid[])
+language plpgsql stable set sluice.plan = 'indexes no_sorts' as $$
+begin
+  return query
+    with each_group as (select * from fn.failure_groups(p_tenant, p_batch, p_jobs)),
+    to_retry as (
+      select array_agg(id) as jobs, array_agg(g.oldest_id) as groups from each_group g, unnest(g.ordered_ids) id
+       where not ((g.key).is_overtaken or (g.key).is_cancelled_alone or (g.key).is_repeated)),
+    order_of_group as materialized (select o.* from to_retry r, fn.order_of_groups(r.jobs, r.groups) o)
+    select g.jobs, g.oldest_id, g.newest_id, g.first_at, g.last_at, (g.key).is_overtaken,
+           g.in_doubt, g.doubts, g.kinds, g.has_fifo, coalesce(o.first_in_order, g.oldest_id),
+           o.head, o.passed, o.follows_outsider is true, coalesce(fn.earlier_doubts(g.ordered_ids), '{}')
+      from each_group g left join order_of_group o on o.group_id = g.oldest_id
+     order by g.jobs desc, g.last_at desc limit p_max;
+end $$;
 
 -- The order of a job, and its position there. No row: it has none. A FIFO order is identified by a hash of its lane's
 -- names, because the lane's row, and so its id, can be deleted.
@@ -50,33 +67,33 @@ begin
 end $$;
 
 -- Finds, for each group of failures, whether its retry would break an order. p_groups has the group of each job in
--- p_jobs. A group is identified by its oldest job (`first_id`). Each group gets one row:
+-- p_jobs. A group is identified by its oldest job (`group_id`). Each group gets one row:
 -- - `head`: the failure to retry first. In the example above, the group of the 404 gets "create customer 7". null: no
 --   job of the group follows a failure of another group.
 -- - `follows_outsider`: a job of the group follows a failure that is not in p_jobs.
 -- - `passed`: like `head`, but set if a later job may take effect before a job of the group (passed-jobs.sql).
--- - `first_in_order`: usually `first_id`. It is another job of the group if that has an earlier position in the same
+-- - `first_in_order`: usually `group_id`. It is another job of the group if that has an earlier position in the same
 --   order, as a corrected job can have.
 -- `(min(array[id]))[1]` stands for the least of some uuids.
 create function fn.order_of_groups(p_jobs uuid[], p_groups uuid[])
-returns table (first_id uuid, first_in_order uuid, head uuid, follows_outsider boolean, passed uuid)
+returns table (group_id uuid, first_in_order uuid, head uuid, follows_outsider boolean, passed uuid)
 language plpgsql stable strict as $$
 begin
   return query
     with failure as (
-      select x.id, x.first_id, false as is_outsider from unnest(p_jobs, p_groups) x (id, first_id)
+      select x.id, x.group_id, false as is_outsider from unnest(p_jobs, p_groups) x (id, group_id)
        union all
       select a.id, a.id, true from fn.failures_ahead(p_jobs, 1) a (id)
        union all
       select a.id, a.id, true from fn.fifo_failures_before(p_jobs) a (id)),
     in_order as (
       select f.*, first_value(f.id) over w as head, bool_or(f.is_outsider) over w as follows_outsider,
-             first_value(f.id) over (partition by o.order_id, f.first_id order by o.position) as first_of_group,
-             lag(f.first_id) over w <> f.first_id as follows_other_group,
+             first_value(f.id) over (partition by o.order_id, f.group_id order by o.position) as first_of_group,
+             lag(f.group_id) over w <> f.group_id as follows_other_group,
              f.id in (select fn.passed_jobs(p_jobs)) as is_passed
         from failure f cross join lateral fn.order_of_job(f.id) o
       window w as (partition by o.order_id order by o.position))
-    select o.first_id, (min(array[o.first_of_group]) filter (where o.id = o.first_id))[1],
+    select o.group_id, (min(array[o.first_of_group]) filter (where o.id = o.group_id))[1],
            (min(array[o.head]) filter (where o.follows_other_group))[1], bool_or(o.follows_outsider),
            (min(array[o.head]) filter (where o.is_passed))[1]
       from in_order o where not o.is_outsider group by 1;

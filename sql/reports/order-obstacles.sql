@@ -15,7 +15,7 @@ create type fn.key_head as (
 create function fn.order_obstacles(p_batch uuid, p_jobs uuid[], p_now timestamptz) returns jsonb
 language plpgsql stable set sluice.plan = 'lookups generic' as $$
 declare
-  heads fn.key_head[] := fn.heads_of_keys(p_jobs);
+  heads fn.key_head[] := array(select h from fn.heads_of_keys(p_jobs) h);
   blockers fn.key_head[] := array(select h from unnest(heads) h where h.is_blocker);
   obstacles jsonb[];
 begin
@@ -26,20 +26,21 @@ begin
 end $$;
 
 -- The head of each ordering key of the unfinished p_jobs. It may be one of these jobs, or a job of any other batch.
-create function fn.heads_of_keys(p_jobs uuid[]) returns fn.key_head[] language plpgsql stable as $$
+create function fn.heads_of_keys(p_jobs uuid[]) returns setof fn.key_head language plpgsql stable as $$
 begin
-  return array(
-    select (j.id, j.batch_id, j.tenant, j.queue, j.partition_key, j.lane_id,
-            case when (select true from sluice.done_jobs d where d.job_id = j.id) then 'ended'
-                 when (select true from sluice.running_jobs r where r.job_id = j.id) then 'running'
-                 else coalesce(p.state, 'ready') end,
-            p.parked_at, p.due_at, p.reason is not distinct from 'following', k.jobs <> array[j.id])::fn.key_head
-      from (select o.order_id, array_agg(distinct o.job_id) as jobs
+  return query
+    select j.id as job_id, j.batch_id, j.tenant::text, j.queue::text, j.partition_key::text, j.lane_id,
+           case when (select true from sluice.done_jobs d where d.job_id = j.id) then 'ended'
+                when (select true from sluice.running_jobs r where r.job_id = j.id) then 'running'
+                else coalesce(p.state, 'ready') end as state,
+           p.parked_at, p.due_at, p.reason is not distinct from 'following' as is_following,
+           j.id <> any (k.sampled_jobs) as is_blocker  -- a sampled job of the key is not the head, so it waits
+      from (select o.order_id, array_agg(distinct o.job_id) as sampled_jobs
               from unnest(p_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
              where o.is_open group by o.order_id) k
      cross join lateral (select fn.next_head(x) as id from sluice.ordering_keys x where x.id = k.order_id offset 0) h
      cross join lateral (select * from sluice.jobs x where x.id = h.id offset 0) j
-      left join lateral (select * from sluice.parked_jobs x where x.job_id = j.id offset 0) p on true);
+      left join lateral (select * from sluice.parked_jobs x where x.job_id = j.id offset 0) p on true;
 end $$;
 
 -- Case 1: the oldest blocker that waits for a person. The status already counts the batch's own held jobs.

@@ -15,7 +15,7 @@ import { findChangedByJudgement } from '../judgement/judge-responses.ts';
 import type { JobFacts } from './job-facts.ts';
 import { readSearchTimes } from './search-times.ts';
 
-/** Failures with one cause (`fn.failure_groups`). */
+/** Failures with one cause (`fn.largest_failure_groups`). */
 export interface Group {
   /** Its oldest job, or an earlier one of that job's order. A step for a later one could overtake it. */
   readonly firstId: string;
@@ -161,7 +161,7 @@ function idsOf(rows: readonly Row[]): string[] {
 /** The groups of these jobs of one tenant, in the order of their acceptance. */
 export function readGroupsOf(database: Database, jobIds: readonly string[]): Promise<Group[]> {
   return database.query<Group>(
-    `select * from ${fn}.failure_groups(
+    `select * from ${fn}.largest_failure_groups(
        (select j.tenant from sluice.jobs j where j.id = ($1::uuid[])[1]) collate "default", null, cardinality($1), $1)
       order by "firstId"`,
     [jobIds],

@@ -64,7 +64,7 @@ export function readFailureGroups(
 ): Promise<FailureGroup[]> {
   return database.query<FailureGroup>(
     `select g.*, e.*, ${fn}.label_in($2::uuid, g."jobId") as label, ${fn}.plain_refusal(g."jobId") as response
-       from ${fn}.failure_groups($1, $2, $3,
+       from ${fn}.largest_failure_groups($1, $2, $3,
               case when $4 then array(select job_id from ${fn}.failures() where state = 'held') end) g,
             ${fn}.failure_example(g."jobId", g."oldestId") e
       order by g.jobs desc, g."lastAt" desc`,

@@ -36,6 +36,8 @@ BEGIN
        AND NOT (j.key_source = 'derived' AND j.idempotency_key LIKE 'sluice-callback-%')
        AND CASE
          WHEN j.asks_first THEN s.first_sent_at IS NOT NULL
+         -- One attempt means at most one call that may take effect.
+         WHEN s.outcome_unknown AND coalesce(j.max_attempts, (api.d #>> '{retry,max_attempts}')::int) = 1 THEN true
          -- A repeat of these calls does no harm. A PUT creates records only if the definition says so.
          WHEN j.supersede OR j.method NOT IN ('POST', 'PATCH', 'PUT') THEN false
          WHEN j.method = 'PUT'
@@ -78,8 +80,11 @@ BEGIN
     RAISE WARNING '%', format(
       'The upstream %s has lost "reconcile": %s%s. Sluice holds a call in doubt that no entry of "lookups" fits, unless its '
       'repeat is safe. Unfinished jobs in doubt, which need a lookup or a person: %s. A retry without a lookup can double a '
-      'call, so add "lookups", and retry held jobs with "look_only": true',
-      api.name, api.d -> 'reconcile', CASE WHEN api.resends THEN ', and "on_unknown": "resend"' END, coalesce(cardinality(doubted), 0));
+      'call, so add "lookups", and retry held jobs with "look_only": true%s%s',
+      api.name, api.d -> 'reconcile', CASE WHEN api.resends THEN ', and "on_unknown": "resend"' END, coalesce(cardinality(doubted), 0),
+      CASE WHEN api.resends THEN '. Delete "resend" from your config file and your PUTs too, or it returns without the search' END,
+      CASE WHEN api.d ->> 'idempotency_header' IS NOT NULL
+           THEN '. A repeat under its idempotency key counts as safe. If the API ignores that header, set "idempotency_header" to null' END);
   END LOOP;
 END $$;--> statement-breakpoint
 DROP FUNCTION sluice.is_path_of;--> statement-breakpoint

@@ -53,6 +53,7 @@ const inDoubt: Record<string, Case> = {
   'behind-fifo': { ...blocked, item: { queue: 'fifo' } },
   found: { call: 'reset', search: 200, states: ['succeeded', 'succeeded'] },
   put: { ...waiting, item: { method: 'PUT' }, states: ['scheduled', 'succeeded'], calls: 2 },
+  'put-once': { ...waiting, item: { method: 'PUT', max_attempts: 1 } },
   unsent: { item: { queue: 'backlog' }, states: ['ready', 'succeeded'] },
 };
 const cases: Record<keyof typeof upstreams, Record<string, Case>> = {
@@ -213,7 +214,7 @@ t.test('no call is doubled after an upgrade of upstreams with reconcile', needsC
   }
   for (const upstream of ['plain', 'resend', 'keyed']) {
     await client.call('PATCH', `/admin/upstreams/${upstream}`, { body: { lookups: [lookup] } });
-    const own = jobs.filter((job) => job.upstream === upstream);
+    const own = jobs.filter((job) => job.upstream === upstream && job.name !== 'put-once');
     for (const { key, states } of own)
       if (states[1] === 'held' || states[1] === 'failed') await client.retryJob(ids.get(key)!, { lookOnly: true });
     for (const { key } of own) await reach(key, 'succeeded');

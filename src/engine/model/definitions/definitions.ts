@@ -99,7 +99,7 @@ export const longestBaseUrl = 8192;
 export const baseUrlSchema = z.url({ protocol: /^https?$/, error: 'must be an http or https URL' });
 
 const insteadOfReconcile =
-  'is not supported. Describe each create in "lookups" instead, such as [{"method": "POST", "path": "/orders", "key": "/reference", "get": "/orders?reference={key}", "list": "/data"}]. Also remove "on_unknown": "resend", which repeats a call without a search. Sluice then holds a call in doubt that no lookup fits, unless its repeat is safe';
+  'is not supported. Describe each create in "lookups" instead, such as [{"method": "POST", "path": "/orders", "key": "/reference", "get": "/orders?reference={key}", "list": "/data"}]. Also remove "on_unknown": "resend", which repeats a call without a search. Sluice then holds a call in doubt that no lookup fits, unless its repeat is safe. If the API ignores idempotency keys, "idempotency_header" must be null';
 
 export const upstreamSchema = z.strictObject({
   base_url: baseUrlSchema.meta({

@@ -16,7 +16,7 @@ import { unlessForbidden } from '../expected-errors.ts';
 import { type Objection, ObjectionRows } from '../objections/objection.ts';
 import type { StoredCall } from '../submission/call-list.ts';
 import type { PlanOptions } from '../submission/compare-rows.ts';
-import { KnownCalls } from '../submission/known-calls.ts';
+import { gatherCalls } from '../submission/known-calls.ts';
 import { planSubmission } from '../submission/plan-submission.ts';
 import { hasRows, type OwnKeys, type Submission, submissionKey } from '../submission/submission.ts';
 import type { ItemPipe } from './item-pipe.ts';
@@ -57,7 +57,7 @@ export async function planSubmit(submission: Submission, options: Options): Prom
   if (options.mergeEqual || options.keyColumn !== undefined) return plain;
   // Warns of POSTs that equal an earlier call, and so would be dropped as duplicates. An API key without the scope
   // `read` cannot look them up, and gets no warning. The summary still counts such rows as duplicates.
-  const known = await KnownCalls.gather(submission, own, options).catch(unlessForbidden);
+  const known = await gatherCalls(submission, own, options).catch(unlessForbidden);
   const callOf = (index: number) => known?.callOf(index);
   const isDuplicate = ({ hasOwnKey = false, isKeyForgotten }: StoredCall) => hasOwnKey && !isKeyForgotten;
   const objections = known?.equalPosts.objections(calls, callOf, isDuplicate, 'use "sluice run --again"') ?? [];

@@ -9,7 +9,7 @@ import type { CallOptions, RowItem } from '../calls/calls.ts';
 import { FirstIndexes } from '../calls/first-indexes.ts';
 import type { RowItems } from '../calls/row-items.ts';
 import { membersByPath } from '../submission/body-members.ts';
-import { comparedMethod } from '../submission/decide-row.ts';
+import { comparedMethod } from '../submission/submission.ts';
 import { type Objection, ObjectionRows } from './objection.ts';
 
 export class ConflictingRows {

@@ -12,7 +12,7 @@ import { type CallOptions, emptyModes, type RowItem } from '../calls/calls.ts';
 import { hasHiddenCharacter } from '../calls/normal-forms.ts';
 import type { RowItems } from '../calls/row-items.ts';
 import type { Placeholder } from '../calls/template.ts';
-import { comparedMethod } from '../submission/decide-row.ts';
+import { comparedMethod } from '../submission/submission.ts';
 import { emptyFilter } from './lost-filters.ts';
 import { cellWords, RowChecks } from './row-checks.ts';
 

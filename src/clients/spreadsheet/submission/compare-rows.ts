@@ -7,22 +7,23 @@
  */
 import type { Calls } from '../calls/calls.ts';
 import type { StoredCall } from './call-list.ts';
-import { type Decision, decideRow, type RowFacts, type Wishes } from './decide-row.ts';
+import type { Decision } from './decide-row.ts';
 import { type HeldChoices, heldListObjections, numbersIn } from './held-lists.ts';
-import { type GatherOptions, KnownCalls } from './known-calls.ts';
+import { type GatherOptions, gatherCalls, type KnownCalls } from './known-calls.ts';
 import { isSent } from './plan-summary.ts';
+import { decideWithGuards, type GuardedRow, type GuardOptions } from './row-guards.ts';
 import { hasRows, type OwnKeys, type PlannedSubmission } from './submission.ts';
 import { findUndoneRows } from './undone-rows.ts';
 
 export interface PlanOptions extends GatherOptions, HeldChoices {
   readonly again?: boolean | undefined;
-  readonly undone?: Wishes['undone'];
+  readonly undone?: GuardOptions['undone'];
   readonly retry?: boolean | undefined;
   readonly sameUrl?: 'send' | undefined;
   /** Whether a POST that equals an earlier one is the same row. */
   readonly mergeEqual?: boolean | undefined;
-  readonly spelling?: Wishes['spelling'];
-  readonly appends?: Wishes['appends'];
+  readonly spelling?: GuardOptions['spelling'];
+  readonly appends?: GuardOptions['appends'];
   /** Whether the notes name the cells that changed. */
   readonly dryRun?: boolean | undefined;
   /** The most calls that the run sends. */
@@ -64,7 +65,7 @@ export async function compareRows(submission: PlannedSubmission, own: OwnKeys, g
   const { client, calls } = submission;
   // A row is *held* if its call may have taken effect. The user decides with `--held-done` or `--retry-held`.
   const historyOf = numbersIn(given.heldDone, given.retryHeld);
-  const known = await KnownCalls.gather(submission, own, { ...given, historyOf });
+  const known = await gatherCalls(submission, own, { ...given, historyOf });
   const listObjections = await heldListObjections(submission, known, given);
   // If `--held-done` or `--retry-held` names a row that was never held, the numbers may be meant for another file. Both
   // options are then ignored.
@@ -95,8 +96,8 @@ function decider(
   // The input can be the output of an earlier run, with a `state` column. `shown` has that state as an index into
   // `shownStates`. Among equal rows, the highest index wins.
   const shown = new Uint8Array(count);
-  const shownStates: ReadonlyArray<RowFacts['shown']> = [undefined, 'held', 'succeeded'];
-  const listed = new Map<number, Wishes['held']>();
+  const shownStates: ReadonlyArray<GuardedRow['shown']> = [undefined, 'held', 'succeeded'];
+  const listed = new Map<number, GuardOptions['held']>();
   const [toRetry, done] = [numbersIn(retryHeld), numbersIn(heldDone)];
   for (let index = 0; index < count; index++) {
     const state = calls.shownState?.(index);
@@ -112,7 +113,7 @@ function decider(
     const [call, lastRepeat] = [known.callOf(index), known.lastRepeat[index]!];
     // An interrupted `--again` continues only with the rows whose new key the service has not seen yet.
     const again = unfinishedAgain ? (unfinishedAgain[index] ?? 0) > lastRepeat : options.again;
-    const decision = decideRow(
+    const decision = decideWithGuards(
       {
         method,
         call,

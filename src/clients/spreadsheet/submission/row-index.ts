@@ -8,11 +8,10 @@ import type { ListedCall } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import type { PathPattern } from '../calls/path-pattern.ts';
 import { membersByPath, membersIn, overlap } from './body-members.ts';
-import { comparedMethod } from './decide-row.ts';
 import { HashIndex, hashOf } from './hash-index.ts';
 import { type KeyedItem, rowKeyOf } from './item-keys.ts';
 import { LaterWrites } from './later-writes.ts';
-import { hasRows, type OwnKeys } from './submission.ts';
+import { comparedMethod, hasRows, type OwnKeys } from './submission.ts';
 
 export async function indexRows(calls: Calls, own: OwnKeys, { literals }: PathPattern, updates = false) {
   const rows = new RowIndex(calls.total, hasRows(calls), updates);

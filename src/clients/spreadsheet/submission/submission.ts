@@ -58,3 +58,8 @@ export function nameOfBatch(fileName: string): string | undefined {
   const characters = [...fileName.replace(/[\p{Cc}\p{Cs}]/gu, ' ')];
   return characters.slice(0, maxKeyLength).join('').trim() || undefined;
 }
+
+/** The method whose rules apply to a row. With `--updates`, the user says that the POSTs update records. */
+export function comparedMethod(method: string, updates = false): string {
+  return updates && method === 'POST' ? 'PATCH' : method;
+}

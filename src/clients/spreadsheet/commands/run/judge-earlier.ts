@@ -9,7 +9,7 @@
 
 import { counted } from '../../../../system/counted.ts';
 import type { Judged } from '../../../in-process/index.ts';
-import { type GatherOptions, KnownCalls } from '../../submission/known-calls.ts';
+import { type GatherOptions, gatherCalls } from '../../submission/known-calls.ts';
 import { inLookups } from '../../submission/receipts.ts';
 import type { OwnKeys, Submission } from '../../submission/submission.ts';
 
@@ -19,7 +19,7 @@ export async function* earlierJobs(
   own: OwnKeys,
   options: GatherOptions,
 ): AsyncGenerator<string[]> {
-  const known = await KnownCalls.gather(submission, own, { ...options, namesAll: true });
+  const known = await gatherCalls(submission, own, { ...options, namesAll: true });
   for await (const indexes of inLookups(known.rows.first.keys())) {
     yield [...new Set(indexes.flatMap((index) => known.callOf(index)?.name?.jobId ?? []))];
   }

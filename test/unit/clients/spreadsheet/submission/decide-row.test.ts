@@ -1,15 +1,15 @@
 /** What happens to a row, for each kind of earlier call and each option. */
 import t from 'tap';
 import { membersByPath, overlap } from '../../../../../src/clients/spreadsheet/submission/body-members.ts';
+import type { KnownCall } from '../../../../../src/clients/spreadsheet/submission/decide-row.ts';
 import {
-  decideRow,
-  type KnownCall,
-  type RowFacts,
-  type Wishes,
-} from '../../../../../src/clients/spreadsheet/submission/decide-row.ts';
+  decideWithGuards,
+  type GuardedRow,
+  type GuardOptions,
+} from '../../../../../src/clients/spreadsheet/submission/row-guards.ts';
 
-function said(row: RowFacts, wishes: Wishes): string {
-  const decision = decideRow(row, wishes);
+function said(row: GuardedRow, wishes: GuardOptions): string {
+  const decision = decideWithGuards(row, wishes);
   const words = [decision.kind, decision.action, 'why' in decision && decision.why, decision.recordsDone && '+done'];
   return words.filter(Boolean).join(' ');
 }
@@ -20,7 +20,7 @@ const reshaped = (state: KnownCall['state'], more = {}): KnownCall => ({ state, 
 const unknown = { isOutcomeUnknown: true };
 
 /** The call, the options, the decision for a PUT, and that for a POST if it differs. */
-const cases: Array<[KnownCall | undefined, Wishes, string, string?]> = [
+const cases: Array<[KnownCall | undefined, GuardOptions, string, string?]> = [
   [undefined, {}, 'new send'],
   [same('succeeded'), {}, 'unchanged answer'],
   [same('succeeded'), { retry: true, held: 'retry' }, 'unchanged answer'],
@@ -73,7 +73,7 @@ t.test('an overwritten call counts as another request', async (t) => {
 });
 
 t.test('a POST that may have taken effect in another form is sent only on request', async (t) => {
-  const posts: Array<[Omit<RowFacts, 'method'>, Wishes, string]> = [
+  const posts: Array<[Omit<GuardedRow, 'method'>, GuardOptions, string]> = [
     [{ call: reshaped('succeeded') }, {}, 'changed report reshaped'],
     [{ call: reshaped('succeeded') }, { columns: 'same' }, 'unchanged answer'],
     [{ call: reshaped('succeeded') }, { columns: 'new' }, 'new send'],

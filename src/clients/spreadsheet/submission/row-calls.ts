@@ -1,0 +1,69 @@
+/** Keeps one call for each row, in whatever order the service lists them: usually the latest, as `wins` decides. */
+import type { Calls } from '../calls/calls.ts';
+import { CallList, type StoredCall } from './call-list.ts';
+import { type KnownCall, mayHaveActed } from './decide-row.ts';
+import { Overwrites } from './overwrites.ts';
+import type { RowIndex } from './row-index.ts';
+
+export class RowCalls extends CallList {
+  /** When the oldest call began that equals a row. undefined: no such call is known. */
+  firstEqualMs: number | undefined;
+  /** Whether a kept call or its row has headers, which may differ although the keys are equal. */
+  involveHeaders = false;
+  hasCalls = false;
+  readonly rows: RowIndex;
+  readonly lastRepeat: Int32Array;
+  readonly history = new Map<number, StoredCall[]>();
+  readonly overwrites: Overwrites;
+  /** By row: a POST with its key cell whose job is deleted. It may be from any table with these key cells. */
+  readonly deletedPosts = new CallList();
+  readonly #namesAll: boolean;
+
+  constructor(rows: RowIndex, file: Calls, namesAll = false, historyOf?: ReadonlySet<number>) {
+    super(rows.count);
+    this.rows = rows;
+    this.#namesAll = namesAll;
+    this.lastRepeat = new Int32Array(rows.count).fill(-1);
+    this.overwrites = new Overwrites(rows);
+    for (let index = 0; historyOf?.size && index < rows.count; index++) {
+      if (historyOf.has(file.numberOf(index))) this.history.set(rows.first[index]!, []);
+    }
+  }
+
+  readonly callOf = (index: number): (StoredCall & KnownCall) | undefined => {
+    const wasTableSent = this.firstEqualMs !== undefined;
+    const call = this.get(index) ?? (wasTableSent ? this.deletedPosts.get(index) : undefined);
+    if (call === undefined) return undefined;
+    const isOutdated = !call.hasOwnKey || Boolean(call.isKeyForgotten || call.hasOtherHeaders || call.isDeleted);
+    return Object.assign(call, { isOutdated, isOverwritten: this.overwrites.isOverwritten(index, call) });
+  };
+
+  addReceipt(index: number, call: StoredCall): void {
+    this.hasCalls = true;
+    this.lastRepeat[index] = call.repeat;
+    this.history.get(index)?.push(call);
+    this.offer(index, call);
+  }
+
+  offer(index: number, call: StoredCall): void {
+    if (call.match === 'same') this.firstEqualMs = Math.min(this.firstEqualMs ?? Infinity, call.startedMs);
+    const other = this.get(index);
+    if (other !== undefined && !wins(call, other)) return;
+    // A plain success needs no action, so it drops its key and job id (`name`) to save memory.
+    const isPlain = call.hasOwnKey && call.state === 'succeeded' && !call.isKeyExpiring && !call.isKeyForgotten;
+    this.involveHeaders ||= call.hasHeaders === true || this.rows.hasHeaders;
+    this.set(index, isPlain && !this.#namesAll ? { ...call, name: undefined } : call);
+  }
+}
+
+function wins(call: StoredCall, other: StoredCall): boolean {
+  if (outranks(other, call)) return false;
+  if (outranks(call, other)) return true;
+  if (call.hasOwnKey && other.hasOwnKey && call.repeat !== other.repeat) return call.repeat > other.repeat;
+  return call.startedMs === other.startedMs ? !other.hasOwnKey : call.startedMs > other.startedMs;
+}
+
+/** A call with other columns may be from another file, so it must not hide that the row's own call may have acted. */
+function outranks(call: StoredCall, other: StoredCall): boolean {
+  return call.match === 'same' && mayHaveActed(call) && other.match === 'reshaped';
+}

@@ -5,7 +5,7 @@
 import { z } from 'zod';
 import { maxRevision } from '../src/engine/decisions/definitions/check-config-file.ts';
 import { schemas } from '../src/engine/decisions/definitions/check-definition.ts';
-import { withCredentialsSchema } from '../src/engine/decisions/definitions/given-credentials.ts';
+import { givenSchema } from '../src/engine/decisions/definitions/given-credentials.ts';
 import { accountSchema } from '../src/engine/model/definitions/account.ts';
 import { givenUpstreamSchema } from '../src/engine/model/definitions/definitions.ts';
 import { definitionName } from '../src/engine/model/definitions/field-forms.ts';
@@ -32,11 +32,11 @@ function configSchemaText(): string {
         .describe(
           'If it is set, the file overwrites only definitions with a lower revision, also those changed through the API',
         ),
-      upstreams: z.record(definitionName, withCredentialsSchema(upstream)).optional(),
+      upstreams: z.record(definitionName, upstream.extend({ credentials: givenSchema })).optional(),
       rate_limits: z.record(definitionName, schemas.rate_limits).optional(),
       queues: z.record(definitionName, schemas.queues).optional(),
       accounts: z
-        .record(definitionName, z.record(z.string(), withCredentialsSchema(accountSchema)))
+        .record(definitionName, z.record(z.string(), accountSchema.extend({ credentials: givenSchema })))
         .optional()
         .describe('By upstream, and then by partition key'),
     })

@@ -2,7 +2,6 @@
  * The member `credentials` of an upstream or an account. It is write-only, so it is taken out before the rest of the definition
  * is parsed, compared or stored. If it is omitted, the stored credentials stay. null removes them.
  */
-import type { z } from 'zod';
 import type { Issue } from '../../../system/errors.ts';
 import { isObject } from '../../../system/json/members.ts';
 import { checkShape } from '../../../system/json/schema-issues.ts';
@@ -16,12 +15,7 @@ export type GivenCredentials = Credentials | null | undefined;
 
 export const aboutGivenCredentials =
   'Stored encrypted, and never returned. Omit the member to keep the stored credentials; null removes them';
-const givenSchema = credentialsSchema.nullable().optional().describe(aboutGivenCredentials);
-
-/** A definition as the config file has it. */
-export function withCredentialsSchema<Shape extends z.ZodRawShape>(schema: z.ZodObject<Shape, z.core.$strict>) {
-  return schema.extend({ credentials: givenSchema });
-}
+export const givenSchema = credentialsSchema.nullable().optional().describe(aboutGivenCredentials);
 
 /** Accepts an unchecked definition. */
 export function withoutCredentials(definition: unknown): unknown {

@@ -43,7 +43,7 @@ export const unlimitedRoom = 2_147_483_647;
 
 type Limited = WindowRule & { readonly limit: number };
 
-function algorithmOf({ algorithm }: WindowRule): WindowAlgorithm<WindowRule> {
+export function algorithmOf({ algorithm }: WindowRule): WindowAlgorithm<WindowRule> {
   return algorithms[algorithm];
 }
 
@@ -149,15 +149,4 @@ export function windowPermitMs(rolled: WindowState, rule: WindowRule, nowUs: num
     rule.per * 500,
     (endsUs - nowUs) / usPerMs,
   );
-}
-
-/** A rolled window after an admission of `cost`, with a permit of `validMs`. */
-export function chargeWindow(
-  rolled: WindowState,
-  rule: WindowRule,
-  nowUs: number,
-  cost: number,
-  validMs = permitMs,
-): WindowState {
-  return rule.limit === null ? rolled : algorithmOf(rule).add(rolled, rule, nowUs, validMs, cost);
 }

@@ -2,6 +2,7 @@
  * The claim against the model of a window, over several real connections: a random history of claims by a fleet of workers,
  * each on its own connection, the time given by the test, admits exactly what the model admits, to the job.
  */
+
 import * as fc from 'fast-check';
 import t from 'tap';
 import { openDatabase } from '../../../../src/db/database.ts';
@@ -9,7 +10,6 @@ import { claimJobs } from '../../../../src/engine/io/claim/claim-jobs.ts';
 import { settleJobs } from '../../../../src/engine/io/settle/settle-jobs.ts';
 import type { ClaimedJob } from '../../../../src/engine/model/jobs/job.ts';
 import {
-  chargeWindow,
   emptyWindow,
   rollWindow,
   type WindowRule,
@@ -20,6 +20,7 @@ import {
   windowRoom,
 } from '../../../../src/engine/model/windows/rate-window.ts';
 import { horizonUs } from '../../../../src/engine/model/windows/sliding-window.ts';
+import { chargeWindow } from '../../../support/charge-window.ts';
 import { coverAllBy, newWorker, settleRow, useClaims } from '../../../support/claims.ts';
 import { testLogger } from '../../../support/log.ts';
 import { seed } from '../../../support/seed.ts';

@@ -1,14 +1,11 @@
 /** What a job waits for, from facts alone: each cause by itself, several at once, and how long a window takes for a place. */
+
 import t from 'tap';
 import { causeOf } from '../../../../src/engine/decisions/reports/cause.ts';
 import { type RateLimit, rateLimitSchema } from '../../../../src/engine/model/definitions/definitions.ts';
-import {
-  chargeWindow,
-  emptyWindow,
-  rollWindow,
-  type WindowState,
-} from '../../../../src/engine/model/windows/rate-window.ts';
+import { emptyWindow, rollWindow, type WindowState } from '../../../../src/engine/model/windows/rate-window.ts';
 import { explainWait, type WaitFacts, type WindowFacts } from '../../../../src/features/jobs/explain.ts';
+import { chargeWindow } from '../../../support/charge-window.ts';
 import { exampleNow, examples } from '../../../support/obstacles.ts';
 import { containing, strictly } from '../../../support/patterns.ts';
 

@@ -1,4 +1,5 @@
 /** Calendar windows end when the local hour, day or month does, in the database as in the model, whatever the clocks do. */
+
 import * as fc from 'fast-check';
 import t from 'tap';
 import { fn } from '../../../../../src/db/functions.ts';
@@ -8,7 +9,6 @@ import { readStored } from '../../../../../src/engine/io/definitions/stored-defi
 import { writeStored } from '../../../../../src/engine/io/definitions/write-definitions.ts';
 import { rateLimitSchema } from '../../../../../src/engine/model/definitions/definitions.ts';
 import {
-  chargeWindow,
   emptyWindow,
   rollWindow,
   type WindowRule,
@@ -16,6 +16,7 @@ import {
   windowPermitMs,
   windowRoom,
 } from '../../../../../src/engine/model/windows/rate-window.ts';
+import { chargeWindow } from '../../../../support/charge-window.ts';
 import { coverAllBy, useApiClaims } from '../../../../support/claims.ts';
 import { createTestDatabase } from '../../../../support/database.ts';
 import { strictly } from '../../../../support/patterns.ts';

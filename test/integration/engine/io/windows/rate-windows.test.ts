@@ -2,13 +2,13 @@
  * The stored functions of rate windows do what `rate-window.ts` says, on the same histories, to the microsecond; and
  * permits of any length keep the bound.
  */
+
 import * as fc from 'fast-check';
 import t from 'tap';
 import type { Database } from '../../../../../src/db/database.ts';
 import { fn } from '../../../../../src/db/functions.ts';
 import {
   algorithmNames,
-  chargeWindow,
   emptyWindow,
   rollWindow,
   type WindowRule,
@@ -17,6 +17,7 @@ import {
   windowPermitMs,
   windowRoom,
 } from '../../../../../src/engine/model/windows/rate-window.ts';
+import { chargeWindow } from '../../../../support/charge-window.ts';
 import { createTestDatabase } from '../../../../support/database.ts';
 import { seed } from '../../../../support/seed.ts';
 import { histories, rulesOf, type Try } from '../../../../support/window-rules.ts';

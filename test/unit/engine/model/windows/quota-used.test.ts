@@ -1,13 +1,14 @@
 /** The shares of the quota that docs/internals/design.md states, in the model that agrees with the SQL. */
+
 import t from 'tap';
 import {
-  chargeWindow,
   emptyWindow,
   rollWindow,
   type WindowRule,
   windowPermitMs,
   windowRoom,
 } from '../../../../../src/engine/model/windows/rate-window.ts';
+import { chargeWindow } from '../../../../support/charge-window.ts';
 
 const startUs = 1_790_000_000_000_000;
 const [limit, periods] = [50, 100];

@@ -2,11 +2,11 @@
  * The arithmetic of rate windows against a log of all admissions: whatever the history, the bound of each algorithm holds,
  * and a window opens when it says.
  */
+
 import * as fc from 'fast-check';
 import t from 'tap';
 import {
   algorithmNames,
-  chargeWindow,
   emptyWindow,
   rollWindow,
   type WindowRule,
@@ -18,6 +18,7 @@ import {
   windowStartsAtUs,
 } from '../../../../../src/engine/model/windows/rate-window.ts';
 import { horizonUs, slotUs } from '../../../../../src/engine/model/windows/sliding-window.ts';
+import { chargeWindow } from '../../../../support/charge-window.ts';
 import { histories, rulesOf, type Try } from '../../../../support/window-rules.ts';
 
 const start = 1_790_000_000_000_000;

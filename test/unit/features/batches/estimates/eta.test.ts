@@ -2,7 +2,6 @@ import t from 'tap';
 import { type Obstacle, ofService } from '../../../../../src/engine/decisions/reports/obstacle.ts';
 import { type RateLimit, rateLimitSchema } from '../../../../../src/engine/model/definitions/definitions.ts';
 import {
-  chargeWindow,
   emptyWindow,
   rollWindow,
   type WindowState,
@@ -16,6 +15,7 @@ import {
   type EtaFacts,
   projectEnd,
 } from '../../../../../src/features/batches/estimates/eta.ts';
+import { chargeWindow } from '../../../../support/charge-window.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
 const nowUs = 1_790_000_000_000_000;

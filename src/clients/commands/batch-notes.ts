@@ -6,7 +6,8 @@
 import { signsOfEffect } from '../../system/effect-question.ts';
 import { refusedWords } from '../library/advice/refused-words.ts';
 import { cancelledInDoubtNote, inDoubtNote } from '../library/held-jobs.ts';
-import { type BatchProgress, type Job, type SluiceClient, SluiceError, type SuspectGroup } from '../library/index.ts';
+import type { BatchProgress, SluiceClient, SuspectGroup } from '../library/index.ts';
+import { ignoreNotFound } from '../library/not-found.ts';
 import { isRedirected, labelNote, shortMessage } from './failure-lines.ts';
 import { type AdviceContext, failureRuleAdvice, lookupAdvice, suspectAdvice, uploadAdvice } from './rule-advice.ts';
 
@@ -67,7 +68,7 @@ async function suspectLines(client: SluiceClient, context: AdviceContext, { sign
   const lines: string[] = [];
   for (const [at, group] of groups.entries()) {
     const { jobs, upstream, status, message, pointer, job_id, label } = group;
-    const example = await exampleOf(client, job_id, signal);
+    const example = await client.getJob(job_id, { signal }).catch(ignoreNotFound);
     const answer = example?.response?.excerpt;
     const details = [
       ...(rows[at] ? [rows[at]] : []),
@@ -85,12 +86,4 @@ async function suspectLines(client: SluiceClient, context: AdviceContext, { sign
   }
   const rest = all.slice(maxGroups).reduce((sum, { jobs }) => sum + jobs, 0);
   return rest === 0 ? lines : [...lines, `Suspect successes of other forms: ${rest}`];
-}
-
-/** undefined: the job has been deleted in the meantime. */
-function exampleOf(client: SluiceClient, jobId: string, signal: AbortSignal): Promise<Job | undefined> {
-  return client.getJob(jobId, { signal }).catch((error: unknown) => {
-    if (error instanceof SluiceError && error.status === 404) return undefined;
-    throw error;
-  });
 }

@@ -5,7 +5,8 @@
 
 import { systemClock } from '../../system/clock.ts';
 import { printProgress } from '../../system/terminal.ts';
-import { type JobSummary, type SluiceClient, SluiceError } from '../library/index.ts';
+import type { JobSummary, SluiceClient } from '../library/index.ts';
+import { ignoreNotFound } from '../library/not-found.ts';
 import { UsageError } from './run-client-command.ts';
 
 const silentMs = 2_000;
@@ -42,14 +43,7 @@ async function* findJustBefore(
 }
 
 async function isJobId(client: SluiceClient, text: string, signal: AbortSignal): Promise<boolean> {
-  if (!uuid.test(text)) return false;
-  try {
-    await client.getJob(text, { signal });
-    return true;
-  } catch (error) {
-    if (error instanceof SluiceError && error.status === 404) return false;
-    throw error;
-  }
+  return uuid.test(text) && (await client.getJob(text, { signal }).catch(ignoreNotFound)) !== undefined;
 }
 
 export function fullJobId(client: SluiceClient, given: string, signal: AbortSignal): Promise<string> {

@@ -1,7 +1,7 @@
 /** Finds everything that a page shows under this name: batches, jobs, ordering keys, accounts, paths, upstreams, limits and queues. */
 
-import { SluiceError } from '../library/errors.ts';
 import type { BatchSummary, JobSummary } from '../library/generated/api-types.ts';
+import { isNotFound } from '../library/not-found.ts';
 import { call } from './api.ts';
 import { type DefinitionKind, definitionNames } from './definition-names.ts';
 import { shortId } from './format.ts';
@@ -93,7 +93,7 @@ async function findById(id: string): Promise<Match[]> {
     try {
       return [matchOf(await call('GET', `/v1/${list}/${id}`))];
     } catch (error) {
-      if (!(error instanceof SluiceError && error.status === 404)) throw error;
+      if (!isNotFound(error)) throw error;
     }
   }
   return [];

@@ -2,7 +2,9 @@
  * Which page is open. The address is in the part after `#`, so that the service has one page to serve:
  * `#/limits/stripe?partition_key=acct_1`.
  */
+
 import { signal } from '@preact/signals';
+import { percentDecoded } from '../../system/request/percent-decoded.ts';
 
 export interface Route {
   readonly page: string;
@@ -30,13 +32,5 @@ export function link(
 function parse(hash: string): Route {
   const [path = '', parameters] = hash.replace(/^#\/?/, '').split(/\?(.*)/s);
   const [page = '', id] = path.split('/');
-  return { page, id: id && decoded(id), query: Object.fromEntries(new URLSearchParams(parameters)) };
-}
-
-function decoded(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
+  return { page, id: id && percentDecoded(id), query: Object.fromEntries(new URLSearchParams(parameters)) };
 }

@@ -6,7 +6,9 @@
  *
  * `read` fetches the jobs, and `of` then returns the result for one record, by its key such as `mug`.
  */
+
 import { type AnswerText, type BatchProgress, type Job, type JobSummary, SluiceError } from '../library/index.ts';
+import { ignoreNotFound } from '../library/not-found.ts';
 import { patiently } from '../library/patience.ts';
 import { describeJob, isJudgedByUser, pageMessageOf, soundsApplied } from './describe-job.ts';
 import type { Service } from './journal.ts';
@@ -193,8 +195,5 @@ export class OpenJobs {
 
 /** undefined: Sluice has deleted it. */
 export function findJob({ client, signal }: Service, jobId: string): Promise<Job | undefined> {
-  return client.getJob(jobId, { signal }).catch((error: unknown) => {
-    if (error instanceof SluiceError && error.status === 404) return undefined;
-    throw error;
-  });
+  return client.getJob(jobId, { signal }).catch(ignoreNotFound);
 }

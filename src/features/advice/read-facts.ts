@@ -154,7 +154,7 @@ async function tryJudgements(
   return found;
 }
 
-function idsOf(rows: readonly Row[]): string[] {
+export function idsOf(rows: readonly Pick<Row, 'jobId'>[]): string[] {
   return rows.map(({ jobId }) => jobId);
 }
 

@@ -1,8 +1,9 @@
 /** Follows the replaced jobs of a batch into other batches, because their outlook is that of their replacements. */
+
 import type { Database } from '../../db/database.ts';
 import { adviseOnGroups } from './advise.ts';
 import { type Finding, type JobFinding, outlookOfSuspects } from './outlook.ts';
-import { readGroupsOf } from './read-facts.ts';
+import { idsOf, readGroupsOf } from './read-facts.ts';
 import { areStuck, findOnlyFailing, type Replacement, readOpenReplacements } from './read-outlook.ts';
 import { say } from './say.ts';
 import { adviseOnSuspectsOf } from './suspects.ts';
@@ -76,8 +77,4 @@ async function findStuck(database: Database, unfinished: readonly Replacement[])
   const others = unfinished.filter(({ batchId }) => !failing.has(batchId));
   if (others.some(({ state }) => state === 'running')) return undefined;
   return (await areStuck(database, idsOf(others))) ? (others[0] ?? unfinished[0]) : undefined;
-}
-
-function idsOf(replacements: readonly Replacement[]): string[] {
-  return replacements.map(({ jobId }) => jobId);
 }

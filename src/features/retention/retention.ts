@@ -14,6 +14,7 @@ import { fn } from '../../db/functions.ts';
 import { clockTime, orm } from '../../db/orm.ts';
 import { workers } from '../../db/schema.ts';
 import { forgetDeletedAccounts } from '../../engine/io/accounts/deleted-accounts.ts';
+import { idsOf } from '../actions/act-on-jobs.ts';
 import { eraseByAge } from './erase-by-age.ts';
 
 /** How long rows are kept after the end of their job or the renewal of its batch, in days. */
@@ -183,10 +184,6 @@ async function* expireKeys(database: Database, batches: readonly Batch[], before
 async function call<T>(database: Database, text: string, values: readonly unknown[]): Promise<T> {
   const [row] = await database.query<{ result: T }>(`select ${fn}.${text} as result`, values);
   return row!.result;
-}
-
-function idsOf(batches: readonly Batch[]): string[] {
-  return batches.map(({ id }) => id);
 }
 
 /** Ranges of indexes. Together, they include all items of these batches. */

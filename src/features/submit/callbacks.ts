@@ -12,7 +12,7 @@ import { callbackAttempts, callbackKey } from '../../engine/model/jobs/callback.
 import { noCallOptions } from '../../engine/model/jobs/job.ts';
 import { defaultTenant } from '../../system/access.ts';
 import type { Logger } from '../../system/logger.ts';
-import { isDone } from '../batches/events/batch-watches.ts';
+import { hasEnded } from '../batches/batch-status.ts';
 import { countBatches } from '../batches/get-batch.ts';
 import { showCounts } from '../batches/show-batch.ts';
 import type { EndedAgainCallback, EndedCallback, NeedsActionCallback } from './callback-schemas.ts';
@@ -77,7 +77,7 @@ async function reportEndsOfTenant(database: Database, logger: Logger, taken: rea
   const reports: Array<BatchToInsert & { readonly end: BatchEnd }> = [];
   for (const found of taken) {
     const batch = batches.get(found.batchId);
-    if (batch === undefined || !isDone(batch)) {
+    if (batch === undefined || !hasEnded(batch.status)) {
       await checkAgain(database, found.batchId);
       continue;
     }
@@ -114,7 +114,7 @@ async function reportNeededActions(database: Database, logger: Logger): Promise<
     const news = reportWaits(waits.get(batchId)!, check.reported);
     if (news === null) continue;
     const batch = (await countBatches(database, [batchId])).get(batchId);
-    if (batch === undefined || isDone(batch)) continue;
+    if (batch === undefined || hasEnded(batch.status)) continue;
     const sent = check.sent + 1;
     const key = callbackKey(batchId, 'needs_action', sent);
     const body = { event: 'needs_action', ...showCounts(batch), causes: news.causes } as const;

@@ -1,5 +1,5 @@
 /** Where the admin API keeps definitions, and the requests that several forms share. */
-import { SluiceError } from '../../library/errors.ts';
+import { ignoreNotFound } from '../../library/not-found.ts';
 import { call } from '../api.ts';
 import { InvalidInput } from './form.tsx';
 import { type Definition, merge } from './merge.ts';
@@ -22,17 +22,7 @@ export function checkName(name: string, pointer: string): void {
 }
 
 export async function exists(path: string): Promise<boolean> {
-  try {
-    await call('GET', path);
-    return true;
-  } catch (error) {
-    if (isNotFound(error)) return false;
-    throw error;
-  }
-}
-
-export function isNotFound(error: unknown): boolean {
-  return error instanceof SluiceError && error.status === 404;
+  return (await call('GET', path).catch(ignoreNotFound)) !== undefined;
 }
 
 export interface Saved {

@@ -2,12 +2,14 @@
  * Stores the definitions of the first run. It notes each write at once, so the user can repeat a step after a failure. It replaces
  * or deletes only definitions that this first run has created.
  */
+
 import type { Signal } from '@preact/signals';
 import type { Preset, Upstream } from '../../library/generated/api-types.ts';
+import { ignoreNotFound } from '../../library/not-found.ts';
 import { shownTenant } from '../access.ts';
 import { call } from '../api.ts';
 import { namesIn } from '../read-page.ts';
-import { isNotFound, pathOf, rateLimits, type Saved, upstreams } from './definitions.ts';
+import { pathOf, rateLimits, type Saved, upstreams } from './definitions.ts';
 import { InvalidInput } from './form.tsx';
 import type { Definition } from './merge.ts';
 import type { Plan } from './plan.ts';
@@ -56,13 +58,8 @@ export async function storePlan(
 
 /** An operator may have paused the upstream or named its tenants after the first try. Deleting it would undo both. */
 async function restrictionsOf(upstream: string): Promise<Definition> {
-  try {
-    const { paused, tenants } = await call<Upstream>('GET', pathOf(upstreams, upstream));
-    return { ...(paused && { paused }), tenants };
-  } catch (error) {
-    if (isNotFound(error)) return {};
-    throw error;
-  }
+  const stored = await call<Upstream>('GET', pathOf(upstreams, upstream)).catch(ignoreNotFound);
+  return stored === undefined ? {} : { ...(stored.paused && { paused: true }), tenants: stored.tenants };
 }
 
 export async function put(stored: Signal<Stored>, kind: Kind, name: string, body: Definition): Promise<void> {

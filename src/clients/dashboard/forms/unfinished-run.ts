@@ -2,9 +2,11 @@
  * Lets the first run go on after a reload. Its first step stores the API, and its second step the quota. In between, the entry of
  * the browser's history notes the names of the stored definitions, and what was typed. It notes no token and no header.
  */
+
 import type { Preset } from '../../library/generated/api-types.ts';
+import { ignoreNotFound } from '../../library/not-found.ts';
 import { call } from '../api.ts';
-import { isNotFound, pathOf, rateLimits, upstreams } from './definitions.ts';
+import { pathOf, rateLimits, upstreams } from './definitions.ts';
 import type { FormState } from './form.tsx';
 import type { Definition } from './merge.ts';
 import type { Stored } from './store-plan.ts';
@@ -47,8 +49,7 @@ export async function readUnfinished(
     };
     return { stored, typed: note.typed };
   } catch (error) {
-    if (isNotFound(error)) return undefined;
-    throw error;
+    return ignoreNotFound(error);
   }
 }
 

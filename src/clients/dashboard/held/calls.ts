@@ -1,4 +1,5 @@
 /** What the page knows about a held call: the values that can name its record, and its kind. Pure. */
+import { percentDecoded } from '../../../system/request/percent-decoded.ts';
 import type { JobSummary } from '../../library/generated/api-types.ts';
 import { type HeldJob, listKeyCells, losesDigits } from './table-row.ts';
 
@@ -33,7 +34,9 @@ export function kindOfCreate(job: JobSummary): string | null {
     [job.ordering_key, job.partition_key].includes(part) || (/[\d@]/.test(part) && !/^v\d+$/.test(part));
   const parts = splitPath(job).map((part) => (isId(part) ? '*' : part));
   // A query can name the operation, as in `?operation=update`.
-  const query = (/\?.*/.exec(job.path)?.[0] ?? '').replace(/(?<==)[^&]+/g, (part) => (isId(decode(part)) ? '*' : part));
+  const query = (/\?.*/.exec(job.path)?.[0] ?? '').replace(/(?<==)[^&]+/g, (part) =>
+    isId(percentDecoded(part)) ? '*' : part,
+  );
   return parts.at(-1) === '*' ? null : `POST /${parts.join('/')}${query} at ${job.upstream}`;
 }
 
@@ -58,13 +61,5 @@ export function namesChange(path: string): boolean {
 /** The decoded segments, without the query and without `.json`. */
 export function splitPath({ path }: JobSummary): string[] {
   const parts = path.replace(/(\.json)?(\?.*)?$/, '').split('/');
-  return parts.filter((part) => part !== '').map(decode);
-}
-
-function decode(part: string): string {
-  try {
-    return decodeURIComponent(part);
-  } catch {
-    return part;
-  }
+  return parts.filter((part) => part !== '').map(percentDecoded);
 }

@@ -2,6 +2,7 @@
 
 import { refusedWords } from '../../library/advice/refused-words.ts';
 import type { BatchItem, BatchProgress, HeldBy } from '../../library/generated/api-types.ts';
+import { isNotFound } from '../../library/not-found.ts';
 import { may } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call, download } from '../api.ts';
@@ -22,7 +23,7 @@ import { type Warned, withWarnings } from '../warnings.ts';
 import { Callbacks } from './callbacks.tsx';
 import { FailureGroups } from './failure-groups.tsx';
 import { nameOf } from './label.tsx';
-import { isMissing, NotHere } from './not-here.tsx';
+import { NotHere } from './not-here.tsx';
 import { Cure, useAllProblems } from './problems.tsx';
 import { JudgeAgain, ProposedRule } from './proposed-rule.tsx';
 import { isSingleCall } from './single-call.ts';
@@ -32,7 +33,7 @@ const Job = onDemand(async () => (await import('./job.tsx')).Job);
 export function Batch({ id, filter }: { readonly id: string; readonly filter: Readonly<Record<string, string>> }) {
   const path = `/v1/batches/${id}`;
   const polled = usePolled<BatchProgress>(path);
-  if (isMissing(polled)) return <NotHere kind="batch" path={path} />;
+  if (isNotFound(polled.error)) return <NotHere kind="batch" path={path} />;
   if (polled.data !== undefined && isSingleCall(polled.data)) return <OnlyJob path={path} />;
   return (
     <>

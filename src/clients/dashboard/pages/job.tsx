@@ -1,6 +1,8 @@
 /** One job: why it waits or how it ended, then its calls, then what was sent and answered. */
+
 import type { BatchProgress, Explanation, Job as JobData, Upstream } from '../../library/generated/api-types.ts';
 import { mayHaveTakenEffect } from '../../library/held-jobs.ts';
+import { isNotFound } from '../../library/not-found.ts';
 import { may, mayPutReceipts } from '../access.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
@@ -17,7 +19,7 @@ import { canRetry, isActionable } from './job-actions.ts';
 import { Retry } from './job-retry.tsx';
 import { callOf, nameOf } from './label.tsx';
 import { NewKeyActions } from './new-key.tsx';
-import { isMissing, NotHere } from './not-here.tsx';
+import { NotHere } from './not-here.tsx';
 import { isSingleCall } from './single-call.ts';
 import { callsShown, Timeline } from './timeline.tsx';
 
@@ -25,7 +27,7 @@ export function Job({ id }: { readonly id: string }) {
   const path = `/v1/jobs/${id}`;
   const polled = usePolled<JobData>(path, { last_attempts: callsShown + 1 });
   const { data: batch } = usePolled<BatchProgress>(polled.data && `/v1/batches/${polled.data.batch_id}`);
-  if (isMissing(polled)) return <NotHere kind="job" path={path} />;
+  if (isNotFound(polled.error)) return <NotHere kind="job" path={path} />;
   return (
     <Loaded from={polled}>
       {(job) => (

@@ -1,12 +1,6 @@
 /** A link to a batch or job that this tenant does not have. The text is the same whether or not another tenant has it. */
-import { SluiceError } from '../../library/errors.ts';
 import { shownTenant } from '../access.ts';
 import { InOtherTenants } from '../other-tenants.tsx';
-import type { Polled } from '../poll.ts';
-
-export function isMissing({ error }: Polled<unknown>): boolean {
-  return error instanceof SluiceError && error.status === 404;
-}
 
 export function NotHere({ kind, path }: { readonly kind: 'batch' | 'job'; readonly path: string }) {
   return (

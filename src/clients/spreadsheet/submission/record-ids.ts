@@ -4,7 +4,8 @@
  * probably if its body has `"order_no":7`. With only `"quantity":7`, the match is chance. This file splits such URLs,
  * and ranks each value of a body by how much its name looks like the record's id.
  */
-import { decoded, jsonValue } from './respelled-keys.ts';
+import { percentDecoded } from '../../../system/request/percent-decoded.ts';
+import { jsonValue } from './respelled-keys.ts';
 
 /** A number of up to seven digits may as well be a quantity, a price, or the id of another kind of record. */
 const smallNumber = /^-?\d{1,7}(\.\d+)?$/;
@@ -25,7 +26,7 @@ export function collectionOf(url: string): string {
 export function recordOf(url: string): { readonly collection: string; readonly id: string } {
   const [path = '', query = ''] = collectionOf(url).split(/(\?.*)/);
   const at = path.lastIndexOf('/');
-  return { collection: path.slice(0, at) + query, id: decoded(path.slice(at + 1)) };
+  return { collection: path.slice(0, at) + query, id: percentDecoded(path.slice(at + 1)) };
 }
 
 /** Numbers become strings, so that a long id keeps its digits. */

@@ -9,6 +9,7 @@
  * slower.
  */
 
+import { percentDecoded } from '../../../system/request/percent-decoded.ts';
 import { sentence } from '../../../system/text-file/sentence.ts';
 import type { ListedCall } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
@@ -112,7 +113,7 @@ export class RespelledKeys {
 
 /** The segments of the path, and the values of the query and of the body. */
 function valuesOf({ path, body_json }: ListedCall): string[] {
-  const values = (path ?? '').split(/[/?&=]/).map(decoded);
+  const values = (path ?? '').split(/[/?&=]/).map(percentDecoded);
   for (const [text, colon] of (body_json ?? '').matchAll(jsonValue)) {
     if (values.length >= maxValuesTried) break;
     if (colon === undefined) values.push((text[0] === '"' ? JSON.parse(text) : text).slice(0, maxValueLength));
@@ -124,13 +125,4 @@ function valuesOf({ path, body_json }: ListedCall): string[] {
 function partsOf(value: string): string[] {
   const addresses = value.split(/[\s<>:,;()"]/).filter((word) => word.includes('@'));
   return [...(value.match(/\d+(?:\.\d+)?/g) ?? []), ...addresses].filter((part) => part !== value);
-}
-
-export function decoded(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    // A cell is always well encoded, so this is a literal of the template.
-    return text;
-  }
 }

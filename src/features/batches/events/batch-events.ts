@@ -5,8 +5,9 @@
 
 import { DatabaseUnavailableError } from '../../../db/database.ts';
 import type { Clock } from '../../../system/clock.ts';
+import { hasEnded } from '../batch-status.ts';
 import type { BatchProgress } from '../get-batch.ts';
-import { type BatchLook, type Following, isDone } from './batch-watches.ts';
+import type { BatchLook, Following } from './batch-watches.ts';
 import { type EventPosition, eventId, isVisible, positionIn } from './event-position.ts';
 import type { JobEvent } from './read-batch-events.ts';
 
@@ -47,7 +48,7 @@ export async function* followBatch(
   let nextProgressMs = clock.monotonicMs() + progressGapMs;
   yield [{ kind: 'progress', id: eventId(position), batch: look.batch, isStopped: look.isStopped }];
   while (!signal.aborted) {
-    const done = isDone(look.batch);
+    const done = hasEnded(look.batch.status);
     const startMs = clock.monotonicMs();
     if (jobs && (done || position.round !== null || (signOf(look) !== reported && startMs >= nextRoundMs))) {
       const resumed = position.round !== null;

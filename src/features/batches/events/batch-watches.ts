@@ -15,6 +15,7 @@ import { FairTurns } from '../../../system/fair-turns.ts';
 import { jointReads } from '../../../system/joint-reads.ts';
 import { WakeSignal } from '../../../system/wake-signal.ts';
 import type { BatchCounts } from '../batch-counts.ts';
+import { hasEnded } from '../batch-status.ts';
 import { type BatchProgress, requireBatch } from '../get-batch.ts';
 import { parseSnapshot, type Snapshot } from './event-position.ts';
 import { type JobEvent, readBatchEvents, readBatchSnapshot } from './read-batch-events.ts';
@@ -126,7 +127,7 @@ export class BatchWatches {
     const pivot = await this.#firstPivot(tenant, batchId);
     if (pivot === null) {
       const batch = await this.#counts.read(tenant, batchId);
-      if (isDone(batch)) return batch;
+      if (hasEnded(batch.status)) return batch;
     }
     const watched = this.#enter(tenant, batchId, false, pivot ?? undefined);
     try {
@@ -135,7 +136,7 @@ export class BatchWatches {
       for (;;) {
         const look = await this.#next(watched, seen, Math.max(0, endMs - this.#clock.monotonicMs()), signal);
         if (look === null) return await this.#counts.read(tenant, batchId);
-        if (isDone(look.batch)) return look.batch;
+        if (hasEnded(look.batch.status)) return look.batch;
         seen = look;
       }
     } finally {
@@ -232,7 +233,7 @@ export class BatchWatches {
     const startMs = this.#clock.monotonicMs();
     try {
       const { batch } = await watched.lookNow();
-      if (isDone(batch) || watched.pivot !== null) return;
+      if (hasEnded(batch.status) || watched.pivot !== null) return;
       // No job was found, but the batch is unfinished: a person retried a later job, or new items arrived. Search from the top.
       watched.pivot = await findLastUnfinished(this.#database, watched.batchId);
       this.#spaceOut(watched, startMs);
@@ -313,9 +314,4 @@ export class BatchWatches {
 /** If a tenant asks for another tenant's batch, it gets a separate watch, which finds nothing. */
 function keyOf({ tenant, batchId }: { readonly tenant: string; readonly batchId: string }): string {
   return `${batchId} ${tenant}`;
-}
-
-/** Whether the batch has ended. */
-export function isDone({ status }: Pick<BatchProgress, 'status'>): boolean {
-  return status === 'completed' || status === 'cancelled';
 }

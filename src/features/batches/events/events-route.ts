@@ -7,12 +7,13 @@ import { batchParameter } from '../../../http/schemas.ts';
 import { sendStream, untilGone } from '../../../http/send-stream.ts';
 import { ProblemError } from '../../../system/errors.ts';
 import type { Logger } from '../../../system/logger.ts';
+import { hasEnded } from '../batch-status.ts';
 import { requireBatch } from '../get-batch.ts';
 import type { ProgressReaders } from '../get-batch-route.ts';
 import { batchProgressSchema } from '../schemas.ts';
 import { showProgress } from '../show-batch.ts';
 import { type BatchEvent, followBatch } from './batch-events.ts';
-import { isDone, type WatchDependencies } from './batch-watches.ts';
+import type { WatchDependencies } from './batch-watches.ts';
 import { type EventPosition, parseEventId, startPosition } from './event-position.ts';
 import { eventStreamSchema, type JobEventData, jobEventSchema } from './event-schemas.ts';
 import type { JobEvent } from './read-batch-events.ts';
@@ -68,7 +69,7 @@ export function eventsRoute(
       const name = { tenant: request.principal.tenant, batchId: request.params.batch_id };
       // Check only that the batch exists. The watch counts its jobs once for all clients.
       await requireBatch(deps.database, name.tenant, name.batchId);
-      if (position.done && isDone(await request.reading.restUntil(counts.read(name.tenant, name.batchId))))
+      if (position.done && hasEnded((await request.reading.restUntil(counts.read(name.tenant, name.batchId))).status))
         return reply.code(204).send(null);
       reply.headers({ 'content-type': eventStream, 'cache-control': 'no-cache' });
       const show = async function* (): AsyncGenerator<string> {

@@ -3,6 +3,7 @@
  * they allow, so it runs on the embedded PostgreSQL and on Debian's, or else on the server in TEST_DATABASE_URL.
  */
 
+import pg from 'pg';
 import t, { type Test } from 'tap';
 import { migrate } from '../../../src/db/migrate.ts';
 import { initialQueue } from '../../../src/engine/io/definitions/initial-queue.ts';
@@ -110,6 +111,13 @@ export async function testStoredData(chosen: readonly (typeof releases)[number][
   }
 }
 
+/** The stop that a fuse has become has a probe after a minute, which a slow test can outlast. */
+async function delayProbes(connectionString: string) {
+  const client = new pg.Client({ connectionString });
+  await client.connect();
+  await client.query(`update sluice.stops set probe_at = probe_at + interval '1 hour'`).finally(() => client.end());
+}
+
 async function checkUpgrade(t: Test, release: string, databaseUrl: string) {
   const upstream = await useUpstream(t, {
     rules: [
@@ -167,6 +175,7 @@ async function checkUpgrade(t: Test, release: string, databaseUrl: string) {
     }
   });
 
+  await delayProbes(databaseUrl);
   // The next start finds an edit of both limits in the config file.
   if (isFormat3) format3Env(release, folder, upstream.url, 7);
   await startComposedService(t, serviceUrl(databaseUrl), env);

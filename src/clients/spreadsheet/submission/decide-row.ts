@@ -80,8 +80,9 @@ export function decideRow(row: RowFacts, options: RowOptions): Decision {
   const { call } = row;
   const isDeclaredNew = call?.match === 'reshaped' && options.columns === 'new' && !call.hasKeyCell;
   if (call === undefined || isDeclaredNew) return { kind: 'new', action: 'send' };
-  if (isUnchanged(call, options)) return { kind: 'unchanged', ...decideUnchanged(row, call, options) };
-  return { kind: 'changed', ...decideChanged(row, call, options) };
+  const kind = isUnchanged(call, options) ? 'unchanged' : 'changed';
+  if (options.again) return { kind, ...decideAgain(call, kind) };
+  return { kind, ...(kind === 'unchanged' ? decideUnchanged(row, call, options) : decideChanged(row, call, options)) };
 }
 
 function isUnchanged(call: KnownCall, { columns, appends }: RowOptions): boolean {
@@ -93,18 +94,21 @@ function isUnchanged(call: KnownCall, { columns, appends }: RowOptions): boolean
   return call.match === 'same';
 }
 
+/** `--again` sends every row, but does not double a call that is still waiting or running. */
+function decideAgain(call: KnownCall, kind: Kind): Action {
+  if (kind === 'changed') return { action: call.state === 'waiting' || !mayHaveActed(call) ? 'replace' : 'send' };
+  if (call.state === 'waiting') return canReuseJob(call) ? { action: 'continue', call } : { action: 'replace' };
+  return call.state === 'running' ? { action: 'answer', call } : { action: 'send' };
+}
+
+const canReuseJob = (call: KnownCall): boolean => call.match === 'same' && !call.isOutdated;
+
 function decideUnchanged(row: RowFacts, call: KnownCall, options: RowOptions): Action {
-  const canReuseJob = call.match === 'same' && !call.isOutdated;
-  if (options.again) {
-    // Even `--again` does not double a call that is still waiting or running.
-    if (call.state === 'waiting') return canReuseJob ? { action: 'continue', call } : { action: 'replace' };
-    return call.state === 'running' ? { action: 'answer', call } : { action: 'send' };
-  }
   if (row.isUndone && options.undone === 'send') return { action: 'send' };
   if (!needsSending(row, call, options)) {
     return { action: 'answer', call, recordsDone: call.state === 'held' && options.held === 'done' };
   }
-  if (canReuseJob) return { action: call.state === 'waiting' ? 'continue' : 'retry', call };
+  if (canReuseJob(call)) return { action: call.state === 'waiting' ? 'continue' : 'retry', call };
   // The row needs a new job, just as a changed row does.
   return decideChanged(row, call, options);
 }
@@ -118,9 +122,8 @@ function needsSending({ method }: RowFacts, call: KnownCall, { retry = false, he
 }
 
 /** The row needs a new job. Whether it gets one depends on what the earlier call has done at the API. */
-function decideChanged({ method }: RowFacts, call: KnownCall, { again, appends, held }: RowOptions): Action {
+function decideChanged({ method }: RowFacts, call: KnownCall, { appends, held }: RowOptions): Action {
   const { state, match } = call;
-  if (again) return { action: state !== 'waiting' && mayHaveActed(call) ? 'send' : 'replace' };
   if (appends && method !== 'POST') return { action: 'send' };
 
   if (state === 'succeeded') return sendUnlessPost(method, call);

@@ -51,29 +51,36 @@ export async function gatherCalls(
   if (client !== undefined && rows.count > 0) {
     const submission = { ...planned, client };
     // The rows of a table share a path. A file of ready-made requests has only its keys to ask for.
-    if (hasRows(file)) await listByPath(submission, pattern, options, found, clues);
-    if (!hasRows(file) || found.involveHeaders) await askByKey(submission, own, found);
+    if (hasRows(file)) {
+      await listByPath(submission, pattern, options, found, clues);
+      if (found.involveHeaders) await compareHeaders(submission, own, found);
+    } else await askByKey(submission, own, found);
     await matchChangedTable(submission, own, found, clues);
   }
   const { callOf, lastRepeat, history, hasCalls } = found;
   return { rows, callOf, lastRepeat, history, hasCalls, ...clues };
 }
 
+async function compareHeaders(submission: Submission, own: OwnKeys, found: RowCalls): Promise<void> {
+  for await (const group of inLookups(own.items())) await markOtherHeaders(submission, distinct(group, found), found);
+}
+
+/** Asks for the *receipt* of each key, which is the service's record of the call with that key. */
 async function askByKey(submission: Submission, own: OwnKeys, found: RowCalls): Promise<void> {
   for await (const group of inLookups(own.items())) {
-    const distinct = group.filter(({ index, key }) => key !== null && found.rows.first[index] === index);
-    if (!hasRows(submission.calls)) await addReceipts(submission, distinct, found);
+    const items = distinct(group, found);
+    const keys = items.map(({ key }) => key!);
+    for (const [at, { repeat, receipt }] of (await findNewest(submission.client, keys, submission.signal)).entries()) {
+      if (receipt !== undefined) found.addReceipt(items[at]!.index, callOfReceipt(receipt, repeat));
+    }
     // In a file of `items`, the user chose the keys, so the service is left to reject other headers as a conflict.
-    if (submission.calls.kind !== 'items') await markOtherHeaders(submission, distinct, found);
+    if (submission.calls.kind !== 'items') await markOtherHeaders(submission, items, found);
   }
 }
 
-/** A receipt is the service's record of the call with a key. */
-async function addReceipts({ client, signal }: Submission, items: KeyedItem[], found: RowCalls): Promise<void> {
-  const keys = items.map(({ key }) => key!);
-  for (const [at, { repeat, receipt }] of (await findNewest(client, keys, signal)).entries()) {
-    if (receipt !== undefined) found.addReceipt(items[at]!.index, callOfReceipt(receipt, repeat));
-  }
+/** Leaves out the rows without a key, and each row that equals an earlier one. */
+function distinct(items: KeyedItem[], { rows }: RowCalls): KeyedItem[] {
+  return items.filter(({ index, key }) => key !== null && rows.first[index] === index);
 }
 
 /** A key does not cover `--header`, so a call with the row's key may have had other headers. A dry run finds out. */
@@ -93,10 +100,11 @@ async function markOtherHeaders(submission: Submission, items: KeyedItem[], foun
  * `--key-column` names another column. So this compares the rows with the calls whose key no row has (*strays*).
  */
 async function matchChangedTable({ calls: file }: Submission, own: OwnKeys, found: RowCalls, clues: Clues) {
-  await clues.respelled.findRows(file, (index) => {
+  const isUnsent = (index: number) => {
     const call = found.callOf(found.rows.first[index]!);
     return call === undefined || hadNoEffect(call);
-  });
+  };
+  await clues.respelled.findRows(file, isUnsent);
   await clues.strays.findReshaped(own.items, found);
   if (found.rows.comparedAs === 'POST') await clues.strays.findRekeyed(file, found);
 }

@@ -23,9 +23,9 @@ export const ruleOf = (ending: Ending) => ({ then: ending === 'retry' ? 'unavail
 
 export function decideEnding(job: ClaimedJob, api: Upstream, end: EndOfOperation, context: SettleContext): Settlement {
   const uncalled = beforeCall(job);
-  const apiWithRule = withRules(api, [ruleOf(end.ending)]);
   const refusal = end.ending === 'success' ? findRefusal(uncalled, api, end, context) : null;
-  return withoutOutage(refusal ?? decideSettlement(uncalled, apiWithRule, end.result, context));
+  const decided = refusal ?? decideSettlement(uncalled, withRules(api, [ruleOf(end.ending)]), end.result, context);
+  return markNotApplied(delayIfThrottled(decided));
 }
 
 /** Restores the job as it was before the call that began the operation, so that this call counts only once. */
@@ -34,13 +34,14 @@ export function beforeCall(job: ClaimedJob): ClaimedJob {
   return { ...job, calls: job.calls - 1, failingAgeMs, outcomeUnknown: hadDoubt, firstSentAgeMs: null };
 }
 
-/** The API has answered the poll, so it is up. A throttled job cannot wait for a pause of the API, and waits alone. */
-export function withoutOutage<S extends Settlement>(decided: S): S {
-  const isUnavailable = decided.code === 'unavailable';
-  const next = decided.next.kind === 'ready' ? laterOrNow(decided.throttle?.delayMs ?? null) : decided.next;
-  return isUnavailable
-    ? { ...decided, next, code: 'not_applied', answeredWithoutThrottle: true }
-    : { ...decided, next };
+/** A throttled job is usually ready at once, because the whole API pauses. An ending pauses only its own job. */
+export function delayIfThrottled<S extends Settlement>(decided: S): S {
+  return decided.next.kind === 'ready' ? { ...decided, next: laterOrNow(decided.throttle?.delayMs ?? null) } : decided;
+}
+
+/** The code `unavailable` would count towards an outage. But the API has answered the poll, so it is up. */
+export function markNotApplied<S extends Settlement>(decided: S): S {
+  return decided.code === 'unavailable' ? { ...decided, code: 'not_applied', answeredWithoutThrottle: true } : decided;
 }
 
 /** A bulk endpoint can succeed, and still list the job's record under `errors`. null: no record was refused. */
@@ -53,7 +54,7 @@ function findRefusal(job: ClaimedJob, api: Upstream, end: EndOfOperation, contex
   return refusal.message ? { ...refusal.settlement, unmet: refusal.message } : refusal.settlement;
 }
 
-/** A success counts as a 200 with a result per record, and any other ending as a 422, as in `"split_on": [422]`. */
+/** For a bulk endpoint, a success counts as a 200 that lists each record's result, and any other ending as a 422. */
 export function asBulkResponse({ ending, result }: EndOfOperation, entry: PackEntry) {
   const answer = { ...result.answer, status: ending === 'success' ? 200 : 422 };
   const statusesWithResults = ending === 'success' ? [200] : [];

@@ -9,7 +9,7 @@ import { withRules } from '../outcome/rules.ts';
 import { type SettleContext, succeeded } from '../outcome/settlement.ts';
 import { decidePack, type JobDecision, type Pack, type PackDecision } from '../packs/decide-pack.ts';
 import { onlyElementOf } from '../packs/pack-element.ts';
-import { asBulkResponse, beforeCall, type EndOfOperation, ruleOf, withoutOutage } from './ending.ts';
+import { asBulkResponse, beforeCall, delayIfThrottled, type EndOfOperation, markNotApplied, ruleOf } from './ending.ts';
 
 export function decidePackEnding(
   leader: ClaimedJob,
@@ -44,5 +44,5 @@ function afterEnding(decision: JobDecision): JobDecision {
   // A *sealed* pack goes again under the same idempotency key, which would only return the operation that has ended.
   const inPack = { ...decision.inPack, isSealed: false };
   // The ending explains any error in the response, so Sluice does not report that error as suspect.
-  return { ...withoutOutage(decision), inPack, isExplained: true };
+  return { ...markNotApplied(delayIfThrottled(decision)), inPack, isExplained: true };
 }

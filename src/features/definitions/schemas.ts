@@ -74,7 +74,7 @@ export function withWarnings<Shown extends object>(shown: Shown, warnings: reado
   return warnings.length > 0 ? { ...shown, warnings } : shown;
 }
 
-const cooldownSchema = z
+export const cooldownSchema = z
   .object({
     partition_key: z.string().nullable().describe('null: of the whole upstream'),
     state: z.enum(['cooling', 'probing']).describe('Its state'),

@@ -3,21 +3,11 @@
 import { z } from 'zod';
 import { algorithmNames } from '../../engine/model/windows/rate-window.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
-import { pauseReason, pauseSchema, warningsSchema } from '../definitions/schemas.ts';
+import { cooldownSchema, pauseReason, pauseSchema, warningsSchema } from '../definitions/schemas.ts';
 
 const partitionKey = z.string().min(1).max(255);
 
-const windowCooldownSchema = z.object({
-  until: z.iso.datetime().describe('Until when'),
-  reason: z.string().describe('Why the cooldown began'),
-  status: z.number().int().nullable().describe('The answer that closed it; null: an operator did'),
-  header: z.string().nullable().describe('The Retry-After that was seen'),
-  job_id: z
-    .uuid()
-    .nullable()
-    .describe('The job whose response caused the cooldown; null: none, or it belongs to another tenant'),
-  at: z.iso.datetime().describe('When it happened'),
-});
+const windowCooldownSchema = cooldownSchema.omit({ partition_key: true, state: true });
 
 export const rateWindowSchema = z
   .object({

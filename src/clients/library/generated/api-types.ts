@@ -3400,7 +3400,7 @@ export interface RateWindow {
     until: string;
     /** Why the cooldown began */
     reason: string;
-    /** The answer that closed it; null: an operator did */
+    /** HTTP status of the response that caused it; null: none did */
     status: number | null;
     /** The Retry-After that was seen */
     header: string | null;

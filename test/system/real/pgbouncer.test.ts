@@ -36,7 +36,7 @@ t.test('a service migrates through session mode and works through transaction mo
     databaseUrl: await startPgBouncer(t, connectionString, 'pool_mode = transaction'),
     env: { SLUICE_DIRECT_URL: await startPgBouncer(t, connectionString, 'pool_mode = session') },
   });
-  await client.putUpstream('api', (await useUpstream(t)).url);
+  await client.putUpstream('api', (await useUpstream(t)).url, { retry: {} });
   const { items } = await client.submit('api', [{ idempotency_key: 'one', path: '/charges' }]);
   await eventually('the job to succeed', async () => (await client.job(items[0]!.job_id!)).state === 'succeeded');
   t.same(
@@ -88,7 +88,7 @@ t.test('at max_client_conn, a start waits, and requests share the one connection
     },
   });
   t.ok(hasWaited);
-  await client.putUpstream('api', (await useUpstream(t)).url);
+  await client.putUpstream('api', (await useUpstream(t)).url, { retry: {} });
   const submitAndList = async (_: unknown, n: number) => {
     const body = JSON.stringify({ items: [{ upstream: 'api', path: '/charges', idempotency_key: `key-${n}` }] });
     const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body };

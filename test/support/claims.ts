@@ -150,7 +150,7 @@ export async function newWorker(database: Database, concurrency = 32): Promise<s
   return workerId;
 }
 
-async function addJobs(
+export async function addJobs(
   database: Database,
   {
     count,

@@ -89,12 +89,8 @@ begin
      and follower.step = 'call' and follower.is_cancelled is null
      -- No older job waits again, as after a person's retry.
      and (select true from sluice.parked_jobs p where p.lane_id = l.id and p.seq < follower.seq limit 1) is null
-     and (select true from unnest(fn.spans_by_mark(l.id, l.mark)) s
-           cross join lateral (
-             select from sluice.ready_jobs x
-              where fn.is_between(x, l.id, s.first, least(s.last, row(follower.rank, follower.seq)::fn.position))
-              limit 1) older
-           limit 1) is null
+     -- Reads only the first job: in PostgreSQL 15, a bound on (rank, seq) does not end the scan of a rank.
+     and not exists (select from fn.first_jobs(l.id, 1) x where (x.rank, x.seq) < (follower.rank, follower.seq))
      for no key update of ended, follower skip locked;
   if not found or not fn.try_share_upstream((v.lane_group).upstream) then return false; end if;
   if (v.run_stamp = fn.run_stamp(v.lane_group, v.lane, v_now)) is not true or fn.is_called_off(p_follower) then

@@ -140,13 +140,13 @@ begin
   if exists (select 1 from sluice.running_jobs r where r.counted and r.group_id = g.id and r.lane_id = p_lane) then
     return fn.both(gate, fn.closed_gate(fn.recheck_at(p_now), 'fifo', null));
   end if;
-  select * into older from sluice.parked_jobs p where p.lane_id = p_lane and p.state <> 'ready' order by p.seq limit 1;
+  -- The bound on `seq` keeps the scan from reading all jobs that wait behind their ordering keys.
+  select * into older from sluice.parked_jobs p
+   where p.lane_id = p_lane and p.state <> 'ready' and p.seq < (select x.seq from fn.first_jobs(p_lane, 1) x)
+   order by p.seq limit 1;
   if not found then return gate; end if;
-  if older.seq < (select x.seq from sluice.ready_jobs x where x.lane_id = p_lane order by x.rank, x.seq limit 1) then
-    gate := fn.both(
-      gate, fn.closed_gate(greatest(coalesce(older.due_at, 'infinity'), fn.recheck_at(p_now)), 'fifo', null));
-  end if;
-  return gate;
+  return fn.both(
+    gate, fn.closed_gate(greatest(coalesce(older.due_at, 'infinity'), fn.recheck_at(p_now)), 'fifo', null));
 end $$;
 
 -- Whether a group may *book*: lease jobs now that start a moment later. p_windows: the counters of its shared limits.

@@ -1,12 +1,12 @@
--- Lets the accounts of an upstream wait together if its token endpoint *throttles* them: it answers 403 or 429, and
--- does not refuse the credentials. Suppose that 80 accounts need a token, and the provider gives 30 a minute. If each
+-- Lets the accounts of an upstream wait together if its token endpoint *throttles* them: it answers 429, or a 403
+-- that does not blame the account. Suppose that 80 accounts need a token, and the provider gives 30 a minute. If each
 -- of the other 50 retried by itself, their requests alone could use up the limit for ever.
 --
 -- - Three accounts are throttled with no success in between (`error_code` 'throttled'). All fetches then pause.
 -- - After the pause, one fetch tries. Each further account that is throttled doubles the pause.
 -- - A success ends the pause. Fetches go singly for 10 s more, because the limit may have little room.
 --
--- A banned user also gets a 403. So a repeated failure delays only the accounts that were throttled themselves.
+-- A banned user may get a plain 403 too. So a repeated failure delays only the accounts that were throttled themselves.
 
 -- Returns a row while fetches go singly, and none otherwise. `of_throttled`: when the pause ends for an account whose
 -- last fetch was throttled. `of_others`: when it ends for the rest. null: there is no pause.

@@ -6,6 +6,7 @@
 import { parseJson } from '../../../../system/json/json-pointer.ts';
 import type { CallResult, UpstreamAnswer } from '../../../model/jobs/outcome.ts';
 import { longEnough, redactText } from '../../credentials/redact-secrets.ts';
+import { rateWords } from '../errors/suspect-forms.ts';
 import { firstCharacters } from '../errors/upstream-message.ts';
 import { parseRetryAfter, waitsInHeaders } from '../retry-after.ts';
 
@@ -18,8 +19,8 @@ export interface Lifetime {
 export interface Failure {
   /** `delayed`: another try may succeed. */
   readonly kind: 'delayed' | 'refused';
-  /** A refusal that stops the account only if the next request is refused too. */
-  readonly code?: 'unconfirmed_refusal';
+  /** An `unconfirmed_refusal` stops the account if the next request is refused too. `denied`: a 403 for it alone. */
+  readonly code?: 'unconfirmed_refusal' | 'denied';
   readonly status: number | null;
   /** Without credentials. */
   readonly error: string;
@@ -100,7 +101,10 @@ export function readTokenResponse(result: CallResult, context: ResponseContext):
   if (!refusals.has(code) || status >= 500 || [408, 425, 429].includes(status)) {
     const isNoEndpoint = code === '' && (isRedirect(status) || status === 404 || status === 405);
     const advice = isNoEndpoint ? '. Correct token_url' : '';
-    return { ...delayed(`The token endpoint answered ${said}${advice}`, status), ...waits };
+    // Gateways repeat the status as `"error": "Forbidden"`, which says nothing about the account.
+    const isDenied = status === 403 && !/^(?:forbidden)?$/i.test(code) && !rateWords.test(words);
+    const failure = { ...delayed(`The token endpoint answered ${said}${advice}`, status), ...waits };
+    return isDenied ? { ...failure, code: 'denied' } : failure;
   }
   if (!context.mayRefuse) {
     const error = `Sluice will ask again, because the token endpoint refused the request with ${said}`;

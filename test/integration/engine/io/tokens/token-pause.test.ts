@@ -1,13 +1,19 @@
 /** Accounts whose token endpoint throttles them wait together, whichever replica fetches their tokens. */
+import { randomBytes } from 'node:crypto';
 import t, { type Test } from 'tap';
 import { fn } from '../../../../../src/db/functions.ts';
 import { inTransaction } from '../../../../../src/db/transaction.ts';
-import { readTokenResponse } from '../../../../../src/engine/decisions/outcome/accounts/token-response.ts';
+import { oauth2RefreshToken } from '../../../../../src/engine/decisions/credentials/types/oauth2.ts';
+import { type AccountRef, keyBytes, Vault } from '../../../../../src/engine/decisions/credentials/vault.ts';
 import { causeOf } from '../../../../../src/engine/decisions/reports/cause.ts';
 import { traitsOf } from '../../../../../src/engine/decisions/reports/traits.ts';
+import { storeCredentials } from '../../../../../src/engine/io/credentials/store-credentials.ts';
 import { readPlannedObstacles } from '../../../../../src/engine/io/reports/read-obstacles.ts';
-import { failed } from '../../../../../src/engine/io/tokens/fetch-token.ts';
+import { fetchToken } from '../../../../../src/engine/io/tokens/fetch-token.ts';
 import { endFetch, leaseTokens, type TokenLease } from '../../../../../src/engine/io/tokens/token-store.ts';
+import { upstreamSchema } from '../../../../../src/engine/model/definitions/definitions.ts';
+import type { CallResult } from '../../../../../src/engine/model/jobs/outcome.ts';
+import { systemClock } from '../../../../../src/system/clock.ts';
 import { type Claims, useApiClaims, workerByHand } from '../../../../support/claims.ts';
 import { useIntake } from '../../../../support/intake.ts';
 import { useSteppedClaims } from '../../../../support/stepped-claims.ts';
@@ -20,6 +26,8 @@ interface Reply {
 type Provider = (account: string, atS: number) => Reply;
 
 const room = { max: 64, ofOneUpstream: 16, busy: {} };
+const vault = new Vault([randomBytes(keyBytes)]);
+const upstream = upstreamSchema.parse({ base_url: 'https://api.example.test' });
 const replicas = 3;
 const stepS = 0.25;
 const banned: Provider = (account) => ({ status: account.startsWith('banned') ? 403 : 200 });
@@ -34,23 +42,39 @@ function thirtyPerMinute(refusalsCount: boolean): Provider {
   };
 }
 
-async function addAccounts({ database, addJobs }: Claims, prefix: string, count: number, tenant = 'default') {
-  await database.query(
-    `with a as (insert into sluice.accounts (upstream, partition_key, tenant, credentials_type, credentials)
-                select 'api', $1::text || n, $3, 'oauth2_refresh_token', 'sealed' from generate_series(1, $2::int) n returning *)
-     insert into sluice.tokens (upstream, partition_key, credentials_version)
-     select upstream, partition_key, credentials_version from a`,
-    [prefix, count, tenant],
-  );
-  for (let nth = 1; nth <= count; nth++) await addJobs({ count: 1, partitionKey: `${prefix}${nth}`, tenant });
+/** The account `shop.3` has its token endpoint on the host `shop`. Accounts without a dot share one host. */
+async function putCredentials({ database }: Pick<Claims, 'database'>, account: AccountRef, host?: string) {
+  host ??= /^(.*)\./.exec(account.partitionKey)?.[1] ?? 'login';
+  const credentials = oauth2RefreshToken.schema.parse({
+    type: 'oauth2_refresh_token',
+    token_url: `https://${host}.example.test/${account.partitionKey}/token`,
+    client_id: 'client',
+    refresh_token: 'grant',
+  });
+  await inTransaction(database, (client) => storeCredentials(client, vault, account, credentials));
 }
 
-function endWith({ database }: Pick<Claims, 'database'>, lease: TokenLease, { status, headers = {}, error }: Reply) {
-  const body = Buffer.from(JSON.stringify(status === 200 ? { access_token: 'AAAA' } : { error }));
-  const answer = { status, headers, body, complete: true, excerpt: '', truncated: false, sha256: '' };
-  const context = { hasConsent: true, mayRefuse: false, secrets: [], nowWallMs: 0, retryAfterCapMs: 3_600_000 };
-  const read = readTokenResponse({ kind: 'answered', answer, sentAfterMs: 0 }, context);
-  return endFetch(database, lease, read.kind === 'success' ? read : failed(lease, read));
+async function addAccounts(store: Claims, prefix: string, count: number, tenant = 'default') {
+  for (let nth = 1; nth <= count; nth++) {
+    const partitionKey = `${prefix}${nth}`;
+    const insert = `insert into sluice.accounts (upstream, partition_key, tenant) values ('api', $1, $2)`;
+    await store.database.query(insert, [partitionKey, tenant]);
+    await putCredentials(store, { upstream: 'api', partitionKey });
+    await store.addJobs({ count: 1, partitionKey, tenant });
+  }
+}
+
+/** Makes the fetch as a worker does. `reply` is called only if a request leaves. */
+async function endWith({ database }: Pick<Claims, 'database'>, lease: TokenLease, reply: () => Reply) {
+  async function send(): Promise<CallResult> {
+    const { status, headers = {}, error } = reply();
+    const body = Buffer.from(JSON.stringify(status === 200 ? { access_token: 'AAAA' } : { error }));
+    const answer = { status, headers, body, complete: true, excerpt: '', truncated: false, sha256: '' };
+    return { kind: 'answered', answer, sentAfterMs: 0 };
+  }
+  const sender = { send, sparesOf: () => undefined, close: async () => {} };
+  const dependencies = { sender, clock: systemClock, vault, readSecret: () => undefined };
+  await endFetch(database, lease, await fetchToken(lease, upstream, () => 0, dependencies));
 }
 
 /** Each account has one job. Each fetch takes one step of the clock. */
@@ -76,9 +100,11 @@ async function setup(t: Test, provider: Provider) {
         const passedS = leases.length > 0 ? stepS : Math.min(endS - atS, Math.max(stepS, Math.ceil(nextInMs / 1000)));
         await store.wait(passedS);
         for (const lease of leases) {
-          const reply = provider(lease.partitionKey, atS);
-          requests.push({ account: lease.partitionKey, atS, status: reply.status });
-          await endWith(store, lease, reply);
+          await endWith(store, lease, () => {
+            const reply = provider(lease.partitionKey, atS);
+            requests.push({ account: lease.partitionKey, atS, status: reply.status });
+            return reply;
+          });
         }
         atS += passedS;
       }
@@ -210,12 +236,38 @@ t.test('dead grants and server errors pause no other account', async (t) => {
   }
 });
 
+t.test('a 403 with an OAuth error delays only its own account', async (t) => {
+  for (const error of ['access_denied', 'unauthorized', 'User is suspended']) {
+    const s = await setup(t, (account) => (account.startsWith('bad') ? { status: 403, error } : { status: 200 }));
+    await s.add('bad', 40);
+    await s.pass(1);
+    await s.add('healthy', 5);
+    await s.pass(2 * stepS);
+    t.equal(s.served().length, 5, error);
+  }
+});
+
+t.test('a 403 whose error names a rate or only the status pauses the accounts, as any 429 does', async (t) => {
+  const replies = [
+    ...['rate_limit_exceeded', 'slow_down', 'Forbidden'].map((error) => ({ status: 403, error })),
+    { status: 429, error: 'access_denied' },
+  ];
+  for (const reply of replies) {
+    const s = await setup(t, () => reply);
+    await s.add('first', 3);
+    await s.pass(stepS);
+    await s.add('other', 5);
+    await s.pass(1.5);
+    t.equal(s.requests.length, 3, reply.error);
+  }
+});
+
 t.test('two replicas that look at the same moment lease one fetch', async (t) => {
   const store = await useApiClaims(t);
   await addAccounts(store, 'user', 8);
   await store.claimAll(32);
   const { leases } = await leaseTokens(store.database, { ...room, max: 3 });
-  for (const lease of leases) await endWith(store, lease, { status: 429 });
+  for (const lease of leases) await endWith(store, lease, () => ({ status: 429 }));
   await store.database.query(`update sluice.tokens set throttled_until = throttled_until - interval '1 minute'`);
   await inTransaction(store.database, async (client) => {
     t.equal((await leaseTokens(client as Claims['database'], room)).leases.length, 1);
@@ -226,14 +278,17 @@ t.test('two replicas that look at the same moment lease one fetch', async (t) =>
 t.test('the poll and the explanation of a job name the pause', async (t) => {
   const { database, putUpstream, post, get } = await useIntake(t);
   await putUpstream('shop', { base_url: 'https://api.example.com' });
-  await database.query(
-    `with a as (insert into sluice.accounts (upstream, partition_key, credentials_type, credentials)
-                select 'shop', 'user' || n, 'oauth2_refresh_token', 'sealed' from generate_series(1, 4) n returning *)
-     insert into sluice.tokens (upstream, partition_key, credentials_version, fetch_at)
-     select upstream, partition_key, credentials_version, case when partition_key <> 'user4' then now() end from a`,
-  );
+  for (const partitionKey of ['user1', 'user2', 'user3', 'user4']) {
+    await database.query(`insert into sluice.accounts (upstream, partition_key) values ('shop', $1)`, [partitionKey]);
+    await putCredentials({ database }, { upstream: 'shop', partitionKey });
+  }
+  await database.query(`update sluice.tokens set fetch_at = now() where partition_key <> 'user4'`);
   for (const lease of (await leaseTokens(database, room)).leases) {
-    await endWith({ database }, lease, { status: 429, headers: { 'retry-after': '90' }, error: 'private words' });
+    await endWith({ database }, lease, () => ({
+      status: 429,
+      headers: { 'retry-after': '90' },
+      error: 'private words',
+    }));
   }
   const item = { upstream: 'shop', method: 'POST', path: '/x', partition_key: 'user4', idempotency_key: 'a' };
   const { body } = await post({ items: [item] });

@@ -70,10 +70,10 @@ export class Stage {
     return stage;
   }
 
-  async createEmptyDatabase(name: string): Promise<BenchDatabase> {
-    const admin = openDatabase({ connectionString: this.#server, max: 1, logger });
+  async createEmptyDatabase(name: string, server: string = this.#server): Promise<BenchDatabase> {
+    const admin = openDatabase({ connectionString: server, max: 1, logger });
     await admin.query(`create database ${name}`).finally(() => admin.close());
-    const url = new URL(this.#server);
+    const url = new URL(server);
     url.pathname = `/${name}`;
     const connectionString = url.href;
     const database = openDatabase({
@@ -89,9 +89,9 @@ export class Stage {
   }
 
   /** A long bench need not keep all that it has filled; nothing may use this one any more. */
-  async dropDatabase({ name, database }: BenchDatabase): Promise<void> {
+  async dropDatabase({ name, database }: BenchDatabase, server: string = this.#server): Promise<void> {
     await this.#closeOnce(database);
-    const admin = openDatabase({ connectionString: this.#server, max: 1, logger });
+    const admin = openDatabase({ connectionString: server, max: 1, logger });
     await admin.query(`drop database ${name} with (force)`).finally(() => admin.close());
   }
 

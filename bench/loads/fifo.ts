@@ -1,16 +1,21 @@
 /**
  * The calls a second of one FIFO lane: this build, the previous release and other job queues take turns.
+ * The row `backlog` compares a short lane with a long one instead, on the embedded and on Debian's PostgreSQL.
  * The API's log gives the time from the first call to the last, and shows that no call overtook or overlapped another.
  */
 import { join, resolve } from 'node:path';
+import { SluiceClient } from '../../src/clients/library/index.ts';
 import type { ArrivedRequest } from '../../src/testing/practice-api/request-log.ts';
 import type { UpstreamProcess } from '../../src/testing/practice-api/upstream-process.ts';
+import { useInstalledPostgres } from '../../test/support/installed-postgres.ts';
+import { batches } from '../calls-to-make.ts';
 import type { Contender, OpenContender } from '../contender.ts';
 import { pairRatios, spread, spreadInWords } from '../figures.ts';
 import { fifoPeers, missingPackages } from '../peers.ts';
 import { inOrderOf } from '../plan.ts';
+import { declareUpstream, postAll, setPaused } from '../service-client.ts';
 import { fifoContender } from '../sluice-contender.ts';
-import type { Options, Scene } from './scene.ts';
+import { type Options, type Scene, waitForCalls } from './scene.ts';
 import { describe, findRow, printCells, printHeader } from './side-by-side.ts';
 
 interface Row {
@@ -40,11 +45,18 @@ const allRows: Row[] = [
 const warmUps = 2;
 
 export async function fifo(scene: Scene, options: Options): Promise<void> {
+  const names = options.rows?.split(',') ?? [...allRows.map(({ name }) => name), 'backlog'];
+  const rows = names.filter((name) => name !== 'backlog').map((name) => findRow(allRows, name));
+  if (rows.length > 0) await compareBuilds(scene, rows, options);
+  if (names.includes('backlog')) await compareBacklogs(scene, options);
+}
+
+async function compareBuilds(scene: Scene, rows: readonly Row[], options: Options): Promise<void> {
   const missing = missingPackages();
   if (missing) throw new Error(`The other job queues are not installed: ${missing}`);
   const other = resolve(options.beside ?? join(options.previous(), 'dist'));
   console.log(`The other build is ${other}.`);
-  for (const row of options.rows?.split(',').map((name) => findRow(allRows, name)) ?? allRows) {
+  for (const row of rows) {
     const builds = [
       fifoContender('this build', scene.stage.dist, row.limit),
       fifoContender('the other build', other, row.limit),
@@ -53,6 +65,40 @@ export async function fifo(scene: Scene, options: Options): Promise<void> {
     printTable(row, all);
     checkGoals(scene, row, all);
   }
+}
+
+async function compareBacklogs(scene: Scene, { runs = 3 }: Options): Promise<void> {
+  const { connectionString } = await useInstalledPostgres(scene, { settings: { fsync: 'on', full_page_writes: 'on' } });
+  const servers = { 'the embedded PostgreSQL': undefined, "Debian's PostgreSQL": connectionString };
+  for (const [name, server] of Object.entries(servers)) {
+    const short: number[] = [];
+    const long: number[] = [];
+    for (let round = 0; round < runs; round += 1) {
+      short.push(await startBacklog(scene, server, 2_000));
+      long.push(await startBacklog(scene, server, 100_000));
+    }
+    scene.note(`${name}: ${describe(short)} calls a second with 2,000 jobs, ${describe(long)} with 100,000`);
+    const ratio = pairRatios(long, short);
+    scene.check(ratio.median >= 0.8, `backlog on ${name}, at least 0.8 of the short lane`, spreadInWords(ratio));
+  }
+}
+
+/** Stores so many jobs in a new database, and makes the first calls. Gives the calls a second after a warm-up. */
+async function startBacklog({ stage }: Scene, server: string | undefined, jobs: number): Promise<number> {
+  const [warmUpCalls, allCalls] = [800, 1_800];
+  const target = await stage.createEmptyDatabase('backlog', server);
+  const [api, service] = await Promise.all([stage.startUpstream(), stage.startService(target)]);
+  await declareUpstream(service.url, 'api', api.url, { paused: true });
+  await new SluiceClient({ baseUrl: service.url }).call('PUT', '/admin/queues/default', { body: { ordering: 'fifo' } });
+  await postAll(service.url, batches('api', 'job', jobs));
+  await setPaused(service.url, 'api', false);
+  await waitForCalls(api, allCalls, 300_000);
+  await service.stop();
+  const calls = (await api.log()).requests.slice(0, allCalls);
+  await Promise.all([api.close(), stage.dropDatabase(target, server)]);
+  const fault = findFault(calls, allCalls);
+  if (fault) throw new Error(`backlog of ${jobs} jobs: ${fault}`);
+  return callsPerSecond(calls.slice(warmUpCalls));
 }
 
 async function measureRow({ stage }: Scene, row: Row, contenders: Contender[], options: Options): Promise<Series[]> {
@@ -82,7 +128,11 @@ async function takeTurn({ contender, opened, api }: Series, jobs: number): Promi
   const calls = (await api.log()).requests.slice(before);
   const fault = findFault(calls, jobs);
   if (fault) throw new Error(`${contender.name}: ${fault}`);
-  return (1000 * (jobs - 1)) / (calls.at(-1)!.arrivedMs - calls[0]!.arrivedMs);
+  return callsPerSecond(calls);
+}
+
+function callsPerSecond(calls: readonly ArrivedRequest[]): number {
+  return (1000 * (calls.length - 1)) / (calls.at(-1)!.arrivedMs - calls[0]!.arrivedMs);
 }
 
 /** Each key ends with the index of its job. */

@@ -81,7 +81,7 @@ begin
   update sluice.tokens t
      set credentials_version = a.credentials_version, access_token = null, refresh_token = case when not p_key_is_lost then t.refresh_token end,
          fetch_at = case when t.lease_id is not null then t.fetch_at end, retry_at = null, trial_until = null, failures = 0, status = null,
-         error = null, refused_at = null
+         error = null, refused_at = null, host = ''
    where t.upstream = p_upstream and t.partition_key = p_partition;
   if not fn.is_oauth(a) then
     delete from sluice.tokens t where t.upstream = p_upstream and t.partition_key = p_partition and t.refresh_token is null and t.lease_id is null;
@@ -163,6 +163,7 @@ declare
   leases json[] := '{}';
   v_until timestamptz;
   v_next timestamptz;
+  v_hosts text[];
   v_token sluice.tokens;
   v_upstream_row sluice.upstreams;
   v_account sluice.accounts;
@@ -170,7 +171,8 @@ begin
   for v_upstream_row in select x.* from fn.wanted_tokens(v_now) w join sluice.upstreams x on x.name = w.upstream
       where w.first_at <= v_now order by w.first_at loop
     for nth in 1 .. least(p_max - cardinality(leases), p_of_upstream - fn.count_at(p_busy, v_upstream_row.name)) loop
-      if exists (select from fn.token_pause(v_upstream_row.name, v_now)) then
+      v_hosts := array(select p.host from fn.token_pause(v_upstream_row.name, v_now) p);
+      if v_hosts <> '{}' then
         select x.* into v_token from fn.next_single_fetch(v_upstream_row, v_now) s
           join sluice.tokens x on x.upstream = v_upstream_row.name and x.partition_key = s.partition_key collate "C"
          where s.at <= v_now and x.fetch_at <= v_now for no key update of x skip locked;
@@ -199,7 +201,7 @@ begin
         'partitionKey', v_token.partition_key, 'credentials', encode(v_account.credentials, 'base64'), 'credentialsVersion',
             v_account.credentials_version,
         'grants', encode(v_token.refresh_token, 'base64'), 'rotations', v_token.rotations, 'failures', v_token.failures,
-        'writtenBy', v_account.written_by,
+        'writtenBy', v_account.written_by, 'pausedHosts', array_remove(v_hosts, v_token.host),
         'isUnconfirmed', fn.has_unconfirmed_refusal(v_token),
         'usableForMs', case when fn.is_usable(v_token, v_now)
                             then (fn.us_of(least(v_token.usable_until, v_now + interval '1 day')) - fn.us_of(v_now)) / 1000 else 0 end);
@@ -258,8 +260,8 @@ begin
     -- (`replaces_unproven`), the trial has no end.
     if v_token.trial_until = 'infinity' and not v_token.replaces_unproven then v_token.trial_until := v_now + fn.token_trial(); end if;
     select 0, null, null, null, null into v_token.failures, v_token.error_code, v_token.status, v_token.error, v_token.retry_at;
-    perform fn.end_token_pause(v_token.upstream, v_now);
-  else
+    perform fn.end_token_pause(v_token.upstream, p_fields ->> 'host', v_now);
+  elsif p_fields ->> 'kind' <> 'postponed' then
     select v_token.failures + 1, p_fields ->> 'status', p_fields ->> 'error', v_now + (p_fields ->> 'delayMs')::float8 * interval '1 millisecond'
       into v_token.failures, v_token.status, v_token.error, v_token.retry_at;
     v_token.error_code := coalesce(p_fields ->> 'code', p_fields ->> 'kind');
@@ -276,7 +278,7 @@ begin
          usable_until = v_token.usable_until, trial_until = v_token.trial_until, failures = v_token.failures, status = v_token.status,
          error = v_token.error, error_code = v_token.error_code, throttled_until = v_token.throttled_until,
          retry_at = v_token.retry_at, refused_at = v_token.refused_at, fetched_at = v_token.fetched_at, rotations = v_token.rotations,
-         fetch_at = null, lease_id = null, lease_until = null
+         host = coalesce(p_fields ->> 'host', x.host), fetch_at = null, lease_id = null, lease_until = null
    where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
   perform fn.wake_token_lanes(v_token.upstream, v_token.partition_key);
   return false;

@@ -269,6 +269,8 @@ export const tokens = sluice.table(
      * success: until when fetches go singly (sql/targets/token-pause.sql).
      */
     throttledUntil: instant('throttled_until'),
+    /** A hash of the origin of `token_url`, which is encrypted. Empty until a worker has leased a fetch. */
+    host: text('host').notNull().default(''),
     /** When the provider refused the credentials for good; null: it has not. */
     refusedAt: instant('refused_at'),
   },

@@ -56,7 +56,7 @@ const tokenLines = {
   success: ['info', 'tokens can be fetched again'],
   delayed: ['warn', 'a token could not be fetched: its lanes wait if they have none'],
   refused: ['error', 'the token endpoint refuses the credentials: their lanes stop'],
-} as const satisfies Record<FetchEnd['kind'], readonly ['info' | 'warn' | 'error', string]>;
+} as const satisfies Record<Exclude<FetchEnd['kind'], 'postponed'>, readonly ['info' | 'warn' | 'error', string]>;
 
 export interface JournalOptions {
   readonly metrics: Metrics;
@@ -183,6 +183,7 @@ export class WorkJournal {
   }
 
   tokenFetched({ upstream: { name: upstream }, partitionKey, failures }: TokenLease, end: FetchEnd): void {
+    if (end.kind === 'postponed') return;
     const { metrics, logger } = this.#options;
     for (const outcome of Object.keys(tokenLines)) {
       metrics.count('sluice_token_fetches_total', { upstream, outcome }, outcome === end.kind ? 1 : 0);

@@ -7,6 +7,7 @@
  * fetch, so that only one worker makes it, and stores the result afterwards.
  */
 
+import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../../system/clock.ts';
 import { type FaultPoints, noFaultPoints } from '../../../system/fault-points.ts';
@@ -82,6 +83,8 @@ export async function fetchToken(
   await faultPoints.pass('token.leased');
   const request = buildTokenRequest(sent, upstream, readSecret, Math.ceil(lease.timeoutMs - elapsedMs()));
   if ('kind' in request) return cannot(request.error);
+  const host = hash('sha256', request.url.origin, 'base64');
+  if (lease.pausedHosts.includes(host)) return { kind: 'postponed', host };
   const result = await sender.send(request, {
     startedAtMs: clock.monotonicMs(),
     signal: { aborted: false },
@@ -109,13 +112,13 @@ export async function fetchToken(
   if (isRefusal && !isDeepStrictEqual(given, fillCredentials(stored, readSecret, [], listed))) {
     return failed(lease, delayed('A secret has changed during the token request', read.status));
   }
-  if (read.kind !== 'success') return { ...failed(lease, read), ...rotated };
-  const token = { ...read, accessToken: seal(read.accessToken), ...rotated };
+  if (read.kind !== 'success') return { ...failed(lease, read), ...rotated, host };
+  const token = { ...read, accessToken: seal(read.accessToken), ...rotated, host };
   // The token's life counts from before the request, so a slow response can use it up. The first such fetch fails.
   const tookMs = elapsedMs();
   if (read.usableForMs === null || read.usableForMs - tookMs >= leastUseMs) return token;
   if (lease.failures === 0) {
-    return { ...failed(lease, delayed('The token endpoint took longer than its token may be used')), ...rotated };
+    return { ...failed(lease, delayed('The token endpoint took longer than its token may be used')), ...rotated, host };
   }
   // An endpoint that is always this slow would block its jobs for ever. So after a failed fetch, the life of the token
   // counts from the response.

@@ -36,6 +36,8 @@ export interface TokenLease {
   readonly isUnconfirmed: boolean;
   /** How long after `atUs` the stored access token may be used, up to a day; 0: there is none. */
   readonly usableForMs: number;
+  /** The paused hosts (sql/targets/token-pause.sql) for which this lease is no turn. */
+  readonly pausedHosts: readonly string[];
 }
 
 export interface TokenLeases {
@@ -44,11 +46,12 @@ export interface TokenLeases {
   readonly nextInMs: number | null;
 }
 
-/** How a fetch ended. Sealed values are in base64. */
+/** How a fetch ended. `postponed`: no request has left, because its host is paused. Sealed values are in base64. */
 export type FetchEnd = (
   | ({ readonly kind: 'success'; readonly accessToken: string } & Lifetime)
   | (Failure & { readonly delayMs: number })
-) & { readonly newGrants?: string };
+  | { readonly kind: 'postponed' }
+) & { readonly newGrants?: string; readonly host?: string };
 
 /** How many more fetches a worker can take, and how many it may have at one upstream. */
 export interface Room {
@@ -72,7 +75,7 @@ export async function endFetch(database: Database, lease: TokenLease, end: Fetch
   try {
     await writeEnd(database, lease, end);
   } catch (error) {
-    if (codeOf(error) !== untranslatableCharacter || end.kind === 'success') throw error;
+    if (codeOf(error) !== untranslatableCharacter || !('error' in end)) throw error;
     await writeEnd(database, lease, { ...end, error: asAscii(end.error) });
   }
 }

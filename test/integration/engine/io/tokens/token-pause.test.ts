@@ -206,6 +206,7 @@ t.test('a fetch that hangs keeps its turn for 2 s, and is not leased again', asy
   await s.add('banned', 3);
   await s.pass(1);
   await s.add('healthy', 2);
+  await s.pass(stepS);
   await s.claimAll(32);
   const leaseAfter = async (seconds: number) => {
     await s.wait(seconds);
@@ -262,12 +263,61 @@ t.test('a 403 whose error names a rate or only the status pauses the accounts, a
   }
 });
 
+/** The hosts whose names begin with `busy` throttle each request for two minutes. */
+const busyHosts: Provider = (account, atS) =>
+  account.startsWith('busy') && atS < 120 ? { status: 429, headers: { 'retry-after': '120' } } : { status: 200 };
+
+for (const [title, prefixes, each] of [
+  ['three accounts of another host', ['busy.'], 3],
+  ['60 accounts of another host', ['busy.'], 60],
+  ['accounts that each have their own host', ['busy-a.', 'busy-b.', 'busy-c.', 'busy-d.'], 1],
+] as const) {
+  t.test(`the Retry-After of ${title} delays no healthy account`, async (t) => {
+    const s = await setup(t, busyHosts);
+    for (const prefix of prefixes) await s.add(prefix, each);
+    await s.pass(1);
+    await s.add('healthy', 5);
+    await s.pass(stepS);
+    t.equal(s.served().length, 5);
+  });
+}
+
+t.test('a Retry-After binds the accounts of its host in each tenant, also after a success elsewhere', async (t) => {
+  const s = await setup(t, busyHosts);
+  await s.add('busy.first', 3);
+  await s.pass(1);
+  await s.add('healthy', 2);
+  await s.add('busy.other', 5, 'other');
+  await s.pass(118);
+  t.same([s.requests.length, s.served()], [5, ['healthy1', 'healthy2']]);
+  await s.pass(10);
+  t.equal(s.served().length, 10);
+  t.equal(new Set(s.requests.slice(5).map(({ atS }) => atS)).size, 8, 'one at a time');
+});
+
+t.test('an account that gets another token_url leaves the pause of its old host', async (t) => {
+  const s = await setup(t, (account, atS) => busyHosts(account.replace('busy.moved', 'moved'), atS));
+  await s.add('busy.first', 3);
+  await s.pass(1);
+  await s.add('busy.moved', 1);
+  await s.pass(1);
+  t.same(s.served(), []);
+  await putCredentials(s, { upstream: 'api', partitionKey: 'busy.moved1' }, 'login');
+  await s.database.query(`select ${fn}.wake_token_lanes('api', 'busy.moved1')`);
+  await s.pass(stepS);
+  t.same(s.served(), ['busy.moved1']);
+});
+
 t.test('two replicas that look at the same moment lease one fetch', async (t) => {
   const store = await useApiClaims(t);
   await addAccounts(store, 'user', 8);
   await store.claimAll(32);
-  const { leases } = await leaseTokens(store.database, { ...room, max: 3 });
-  for (const lease of leases) await endWith(store, lease, () => ({ status: 429 }));
+  // Three are throttled. The other five send no request, but their host is then known.
+  for (const max of [3, 5]) {
+    const { leases } = await leaseTokens(store.database, { ...room, max });
+    for (const lease of leases) await endWith(store, lease, () => ({ status: 429 }));
+  }
+  await store.claimAll(32);
   await store.database.query(`update sluice.tokens set throttled_until = throttled_until - interval '1 minute'`);
   await inTransaction(store.database, async (client) => {
     t.equal((await leaseTokens(client as Claims['database'], room)).leases.length, 1);
@@ -292,7 +342,12 @@ t.test('the poll and the explanation of a job name the pause', async (t) => {
   }
   const item = { upstream: 'shop', method: 'POST', path: '/x', partition_key: 'user4', idempotency_key: 'a' };
   const { body } = await post({ items: [item] });
-  await (await workerByHand(database)).claim(1);
+  const worker = await workerByHand(database);
+  await worker.claim(1);
+  for (const lease of (await leaseTokens(database, room)).leases) {
+    await endWith({ database }, lease, () => ({ status: 200 }));
+  }
+  await worker.claim(1);
   const [job] = await database.query<{ id: string }>('select id from sluice.jobs');
   for (const path of [`/v1/batches/${body.batch_id}`, `/v1/jobs/${job!.id}/explain`]) {
     const text = JSON.stringify((await get(path)).body);

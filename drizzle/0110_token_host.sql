@@ -1,0 +1,1 @@
+ALTER TABLE "sluice"."tokens" ADD COLUMN "host" text DEFAULT '' NOT NULL;

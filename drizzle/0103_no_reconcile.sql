@@ -76,6 +76,9 @@ BEGIN
                   AND coalesce(r -> 'method' ?| '{POST,PATCH}', true)
                   AND (NOT r ? 'status' OR r @? '$.status[*] ? (@ == "5xx" || @ >= 500)')))
      WHERE name = api.name AND api.resends;
+    -- The search has also protected an API that ignores the header. Without it, a lost call would go again under its key.
+    UPDATE sluice.upstreams SET definition = definition || '{"on_unknown": "hold"}'
+     WHERE name = api.name AND definition ->> 'idempotency_header' IS NOT NULL;
 
     RAISE WARNING '%', format(
       'The upstream %s has lost "reconcile": %s%s. Sluice holds a call in doubt that no entry of "lookups" fits, unless its '
@@ -84,7 +87,10 @@ BEGIN
       api.name, api.d -> 'reconcile', CASE WHEN api.resends THEN ', and "on_unknown": "resend"' END, coalesce(cardinality(doubted), 0),
       CASE WHEN api.resends THEN '. Delete "resend" from your config file and your PUTs too, or it returns without the search' END,
       CASE WHEN api.d ->> 'idempotency_header' IS NOT NULL
-           THEN '. A repeat under its idempotency key counts as safe. If the API ignores that header, set "idempotency_header" to null' END);
+           THEN '. The upstream has "on_unknown": "hold", because the API may ignore its idempotency header. So no repeat counts as '
+                'safe: "hold" covers all methods, even GET. State it in your config file and in each later PUT, or a PUT or a '
+                'higher "revision" removes it. If the API honours that header, set "on_unknown" to null. If it does not, '
+                'set both "idempotency_header" and "on_unknown" to null' END);
   END LOOP;
 END $$;--> statement-breakpoint
 DROP FUNCTION sluice.is_path_of;--> statement-breakpoint

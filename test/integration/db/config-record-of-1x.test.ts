@@ -90,6 +90,18 @@ const cases: Record<string, Case> = {
   },
   'new-edit': { agreed: {}, stored: { timeout_ms: 3 }, file: { timeout_ms: 2 }, expected: { timeout_ms: 2 } },
   'gained-header': { agreed: keyed, file: keyed, expected: { ...keyed, key_ttl_s: 86_400 } },
+  'searched-header': {
+    agreed: { ...keyed, ...search },
+    file: keyed,
+    expected: { on_unknown: 'hold' },
+    differs: true,
+  },
+  'searched-resend': {
+    agreed: { ...keyed, ...search, on_unknown: 'resend' },
+    file: keyed,
+    expected: { on_unknown: 'hold' },
+    differs: true,
+  },
   'stored-faults': { agreed: faulty, file: faulty, expected: faulty },
   'mended-faults': { agreed: faulty, stored: {}, file: faulty, expected: { gateway: false }, differs: true },
 };

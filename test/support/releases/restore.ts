@@ -63,14 +63,18 @@ function moveTimes(text: string, atMs: number, byMs: number): string {
     .replace(/(?<![\w.])\d{16}\b/g, (us) => (isNear(Number(us) / 1000) ? String(Number(us) + byMs * 1000) : us));
 }
 
+/** By its index, the hash that an edited migration had in its release. The edit of 0103 changes no table. */
+export const releasedHashes = new Map([[103, '07870fa2614ef6115517c98d15d212696e0aea4799d032cbb251d25f92f06bac']]);
+
 export async function migrateTo(client: pg.Client, hashes: readonly string[]): Promise<void> {
   const table = 'sluice_migrations.__drizzle_migrations';
   await client.query('create schema sluice_migrations');
   await client.query(`create table ${table} (id serial primary key, hash text not null, created_at bigint)`);
   const migrations = readMigrationFiles({ migrationsFolder }).slice(0, hashes.length);
   for (const [at, { sql, hash, folderMillis }] of migrations.entries()) {
-    if (hash !== hashes[at]) throw new Error(`migration ${at} was changed after its release`);
+    if (![hash, releasedHashes.get(at)].includes(hashes[at]))
+      throw new Error(`migration ${at} was changed after its release`);
     for (const statement of sql) await client.query(statement);
-    await client.query(`insert into ${table} (hash, created_at) values ($1, $2)`, [hash, folderMillis]);
+    await client.query(`insert into ${table} (hash, created_at) values ($1, $2)`, [hashes[at], folderMillis]);
   }
 }

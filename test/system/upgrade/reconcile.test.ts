@@ -4,13 +4,18 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { readMigrationFiles } from 'drizzle-orm/migrator';
 import t from 'tap';
+import { withOwnClient } from '../../../src/db/own-client.ts';
 import { boundsDoubts } from '../../../src/engine/model/definitions/retry-time.ts';
 import { createEmptyDatabase } from '../../support/database.ts';
 import { eventually, hangMs } from '../../support/eventually.ts';
+import { useInstalledPostgres } from '../../support/installed-postgres.ts';
 import { assertInvariants } from '../../support/invariants.ts';
 import { sendJson, startRecordingApi } from '../../support/recording-api.ts';
+import { insertRow, storedBy1x } from '../../support/releases/database-of-1x.ts';
 import { needsCommit, releaseFile } from '../../support/releases/previous-version.ts';
+import { migrateTo, releasedHashes } from '../../support/releases/restore.ts';
 import { Stage } from '../../support/stage.ts';
 
 const release = 'b18150e4';
@@ -187,7 +192,7 @@ t.test('no call is doubled after an upgrade of upstreams with reconcile', needsC
     const named = lines.flatMap((line) => /The upstream (\S+) has lost/.exec(line)?.[1] ?? []);
     t.strictSame(named, stored.map(({ name }) => name).slice(0, -1));
     for (const { name, definition, bounds_doubts } of stored) {
-      const expected = [false, name === 'untouched' ? 'resend' : null, boundsDoubts(definition)];
+      const expected = [false, { untouched: 'resend', keyed: 'hold' }[name] ?? null, boundsDoubts(definition)];
       t.strictSame(['reconcile' in definition, definition.on_unknown, bounds_doubts], expected, name);
     }
     t.equal(stored.filter((row) => row.bounds_doubts).length, repeating.length + 1);
@@ -230,4 +235,63 @@ t.test('no call is doubled after an upgrade of upstreams with reconcile', needsC
   assertNoDouble('after a retry with lookups');
   await Promise.all(stage.replicas.map((replica) => stage.stop(replica)));
   await assertInvariants(database.connectionString);
+});
+
+const hashes = readMigrationFiles({ migrationsFolder: 'drizzle' }).map(({ hash }) => hash);
+
+for (const [server, create] of Object.entries({
+  'the server of the tests': createEmptyDatabase,
+  "Debian's PostgreSQL": useInstalledPostgres,
+})) {
+  t.test(`the default header of 1.x repeats no lost call after the upgrade, on ${server}`, async (t) => {
+    const api = await startRecordingApi(t, (response, { method, body }) => {
+      const isFirst = method !== 'GET' && api.seen.filter((call) => call.body === body).length === 1;
+      if (isFirst) response.destroy();
+      else sendJson(response, 200, { ref: 'searched' });
+    });
+    const keyed = { base_url: api.url, allow_private_addresses: true, idempotency_header: 'Idempotency-Key' };
+    const stored = {
+      plain: [{ reconcile }, 'held', 1],
+      resend: [{ reconcile, ...resend }, 'held', 1],
+      searched: [{ reconcile, lookups: [lookup] }, 'succeeded', 1],
+      untouched: [{}, 'succeeded', 2],
+    } as const;
+    const database = await create(t);
+    await withOwnClient(database.connectionString, 'test', async (client) => {
+      await migrateTo(client, hashes.slice(0, 91));
+      for (const [name, [fields]] of Object.entries(stored))
+        await insertRow(client, 'upstreams', { name, definition: storedBy1x({ ...keyed, ...fields }) });
+    });
+    const lines: string[] = [];
+    const stage = new Stage(t, database);
+    const replica = await stage.add({ onLine: (line) => lines.push(line) });
+    for (const [name, [, state, calls]] of Object.entries(stored)) {
+      const { items } = await stage.client.submit(name, [
+        { idempotency_key: name, path: '/orders', body: { ref: name } },
+      ]);
+      const job = await stage.client.waitForJob(items[0]!.job_id!, hangMs, ({ state }) =>
+        ['held', 'succeeded'].includes(state),
+      );
+      t.strictSame([job.state, api.seen.filter(({ body }) => body.includes(name)).length], [state, calls], name);
+    }
+    t.equal(
+      lines.filter((line) => /has lost.*hold.*all methods.*PUT.*set \W+on_unknown\W+ to null/.test(line)).length,
+      3,
+    );
+    await stage.stop(replica);
+  });
+}
+
+t.test('a database opens that has the first released text of this migration', async (t) => {
+  const database = await createEmptyDatabase(t);
+  const released = hashes.map((hash, at) => releasedHashes.get(at) ?? hash);
+  await withOwnClient(database.connectionString, 'test', (client) => migrateTo(client, released));
+  const stage = new Stage(t, database);
+  const replica = await stage.add();
+  const applied = await stage.query('select hash from sluice_migrations.__drizzle_migrations order by id');
+  t.strictSame(
+    applied.map(({ hash }) => hash),
+    released,
+  );
+  await stage.stop(replica);
 });

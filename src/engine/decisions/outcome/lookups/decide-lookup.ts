@@ -83,7 +83,7 @@ export function withoutLookup(job: SettledJob): Settlement {
 function decideAnswer(asked: LookupFacts, answer: UpstreamAnswer): LookupDecision {
   const { job, upstream, context } = asked;
   const reading = readAnswer(answer, upstream, context.nowWallMs);
-  const { meaning, status } = reading;
+  const { meaning, rule, status } = reading;
   const delayMs = requestedDelayMs(reading.retryAfter) ?? backoff(asked);
   const facts = { ...asked, lookup: findLookup(job, upstream)!, delayMs };
   const found = findEvidence(facts, answer, reading);
@@ -93,7 +93,8 @@ function decideAnswer(asked: LookupFacts, answer: UpstreamAnswer): LookupDecisio
     const error = seen + found.why;
     if (meaning === 'stop') return afterRefusal(facts, reading, describeStop(seen, answer, reading, upstream));
     if (meaning === 'throttle') return afterRefusal(facts, reading, error);
-    if (meaning === 'unavailable') return { ...afterFailure(facts, delayMs, error), code: 'unavailable' };
+    const minMs = rule === null ? longestRefusalMs : 0; // Without a rule, `unavailable` is a spent quota.
+    if (meaning === 'unavailable') return { ...afterFailure(facts, delayMs, error, minMs), code: 'unavailable' };
     if (status >= 500) return { ...afterFailure(facts, delayMs, error), ...answered };
     // An error such as a 408 may pass, so ask again. `afterFinding` could send the call of a job that a person has
     // retried.
@@ -225,13 +226,13 @@ function afterRefusal(facts: LookupFacts, { meaning, retryAfter }: Reading, erro
 }
 
 /**
- * The lookup has failed as in an outage, for example with a 5xx or a timeout. While `retry.for_s` lasts, that does not
- * bring the job nearer to a hold.
+ * The lookup has failed as in an outage, for example with a 5xx or a timeout. While `retry.for_s` lasts, and for at least
+ * `minMs` after the call, that does not bring the job nearer to a hold.
  * @param delayMs null: at once
  */
-function afterFailure(facts: LookupFacts, delayMs: number | null, error: string | null): LookupDecision {
+function afterFailure(facts: LookupFacts, delayMs: number | null, error: string | null, minMs = 0): LookupDecision {
   const pauseMs = Math.max(delayMs ?? 0, growingPauseMs(facts));
-  if (!hasTime(facts.job, facts.upstream, pauseMs)) return askAgain(facts, delayMs, error);
+  if (ageMs(facts.job) >= minMs && !hasTime(facts.job, facts.upstream, pauseMs)) return askAgain(facts, delayMs, error);
   return { ...baseDecision(facts, 'unclear', error), next: laterOrNow(pauseMs), isUncounted: true };
 }
 

@@ -20,8 +20,8 @@ const record = '{"ref":"a"}';
 const charge = (more: Partial<SettledJob>) => claimedJob({ method: 'POST', path: '/charges', body: record, ...more });
 const unknown = { outcomeUnknown: true, firstSentAgeMs: 1_000, attemptsUsed: 1 };
 
-function answered(status: number, headers: UpstreamAnswer['headers'] = {}): CallResult {
-  const body = { body: Buffer.from(record), complete: true, excerpt: '', truncated: false, sha256: '00'.repeat(32) };
+function answered(status: number, headers: UpstreamAnswer['headers'] = {}, excerpt = ''): CallResult {
+  const body = { body: Buffer.from(record), complete: true, excerpt, truncated: false, sha256: '00'.repeat(32) };
   const answer = { status, headers, ...body };
   return { kind: 'answered', answer, sentAfterMs: 5 };
 }
@@ -155,6 +155,32 @@ t.test('429, and 503 that names a time, is a throttle: a cooldown, which costs t
   t.same(ask(answered(429)).throttle, { delayMs: null, header: null });
   t.equal(ask(answered(503, { 'retry-after': '2' })).throttle?.delayMs, 2000);
   t.equal(ask(answered(503)).throttle, null, 'without a time it is a failure');
+});
+
+t.test('a spent quota brings the job no nearer to a hold for a day, whatever its attempts', async (t) => {
+  const spent = answered(403, {}, 'Daily quota exceeded');
+  const after = (ageMs: number) => ({
+    reconcileFailures: 9,
+    failingAgeMs: ageMs,
+    lastCall: { ageMs, isRetried: false, isRepeatable: null },
+  });
+  for (const [job, retry] of [
+    [{}, { max_attempts: 3 }],
+    [{}, { for_s: 60 }],
+    [{ maxAttempts: 1 }, {}],
+  ] as const) {
+    const askAfter = (ageMs: number) => ask(spent, { ...job, ...after(ageMs) }, askable({ retry }));
+    t.hasStrict(askAfter(86_000_000), {
+      next: scheduled(900_000),
+      isUncounted: true,
+      code: 'unavailable',
+      throttle: null,
+    });
+    t.same(askAfter(86_400_000).next, held);
+  }
+  t.same(ask(answered(403), after(60_000)).next, held, 'a plain 403');
+  const down = askable({ rules: [{ status: 403, then: 'unavailable' }] });
+  t.same(ask(spent, after(60_000), down).next, held, 'a rule says that the API is down');
 });
 
 t.test('what surely never left through us is as if it had not been claimed', async (t) => {

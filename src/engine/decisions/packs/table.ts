@@ -48,7 +48,10 @@ const refusalsOfOne = [400, 409, 422];
 const tooLarge = 413;
 
 export function fateOf(response: WholeResponse, { isRepeatable, isSealed, splitOn }: Member): Fate {
-  const { meaning, status, rule, reportsSuccess = false } = response;
+  const { status, rule, reportsSuccess = false } = response;
+  // One element can be over a daily limit. So with a sign of that, a 403 for a spent quota counts as any other 403.
+  const isOfOne = response.meaning === 'unavailable' && rule === null && (splitOn.includes(status) || reportsSuccess);
+  const meaning = isOfOne && (isRepeatable || !isSealed) ? 'fail' : response.meaning;
   const is2xx = status >= 200 && status <= 299;
   const refused = isRepeatable ? 'splits_in_doubt' : 'refused_in_doubt';
   // A 413, or a status in `split_on`, means that the API has applied nothing. A 2xx counts only if a rule fails it.
@@ -57,7 +60,7 @@ export function fateOf(response: WholeResponse, { isRepeatable, isSealed, splitO
   const isRefusal = meaning === 'fail' || meaning === 'unlisted';
 
   if (meaning === 'lost') return 'in_doubt';
-  if (isNotHandled(response)) return reportsSuccess && !isRepeatable && !isSealed ? refused : 'as_the_call';
+  if (isNotHandled(meaning, status)) return reportsSuccess && !isRepeatable && !isSealed ? refused : 'as_the_call';
   if (meaning === 'hold') return 'as_the_call';
   if (appliesNothing && !isSealed) return reportsSuccess ? refused : 'splits';
   if (meaning === 'success') return is2xx ? 'as_the_call' : refused;
@@ -68,7 +71,7 @@ export function fateOf(response: WholeResponse, { isRepeatable, isSealed, splitO
 }
 
 /** Whether the API has turned the call away without working on it, as with a 429, a 401 or a 503. */
-function isNotHandled({ meaning, status }: WholeResponse): boolean {
+function isNotHandled(meaning: WholeResponse['meaning'], status: number): boolean {
   if (meaning === 'retry') return status < 500 || effectOfError(status) !== 'in_doubt';
   return meaning === 'throttle' || meaning === 'stop' || meaning === 'unavailable';
 }

@@ -66,6 +66,35 @@ t.test('a repeatable job does not fail for the 403 of its neighbour', async (t) 
   t.strictSame(await store.states(), { succeeded: 'a', failed: 'b' });
 });
 
+const dailyLimit = { message: 'Daily export limit reached' };
+for (const [name, upstream, entry, refusal, isLostFirst] of [
+  ['split_on', withoutKeys, { split_on: [403] }, dailyLimit, false],
+  ['split_on, sealed', {}, { split_on: [403], repeatable: true }, dailyLimit, true],
+  ['a listed success', withoutKeys, { repeatable: true }, { ...dailyLimit, ...partly }, false],
+] as const) {
+  t.test(`only the job that is over a daily limit waits: ${name}`, async (t) => {
+    const store = await usePackedJobs(t, upstream, { ...entry, max_items: 10 });
+    await store.add(...elements('abcdefghij'));
+    if (isLostFirst) await store.work(lost);
+    for (let round = 0; round < 5; round++) {
+      await store.later();
+      await store.work(refusing('b', response(403, refusal)));
+    }
+    t.strictSame(await store.states(), { succeeded: 'acdefghij', scheduled: 'b' });
+  });
+}
+
+t.test('a sealed pack that is not repeatable outlasts a spent quota unchanged, also with split_on', async (t) => {
+  const store = await usePackedJobs(t, {}, { split_on: [403] });
+  await store.add(...elements('ab'));
+  const [first] = await store.work(lost);
+  for (const respond of [response(403, dailyLimit), accepting]) {
+    await store.later();
+    t.strictSame(await store.work(respond), [first]);
+  }
+  t.strictSame(await store.states(), { succeeded: 'ab' });
+});
+
 t.test('the refusal of a sealed pack holds it, and its retry is called safe only while the key lasts', async (t) => {
   const store = await usePackedJobs(t, { key_ttl_s: 3600 });
   await store.add(...elements('ab'));

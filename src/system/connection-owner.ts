@@ -15,8 +15,8 @@ import { codeOf } from './error-code.ts';
 const tables = ['/proc/net/tcp', '/proc/net/tcp6'];
 /** Linux hands a table out page by page, and can skip a row if other connections close meanwhile. */
 const maxReadings = 3;
-/** A closed socket has the inode 0, and can show the uid 0 for any user, so it does not match. */
-const openRow = /^ *\d+: (\w+):(\w+) (\w+):(\w+) (?:\S+ +){4}(\d+) +\d+ [1-9]/;
+/** A closed socket has the inode 0, and can show the uid 0 for any user, so it does not match. gVisor pads the columns. */
+const openRow = /^\s*\d+:\s+(\w+):(\w+)\s+(\w+):(\w+)\s+(?:\S+\s+){4}(\d+)\s+\d+\s+[1-9]/;
 
 const knownOwners = new WeakMap<Socket, number>();
 /** The connections that wait for the next reading. All that arrive during one reading share the next. */

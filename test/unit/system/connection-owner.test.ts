@@ -2,19 +2,24 @@
 import { once } from 'node:events';
 import * as fs from 'node:fs/promises';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import * as os from 'node:os';
+import { join } from 'node:path';
 import t, { type Test } from 'tap';
 
 const skip = process.platform !== 'linux' && 'only Linux has these tables';
 const me = process.geteuid?.();
 
 /** @param redirect gives the file to open in place of a table */
-async function load(t: Test, redirect = (path: string, _count: number) => path) {
+async function load(t: Test, redirect = (path: string, _count: number) => path, release = '6.1.0-18-amd64') {
   const opened: string[] = [];
-  const { findOwner } = await t.mockImport<typeof import('../../../src/system/connection-owner.ts')>(
+  const { findOwner, refuseOtherUser } = await t.mockImport<typeof import('../../../src/system/connection-owner.ts')>(
     '../../../src/system/connection-owner.ts',
-    { 'node:fs/promises': { open: (path: string) => fs.open(redirect(path, opened.push(path))) } },
+    {
+      'node:fs/promises': { open: (path: string) => fs.open(redirect(path, opened.push(path))) },
+      'node:os': { endianness: os.endianness, release: () => release },
+    },
   );
-  return { findOwner, opened };
+  return { findOwner, refuseOtherUser, opened };
 }
 
 async function openConnection(t: Test, host = '127.0.0.1', target = host) {
@@ -28,6 +33,19 @@ async function openConnection(t: Test, host = '127.0.0.1', target = host) {
     accepted.destroy();
   });
   return { client, accepted };
+}
+
+/** Writes a table with the client's row, in the columns of gVisor. */
+async function writeTable(t: Test, { localPort, remotePort }: Socket, uid: number, inode: number): Promise<string> {
+  const address = os.endianness() === 'LE' ? '0100007F' : '7F000001';
+  const ends = [remotePort, localPort].map((port) => `${address}:${port!.toString(16).toUpperCase().padStart(4, '0')}`);
+  const owner = `${String(uid).padStart(5)}        0 ${String(inode).padStart(8)}`;
+  const path = join(t.testdir(), 'tcp');
+  await fs.writeFile(
+    path,
+    `   1: ${ends.join(' ')} 01 00000000:00000000 00:00000000 00000000 ${owner} 1 0000000000000000 0 0 0 0 -1\n`,
+  );
+  return path;
 }
 
 t.test('the owner is found over IPv4, IPv6 and a mapped address', { skip }, async (t) => {
@@ -70,3 +88,15 @@ t.test('a reading that fails does not spoil the next', { skip }, async (t) => {
   await t.rejects(findOwner(accepted), /ENOTDIR/);
   t.equal(await findOwner(accepted), me);
 });
+
+for (const [inode, owner] of [
+  [2, 33],
+  [123_456_789, 33],
+  [0, undefined],
+] as const) {
+  t.test(`a table may pad its columns: inode ${inode}`, { skip }, async (t) => {
+    const { accepted } = await openConnection(t);
+    const table = await writeTable(t, accepted, 33, inode);
+    t.equal(await (await load(t, () => table)).findOwner(accepted), owner);
+  });
+}

@@ -8,7 +8,7 @@
 // cspell:ignore retrnsmt
 import { open } from 'node:fs/promises';
 import { type Socket, SocketAddress } from 'node:net';
-import { endianness } from 'node:os';
+import { endianness, release } from 'node:os';
 import { codeOf } from './error-code.ts';
 
 /** An IPv6 socket can also connect to 127.0.0.1, as Java's sockets do. Its row is then in the second table. */
@@ -42,7 +42,9 @@ export async function findOwner(socket: Socket): Promise<number | undefined> {
     const uid = (await lastReading).get(ends);
     if (uid !== undefined) knownOwners.set(socket, uid);
   }
-  return knownOwners.get(socket);
+  // In WSL's mirrored mode, an open connection without a row comes from Windows, where all users get in.
+  const mayBeOfWindows = socket.readyState === 'open' && /microsoft/i.test(release());
+  return mayBeOfWindows ? knownOwners.getOrInsert(socket, process.geteuid!()) : knownOwners.get(socket);
 }
 
 /** Stops at the last wanted row, because a busy machine has tens of thousands. */

@@ -100,3 +100,26 @@ for (const [inode, owner] of [
     t.equal(await (await load(t, () => table)).findOwner(accepted), owner);
   });
 }
+
+const wsl = '6.6.87.2-microsoft-standard-WSL2';
+
+t.test('a client without a row gets in only in WSL, where it is a program of Windows', { skip }, async (t) => {
+  for (const [release, isAdmitted] of [
+    [wsl, true],
+    ['4.4.0-19041-Microsoft', true],
+    ['6.8.0-1021-azure', false],
+  ] as const) {
+    const { refuseOtherUser } = await load(t, () => '/dev/null', release);
+    t.equal((await refuseOtherUser((await openConnection(t)).accepted)) === null, isAdmitted, release);
+  }
+});
+
+t.test('WSL refuses another user of Linux, and a client that has closed its socket', { skip }, async (t) => {
+  const other = (await openConnection(t)).accepted;
+  const table = await writeTable(t, other, me! + 1, 2);
+  t.match(await (await load(t, () => table, wsl)).refuseOtherUser(other), /another user/);
+  const { client, accepted } = await openConnection(t);
+  client.destroy();
+  await once(accepted.resume(), 'end');
+  t.match(await (await load(t, undefined, wsl)).refuseOtherUser(accepted), /does not show/);
+});

@@ -4,6 +4,7 @@
  * `former_keys`, or `jobs_newest`; and then only primary keys.
  */
 import type { Database } from '../../db/database.ts';
+import { fn } from '../../db/functions.ts';
 import { jobsOfGroup } from '../../db/jobs-kind.ts';
 import { keyRow } from '../../db/key-row.ts';
 import { selectPlan } from '../../db/plans.ts';
@@ -58,7 +59,8 @@ function firstPosition({ key_prefix, others_since }: CallFilter): Position {
   return [others_since === undefined ? key_prefix : '', `${time.slice(0, 8)}-${time.slice(8)}-0000-0000-000000000000`];
 }
 
-type Row = Omit<ListedCall, 'started_at' | 'submitted_at' | 'called_at'> & {
+type Row = Omit<ListedCall, 'started_at' | 'submitted_at' | 'called_at' | 'ordered_at'> & {
+  readonly ordered_at: Date | null;
   readonly submitted_at: Date | null;
   readonly started_at: Date;
   readonly called_at: Date | null;
@@ -102,12 +104,17 @@ async function lookAt(
         retry_polls,
         waits_at_conflict,
         replaced_by,
+        ordering_key,
+        ordered_at,
+        overtaken,
         ...call
       }) => ({
         ...call,
         ...(retry_polls && { retry_polls }),
         ...(waits_at_conflict && { waits_at_conflict }),
         ...(replaced_by && { replaced_by }),
+        ...(ordering_key && { ordering_key, ordered_at: ordered_at!.toISOString() }),
+        ...(overtaken && { overtaken }),
         started_at: started_at.toISOString(),
         submitted_at: (submitted_at ?? started_at).toISOString(),
         called_at: called_at?.toISOString() ?? null,
@@ -155,7 +162,11 @@ function lookText(isOthers: boolean): string {
                or coalesce((select true from sluice.stored_items i
                              where i.job_id = job.id and i.verdict = 'duplicate'
                                and (select b.name from sluice.batches b where b.id = i.batch_id) = $10 limit 1), false) as in_named_batch,
-             case when job.method in ('POST', 'PATCH') and not job.body_is_text then job.body end as body_json,
+             case when (job.method in ('POST', 'PATCH') or job.method = 'PUT' and done.state is distinct from 'succeeded')
+                       and not job.body_is_text then job.body end as body_json,
+             job.ordering_key, case when job.ordering_key is not null then job.created_at end as ordered_at,
+             case when job.ordering_key is not null and (done.state <> 'succeeded' or parked.dismissed_at is not null)
+                  then exists (select from ${fn}.overtaken(array[job.id])) end as overtaken,
              job.headers is not null as has_headers, coalesce(${stateOfRows}, receipt.state) as state,
              coalesce(${reasonOfRows}, receipt.reason) as reason, ${calls} as attempts, ${retryPollsOfRows} as retry_polls,
              ${holdsReplacementOfRows} as outcome_unknown, ${waitsAtConflictOfRows} as waits_at_conflict,

@@ -36,7 +36,13 @@ export const listedCallSchema = z
       .describe('A batch with the name `batch_name` has the call. Also true if either name is missing'),
     method: method.nullable().describe('HTTP method of the call; null: the job is deleted or erased'),
     path: z.string().nullable().describe('Path of the call; null: the job is deleted or erased'),
-    body_json: z.string().nullable().describe('The JSON body of a POST or PATCH, as it was written; otherwise null'),
+    body_json: z
+      .string()
+      .nullable()
+      .describe('The JSON body of a POST, a PATCH or a PUT that has not succeeded, as it was written; otherwise null'),
+    ordering_key: z.string().optional().describe('The ordering key of the job. Absent: it has none'),
+    ordered_at: instant.optional().describe('When a job with an ordering key was stored. A retry does not change it'),
+    overtaken: z.boolean().optional().describe('A later job of its ordering key forbids a retry. Absent: false'),
     has_headers: z.boolean().describe('The item had headers'),
     state: jobState.describe('The state of the job'),
     reason: z.string().nullable().describe('Why it failed or is held'),

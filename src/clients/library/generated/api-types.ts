@@ -2528,8 +2528,17 @@ export interface ListedCall {
   method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE" | null;
   /** Path of the call; null: the job is deleted or erased */
   path: string | null;
-  /** The JSON body of a POST or PATCH, as it was written; otherwise null */
+  /** The JSON body of a POST, a PATCH or a PUT that has not succeeded, as it was written; otherwise null */
   body_json: string | null;
+  /** The ordering key of the job. Absent: it has none */
+  ordering_key?: string;
+  /**
+   * When a job with an ordering key was stored. A retry does not change it
+   * @format date-time
+   */
+  ordered_at?: string;
+  /** A later job of its ordering key forbids a retry. Absent: false */
+  overtaken?: boolean;
   /** The item had headers */
   has_headers: boolean;
   /** The state of the job */

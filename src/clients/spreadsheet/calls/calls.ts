@@ -170,6 +170,8 @@ export interface Calls {
   readonly numberedItems?: () => AsyncIterable<readonly [number, RowItem]>;
   /** For rows: the same items, each with its label. */
   readonly labelledItems?: () => AsyncIterable<string>;
+  /** For rows that write to records: the labelled items, each with the ordering key of its record. */
+  readonly orderedItems?: () => AsyncIterable<string>;
   /** The position in the file, from 1. */
   readonly numberOf: (index: number) => number;
   /** As JSON text, so that a number stays a number. undefined: the file has no batch lines. */

@@ -16,6 +16,7 @@ import { FirstIndexes } from './first-indexes.ts';
 import { type DecimalMark, MarkFinder } from './number-cells.ts';
 import { NumberList, TextList } from './packed-lists.ts';
 import { Problems, RowProblem } from './problems.ts';
+import { RecordOrder } from './record-order.ts';
 import type { RowItems } from './row-items.ts';
 import { withLabel } from './row-label.ts';
 import type { RowSource } from './row-sources.ts';
@@ -45,6 +46,7 @@ export async function planRows(
   // These two look at each request, and give their objections at the end.
   const checks = requestChecks(maker, options, unit === 'row');
   const conflicting = new ConflictingRows(maker, options);
+  const order = new RecordOrder(maker, options);
   const shortKeys = new TextList();
   // `DELETE /members?email={email}` could delete all members if the cell is empty. `wholeFilter` has the placeholders
   // of such a query, and `unfiltered` collects the rows in which all of them are empty.
@@ -56,8 +58,7 @@ export async function planRows(
   /**
    * The error if an earlier row makes the same POST, or has the same cell in `--key-column`. null: there is no clash.
    */
-  const clashOf = ({ key, keyCell }: RowItem, number: number): Promise<Sentence> | Sentence | null => {
-    const sameKeyRow = keys.add(key, number);
+  const clashOf = ({ keyCell }: RowItem, number: number, sameKeyRow?: number): Promise<Sentence> | Sentence | null => {
     const sameCell = keyCell === undefined ? undefined : keyCells.add(keyCell, number);
     // Two equal requests become one call. For POSTs, the user must ask for that.
     if (sameKeyRow !== undefined && (maker.method !== 'POST' || options.mergeEqual)) return null;
@@ -91,7 +92,9 @@ export async function planRows(
       checks.look(row.number, item);
       if (wholeFilter?.every((cell) => row.cell(cell).text.trim() === '')) unfiltered.add(numbers.length - 1);
       hasVariants ||= maker.method === 'POST' && (item.hasEmpty || Boolean(row.otherReadings?.().length));
-      const clash = clashOf(item, row.number);
+      const sameKeyRow = keys.add(item.key, row.number);
+      if (sameKeyRow === undefined) order.look(item);
+      const clash = clashOf(item, row.number, sameKeyRow);
       if (clash !== null) problems.add(await clash);
     } catch (error) {
       if (!(error instanceof RowProblem)) throw error;
@@ -106,6 +109,13 @@ export async function planRows(
   };
   async function* numberedItems() {
     for await (const row of source.rows()) yield [row.number, maker.itemOf(row, marks)] as const;
+  }
+  async function* labelledItems(isOrdered = false) {
+    for await (const row of source.rows()) {
+      const item = maker.itemOf(row, marks);
+      const text = withLabel(item.text, maker.labelOf(row, unit));
+      yield isOrdered ? order.withOrder(text, item) : text;
+    }
   }
   async function* readKeyCells() {
     for await (const row of source.rows()) yield maker.keyCellOf(row)!;
@@ -147,9 +157,8 @@ export async function planRows(
     lines: items,
     items,
     numberedItems,
-    async *labelledItems() {
-      for await (const row of source.rows()) yield withLabel(maker.itemOf(row, marks).text, maker.labelOf(row, unit));
-    },
+    labelledItems,
+    ...(order.namesRecords && { orderedItems: () => labelledItems(true) }),
     numberOf: (index) => numbers.at(index),
     customIdOf: () => undefined,
   };

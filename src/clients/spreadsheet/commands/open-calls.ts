@@ -46,7 +46,12 @@ export function fileOptions(command: Command): Command {
     )
     .addOption(new Option('--empty <value>', 'an empty cell in the body; a PUT or PATCH asks').choices(emptyModes))
     .addOption(new Option('--empty-query <what>', 'send a write whose query has empty cells').choices(['send']))
-    .addOption(new Option('--same-url <what>', 'send rows that add different values to one URL').choices(['send']))
+    .addOption(
+      new Option(
+        '--same-url <what>',
+        'send rows that add different values to one URL, and replace no waiting call',
+      ).choices(['send']),
+    )
     .addOption(
       new Option('--apostrophes <what>', "the ' that Sluice has put into an output's cell").choices(['remove', 'keep']),
     )

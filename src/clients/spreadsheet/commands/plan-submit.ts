@@ -4,12 +4,12 @@
  * duplicate of the first, and the API would keep 8. For PUT, PATCH and DELETE, `planSubmission` therefore gives such a
  * row a new key. POSTs keep their keys, but can raise an objection: a warning that the user must confirm.
  *
- * A FIFO queue delivers every write in order. Elsewhere, the retry of the 10 could land after the 8, so the 8 replaces
- * that call, or is kept back.
+ * Unlike `sluice run`, `submit` replaces no call, because it cannot tell an outdated write from one that adds. The
+ * ordering key of the record, or a FIFO queue, keeps the retry of the 10 from landing after the 8.
  */
 
 import { notSentWords } from '../../../system/text-file/not-sent.ts';
-import { sentence } from '../../../system/text-file/sentence.ts';
+import { type Sentence, sentence } from '../../../system/text-file/sentence.ts';
 import { keyedItems } from '../../in-process/index.ts';
 import type { Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
@@ -33,8 +33,7 @@ export interface SubmitPlan {
   readonly idempotencyKey: string | undefined;
   /** Without the objections to the file itself. */
   readonly objections: readonly Objection[];
-  /** Whether the rows are compared updates, which can have replaced earlier calls. */
-  readonly mayReplace?: boolean;
+  readonly behindNotes?: readonly Sentence[];
   /** false for a row that was submitted before. undefined: the rows were not compared. */
   readonly sends?: (index: number) => boolean;
 }
@@ -61,7 +60,7 @@ export async function planSubmit(submission: Submission, options: Options): Prom
   const own: OwnKeys = { items: () => keyedItems(calls.items(), defaults), changed: 'none' };
   if (method !== 'POST') {
     const plan = await planWrites(submission, own, options).catch(unlessForbidden);
-    return plan ? { ...plan, mayReplace: true } : { ...plain, objections: [unreadable] };
+    return plan ?? { ...plain, objections: [unreadable] };
   }
   // An API key without the scope `read` cannot look up the earlier POSTs, and gets no warning.
   return (await planPosts(submission, own, options).catch(unlessForbidden)) ?? plain;

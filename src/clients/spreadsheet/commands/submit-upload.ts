@@ -2,6 +2,7 @@
  * The upload of `sluice submit`. The service gives each line a verdict: accepted, duplicate, conflict or rejected. This
  * file counts the verdicts while they arrive, shows the progress, and prints the refused lines to stderr.
  */
+import { textOf } from '../../../system/text-file/sentence.ts';
 import type { LineVerdict } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { IssueLines } from './issue-lines.ts';
@@ -59,7 +60,7 @@ export class SubmitUpload {
   }
 
   async send(): Promise<void> {
-    const { client, input, plan, signal, view } = this.order;
+    const { input, plan, signal, view } = this.order;
     try {
       for await (const verdict of this.#upload.verdicts()) {
         this.#count(verdict);
@@ -73,11 +74,7 @@ export class SubmitUpload {
       // After Ctrl-C, the service may not have responded with the batch's id yet, so look the batch up by its key.
       if (signal.aborted) await this.submission.findBatch();
     }
-    // The service holds a replacement if the older call may have taken effect. An update may follow that call.
-    if (plan.mayReplace && this.submission.summary!.jobs.held > 0) {
-      const filter = { state: 'held', reason: 'replaced_outcome_unknown' } as const;
-      await client.retryBatch(this.submission.batchId!, { filter, signal });
-    }
+    for (const note of plan.behindNotes ?? []) view.say(textOf(note));
   }
 
   countWords(): string {

@@ -1,6 +1,6 @@
 /**
  * Warns of rows that write different values to the same member of one record. With `PATCH /customers/{id}`, the rows
- * `7,gold` and `7,silver` both set the tier of customer 7. Their calls can arrive in any order, so either value can
+ * `7,gold` and `7,silver` both set the tier of customer 7. Only one of the values can
  * stay. A first pass notes the URLs that several rows share, and only these rows have their bodies compared.
  */
 
@@ -49,7 +49,7 @@ export class ConflictingRows {
     const rows = new ObjectionRows();
     for (const number of numbers) rows.add(number);
     return rows.objections({
-      cause: 'the same URL gets different values, and the calls can arrive in any order',
+      cause: 'the same URL gets different values, so one call can overwrite another',
       remedy: sentence`Keep one row for each record. If the calls add values and overwrite none, say so with ${option('--same-url')} send`,
       option: { name: 'sameUrl', values: ['send'] },
       isConflict: true,

@@ -32,7 +32,7 @@ export function cover(some: readonly string[], others: readonly string[]): boole
   return others.every((other) => some.some((one) => other.startsWith(one)));
 }
 
-/** The members that a call writes. A PUT, a DELETE and a body that is no JSON write all. */
-export function membersIn({ method, body_json }: { method: string | null; body_json: string | null }): string[] {
-  return body_json === null || method === 'PUT' ? [''] : [...membersByPath(JSON.parse(body_json)).keys()];
+/** The members of a call's body. Without a listed body, as after a PUT has succeeded, the call writes all. */
+export function membersIn({ body_json }: { body_json: string | null }): string[] {
+  return body_json === null ? [''] : [...membersByPath(JSON.parse(body_json)).keys()];
 }

@@ -19,7 +19,10 @@ const flags = [
   'isDismissed',
   'retryPolls',
   'writesMore',
-  'hasOtherUrl',
+  'isOvertaken',
+  'isOrdered',
+  'isOfOtherTable',
+  'hasOrderingKey',
   'isDeleted',
   // The call has the row's present idempotency key, apart from a suffix such as `~again-2`.
   'hasOwnKey',
@@ -51,12 +54,15 @@ export function storedCall(listed: ListedCall, repeat = 0, isSubmit = false): St
     repeat,
     // Eight hex digits stand for the batch. The id's last two digits are left out, because they only name the service.
     batch: Number.parseInt(listed.batch_id?.slice(-10, -2) ?? '0', 16),
-    startedMs: Date.parse(listed.started_at),
+    // A retried job keeps its position in its ordering key.
+    startedMs: Date.parse(listed.ordered_at ?? listed.started_at),
     name: { jobId: listed.job_id, key: listed.idempotency_key },
     isOutcomeUnknown: listed.outcome_unknown,
     waitsAtConflict: listed.waits_at_conflict === true,
     isHeldForEarlier: listed.reason === 'replaced_outcome_unknown',
     isDismissed: listed.dismissed,
+    isOvertaken: listed.overtaken === true,
+    hasOrderingKey: listed.ordering_key !== undefined,
     retryPolls: listed.retry_polls === true,
     isDeleted: listed.method === null,
     isKeyExpiring: listed.key_state === 'expiring' && !isSubmit,

@@ -73,10 +73,9 @@ export async function compareRows(submission: PlannedSubmission, own: OwnKeys, g
   const undone = seeksUndone
     ? await findUndoneRows({ ...submission, client }, own, known, options.path ?? '/')
     : new Set<number>();
-  const needsOrder = known.overwrites.hasOpenCalls || (options.isSubmit === true && known.hasCalls);
-  const appends =
-    options.sameUrl !== undefined || (needsOrder && (await isFifo(client!, submission.defaults, submission.signal)));
-  const wantedAt = decider(calls, known, undone, { ...options, appends });
+  const isInOrder =
+    known.overwrites.hasUnorderedCalls && (await isFifo(client!, submission.defaults, submission.signal));
+  const wantedAt = decider(calls, known, undone, { ...options, isFifo: isInOrder });
   const rowAt = options.first === undefined ? wantedAt : limited(wantedAt, known.rows.first, options.first);
   const listedToRetry = numbersIn(options.retryHeld);
   return { submission, own, options: given, known, listObjections, listedToRetry, undone, wantedAt, rowAt };
@@ -90,10 +89,10 @@ function decider(
   calls: Calls,
   known: KnownCalls,
   undone: ReadonlySet<number>,
-  options: PlanOptions & Pick<GuardOptions, 'appends'>,
+  options: PlanOptions & Pick<GuardOptions, 'isFifo'>,
 ): (index: number) => PlannedRow {
   const { count, first: firstEqual, comparedAs: method } = known.rows;
-  const { retry, columns, spelling, isSubmit, appends, retryHeld, heldDone, unfinishedAgain } = options;
+  const { retry, columns, spelling, isSubmit, sameUrl, retryHeld, heldDone, unfinishedAgain } = options;
   // The input can be the output of an earlier run, with a `state` column. `shown` has that state as an index into
   // `shownStates`. Among equal rows, the highest index wins.
   const shown = new Uint8Array(count);
@@ -121,7 +120,7 @@ function decider(
         shown: shownStates[shown[index]!],
         mayBeEdited: known.hasStrayPosts,
         isUndone: undone.has(index),
-        openCall: known.overwrites.openCallOf(index, call),
+        ...known.overwrites.openCallsOf(index, call),
         isRespelled: known.respelled.has(index),
         isUnfiltered: calls.lostFilters?.has(index) === true,
       },
@@ -132,7 +131,8 @@ function decider(
         columns,
         spelling,
         isSubmit,
-        appends,
+        sameUrl,
+        isFifo: options.isFifo,
         held: listed.get(index) ?? otherHeld,
       },
     );

@@ -24,10 +24,14 @@ export interface KnownCall {
   readonly waitsAtConflict?: boolean;
   /** A later call to its URL may have overwritten this PUT, PATCH or DELETE. */
   readonly isOverwritten?: boolean;
-  /** A replacement would drop a write: this PATCH has a member that the row lacks, or a header may name another record. */
+  /** This update has a member that the row lacks, so a replacement would drop a write. */
   readonly writesMore?: boolean;
-  /** It has the row's key cell, but another URL. */
-  readonly hasOtherUrl?: boolean;
+  /** A table with another name has made this update. */
+  readonly isOfOtherTable?: boolean;
+  /** It has the row's ordering key, so a new call waits for it. */
+  readonly isOrdered?: boolean;
+  /** A later call to its record may have taken effect, so the service neither retries nor replaces this one. */
+  readonly isOvertaken?: boolean;
   /** Its job cannot be sent for the row: the job is deleted, or has other headers or another idempotency key. */
   readonly isOutdated?: boolean;
   /** It was never sent. It is held because the call that it replaced may have taken effect. */
@@ -43,8 +47,10 @@ export interface RowFacts {
   readonly call?: KnownCall | undefined;
   /** Its call has succeeded, but a later call has probably undone that, as a DELETE undoes a POST. */
   readonly isUndone?: boolean;
-  /** Another call to the row's record has not ended. `newer`: it was submitted after `call`. */
-  readonly openCall?: 'older' | 'newer' | undefined;
+  /** A call that writes the row's members was submitted after `call`, and has not ended. */
+  readonly hasNewerCall?: boolean;
+  /** An open call writes the row's members, and lacks its ordering key. `own`: only `call` is such a call. */
+  readonly unorderedCall?: 'own' | 'other' | undefined;
 }
 
 export interface RowOptions {
@@ -59,8 +65,6 @@ export interface RowOptions {
   readonly columns?: 'same' | 'new' | undefined;
   /** Set by `sluice submit`, which takes no verdict, and compares only PUTs, PATCHes and DELETEs. */
   readonly isSubmit?: boolean | undefined;
-  /** A new call can join the queue behind an open one: the queue is FIFO, or the calls overwrite nothing. */
-  readonly appends?: boolean | undefined;
 }
 
 /** The heading under which the run's summary counts the row. */
@@ -85,7 +89,7 @@ export function decideRow(row: RowFacts, options: RowOptions): Decision {
   const { call } = row;
   const isDeclaredNew = call?.match === 'reshaped' && options.columns === 'new' && !call.hasKeyCell;
   if (call === undefined || isDeclaredNew) return { kind: 'new', action: 'send' };
-  const kind = row.openCall !== 'newer' && isUnchanged(call, options) ? 'unchanged' : 'changed';
+  const kind = !row.hasNewerCall && isUnchanged(call, options) ? 'unchanged' : 'changed';
   if (options.again) return { kind, ...decideAgain(call, kind) };
   return { kind, ...(kind === 'unchanged' ? decideUnchanged(row, call, options) : decideChanged(row, call, options)) };
 }
@@ -94,6 +98,8 @@ function isUnchanged(call: KnownCall, { columns, isSubmit }: RowOptions): boolea
   // An overwritten row must be written anew, unless its call is still on its way.
   const isOnItsWay = call.state === 'running' || (isSubmit && call.state === 'waiting');
   if (call.isOverwritten && !isOnItsWay) return false;
+  // No retry can send an overtaken row, so it needs a new call. A call that may have taken effect needs a verdict first.
+  if (call.isOvertaken && !mayHaveActed(call) && !call.isDismissed && !call.retryPolls) return false;
   // If the call had no effect, a reshaped row counts as changed, so that its present columns are sent.
   if (call.match === 'reshaped') return columns === 'same' && mayHaveActed(call);
   return call.match === 'same';
@@ -106,7 +112,7 @@ function decideAgain(call: KnownCall, kind: Kind): Action {
   return call.state === 'running' ? { action: 'answer', call } : { action: 'send' };
 }
 
-const canReuseJob = (call: KnownCall): boolean => call.match === 'same' && !call.isOutdated;
+const canReuseJob = (call: KnownCall): boolean => call.match === 'same' && !call.isOutdated && !call.isOvertaken;
 
 function decideUnchanged(row: RowFacts, call: KnownCall, options: RowOptions): Action {
   if (row.isUndone && options.undone === 'send') return { action: 'send' };
@@ -127,24 +133,16 @@ function needsSending({ method }: RowFacts, call: KnownCall, { retry = false, he
 }
 
 /** The row needs a new job. Whether it gets one depends on what the earlier call has done at the API. */
-function decideChanged({ method }: RowFacts, call: KnownCall, { isSubmit, appends, held }: RowOptions): Action {
+function decideChanged({ method }: RowFacts, call: KnownCall, { isSubmit, held }: RowOptions): Action {
   const { state, match } = call;
-  if (isSubmit) return appends ? { action: 'send' } : decideSubmitted(call);
-
+  // The new call can wait behind the earlier one. `submit` replaces nothing, and no command can replace a running call.
+  if (isSubmit || (call.isOrdered && state === 'running')) return { action: 'send' };
   if (state === 'succeeded') return sendUnlessPost(method, call);
   if (state === 'running') return { action: 'report', why: match === 'rekeyed' ? 'rekeyed' : 'running' };
   if (!needsVerdict(method, call) || held === 'retry') return { action: 'replace' };
   // A failed job has ended, so the run records the verdict only for a held or waiting one.
   if (held === 'done') return { ...sendUnlessPost(method, call), recordsDone: state !== 'failed' };
   return { action: 'report', why: match === 'rekeyed' ? 'rekeyed' : 'held' };
-}
-
-/** A changed update takes the place of its earlier call, so that no retry can bring the older value back. */
-function decideSubmitted(call: KnownCall): Action {
-  if (call.state === 'succeeded' || call.hasOtherUrl) return { action: 'send' };
-  if (call.state === 'failed' || call.isDismissed) return { action: call.writesMore ? 'send' : 'replace' };
-  const isWaiting = (call.state === 'waiting' && !call.waitsAtConflict) || call.isHeldForEarlier;
-  return isWaiting ? { action: 'replace' } : { action: 'report', why: 'behind' };
 }
 
 /** The earlier call has taken effect. An update can follow it, but a POST would create a second record. */

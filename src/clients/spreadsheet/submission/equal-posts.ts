@@ -22,6 +22,9 @@ const quietMs = 8 * 86_400_000;
 /** Longer than a day's work on a file, and shorter than the gap between two nightly jobs. */
 const finishedMs = 12 * 3_600_000;
 
+/** A run can wait for its quota for days. If the file comes again so soon after its last call, the user wants its output. */
+const justEndedMs = 3_600_000;
+
 /** The calls of one batch that no row finds by its key. */
 interface OtherCalls {
   /** How many of them may have taken effect. */
@@ -35,6 +38,7 @@ export class EqualPosts {
   /** One call of each batch that a row finds by its key. */
   readonly #own = new Map<number, ListedCall>();
   #submittedMs = 0;
+  #calledMs = 0;
 
   constructor(rows: RowIndex) {
     this.#rows = rows;
@@ -44,6 +48,7 @@ export class EqualPosts {
   addOwn(listed: ListedCall, call: StoredCall): void {
     this.#own.set(call.batch, listed);
     this.#submittedMs = Math.max(this.#submittedMs, submittedMs(listed));
+    this.#calledMs = Math.max(this.#calledMs, Date.parse(listed.called_at ?? listed.started_at));
   }
 
   /** Notes any other call of a table with this method and path. */
@@ -71,8 +76,9 @@ export class EqualPosts {
     // `state` column already says which rows were sent.
     if ((kind !== 'table' && kind !== 'rows') || comparedAs !== 'POST' || hasKeyColumn || result) return [];
     const { lacked, lastMs } = this.#withOtherColumns(callOf);
-    const isQuiet = systemClock.wallMs() - lastMs >= quietMs;
-    const finished = this.#finishedBy(callOf, isSkipped);
+    const isOver = systemClock.wallMs() - this.#calledMs >= justEndedMs;
+    const isQuiet = isOver && systemClock.wallMs() - lastMs >= quietMs;
+    const finished = isOver ? this.#finishedBy(callOf, isSkipped) : undefined;
     const rows = new ObjectionRows();
     for (let index = 0; index < count; index++) {
       const call = callOf(first[index]!);
@@ -84,7 +90,7 @@ export class EqualPosts {
     if (finished) sign = `that run, on ${finished.started_at.slice(0, 10)}, sent all rows of this file`;
     return rows.objections({
       cause: `not sent, because an earlier run made the same POST. But ${sign}, so it may be a new one, such as next month's equal payment`,
-      remedy: sentence`If it is the same, ${option('--merge-equal')} sends nothing for such rows. If all rows are new, ${again}. To tell such rows apart, give each an id that no other file uses, and name that column with ${option('--key-column')}`,
+      remedy: sentence`If it is the same, ${option('--merge-equal')} sends nothing for such rows, and gives them their earlier answers. If all rows are new, ${again}. To tell such rows apart, give each an id that no other file uses, and name that column with ${option('--key-column')}`,
       skipsRows: true,
       ...(finished && {
         renewal: {

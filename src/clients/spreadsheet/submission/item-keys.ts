@@ -78,6 +78,11 @@ export function hashOfRowKey(keyCell: number, request: number): number {
   return keyCell + request;
 }
 
+/** A hash of the ordering key of a record (record-order.ts). 0: there is no such key. */
+export function orderOf(orderingKey: string | undefined): number {
+  return orderingKey?.startsWith('record-') ? hashOfDigest(orderingKey.slice('record-'.length)) : 0;
+}
+
 export function keyCellHash(cell: string): number {
   return hashOf(cell.trim());
 }

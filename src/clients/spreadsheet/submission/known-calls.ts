@@ -9,7 +9,7 @@ import { pathPattern } from '../calls/path-pattern.ts';
 import { hadNoEffect, type StoredCall } from './call-list.ts';
 import { type KeyedItem, keyIn } from './item-keys.ts';
 import { type Clues, emptyClues, type ListOptions, listByPath } from './listed-calls.ts';
-import { hadOtherHeaders, withOtherHeaders } from './read-calls.ts';
+import { withOtherHeaders } from './read-calls.ts';
 import { callOfReceipt, findNewest, inLookups } from './receipts.ts';
 import { RowCalls } from './row-calls.ts';
 import { indexRows, type RowIndex } from './row-index.ts';
@@ -47,7 +47,7 @@ export async function gatherCalls(
   const { client, calls: file } = planned;
   const pattern = pathPattern((hasRows(file) && options.path) || '/');
   const { rows, writes } = await indexRows(file, own, pattern, options.updates);
-  const found = new RowCalls(rows, file, options.namesAll, options.historyOf);
+  const found = new RowCalls(rows, file, writes === undefined, options.namesAll, options.historyOf);
   const clues = emptyClues(rows, file, writes, options.columns);
   if (client !== undefined && rows.count > 0) {
     const submission = { ...planned, client };
@@ -55,7 +55,6 @@ export async function gatherCalls(
     if (hasRows(file)) {
       await listByPath(submission, pattern, options, found, clues);
       if (found.involveHeaders) await compareHeaders(submission, own, found);
-      if (found.involveHeaders && options.isSubmit) await keepCallsOfOtherHeaders(submission, own, found);
     } else await askByKey(submission, own, found);
     await matchChangedTable(submission, own, found, clues);
   }
@@ -65,21 +64,6 @@ export async function gatherCalls(
 
 async function compareHeaders(submission: Submission, own: OwnKeys, found: RowCalls): Promise<void> {
   for await (const group of inLookups(own.items())) await markOtherHeaders(submission, distinct(group, found), found);
-}
-
-/**
- * A header such as `X-Shop` can select another record at the same URL, so a row replaces no call with other headers.
- * One call stands for its batch.
- */
-async function keepCallsOfOtherHeaders(submission: Submission, own: OwnKeys, found: RowCalls): Promise<void> {
-  const differs = new Map<string, boolean>();
-  for await (const { index, fields } of own.items()) {
-    const call = found.get(index);
-    if (call?.match !== 'edited' || call.state === 'succeeded') continue;
-    const pair = JSON.stringify([call.batch, fields.headers]);
-    if (!differs.has(pair)) differs.set(pair, await hadOtherHeaders(submission, call.name!.jobId, fields.headers));
-    if (differs.get(pair)) found.set(index, { ...call, writesMore: true });
-  }
 }
 
 /** Asks for the *receipt* of each key, which is the service's record of the call with that key. */

@@ -5,11 +5,14 @@
 import type { ListedCall } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import type { PathPattern } from '../calls/path-pattern.ts';
+import { cover, membersIn } from './body-members.ts';
 import { hadNoEffect, type StoredCall, storedCall } from './call-list.ts';
 import { mayHaveActed } from './decide-row.ts';
 import { EqualPosts } from './equal-posts.ts';
-import { type RowKey, rowKeyOf } from './item-keys.ts';
+import { HashIndex, hashOf } from './hash-index.ts';
+import { orderOf, type RowKey, rowKeyOf } from './item-keys.ts';
 import type { LaterWrites } from './later-writes.ts';
+import type { Write } from './overwrites.ts';
 import { readCalls } from './read-calls.ts';
 import { RespelledKeys } from './respelled-keys.ts';
 import type { RowCalls } from './row-calls.ts';
@@ -23,6 +26,8 @@ export interface ListOptions {
   readonly name?: string | undefined;
   /** Set by `sluice submit`. Its upload renews an expiring key, and a repeated upload must have the same lines. */
   readonly isSubmit?: boolean | undefined;
+  /** The run has no service, so the waiting call of another file leaves only if that file runs again. */
+  readonly isLocal?: boolean | undefined;
   /** The idempotency key of the whole submission. */
   readonly key?: string | undefined;
 }
@@ -41,8 +46,10 @@ export function emptyClues(rows: RowIndex, file: Calls, writes: LaterWrites | un
     /** The rows whose POST may have taken effect with another `--empty`, `--nulls` or `--merged-cells`. */
     readOtherwise: new Set<number>(),
     batchIds: new Map<number, string>(),
-    /** Only with a `key`. By job id: the key of the job that it has replaced. */
-    replacedKeys: new Map<string, string>(),
+    /** By `orderOf` its ordering key: the held or failing call that keeps the later calls of its record waiting. */
+    stuckCalls: new Map<number, { job_id: string; idempotency_key: string; isHeld: boolean }>(),
+    /** Only with a `key`: the hashes of the ids of the jobs without an ordering key. */
+    unorderedJobs: new HashIndex(),
   };
 }
 
@@ -57,11 +64,9 @@ export async function listByPath(
   const changesRecords = method !== 'GET' && method !== 'POST';
   const finder = new RowFinder(kept.rows, pattern);
   await finder.addOtherKeys(submission.calls);
-  // If the input is the output of an earlier run, its rows were sent under another file name.
-  const name = method === 'POST' && submission.calls.shownState === undefined ? options.name : undefined;
-  // Without a placeholder, the bodies or the key cells can tell the records apart.
-  const namesRecord = (row: number) =>
-    clues.writes !== undefined || !(kept.rows.sharesUrl[row] || kept.rows.hasKeyColumn);
+  // If the input is the output of an earlier run, its POSTs were sent under another file name.
+  const isNamed = method === 'POST' ? submission.calls.shownState === undefined : changesRecords && !options.isSubmit;
+  const name = isNamed ? options.name : undefined;
   await readCalls(submission, {
     // Calls with other methods are listed only if they can have changed a row's record.
     filter: {
@@ -76,36 +81,61 @@ export async function listByPath(
       const [call, found] = [storedCall(listed, key?.repeat, options.isSubmit), finder.find(listed, key)];
       if (key !== undefined && listed.batch_id !== null) clues.batchIds.set(call.batch, listed.batch_id);
       if (found.historyRow !== undefined) kept.history.get(found.historyRow)?.push(call);
-      // Any write can overwrite a row's record, even if the call belongs to no row.
-      const { path, called_at } = listed;
-      if (path !== null && listed.method !== 'GET' && called_at !== null && mayHaveActed(call)) {
-        clues.writes?.addWrite(path, Date.parse(called_at), call.batch, (row) => kept.rows.isAffectedBy(row, listed));
-        if (found.urlRow !== undefined) kept.overwrites.addWrite(listed, key, call.batch, found.urlRow);
-      }
-      if (found.urlRow !== undefined && isOpen(listed, call, options) && namesRecord(found.urlRow)) {
-        kept.overwrites.addOpen(listed, key, call.startedMs, found.urlRow);
-      }
-      if (listed.replaced_by && options.key) clues.replacedKeys.set(listed.replaced_by, listed.idempotency_key);
+      if (options.key && !call.hasOrderingKey) clues.unorderedJobs.set(hashOf(listed.job_id));
+      const write = writeOf(listed, key, call, options);
+      if (listed.method !== 'GET') noteWrite(write, found, kept, clues);
       if (found.is === 'irrelevant') return;
-      if (found.is === 'edited') Object.assign(call, kept.rows.differences(found.row, listed, found.urlRow));
-      offerToRow(listed, key!, call, found, kept);
+      if (changesRecords && 'row' in found && call.state !== 'succeeded') {
+        Object.assign(call, differences(write, found, kept.rows, submission.calls));
+      }
+      offerToRow(write, found, kept);
       noteClues(listed, key!, call, found, kept.rows, clues);
     },
   });
 }
 
-/** Whether the call may still write. A held call does not stop `run`, whose verdicts reach only a row's newest call. */
-function isOpen(
-  { method }: ListedCall,
-  { state, isDismissed }: StoredCall,
-  { isSubmit = false }: ListOptions,
-): boolean {
-  if (method === 'GET') return false;
-  return state === 'waiting' || state === 'running' || (state === 'held' && !isDismissed && isSubmit);
+function writeOf(listed: ListedCall, key: RowKey | undefined, call: StoredCall, options: ListOptions): Write {
+  const { state, isDismissed } = call;
+  // A held call does not stop `run`, whose verdicts reach only a row's newest call.
+  const isOpen = state === 'waiting' || state === 'running' || (state === 'held' && !isDismissed && !!options.isSubmit);
+  // A PUT may replace its whole record, if it has succeeded or the service is about to send it.
+  const writesAll = listed.method === 'PUT' && (state === 'succeeded' || (state !== 'failed' && !options.isLocal));
+  const members = () => (writesAll ? [''] : membersIn(listed));
+  return { listed, key, call, order: orderOf(listed.ordering_key), isOpen, members };
+}
+
+/** Any write can overwrite a row's record or keep the row waiting, even if the call belongs to no row. */
+function noteWrite(write: Write, { urlRow }: Found, { rows, overwrites }: RowCalls, clues: Clues): void {
+  const { listed, call, order } = write;
+  const { path, called_at, job_id, idempotency_key } = listed;
+  if (path !== null && called_at !== null && mayHaveActed(call)) {
+    // The calls of one ordering key land in the order of their submission, however late they are made.
+    const writtenMs = rows.isOrderedWith(urlRow ?? -1, order) ? call.startedMs : Date.parse(called_at);
+    clues.writes?.addWrite(path, writtenMs, call.batch, (row) => rows.isAffectedBy(row, write.members()));
+    if (urlRow !== undefined) overwrites.addWrite(write, writtenMs, urlRow);
+  }
+  if (urlRow !== undefined) overwrites.addCall(write, urlRow);
+  const isHeld = call.state === 'held' && !call.isDismissed;
+  const isFailing = call.state === 'waiting' ? call.attempts > 0 : listed.state === 'running' && call.attempts > 1;
+  if (order !== 0 && write.key && (isHeld || isFailing))
+    clues.stuckCalls.set(order, { job_id, idempotency_key, isHeld });
+}
+
+/** What decides whether a new call of the row may replace or follow this update, which has not succeeded. */
+function differences({ listed, order }: Write, found: Found & { row: number }, rows: RowIndex, file: Calls) {
+  const isEdited = found.is === 'edited';
+  // An output has another name than its table, but shows which of its rows are unfinished.
+  const isShown = ![undefined, 'succeeded'].includes(file.shownState?.(found.row));
+  return {
+    isOrdered: rows.isOrderedWith(found.row, order),
+    writesMore: isEdited && !cover(rows.membersOf(found.row), membersIn(listed)),
+    isOfOtherTable: isEdited && !listed.in_named_batch && !isShown,
+  };
 }
 
 /** `kept.offer` keeps the call if the row has no better one. `match` says how the row differs from the call. */
-function offerToRow(listed: ListedCall, key: RowKey, call: StoredCall, found: Found, kept: RowCalls): void {
+function offerToRow(write: Write, found: Found, kept: RowCalls): void {
+  const [{ listed, call }, key] = [write, write.key!];
   const { rows } = kept;
   kept.hasCalls ||= found.is === 'equal' || !call.isDeleted;
   if (found.reshapedRow !== undefined) {
@@ -125,7 +155,7 @@ function offerToRow(listed: ListedCall, key: RowKey, call: StoredCall, found: Fo
     case 'edited':
       // After a change of `--key-column`, the same request has another key.
       if (rows.requests[found.row] === key.request) kept.offer(found.row, { ...call, match: 'same' });
-      else if (rows.isAffectedBy(found.row, listed)) kept.offer(found.row, { ...call, match: 'edited' });
+      else if (rows.isAffectedBy(found.row, write.members())) kept.offer(found.row, { ...call, match: 'edited' });
       break;
     case 'deleted_job':
       if (rows.comparedAs === 'POST' && mayHaveActed(call)) kept.deletedPosts.set(found.row, call);

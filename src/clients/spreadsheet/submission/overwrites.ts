@@ -4,59 +4,87 @@
  * *open* calls, which have not ended, and so can still overwrite a row.
  */
 import type { ListedCall } from '../../library/index.ts';
-import { membersIn, overlap } from './body-members.ts';
+import { overlap } from './body-members.ts';
 import type { StoredCall } from './call-list.ts';
 import type { RowFacts } from './decide-row.ts';
 import { hashOf } from './hash-index.ts';
 import type { RowKey } from './item-keys.ts';
 import type { RowIndex } from './row-index.ts';
 
+/** A listed call that may write to a record. */
+export interface Write {
+  readonly listed: ListedCall;
+  readonly key: RowKey | undefined;
+  readonly call: StoredCall;
+  /** The `orderOf` its ordering key. */
+  readonly order: number;
+  readonly isOpen: boolean;
+  members(): readonly string[];
+}
+
 const severalJobs = -1;
 
 export class Overwrites {
-  hasOpenCalls = false;
+  hasUnorderedCalls = false;
   readonly #rows: RowIndex;
   /** By group of rows with one URL and the same body members: when another request last wrote there, and its batch. */
   readonly #writtenMs: Float64Array;
   readonly #writtenBy: Uint32Array;
-  /** By group: the hash of the id of its open job, 0 or `severalJobs`, and when the newest was submitted. */
-  readonly #openJob: Float64Array;
+  /** By group: the hash of the id of its open job that lacks the rows' ordering key, 0 or `severalJobs`. */
+  readonly #unorderedJob: Float64Array;
+  /** By group: when its newest open job was submitted. */
   readonly #openMs: Float64Array;
+  readonly #hasFixedUrl: boolean;
+  /** The batches that have called a fixed URL. If one has done so twice, that URL names no single record. */
+  readonly #batches = new Set<number>();
+  #isBulk: boolean;
 
-  constructor(rows: RowIndex) {
+  constructor(rows: RowIndex, hasFixedUrl: boolean) {
     const groups = rows.byUrl.size === 0 ? 0 : rows.count;
     this.#rows = rows;
     this.#writtenMs = new Float64Array(groups);
     this.#writtenBy = new Uint32Array(groups);
-    this.#openJob = new Float64Array(groups);
+    this.#hasFixedUrl = hasFixedUrl;
+    this.#isBulk = hasFixedUrl && (rows.hasKeyColumn || rows.sharesUrl[0] === 1);
+    this.#unorderedJob = new Float64Array(groups);
     this.#openMs = new Float64Array(groups);
   }
 
   /** @param urlRow the first row with the URL of the call */
-  addWrite(listed: ListedCall, key: RowKey | undefined, batch: number, urlRow: number): void {
-    const calledMs = Date.parse(listed.called_at!);
-    for (const group of this.#groupsWrittenBy(listed, key, urlRow)) {
-      if (calledMs <= this.#writtenMs[group]!) continue;
-      this.#writtenMs[group] = calledMs;
-      this.#writtenBy[group] = batch;
+  addWrite(write: Write, writtenMs: number, urlRow: number): void {
+    for (const group of this.#groupsWrittenBy(write, urlRow)) {
+      if (writtenMs <= this.#writtenMs[group]!) continue;
+      this.#writtenMs[group] = writtenMs;
+      this.#writtenBy[group] = write.call.batch;
     }
   }
 
-  /** Notes a call that has not ended, and so may still write. */
-  addOpen(listed: ListedCall, key: RowKey | undefined, startedMs: number, urlRow: number): void {
-    for (const group of this.#groupsWrittenBy(listed, key, urlRow)) {
-      this.hasOpenCalls = true;
-      this.#openJob[group] = this.#openJob[group] === 0 ? hashOf(listed.job_id) : severalJobs;
-      this.#openMs[group] = Math.max(this.#openMs[group]!, startedMs);
+  /** Notes any call to the URL of a row. If it is open, it may still write. */
+  addCall(write: Write, urlRow: number): void {
+    const { listed, call, order, isOpen } = write;
+    if (this.#hasFixedUrl && !this.#isBulk) {
+      this.#isBulk = this.#batches.has(call.batch);
+      this.#batches.add(call.batch);
+    }
+    if (!isOpen) return;
+    for (const group of this.#groupsWrittenBy(write, urlRow)) {
+      const isOrdered = this.#rows.isOrderedWith(group, order);
+      if (isOrdered || !this.#isBulk) this.#openMs[group] = Math.max(this.#openMs[group]!, call.startedMs);
+      if (isOrdered) continue;
+      this.hasUnorderedCalls = true;
+      this.#unorderedJob[group] = this.#unorderedJob[group] === 0 ? hashOf(listed.job_id) : severalJobs;
     }
   }
 
-  /** @param call the row's own call, which does not count */
-  openCallOf(index: number, call: StoredCall | undefined): RowFacts['openCall'] {
+  /** @param call the row's own call */
+  openCallsOf(index: number, call: StoredCall | undefined): Pick<RowFacts, 'hasNewerCall' | 'unorderedCall'> {
     const group = this.#rows.group[index] ?? 0;
-    const job = this.#openJob[group];
-    if (!job || (call?.name && job === hashOf(call.name.jobId))) return undefined;
-    return this.#openMs[group]! > (call?.startedMs ?? 0) ? 'newer' : 'older';
+    const isOwnOpen = call !== undefined && call.state !== 'succeeded' && call.state !== 'failed';
+    // At a bulk endpoint, only the key cell shows that a call is for the row's record.
+    if (this.#isBulk) return isOwnOpen && !call.isOrdered && !call.isDismissed ? { unorderedCall: 'own' } : {};
+    const job = this.#unorderedJob[group];
+    const whose = job && (isOwnOpen && job === hashOf(call.name!.jobId) ? 'own' : 'other');
+    return { hasNewerCall: (this.#openMs[group] ?? 0) > (call?.startedMs ?? 0), unorderedCall: whose || undefined };
   }
 
   isOverwritten(index: number, { match, batch, startedMs }: StoredCall): boolean {
@@ -67,12 +95,12 @@ export class Overwrites {
     return (this.#writtenMs[group] ?? 0) > startedMs && !isSibling;
   }
 
-  #groupsWrittenBy(listed: ListedCall, key: RowKey | undefined, urlRow: number): number[] {
+  #groupsWrittenBy({ listed, key, members }: Write, urlRow: number): number[] {
     const rows = this.#rows;
     if (rows.method === 'GET' || (key !== undefined && rows.hasRequest(key.request))) return [];
     // If many rows have one URL, their key cells tell the records apart.
     if (rows.sharesUrl[urlRow] && rows.hasKeyColumn && key?.keyCell && listed.method === rows.method) return [];
-    const members = membersIn(listed);
-    return [...rows.groupsFrom(urlRow)].filter((group) => overlap(members, rows.membersOf(group)));
+    const written = members();
+    return [...rows.groupsFrom(urlRow)].filter((group) => overlap(written, rows.membersOf(group)));
   }
 }

@@ -6,7 +6,14 @@
  * - `objectionsToPlan` asks the user before the command goes on. For example, a row shows `succeeded` and would be
  *   skipped, but it is the only row without a known call, so it may be a new row that began as a copy of another.
  */
-import { addOption, option, type Sentence, sentence, terminalOption } from '../../../system/text-file/sentence.ts';
+import {
+  addOption,
+  option,
+  type Sentence,
+  sentence,
+  terminalOption,
+  wording,
+} from '../../../system/text-file/sentence.ts';
 import { lostFilterObjections } from '../objections/lost-filters.ts';
 import { type Objection, ObjectionRows, objectionSentence } from '../objections/objection.ts';
 import { changedCells } from './changed-cells.ts';
@@ -57,6 +64,7 @@ export async function objectionsToPlan(comparison: Comparison, { summary, sent, 
     ...calls.objections.flatMap((objection) => objection.among?.((index) => sent[index] === 1) ?? objection),
     ...listObjections,
     ...undoneObjections(calls, method, (index) => undone.has(first[index]!) && isAnswered(index)),
+    ...otherTablesCalls(comparison),
     ...lostFilterObjections(summary.notSent.unfiltered),
     ...(options.sameUrl ? [] : oldAnswers.objections()),
     ...(options.mergeEqual ? [] : known.equalPosts.objections(calls, callOf, isSkipped, addOption('--again'))),
@@ -64,6 +72,20 @@ export async function objectionsToPlan(comparison: Comparison, { summary, sent, 
     ...(summary.kinds.new.count > 0 && !options.again ? await unknownAtOut(comparison) : []),
     ...shownWithoutCall(comparison, hasKnownRows),
   ];
+}
+
+/** Two tables may set a price twice, or add a note each. Only the user knows, so a run asks before it cancels the first. */
+function otherTablesCalls({ submission: { calls }, known, rowAt }: Comparison): Objection[] {
+  const rows = new ObjectionRows();
+  for (const [index, first] of known.rows.first.entries()) {
+    if (!known.callOf(first)?.isOfOtherTable) continue;
+    if (rowAt(index).decision.action === 'replace') rows.add(calls.numberOf(index));
+  }
+  return rows.objections({
+    cause: 'this would cancel an unfinished call that a table with another name has made to the same record',
+    remedy: sentence`To send both calls, say so with ${option('--same-url')} send. To replace the earlier call, ${wording('add --yes', 'send these rows as they are')}`,
+    option: { name: 'sameUrl', values: ['send'] },
+  });
 }
 
 function otherNotes({ unfinishedAgain }: PlanOptions, conflicts: number): Sentence[] {

@@ -13,7 +13,9 @@ import { FileError } from '../../../system/text-file/file-error.ts';
 import { addOption, option, type Sentence, sentence } from '../../../system/text-file/sentence.ts';
 import type { Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
+import { withoutOrder } from '../calls/record-order.ts';
 import type { Objection } from '../objections/objection.ts';
+import { behindNotes } from './behind-calls.ts';
 import type { StoredCall } from './call-list.ts';
 import { noSteps, type Steps } from './carry-out.ts';
 import { type Comparison, compareRows, type PlannedRow, type PlanOptions } from './compare-rows.ts';
@@ -49,7 +51,9 @@ export interface FilePlan extends Plan {
   readonly repeats: Uint32Array;
   /** Whether the same command would have other lines later, because a row replaces a call or is kept back. */
   readonly dependsOnStates: boolean;
-  readonly replacedKeys: Comparison['known']['replacedKeys'];
+  readonly unorderedJobs: Comparison['known']['unorderedJobs'];
+  /** The part of `notes` about rows that wait behind a held or failing call. */
+  readonly behindNotes: readonly Sentence[];
   /** Whether this run makes the call of the row. */
   sends(index: number): boolean;
   /** The line of one row. */
@@ -77,6 +81,7 @@ export async function planSubmission(
   // gets an idempotency key from the file's hash, so that running the same file again continues the same batch.
   const isPlain = counts.hasPlainKeys && own.changed !== 'some' && !options.again && !options.unfinishedAgain;
   const sha256 = own.changed === 'former' ? calls.formerSha256! : calls.sha256;
+  const behind = behindNotes(comparison);
   async function* lines(isWanted = (_index: number) => true) {
     for await (const item of own.items()) if (isWanted(item.index)) yield lineOf(item, comparison.rowAt(item.index));
   }
@@ -85,12 +90,13 @@ export async function planSubmission(
     lines: isPlain && own.changed === 'none' ? calls.lines : () => lines(),
     idempotencyKey: isPlain ? (options.key ?? submissionKey({ sha256 }, defaults)) : undefined,
     summary,
-    notes: await notesOfPlan(comparison, counts),
+    notes: [...(await notesOfPlan(comparison, counts)), ...behind],
     objections: await objectionsToPlan(comparison, counts),
     leavesAgain: options.unfinishedAgain !== undefined && summary.notSent.later !== undefined,
     steps: counts.steps,
     dependsOnStates: counts.dependsOnStates,
-    replacedKeys: comparison.known.replacedKeys,
+    unorderedJobs: comparison.known.unorderedJobs,
+    behindNotes: behind,
     sends: (index) => sent[index] === 1,
     lineOf: (item) => lineOf(item, comparison.rowAt(item.index)),
     sending() {
@@ -122,8 +128,9 @@ function countRows({ submission, options, known, listedToRetry, rowAt }: Compari
     sent[index] = Number(isSent(decision) && !isOnlyPolled(decision));
     // The decision has a `call` if the row reuses its earlier job: for its answer, or to continue or retry it.
     const keepsJob = 'call' in decision;
+    const hasOrder = call?.hasOrderingKey === true || !known.rows.orders[index];
     // A row's key is *plain* if the row can be submitted just as the file has it.
-    hasPlainKeys &&= repeat === 0 && (keepsJob ? isNamedByKey(call!) : decision.action === 'send');
+    hasPlainKeys &&= repeat === 0 && (keepsJob ? isNamedByKey(call!) && hasOrder : decision.action === 'send');
     dependsOnStates ||= !keepsJob && decision.action !== 'send';
     if (!keepsJob) continue;
     hasKnownRows = true;
@@ -160,7 +167,10 @@ function addSteps(steps: Steps, index: number, call: StoredCall, { action, recor
  * idempotency key, or names an earlier job: with `replaces` if it corrects that job, or with `duplicate_of` if it
  * reuses it.
  */
-function lineOf({ text, key, hasOtherKey, replaces: given }: OwnItem, { call, decision, repeat }: PlannedRow): string {
+function lineOf(item: OwnItem, { call, decision, repeat }: PlannedRow): string {
+  const { key, hasOtherKey, replaces: given } = item;
+  // A known job gets no ordering key afterwards, and the service would warn that it has ignored one.
+  const text = 'call' in decision && !call!.hasOrderingKey ? withoutOrder(item.text) : item.text;
   if (key === null) return text;
   // The key of the row's earlier job, if an item can still replace that job.
   const replaceable = call?.isKeyForgotten || call?.isDeleted || call?.isTaken ? undefined : call?.name?.key;

@@ -15,7 +15,7 @@ export interface CallReader {
     readonly method?: 'GET' | 'POST' | 'DELETE';
     readonly batch_name?: string;
   };
-  /** The service lists a PUT without its body. true: fetch the body, with one more request, before `take`. */
+  /** The service lists a successful PUT without its body. true: fetch the body, with one more request, before `take`. */
   needsBody(put: ListedCall): boolean;
   take(call: ListedCall): void;
   /**
@@ -31,9 +31,8 @@ export async function readCalls(submission: Submission, reader: CallReader): Pro
   const { client, defaults, signal } = submission;
   const filter = { ...reader.filter, ...accountFilter(defaults) };
   for await (const call of client.listCalls(filter, { signal })) {
-    // The service lists a PUT without its body.
-    if (call.method === 'PUT' && reader.needsBody(call)) call.body_json = await bodyOf(submission, call);
-    reader.take(call);
+    const isBodyNeeded = call.method === 'PUT' && call.body_json === null && reader.needsBody(call);
+    reader.take(isBodyNeeded ? { ...call, body_json: await bodyOf(submission, call) } : call);
   }
   const sinceMs = reader.othersSinceMs();
   if (sinceMs === undefined) return;
@@ -84,13 +83,4 @@ export async function withOtherHeaders<Row extends { readonly text: string; read
     from += items.length;
   }
   return found;
-}
-
-/** Whether the job had other headers than these. It asks with the job's own request, so that nothing else can differ. */
-export async function hadOtherHeaders(submission: Submission, jobId: string, headers: unknown): Promise<boolean> {
-  const { client, signal } = submission;
-  const job = await client.getJob(jobId, { signal }).catch(unlessGone);
-  if (job === undefined) return false;
-  const text = JSON.stringify({ method: job.method, path: job.path, body: job.body ?? undefined, headers });
-  return (await withOtherHeaders(submission, [{ text, key: job.idempotency_key }])).length > 0;
 }

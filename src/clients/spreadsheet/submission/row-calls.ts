@@ -19,12 +19,12 @@ export class RowCalls extends CallList {
   readonly deletedPosts = new CallList();
   readonly #namesAll: boolean;
 
-  constructor(rows: RowIndex, file: Calls, namesAll = false, historyOf?: ReadonlySet<number>) {
+  constructor(rows: RowIndex, file: Calls, hasFixedUrl: boolean, namesAll = false, historyOf?: ReadonlySet<number>) {
     super(rows.count);
     this.rows = rows;
     this.#namesAll = namesAll;
     this.lastRepeat = new Int32Array(rows.count).fill(-1);
-    this.overwrites = new Overwrites(rows);
+    this.overwrites = new Overwrites(rows, hasFixedUrl);
     for (let index = 0; historyOf?.size && index < rows.count; index++) {
       if (historyOf.has(file.numberOf(index))) this.history.set(rows.first[index]!, []);
     }
@@ -48,7 +48,7 @@ export class RowCalls extends CallList {
   offer(index: number, call: StoredCall): void {
     if (call.match === 'same') this.firstEqualMs = Math.min(this.firstEqualMs ?? Infinity, call.startedMs);
     const other = this.get(index);
-    if (other !== undefined && !wins(call, other)) return;
+    if (other !== undefined && !wins(call, other, this.rows.comparedAs !== 'POST')) return;
     // A plain success needs no action, so it drops its key and job id (`name`) to save memory.
     const isPlain = call.hasOwnKey && call.state === 'succeeded' && !call.isKeyExpiring && !call.isKeyForgotten;
     this.involveHeaders ||= call.hasHeaders === true || this.rows.hasHeaders;
@@ -56,14 +56,19 @@ export class RowCalls extends CallList {
   }
 }
 
-function wins(call: StoredCall, other: StoredCall): boolean {
-  if (outranks(other, call)) return false;
-  if (outranks(call, other)) return true;
+function wins(call: StoredCall, other: StoredCall, isUpdate: boolean): boolean {
+  if (outranks(other, call, isUpdate)) return false;
+  if (outranks(call, other, isUpdate)) return true;
   if (call.hasOwnKey && other.hasOwnKey && call.repeat !== other.repeat) return call.repeat > other.repeat;
   return call.startedMs === other.startedMs ? !other.hasOwnKey : call.startedMs > other.startedMs;
 }
 
-/** A call with other columns may be from another file, so it must not hide that the row's own call may have acted. */
-function outranks(call: StoredCall, other: StoredCall): boolean {
-  return call.match === 'same' && mayHaveActed(call) && other.match === 'reshaped';
+/** Whether the row's own call counts, although `other` may be newer. */
+function outranks(call: StoredCall, other: StoredCall, isUpdate: boolean): boolean {
+  if (call.match !== 'same') return false;
+  // A call with other columns may be from another file, so it must not hide that the row's own call may have acted.
+  if (other.match === 'reshaped') return mayHaveActed(call);
+  // An update that still waits lands after each call that has ended.
+  const hasEnded = other.state === 'succeeded' || other.state === 'failed';
+  return isUpdate && call.state === 'waiting' && other.match === 'edited' && hasEnded;
 }

@@ -1,5 +1,5 @@
 /**
- * Keeps back a row that `decideRow` would send, for four dangers that the state of the row's call does not show. For
+ * Corrects a decision of `decideRow`, for five dangers that the state of the row's call does not show. For
  * example, a user runs yesterday's output file in another folder. No call is known there, so each POST looks new. But
  * the row's `state` cell says `succeeded`, so the row is not sent.
  */
@@ -16,10 +16,15 @@ export interface GuardedRow extends RowFacts {
   readonly isUnfiltered?: boolean;
 }
 
-export type GuardOptions = RowOptions & { readonly spelling?: 'new' | undefined };
+export interface GuardOptions extends RowOptions {
+  readonly spelling?: 'new' | undefined;
+  /** `--same-url send`: the calls add values, and overwrite none. */
+  readonly sameUrl?: 'send' | undefined;
+  readonly isFifo?: boolean | undefined;
+}
 
 export function decideWithGuards(row: GuardedRow, options: GuardOptions): Decision {
-  const guards = [guardStateCell, guardSpelling, guardUnfiltered, guardOrder];
+  const guards = [guardStateCell, guardSpelling, guardUnfiltered, guardEarlierWrite, guardOrder];
   return guards.reduce((decision, guard) => guard(decision, row, options), decideRow(row, options));
 }
 
@@ -46,13 +51,25 @@ function guardUnfiltered(decision: Decision, { isUnfiltered }: GuardedRow): Deci
   return isUnfiltered && startsCall(decision) ? { kind: decision.kind, action: 'report', why: 'unfiltered' } : decision;
 }
 
-/** An open call that the row does not replace could land after the row, and bring an older value back. */
-function guardOrder(decision: Decision, { call, openCall }: GuardedRow, { again, appends }: GuardOptions): Decision {
-  if (again || !startsCall(decision)) return decision;
-  const dropsMembers = decision.action === 'replace' && call!.writesMore && call!.state !== 'failed';
-  if (!dropsMembers && (appends || openCall === undefined)) return decision;
-  if (appends && call!.state === 'waiting') return { ...decision, action: 'send' };
-  return { ...decision, action: 'report', why: 'behind' };
+/** The row follows its earlier update, if a replacement would drop a write or land before a later call. */
+function guardEarlierWrite(decision: Decision, row: GuardedRow, { again, sameUrl }: GuardOptions): Decision {
+  if (decision.action !== 'replace' || row.method === 'POST' || row.method === 'GET') return decision;
+  const { state, match, writesMore, isOfOtherTable, isOrdered, isOvertaken } = row.call!;
+  // A replacement has the position of the job that it replaces.
+  const wouldPass = isOvertaken || (isOrdered && row.hasNewerCall);
+  // `--again` is the way to give up a call that would keep the row back.
+  const dropsMembers = writesMore && (isOrdered || !again);
+  // A batch succeeds if its failed jobs have successful replacements, so another table's failure must stay.
+  const isKept =
+    state === 'failed' ? isOfOtherTable : sameUrl && match === 'edited' && (state === 'waiting' || isOfOtherTable);
+  return wouldPass || dropsMembers || isKept ? { ...decision, action: 'send' } : decision;
+}
+
+/** An open call without the row's ordering key could land after the row, and bring an older value back. */
+function guardOrder(decision: Decision, { unorderedCall }: GuardedRow, options: GuardOptions): Decision {
+  if (!unorderedCall || options.again || options.sameUrl || options.isFifo || !startsCall(decision)) return decision;
+  const endsOwnCall = decision.action !== 'send' || decision.recordsDone;
+  return unorderedCall === 'own' && endsOwnCall ? decision : { ...decision, action: 'report', why: 'behind' };
 }
 
 function startsCall({ action }: Decision): boolean {

@@ -4,13 +4,12 @@
  * finds it by its cell in `--key-column`, or `byUrl` by `/customers/7`. A file can have a million rows, so the index
  * keeps only hashes in typed arrays, and no text of a row.
  */
-import type { ListedCall } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import type { PathPattern } from '../calls/path-pattern.ts';
-import { cover, membersByPath, membersIn, overlap } from './body-members.ts';
+import { membersByPath, overlap } from './body-members.ts';
 import { outlineOf } from './by-value.ts';
 import { HashIndex, hashOf } from './hash-index.ts';
-import { type KeyedItem, rowKeyOf } from './item-keys.ts';
+import { type KeyedItem, orderOf, rowKeyOf } from './item-keys.ts';
 import { LaterWrites } from './later-writes.ts';
 import { comparedMethod, hasRows, type OwnKeys } from './submission.ts';
 
@@ -38,6 +37,8 @@ export class RowIndex {
   readonly first: Uint32Array;
   /** By row: the hash of its request. */
   readonly requests: Float64Array;
+  /** By row: the `orderOf` its ordering key. */
+  readonly orders: Float64Array;
   readonly byKey = new HashIndex();
   readonly byKeyCell = new HashIndex();
   /** The first row with each URL. Empty for POSTs that create records, because their URL names no record. */
@@ -71,6 +72,7 @@ export class RowIndex {
     this.#updates = updates && areRows;
     this.first = new Uint32Array(total);
     this.requests = new Float64Array(size);
+    this.orders = new Float64Array(size);
     this.group = new Uint32Array(size);
     this.sharesUrl = new Uint8Array(size);
     this.#shapeOf = new Uint32Array(size);
@@ -95,6 +97,7 @@ export class RowIndex {
     this.hasHeaders = fields.headers !== undefined;
     this.hasKeyColumn = parts.keyCell !== 0;
     this.requests[index] = parts.request;
+    this.orders[index] = orderOf(fields.ordering_key as string | undefined);
     if (this.hasKeyColumn && first === undefined) {
       this.byKeyCell.set(parts.keyCell, index);
       this.#byRequest.set(parts.request, index);
@@ -113,17 +116,14 @@ export class RowIndex {
     return this.shapes[this.#shapeOf[index]!]!;
   }
 
-  /** A PATCH is affected only by a call that writes one of the same members. */
-  isAffectedBy(index: number, call: ListedCall): boolean {
-    return this.comparedAs !== 'PATCH' || overlap(membersIn(call), this.membersOf(index));
+  /** A PUT or PATCH is affected only by a call that writes one of the same members. */
+  isAffectedBy(index: number, written: readonly string[]): boolean {
+    return (this.comparedAs !== 'PATCH' && this.comparedAs !== 'PUT') || overlap(written, this.membersOf(index));
   }
 
-  /** What a new call of the row would not write again, if it replaced this call. @param urlRow the first row with the call's URL */
-  differences(index: number, call: ListedCall, urlRow: number | undefined) {
-    return {
-      writesMore: this.comparedAs === 'PATCH' && !cover(this.membersOf(index), membersIn(call)),
-      hasOtherUrl: urlRow === undefined || ![...this.groupsFrom(urlRow)].includes(this.group[index]!),
-    };
+  /** Whether the call has the row's ordering key, so that the service sends both in their order. */
+  isOrderedWith(index: number, order: number): boolean {
+    return order !== 0 && order === this.orders[index];
   }
 
   /** @param head the first row with the URL */

@@ -85,8 +85,9 @@ export class StrayPosts {
       if (this.#rows.outlines.get(outlineOf(path, membersByPath(body))) === undefined) return;
       if (has_headers) this.#withHeaders.set(hashOf(JSON.stringify([path, [...then]])));
     } else {
-      // Other columns count only in a batch with this file's name, and only if something is left to recognise the row.
-      if (body_json === null || !in_named_batch || (common.length === 0 && !this.#hasPlaceholder)) return;
+      // A POST's other columns count only in a batch with this file's name, and only if something is left to recognise the row.
+      const isOfFile = in_named_batch || this.#rows.comparedAs !== 'POST';
+      if (body_json === null || !isOfFile || (common.length === 0 && !this.#hasPlaceholder)) return;
     }
     this.#common.set(JSON.stringify(common), common);
     const hashes = this.#hashes(isOfRow ? keyCell : 0, path!, common, then, true).flat();

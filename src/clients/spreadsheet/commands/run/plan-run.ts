@@ -151,6 +151,7 @@ async function compare(
     ...options,
     path: target.path,
     name: batchName(file),
+    isLocal: isLocal(options),
     unfinishedAgain,
     onEarlierAnswer: secrets?.noteAnswer,
     shownAtOut: out && planning.calls.kind === 'table' ? () => succeededRows(out, input, client, signal) : undefined,

@@ -183,7 +183,7 @@ export class CheckedUpload {
     const advice = [checkLine(gap, calls), ...orderLines(gap, calls)];
     if (this.#keyOrigin === 'option') {
       throw refusal(
-        `${differs} If they are the same, a proxy has probably dropped some.`,
+        `${differs} If they are the same, a proxy has dropped some, or another version of Sluice has submitted them.`,
         ...advice,
         wayOn(calls, isPipe, key),
       );

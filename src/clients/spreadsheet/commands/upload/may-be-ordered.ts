@@ -7,6 +7,7 @@ import type { Lines } from '../../../library/index.ts';
 import { mayBeOrdered } from '../../../library/line-order.ts';
 import { encodeLines } from '../../../library/ndjson.ts';
 import { SentLines } from '../../../library/sent-lines.ts';
+import { withoutOrder } from '../../calls/record-order.ts';
 import { unlessUnreadable } from '../../expected-errors.ts';
 import type { Submission } from '../../submission/submission.ts';
 
@@ -15,7 +16,12 @@ export async function mayFileBeOrdered(
   source: Lines,
 ): Promise<boolean> {
   const lines = new SentLines();
-  for await (const piece of encodeLines(typeof source === 'function' ? source() : source)) {
+  // The ordering key of a table's row orders it only among the calls of other files.
+  async function* ownLines() {
+    for await (const line of typeof source === 'function' ? source() : source)
+      yield typeof line === 'string' ? withoutOrder(line) : line;
+  }
+  for await (const piece of encodeLines(ownLines())) {
     signal.throwIfAborted();
     lines.add(piece);
   }

@@ -52,11 +52,17 @@ async function setup(t: Test, method = 'POST', path = '/payments') {
     await eventually('no call waits', isIdle);
     return { ...ended, sent: sent().sort() };
   }
-  async function pass(days: number) {
+  /** @param hasCalledSince the calls keep their times, as if they had waited so long for a quota */
+  async function pass(days: number, hasCalledSince = false) {
     const back = (column: string) => `${column} = ${column} - $2 * interval '1 day'`;
     for (const statement of [
       `update sluice.jobs set ${back('created_at')} where upstream = $1`,
       `update sluice.batches set ${back('created_at')}, ${back('renewed_at')} where $1 = any (upstreams)`,
+      ...(hasCalledSince
+        ? []
+        : [
+            `update sluice.attempts set ${back('ended_at')} where job_id in (select id from sluice.jobs where upstream = $1)`,
+          ]),
     ])
       await intake.database.query(statement, [upstream, days]);
   }
@@ -90,15 +96,6 @@ t.test('submit deletes a record again that was written since', async (t) => {
   t.same((await submit('id,price\n1,7\n', ['--method', 'POST', '--path', '/products'])).sent, ['1,7']);
   t.match(await submit('id\n1\n'), strictly({ code: 2, stderr: /a later POST .* add --undone send/ }));
   t.same((await submit('id\n1\n', ['--undone', 'send'])).sent, ['DELETE']);
-});
-
-t.test('submit names a value that returns while the call before it is held', async (t) => {
-  const { submit } = await setup(t, 'PATCH', '/products/{id}');
-  await submit(price(10));
-  await submit(price('lost'));
-  const third = await submit(price(10));
-  t.same([third.code, third.sent], [1, []]);
-  t.match(third.stderr, /row 2 is not sent/);
 });
 
 t.test('submit of a mended table can be repeated under its --key', async (t) => {
@@ -357,6 +354,25 @@ t.test("next week's equal file stops each run, until an option says what it is",
   await pass(7);
   t.match(await run(january), strictly({ stderr: finished, sent: { length: 0 } }), 'and the week after that');
 });
+
+t.test(
+  'a run that has waited long for its quota writes its output again, for an hour after its last call',
+  async (t) => {
+    for (const days of [14 / 24, 9]) {
+      const { run, pass, output } = await setup(t);
+      await run(january);
+      await pass(days, true);
+      await pass(0.9 / 24);
+      t.match(await run(january), strictly({ code: 0, sent: { length: 0 } }));
+      t.match(await output(), /rent,400,succeeded/);
+      await pass(0.2 / 24);
+      t.match(
+        (await run(january)).stderr,
+        /--merge-equal sends nothing for such rows, and gives them their earlier answers/,
+      );
+    }
+  },
+);
 
 for (const command of ['run', 'submit'] as const) {
   t.test(

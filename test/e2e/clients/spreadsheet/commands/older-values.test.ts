@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { SluiceClient } from '../../../../../src/clients/library/index.ts';
+import { submissionKey } from '../../../../../src/clients/spreadsheet/submission/submission.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { useIntake } from '../../../../support/intake.ts';
 import { listen } from '../../../../support/listen.ts';
@@ -11,21 +12,20 @@ import { strictly } from '../../../../support/patterns.ts';
 import { runHere } from '../../../../support/player/in-process.ts';
 import { startProgram } from '../../../../support/program.ts';
 import { startRecordingApi } from '../../../../support/recording-api.ts';
+import { plan } from '../../../../support/table-plan.ts';
 import { thisFile } from '../../../../support/this-file.ts';
 import { startWorker } from '../../../../support/worker.ts';
 
 const intake = await useIntake(thisFile);
 /** Runs once, between the plan of a command and its upload. */
 let beforeUpload: (() => Promise<unknown>) | undefined;
-let dropsRetries = false;
 await intake.app.app.ready();
 const server = createServer(async (request, response) => {
   if (beforeUpload && request.headers['content-type']?.includes('ndjson')) {
     await beforeUpload();
     beforeUpload = undefined;
   }
-  if (dropsRetries && request.url!.endsWith('/retry')) response.destroy();
-  else intake.app.app.routing(request, response);
+  intake.app.app.routing(request, response);
 });
 const url = `http://127.0.0.1:${await listen(thisFile, server)}`;
 const worker = await startWorker(thisFile, { ...intake, awake: true });
@@ -34,6 +34,7 @@ let upstreams = 0;
 
 type Fault = 'error' | 'lost' | 'refused' | 'slow';
 
+/** The API takes a PUT as a partial update. */
 async function setup(t: Test, method = 'PATCH', definition: object = { idempotency_header: 'Idempotency-Key' }) {
   const upstream = `older${upstreams++}`;
   const control = (verb: 'pause' | 'resume') => intake.request('POST', `/admin/upstreams/${upstream}/${verb}`);
@@ -49,29 +50,49 @@ async function setup(t: Test, method = 'PATCH', definition: object = { idempoten
     if (fault === 'lost') return response.destroy();
     if (fault) return response.writeHead(fault === 'refused' ? 422 : 500).end('{}');
     if (method === 'DELETE') delete records[url];
-    else records[url] = { ...(method === 'PATCH' && records[url]), ...JSON.parse(body) };
+    else records[url] = { ...records[url], ...JSON.parse(body) };
     return response.end('{}');
   });
   await intake.putUpstream(upstream, { base_url: api.url, allow_private_addresses: true, ...definition });
   const folder = t.testdir();
-  const file = join(folder, 'in.csv');
-  const args = [file, '--url', url, '--upstream', upstream, '--method', method, '--path', '/{id}'];
+  let file = join(folder, 'in.csv');
+  const nameFile = (name: string) => void (file = join(folder, name));
+  const args = ['--url', url, '--upstream', upstream, '--method', method, '--path', '/{id}'];
   const jobs = async () =>
-    (await intake.get<{ items: Array<{ job_id: string; state: string }> }>(`/v1/jobs?upstream=${upstream}`)).body.items;
+    (
+      await intake.get<{ items: Array<{ job_id: string; state: string; ordering_key: string | null }> }>(
+        `/v1/jobs?upstream=${upstream}`,
+      )
+    ).body.items;
   const has = async (...states: string[]) => (await jobs()).some(({ state }) => states.includes(state));
   async function submit(table: string, ...more: string[]) {
     await writeFile(file, table);
-    return startProgram(t, ['submit', ...args, ...more]).ended;
+    return startProgram(t, ['submit', file, ...args, ...more]).ended;
   }
   async function run(table: string, ...more: string[]) {
     await writeFile(file, table);
-    return runHere([...args, '--out', join(folder, 'out.csv'), ...more], undefined, () => worker.wake());
+    return runHere([file, ...args, '--out', join(folder, 'out.csv'), ...more], undefined, () => worker.wake());
   }
+  /** A run that is interrupted once its rows are stored. */
+  async function beginRun(table: string, ...more: string[]) {
+    await writeFile(file, table);
+    const stop = new AbortController();
+    return runHere([file, ...args, '--out', join(folder, 'out.csv'), ...more], stop.signal, () => stop.abort());
+  }
+  /** Submits the rows as a version without ordering keys does. */
+  async function submitUnordered(table: string, idempotencyKey?: string) {
+    const { calls } = await plan(table, { scope: upstream, method, path: '/{id}' });
+    const defaults = { upstream };
+    const options = { defaults, idempotencyKey: idempotencyKey ?? submissionKey(calls, defaults) };
+    await Array.fromAsync(client.submitLines(calls.lines, options));
+  }
+  const sent = () => api.seen.map(({ body }) => Object.values(JSON.parse(body || '{}')).join());
   async function submitWith(fault: Fault, table: string, ...more: string[]) {
     nextFault = fault;
-    await submit(table, ...more);
+    const ended = await submit(table, ...more);
     worker.wake();
     await eventually('the call was made', async () => !nextFault && (await has('running')) === (fault === 'slow'));
+    return ended;
   }
   /** Lets all calls end, and returns what the API has then. */
   async function finish() {
@@ -83,41 +104,63 @@ async function setup(t: Test, method = 'PATCH', definition: object = { idempoten
     });
     return records;
   }
-  return { api, control, jobs, submit, run, submitWith, finish };
+  return { api, control, jobs, nameFile, submit, submitUnordered, run, beginRun, submitWith, finish, sent };
 }
 
 const price = (value: number) => `id,price\n1,${value}\n`;
 const priceAndStock = 'id,price,stock\n1,10,3\n';
 const named = { code: 1, stderr: /row 2 is not sent, because an earlier call .* Send the table again/ };
 
+const stock = 'id,stock\n1,3\n';
+const conclusionOf = async ({ stdout }: { stdout: string }) =>
+  (await client.getBatch(JSON.parse(stdout).batch_id)).conclusion;
+
 for (const [method, fault, rows, options] of [
   ['PUT', 'error', 1, []],
   ['PATCH', 'lost', 2, ['--key-column', 'id']],
+  ['PATCH', 'slow', 1, []],
 ] as const) {
-  t.test(`submit replaces a ${method} that waits for its retry (${fault}), also under a repeated --key`, async (t) => {
-    const { api, submit, submitWith, finish } = await setup(t, method);
+  t.test(`submit sends a ${method} after its open call (${fault}), and replays its --key`, async (t) => {
+    const { submit, submitWith, finish, sent } = await setup(t, method);
     await submitWith(fault, price(10), ...options);
     const newer = () => submit(`id,price\n${'1,8\n'.repeat(rows)}`, ...options, '--key', fault, '--json');
     t.equal((await newer()).code, 0);
     t.same(await finish(), { '/1': { price: '8' } });
     t.match(JSON.parse((await newer()).stdout), strictly({ exit_code: 0, replayed: rows }));
-    t.same(
-      api.seen.map(({ body }) => JSON.parse(body).price),
-      ['10', '8'],
-    );
+    t.same(sent(), ['10', '10', '8']);
   });
 }
 
-t.test('submit releases a replacement that an interrupted submit has left held', async (t) => {
-  const { submit, submitWith, finish } = await setup(t);
-  await submitWith('lost', price(10));
-  dropsRetries = true;
-  t.equal((await submit(price(8))).code, 3);
-  dropsRetries = false;
-  t.same(await finish(), {});
-  t.equal((await submit(price(8))).code, 0);
-  t.same(await finish(), { '/1': { price: '8' } });
-});
+for (const command of ['submit', 'beginRun'] as const) {
+  t.test(`${command} keeps a waiting price when a PUT sets the stock`, async (t) => {
+    const { control, submit, finish, [command]: send } = await setup(t, 'PUT');
+    await control('pause');
+    await submit(price(10));
+    await send(stock);
+    t.same(await finish(), { '/1': { price: '10', stock: '3' } });
+  });
+}
+
+for (const [command, ...more] of [['submit'], ['run'], ['run', '--retry']] as const) {
+  for (const method of ['PUT', 'PATCH']) {
+    t.test(
+      `a refused price (${method}) stays a failure after a stock file, and ${command} ${more} repeats it`,
+      async (t) => {
+        const { submit, submitWith, finish, sent, [command]: send } = await setup(t, method);
+        const prices = await submitWith('refused', price(10), '--json');
+        await finish();
+        await (command === 'run' ? send : submit)(stock);
+        await finish();
+        t.equal(await conclusionOf(prices), 'failure');
+        for (const time of ['first', 'second']) {
+          t.equal((await send(price(10), ...more)).code, 0, time);
+          t.same(await finish(), { '/1': { price: '10', stock: '3' } });
+        }
+        t.same(sent(), ['10', '3', '10']);
+      },
+    );
+  }
+}
 
 t.test('a failed call cannot be retried after submit has sent a newer value', async (t) => {
   const { jobs, submit, submitWith, finish } = await setup(t);
@@ -125,74 +168,151 @@ t.test('a failed call cannot be retried after submit has sent a newer value', as
   const [older] = await jobs();
   await submit(price(8));
   await finish();
-  await t.rejects(client.retryJob(older!.job_id), { code: 'conflict' });
+  await t.rejects(client.retryJob(older!.job_id), { code: 'overtaken' });
   t.same(await finish(), { '/1': { price: '8' } });
 });
 
-t.test('a value that returns replaces the call that waits', async (t) => {
-  const { api, control, submit, finish } = await setup(t);
-  await control('pause');
-  for (const value of [10, 8, 10]) t.equal((await submit(price(value))).code, 0);
-  t.same([await finish(), api.seen.length], [{ '/1': { price: '10' } }, 1]);
+for (const options of [[], ['--key-column', 'price'], ['--path', '/ticket'], ['--path', '/', '--key-column', 'id']]) {
+  t.test(`submit ${options.join(' ')} sends each value for a record once, in order`, async (t) => {
+    const { control, submit, finish, api } = await setup(t);
+    await control('pause');
+    for (const value of [10, 8, 8, 10, 7]) t.equal((await submit(price(value), ...options)).code, 0);
+    await finish();
+    t.equal((await submit(price(7), ...options)).code, 0, 'the older calls were made after its submission');
+    await finish();
+    t.same(
+      api.seen.map(({ body }) => JSON.parse(body).price),
+      ['10', '8', '10', '7'],
+    );
+  });
+}
+
+t.test('the order of a record outlasts the retry of its held call', async (t) => {
+  const { jobs, submit, submitWith, finish, sent } = await setup(t, 'PATCH', { on_unknown: 'hold' });
+  await submitWith('lost', price(10));
+  const [held] = await jobs();
+  await submit(price(8));
+  await client.retryJob(held!.job_id);
+  for (const value of [8, 8, 10]) {
+    await finish();
+    await submit(price(value));
+  }
+  await finish();
+  t.same(sent(), ['10', '10', '8', '10']);
 });
 
-t.test('a row with fewer members neither erases a waiting call nor passes it', async (t) => {
-  const { submit, run, submitWith, finish } = await setup(t);
-  await submitWith('error', priceAndStock);
+t.test('a row is sent although its older call ends during the upload', async (t) => {
+  const { control, submit, finish } = await setup(t);
+  await control('pause');
+  await submit(price(10));
+  beforeUpload = finish;
+  t.equal((await submit(price(8))).code, 0);
+  t.same(await finish(), { '/1': { price: '8' } });
+});
+
+t.test('the rows of a bulk endpoint wait neither for each other, nor for other files', async (t) => {
+  for (const options of [
+    ['--path', '/bulk'],
+    ['--path', '/shops/{shop}', '--body', '[{"id":"{id}"}]', '--same-url', 'send'],
+  ]) {
+    const { control, jobs, submit } = await setup(t);
+    await control('pause');
+    t.equal((await submit('shop,id\na,1\na,2\n', ...options)).code, 0);
+    t.same(
+      (await jobs()).map((job) => job.ordering_key),
+      [null, null],
+    );
+    t.equal((await submit('shop,id\na,3\n', ...options)).code, 0);
+  }
+});
+
+t.test('the key cell tells the records at one URL apart', async (t) => {
+  for (const path of ['/bulk', '/shops/{shop}', '/shops/{shop}/items']) {
+    const { control, jobs, submit } = await setup(t);
+    await control('pause');
+    const options = ['--path', path, '--key-column', 'id', '--same-url', 'send'];
+    for (const value of [1, 2]) await submit(`shop,id,price\na,1,${value}\na,2,${value}\n`, ...options);
+    const keys = (await jobs()).map((job) => job.ordering_key);
+    t.same([keys.length, new Set(keys).size], [4, 2], path);
+  }
+});
+
+t.test('an open call without the ordering key keeps its row back, and its file gives only duplicates', async (t) => {
+  const { control, submit, submitUnordered, beginRun, finish, sent } = await setup(t);
+  await control('pause');
+  await submitUnordered(priceAndStock);
+  await submitUnordered(priceAndStock, 'earlier');
+  t.match(await submit(priceAndStock), strictly({ code: 0, stdout: /accepted 0, duplicate 1/, stderr: /^$/ }));
+  t.match(await submit(priceAndStock, '--key', 'earlier'), strictly({ code: 0, stdout: /stored before/ }));
   t.match(await submit(price(8), '--key', 'fewer'), strictly(named));
-  t.match(await run(price(8)), strictly({ code: 1 }));
+  t.match((await beginRun(price(8))).stderr, /row 2 is not sent/);
   t.same(await finish(), { '/1': { price: '10', stock: '3' } });
   t.match(await submit(price(8), '--key', 'fewer'), strictly({ code: 1, stderr: /pass --key NEW/ }));
   t.equal((await submit(price(8))).code, 0);
-  t.same(await finish(), { '/1': { price: '8', stock: '3' } });
-});
-
-t.test('submit names a row whose earlier call runs, and sends the other rows', async (t) => {
-  const { submit, submitWith, finish } = await setup(t);
-  await submitWith('slow', price(10));
-  t.match(await submit(`${price(8)}2,5\n`), strictly(named));
-  t.same(await finish(), { '/1': { price: '10' }, '/2': { price: '5' } });
-  t.equal((await submit(`${price(8)}2,5\n`)).code, 0);
-  t.same((await finish())['/1'], { price: '8' });
-});
-
-t.test('a row waits for open calls that it cannot replace: a second one, or one with another method', async (t) => {
-  const { control, submit, finish } = await setup(t);
-  await submit('id,price\n2,5\n');
   await finish();
-  await control('pause');
-  await submit(price(10));
-  await submit('id,stock\n1,3\n');
-  await submit('id\n2\n', '--method', 'DELETE');
-  const newer = () => submit('id,price,stock\n1,8,4\n2,5,\n', '--empty', 'omit', '--json');
-  t.match(JSON.parse((await newer()).stdout), strictly({ exit_code: 1, counts: { rejected: 2 } }));
-  await finish();
-  await newer();
-  t.same(await finish(), { '/1': { price: '8', stock: '4' }, '/2': { price: '5' } });
+  t.same(sent(), ['10,3', '8']);
 });
 
-t.test('submit replaces no call that adds a value, or that goes to another record', async (t) => {
-  const { control, submit, finish, api } = await setup(t);
+t.test('submit sends each header and each URL of a key cell', async (t) => {
+  const { control, submit, finish, api } = await setup(t, 'PUT');
   await control('pause');
-  for (const value of [10, 8]) t.equal((await submit(price(value), '--same-url', 'send')).code, 0);
+  for (const [shop, value] of Object.entries({ eu: 9, us: 8 }))
+    t.equal((await submit(price(value), '--header', `X-Shop: ${shop}`)).code, 0);
   for (const id of [2, 3]) t.equal((await submit(`line,id\n1,${id}\n`, '--key-column', 'line')).code, 0);
   await finish();
-  t.same(api.seen.map(({ url }) => url).sort(), ['/1', '/1', '/2', '/3']);
+  t.same(api.seen.map(({ headers, url }) => headers['x-shop'] ?? url).sort(), ['/2', '/3', 'eu', 'us']);
 });
 
-t.test('submit replaces a call with the same headers, but not one that may go to another shop', async (t) => {
-  const { control, submit, finish, api } = await setup(t, 'PUT');
-  const toShop = (shop: string, value: number) => submit(price(value), '--header', `X-Shop: ${shop}`);
-  await control('pause');
-  for (const value of [10, 9]) t.equal((await toShop('eu', value)).code, 0);
-  t.match(await toShop('us', 8), strictly(named));
-  await finish();
-  t.equal((await toShop('us', 8)).code, 0);
-  await finish();
-  t.same(
-    api.seen.map(({ headers, body }) => `${headers['x-shop']} ${JSON.parse(body).price}`),
-    ['eu 9', 'us 8'],
+const asks = /row 2: this would cancel an unfinished call .* --same-url send.* --yes/;
+
+for (const [name, options, arrived] of [
+  ['in.csv', [], ['8']],
+  ['in.csv', ['--same-url', 'send'], ['10', '8']],
+  ['other.csv', [], ['10']],
+  ['other.csv', ['--again'], ['10']],
+  ['other.csv', ['--yes'], ['8']],
+  ['other.csv', ['--same-url', 'send'], ['10', '8']],
+] as const) {
+  t.test(
+    `after a waiting 10 of in.csv and a run of ${name} ${options.join(' ')}, the API gets ${arrived}`,
+    async (t) => {
+      const { control, nameFile, beginRun, finish, sent } = await setup(t);
+      await control('pause');
+      await beginRun(price(10));
+      nameFile(name);
+      t.equal(asks.test((await beginRun(price(8), ...options)).stderr), name === 'other.csv' && arrived.length === 1);
+      await finish();
+      t.same(sent(), arrived);
+    },
   );
+}
+
+t.test("run replaces the failed call of its own table, and leaves another table's a failure", async (t) => {
+  for (const [name, conclusion] of Object.entries({ 'in.csv': 'success', 'other.csv': 'failure' })) {
+    const { nameFile, run, submitWith, finish } = await setup(t);
+    const first = await submitWith('refused', price(10), '--json');
+    await finish();
+    nameFile(name);
+    t.equal((await run(price(8))).code, 0);
+    t.equal(await conclusionOf(first), conclusion);
+  }
+});
+
+t.test('run sends an edited row after its running call', async (t) => {
+  const { beginRun, submitWith, finish, sent } = await setup(t);
+  await submitWith('slow', price(10));
+  await beginRun(price(8));
+  await finish();
+  t.same(sent(), ['10', '10', '8']);
+});
+
+t.test('an edited row of a run does not pass a later DELETE of its record', async (t) => {
+  const { control, submit, beginRun, finish } = await setup(t, 'PUT');
+  await control('pause');
+  await beginRun(price(10));
+  await submit('id\n1\n', '--method', 'DELETE');
+  await beginRun(price(8));
+  t.same(await finish(), { '/1': { price: '8' } });
 });
 
 t.test('a FIFO queue gets each changed value once, in order', async (t) => {
@@ -207,33 +327,35 @@ t.test('a FIFO queue gets each changed value once, in order', async (t) => {
   );
 });
 
-t.test('a replacement that comes too late is named, also by a repeated --key, and a new submit sends it', async (t) => {
-  const { control, submit, finish } = await setup(t);
-  await control('pause');
-  await submit(price(10));
-  beforeUpload = finish;
-  const late = { code: 1, stderr: /row 2 was edited and is not sent.* Repeat the command/ };
-  for (const time of ['first', 'second']) t.match(await submit(price(8), '--key', 'late'), strictly(late), time);
-  t.equal((await submit(price(8))).code, 0);
-  t.same(await finish(), { '/1': { price: '8' } });
-});
+for (const [fault, state, definition] of [
+  ['lost', 'held', { on_unknown: 'hold' }],
+  ['error', 'failing', undefined],
+] as const) {
+  t.test(`submit names a row behind a ${state} call, and the command that lets it pass`, async (t) => {
+    const { submit, submitWith, finish, sent } = await setup(t, 'PATCH', definition);
+    await submitWith(fault, price(10));
+    t.notMatch((await submit(price(10))).stderr, /behind/);
+    const { code, stderr } = await submit(`${stock}2,4\n`);
+    const [, key] = new RegExp(
+      `^row 2 waits behind .* is ${state}.*: sluice jobs cancel --idempotency-key '(\\S+)'\n$`,
+    ).exec(stderr)!;
+    t.equal(code, 0);
+    t.equal((await startProgram(t, ['jobs', 'cancel', '--idempotency-key', key!, '--url', url]).ended).code, 0);
+    await finish();
+    t.same(sent().sort(), ['10', '3', '4']);
+  });
+}
 
-t.test('submit names the step that lets a row pass a held call, and the older value is never written', async (t) => {
-  const { jobs, submit, submitWith, finish, api } = await setup(t, 'PATCH', { on_unknown: 'hold' });
+t.test("a run ends if its row waits behind another table's held call, and names that call", async (t) => {
+  const { control, run, submitWith } = await setup(t, 'PATCH', { on_unknown: 'hold' });
   await submitWith('lost', price(10));
-  t.match((await submit(price(8))).stderr, /"sluice failures BATCH".*"sluice job dismiss KEY"/);
-  const held = await client.getJob((await jobs())[0]!.job_id);
-  const sluice = (...args: string[]) => startProgram(t, [...args, '--url', url]).ended;
-  t.ok((await sluice('failures', held.batch_id)).stdout.includes(held.idempotency_key));
-  t.equal((await sluice('job', 'dismiss', held.idempotency_key)).code, 0);
-  t.equal((await submit(price(8))).code, 0);
-  t.same([await finish(), api.seen.length], [{ '/1': { price: '8' } }, 2]);
+  await control('resume');
+  t.match(await run(stock), strictly({ code: 5, stderr: /row 2 waits behind .* sluice jobs cancel/ }));
 });
 
 t.test('the service says why an edited held row was not sent, and names no "replaces"', async (t) => {
-  const { submit, run, submitWith } = await setup(t, 'PATCH', { on_unknown: 'hold' });
+  const { run, submitWith } = await setup(t, 'PATCH', { on_unknown: 'hold' });
   await submitWith('lost', price(10));
-  t.match(await submit(price(8)), strictly(named));
   await run(price(8));
   const [batch] = await intake.database.query<{ id: string }>(
     `select batch_id as id from sluice.stored_items where idempotency_key like '%~not-sent-held'`,

@@ -380,6 +380,8 @@ t.test('a row is sent again only if a later call to its URL may have overwritten
   const { batch_id } = await client.submitBatch({ items: [item] });
   worker.wake();
   await client.waitForEnd(batch_id);
+  // A held call would keep the later calls of its record waiting.
+  for await (const { job_id } of client.listJobs({ upstream, state: 'held' })) await client.cancelJob(job_id);
   t.same(
     (await run(table)).sent,
     [2, 3, 5].map((id) => `PATCH /c/${id} {"tier":"a"}`),

@@ -1,0 +1,28 @@
+/**
+ * Names the rows that wait behind a held or failing call to their record. A stock update is accepted, but the price
+ * update before it is held until a person decides, or gets a 500 for a day. Only the user knows whether that price is
+ * still wanted, so the note has the command that cancels its call.
+ */
+import { type Sentence, wording } from '../../../system/text-file/sentence.ts';
+import { batchArguments } from '../../commands/batch-arguments.ts';
+import type { Comparison } from './compare-rows.ts';
+
+/** After an outage, every row can be such a row. */
+const maxNamed = 100;
+
+export function behindNotes({ submission: { client, calls }, known, rowAt }: Comparison): Sentence[] {
+  const { rows, stuckCalls } = known;
+  const notes: Sentence[] = [];
+  let count = 0;
+  for (let index = 0; index < rows.count && stuckCalls.size > 0; index++) {
+    const stuck = stuckCalls.get(rows.orders[index]!);
+    if (stuck === undefined) continue;
+    const { call, decision } = rowAt(index);
+    const waits = decision.action === 'send' || (call?.state === 'waiting' && call.name!.jobId !== stuck.job_id);
+    if (!waits || count++ >= maxNamed) continue;
+    const note = `${calls.unit} ${calls.numberOf(index)} waits behind an earlier call to its record, which ${stuck.isHeld ? 'is held' : 'is failing'}. If that call is no longer wanted`;
+    const command = `sluice jobs cancel ${batchArguments(`--idempotency-key '${stuck.idempotency_key}'`, client!)}`;
+    notes.push(wording(`${note}: ${command}`, `${note}, cancel the job ${stuck.job_id}`));
+  }
+  return count > maxNamed ? [...notes, `${count - maxNamed} more ${calls.unit}s wait behind such calls`] : notes;
+}

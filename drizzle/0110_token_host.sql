@@ -1,1 +1,2 @@
-ALTER TABLE "sluice"."tokens" ADD COLUMN "host" text DEFAULT '' NOT NULL;
+ALTER TABLE "sluice"."tokens" ADD COLUMN "host" text DEFAULT '' NOT NULL;--> statement-breakpoint
+ALTER TABLE "sluice"."tokens" ADD COLUMN "host_until" timestamp with time zone;

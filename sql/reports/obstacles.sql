@@ -141,8 +141,8 @@ begin
     -- A new token is needed, and either a lane waits for it or its fetch is planned.
     if token.upstream is not null and token.refused_at is null and (not fn.is_usable(token, p_now) or fn.awaits_refresh(token, ref.id))
        and (ref.tenant is not null or token.fetch_at is not null) then
-      select case when fn.is_token_throttle(token.status) then p.of_throttled else p.of_others end into v_pause_ends
-        from fn.token_pause(token.upstream, p_now) p where p.host = token.host;
+      select max(case when token.status in (403, 429) then p.of_throttled else p.of_others end) into v_pause_ends
+        from fn.token_pause(token.upstream, p_now) p where p.host in (token.host, '*');
       if v_pause_ends > p_now then
         -- The provider's words to another account may be another tenant's, so this does not quote them.
         token.error := coalesce(token.error, 'The token endpoint has throttled several accounts, so all of them wait');

@@ -1,10 +1,11 @@
--- Lets an upstream's accounts with one token `host` wait together if it *throttles* them: it answers 429, or a 403
+-- Lets an upstream's accounts wait together if their provider *throttles* token requests: it answers 429, or a 403
 -- that does not blame the account. Suppose that 80 accounts need a token, and the provider gives 30 a minute. If each
 -- of the other 50 retried by itself, their requests alone could use up the limit for ever.
 --
--- - Three accounts are throttled with no success in between (`error_code` 'throttled'). The host's fetches pause.
--- - After the pause, one fetch tries. Each further account that is throttled doubles the pause.
--- - A success ends the pause. Fetches go singly for 10 s more, because the limit may have little room.
+-- - Three accounts of one token `host` are throttled with no success there. That host pauses, after their Retry-After.
+-- - Three hosts are throttled with no success anywhere. They may share a limit, so all hosts ('*') pause.
+-- - After a pause, one fetch tries. Each further account or host that is throttled doubles the pause.
+-- - A success ends the pause. All fetches go singly for 10 s more, because the limit may have little room.
 --
 -- A banned user may get a plain 403 too. So a repeated failure delays only the accounts that were throttled themselves.
 
@@ -13,11 +14,14 @@
 create function fn.token_pause(p_upstream text, p_now timestamptz)
 returns table (host text, of_throttled timestamptz, of_others timestamptz) language sql stable as $$
   select r.host, r.last_at + p.pause, r.last_first_at + p.pause
-    from (select t.host, count(*) filter (where t.error_code = 'throttled') as in_row,
-                 max(t.throttled_until) filter (where t.error_code = 'throttled') as last_at,
-                 max(t.throttled_until) filter (where t.error_code = 'throttled' and t.failures = 1) as last_first_at,
-                 bool_or(t.error_code is distinct from 'throttled' and t.throttled_until > p_now) as is_recovering
-            from fn.throttled_tokens(p_upstream, p_now) t group by t.host) r
+    from (select s.host, count(distinct s.member) filter (where s.at is not null) as in_row,
+                 max(s.at) as last_at, max(s.at) filter (where t.failures = 1) as last_first_at,
+                 bool_or(s.host = '*' and s.at is null and t.throttled_until > p_now) as is_recovering
+            from fn.throttled_tokens(p_upstream, p_now) t, lateral (values
+              (t.host, t.partition_key, t.host_until),
+              ('*', case when t.host_until is null then t.partition_key else t.host end,  -- 4.0.0 knows no hosts
+               case when t.error_code = 'throttled' then t.throttled_until end)) s (host, member, at)
+           group by s.host) r
    -- 2 to 16 s. Four requests a minute leave a limit room to recover, even if it counts refusals.
    cross join lateral (
      select case when r.in_row >= 3 then 2 ^ least(r.in_row - 2, 4) * interval '1 second' end) p (pause)
@@ -32,10 +36,6 @@ language sql stable as $$
      and t.error is not null
 $$;
 
-create function fn.is_token_throttle(p_status int) returns boolean language sql immutable as $$
-  select coalesce(p_status in (403, 429), false)
-$$;
-
 -- While a host's fetches go singly: the account whose turn is next, and when. Otherwise, no row. The account with the
 -- fewest failures goes first, so that banned users come last. Their first refusals take 16 s each, so a tenant without
 -- a throttled account goes next, and then an account that has had a token. Two workers choose the same row, and only
@@ -48,7 +48,7 @@ declare
 begin
   if v_hosts = '{}' then return; end if;
   return query select t.partition_key::text, t.fetch_at from sluice.tokens t  -- other hosts need no turn
-    where t.upstream = u.name and t.fetch_at <= p_now and t.host <> all (v_hosts) order by t.fetch_at limit 1;
+    where t.upstream = u.name and t.fetch_at <= p_now and not v_hosts && array[t.host, '*'] order by t.fetch_at limit 1;
   if found then return; end if;
   v_throttled_tenants := array(
     select distinct a.tenant from fn.throttled_tokens(u.name, p_now) t
@@ -57,26 +57,26 @@ begin
   return query
     with pause as materialized (  -- a fetch that hangs keeps its turn for only 2 s
       select p.*, (select max(t.lease_until) - fn.token_lease(u) + interval '2 seconds' from sluice.tokens t
-                    where t.upstream = u.name and t.fetch_at > p_now and t.host = p.host) as free_at
+                    where t.upstream = u.name and t.fetch_at > p_now and p.host in (t.host, '*')) as free_at
         from fn.token_pause(u.name, p_now) p)
-    select t.partition_key::text,
-           greatest(p_now, pause.free_at, t.fetch_at,
-                    case when fn.is_token_throttle(t.status) then pause.of_throttled else pause.of_others end)
-      from sluice.tokens t left join pause on pause.host = t.host
-      left join sluice.accounts a on a.upstream = t.upstream and a.partition_key = t.partition_key
+    select t.partition_key::text, greatest(p_now, t.fetch_at, (
+             select max(greatest(p.free_at, case when t.status in (403, 429) then p.of_throttled else p.of_others end))
+               from pause p where p.host in (t.host, '*')))
+      from sluice.tokens t left join sluice.accounts a on a.upstream = t.upstream and a.partition_key = t.partition_key
      where t.upstream = u.name and t.fetch_at is not null
      order by 2, t.failures, a.tenant = any (v_throttled_tenants), t.fetched_at is null, t.partition_key limit 1;
 end $$;
 
--- A fetch has succeeded, so the throttles of its host cause no pause. Neither do throttles that an older replica has
--- stored without a host. Skips locked rows, because the caller holds another row of `tokens`.
+-- A fetch has succeeded, so earlier throttles pause neither its host nor '*'. Skips locked rows, because the caller
+-- holds another row of `tokens`.
 create function fn.end_token_pause(p_upstream text, p_host text, p_now timestamptz) returns void language sql as $$
   update sluice.tokens x
-     set error_code = 'delayed',
-         throttled_until = (select p_now + interval '10 seconds' from fn.token_pause(p_upstream, p_now) p
-                             where p.host = x.host and p.of_throttled is not null)
+     set error_code = 'delayed', host_until = case when x.host <> p_host then x.host_until end,
+         throttled_until = greatest(x.throttled_until, (
+           select distinct p_now + interval '10 seconds' from fn.token_pause(p_upstream, p_now) p
+            where p.host in (p_host, '*') and p.of_throttled is not null))
    where x.upstream = p_upstream collate "C" and x.partition_key = any (array(
      select t.partition_key from sluice.tokens t
-      where t.upstream = p_upstream collate "C" and t.throttled_until is not null and t.error_code = 'throttled'
-        and t.host in (p_host, '') for no key update skip locked))
+      where t.upstream = p_upstream collate "C" and t.throttled_until > p_now - interval '10 minutes'
+        and (t.error_code = 'throttled' or t.host = p_host and t.host_until is not null) for no key update skip locked))
 $$;

@@ -246,7 +246,7 @@ begin
   end if;
   -- A new refresh token is kept even after a PUT, which may have changed only the secret of the client.
   if v_rotated is not null then select v_rotated, v_token.rotations + 1 into v_token.refresh_token, v_token.rotations; end if;
-  v_token.throttled_until := null;
+  select null, null into v_token.throttled_until, v_token.host_until;
   if v_token.credentials_version <> (p_fields ->> 'credentialsVersion')::int or p_fields ->> 'kind' = 'refused' and not is_newest then
     null;  -- the result is about credentials or a refresh token that have been replaced since
   elsif p_fields ->> 'kind' = 'success' then
@@ -265,10 +265,10 @@ begin
     select v_token.failures + 1, p_fields ->> 'status', p_fields ->> 'error', v_now + (p_fields ->> 'delayMs')::float8 * interval '1 millisecond'
       into v_token.failures, v_token.status, v_token.error, v_token.retry_at;
     v_token.error_code := coalesce(p_fields ->> 'code', p_fields ->> 'kind');
-    if v_token.error_code = 'delayed' and fn.is_token_throttle(v_token.status) then
-      v_token.error_code := 'throttled';
-      -- Retry-After binds other accounts for at most two minutes, because it may be meant for this account alone.
-      v_token.throttled_until := v_now + least(coalesce((p_fields ->> 'waitMs')::float8, 0), 120000) * interval '1 ms';
+    if v_token.error_code = 'delayed' and v_token.status in (403, 429) then
+      select 'throttled', v_now into v_token.error_code, v_token.throttled_until;
+      -- Retry-After binds the host for at most two minutes, because it may be meant for this account alone.
+      v_token.host_until := v_now + least(coalesce((p_fields ->> 'waitMs')::float8, 0), 120000) * interval '1 ms';
     end if;
     if p_fields ->> 'kind' = 'refused' then select v_now, null into v_token.refused_at, v_token.access_token; end if;
   end if;
@@ -278,7 +278,8 @@ begin
          usable_until = v_token.usable_until, trial_until = v_token.trial_until, failures = v_token.failures, status = v_token.status,
          error = v_token.error, error_code = v_token.error_code, throttled_until = v_token.throttled_until,
          retry_at = v_token.retry_at, refused_at = v_token.refused_at, fetched_at = v_token.fetched_at, rotations = v_token.rotations,
-         host = coalesce(p_fields ->> 'host', x.host), fetch_at = null, lease_id = null, lease_until = null
+         host = coalesce(p_fields ->> 'host', x.host), host_until = v_token.host_until,
+         fetch_at = null, lease_id = null, lease_until = null
    where x.upstream = v_token.upstream and x.partition_key = v_token.partition_key;
   perform fn.wake_token_lanes(v_token.upstream, v_token.partition_key);
   return false;

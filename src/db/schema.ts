@@ -264,13 +264,12 @@ export const tokens = sluice.table(
     error: text('error'),
     /** The kind of `error`, while that is set. */
     errorCode: text('error_code'),
-    /**
-     * The last fetch was throttled: when its Retry-After ends, or else when it was answered. After another account's
-     * success: until when fetches go singly (sql/targets/token-pause.sql).
-     */
+    /** When the last fetch was throttled. After another account's success: until when fetches go singly. */
     throttledUntil: instant('throttled_until'),
     /** A hash of the origin of `token_url`, which is encrypted. Empty until a worker has leased a fetch. */
     host: text('host').notNull().default(''),
+    /** When that throttle's Retry-After ends. A success at the host clears it (sql/targets/token-pause.sql). */
+    hostUntil: instant('host_until'),
     /** When the provider refused the credentials for good; null: it has not. */
     refusedAt: instant('refused_at'),
   },

@@ -112,10 +112,16 @@ async function setup(t: Test, provider: Provider) {
   };
 }
 
-for (const refusalsCount of [false, true]) {
-  t.test(`80 accounts get tokens at 30 a minute (refusals count: ${refusalsCount})`, async (t) => {
+for (const [refusalsCount, hosts] of [
+  [false, 1],
+  [true, 1],
+  [false, 80],
+  [true, 80],
+  [true, 20],
+] as const) {
+  t.test(`80 accounts get tokens at 30 a minute (refusals count: ${refusalsCount}, hosts: ${hosts})`, async (t) => {
     const s = await setup(t, thirtyPerMinute(refusalsCount));
-    await s.add('user', 80);
+    for (let nth = 1; nth <= hosts; nth++) await s.add(`shop${nth}.`, 80 / hosts);
     await s.pass(300);
     const refused = s.requests.length - s.served().length;
     t.comment(`${refused} refused, ${80 - s.served().length} without a token, last at ${s.requests.at(-1)!.atS} s`);
@@ -270,7 +276,7 @@ const busyHosts: Provider = (account, atS) =>
 for (const [title, prefixes, each] of [
   ['three accounts of another host', ['busy.'], 3],
   ['60 accounts of another host', ['busy.'], 60],
-  ['accounts that each have their own host', ['busy-a.', 'busy-b.', 'busy-c.', 'busy-d.'], 1],
+  ['the accounts of two other hosts', ['busy-a.', 'busy-b.'], 3],
 ] as const) {
   t.test(`the Retry-After of ${title} delays no healthy account`, async (t) => {
     const s = await setup(t, busyHosts);
@@ -281,6 +287,54 @@ for (const [title, prefixes, each] of [
     t.equal(s.served().length, 5);
   });
 }
+
+t.test('throttles at three hosts pause all accounts briefly, and their Retry-After binds no other host', async (t) => {
+  const s = await setup(t, busyHosts);
+  for (const prefix of ['busy-a.', 'busy-b.', 'busy-c.']) await s.add(prefix, 1);
+  await s.pass(stepS);
+  await s.add('healthy', 5);
+  await s.pass(1);
+  t.equal(s.requests.length, 3);
+  const lane = { queue: 'default', upstream: 'api', partitionKey: 'healthy1' };
+  const { obstacles } = await readPlannedObstacles(s.database, 'default', [lane]);
+  t.match(causeOf(obstacles.find(({ is }) => is === 'no_token')!, new Date()), /has throttled several accounts/);
+  await s.pass(3);
+  t.equal(s.served().length, 5);
+  t.equal(new Set(s.requests.slice(3).map(({ atS }) => atS)).size, 5, 'one at a time');
+});
+
+t.test('a success between the throttles at several hosts prevents the pause', async (t) => {
+  const s = await setup(t, busyHosts);
+  for (const nth of [1, 2, 3, 4]) {
+    await s.add(`busy${nth}.`, 3);
+    await s.pass(stepS);
+    await s.add(`healthy${nth}-`, 5);
+    await s.pass(stepS);
+    t.equal(s.served().length, 5 * nth);
+  }
+});
+
+t.test("an account does not wait for another tenant's banned users who each have their own host", async (t) => {
+  const s = await setup(t, banned);
+  for (let nth = 1; nth <= 80; nth++) await s.add(`banned${nth}.`, 1);
+  await s.pass(1);
+  await s.add('healthy', 1, 'other');
+  await s.pass(17);
+  t.same(s.served(), ['healthy1']);
+});
+
+t.test('the throttles that a replica of 4.0.0 has stored pause all accounts until a success', async (t) => {
+  const s = await setup(t, () => ({ status: 200 }));
+  await s.add('first', 3);
+  await s.database.query(`
+    update sluice.tokens set status = 429, error = 'Slow down', error_code = 'throttled', failures = 1,
+                             throttled_until = ${fn}.at_us(${fn}.clock_us()) + interval '30 seconds'`);
+  await s.add('other', 2);
+  await s.pass(31);
+  t.same(s.requests, []);
+  await s.pass(3);
+  t.equal(s.served().length, 5);
+});
 
 t.test('a Retry-After binds the accounts of its host in each tenant, also after a success elsewhere', async (t) => {
   const s = await setup(t, busyHosts);
@@ -318,7 +372,7 @@ t.test('two replicas that look at the same moment lease one fetch', async (t) =>
     for (const lease of leases) await endWith(store, lease, () => ({ status: 429 }));
   }
   await store.claimAll(32);
-  await store.database.query(`update sluice.tokens set throttled_until = throttled_until - interval '1 minute'`);
+  await store.database.query(`update sluice.tokens set host_until = host_until - interval '1 minute'`);
   await inTransaction(store.database, async (client) => {
     t.equal((await leaseTokens(client as Claims['database'], room)).leases.length, 1);
     t.equal((await leaseTokens(store.database, room)).leases.length, 0);

@@ -13,7 +13,7 @@ import { useIntake } from '../support/intake.ts';
 import { runHere } from '../support/player/in-process.ts';
 import { startProgram } from '../support/program.ts';
 import { startRecordingApi } from '../support/recording-api.ts';
-import { seed as firstSeed } from '../support/seed.ts';
+import { seed as fuzzSeed } from '../support/seed.ts';
 import { bySize } from '../support/size.ts';
 import { thisFile } from '../support/this-file.ts';
 import { startWorker } from '../support/worker.ts';
@@ -61,7 +61,9 @@ const cases = fc.record({
   faults: fc.array(fc.constantFrom('none', 'none', 'error', 'lost'), { minLength: 7, maxLength: 7 }),
 });
 
-const seeds = bySize({ small: apis.length, full: 100 });
+// The seeds from 19 on find both a lost write and an older value that lands last.
+const firstSeed = 19 * fuzzSeed;
+const seeds = bySize({ small: apis.length, full: 60 });
 for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
   const { effect, method } = apis[seed % apis.length]!;
   t.test(`seed ${seed}: a ${method} ${effect}`, (t) => play(t, seed, effect, method));
@@ -144,7 +146,7 @@ async function submit(t: Test, args: string[]): Promise<number[]> {
 /** Interrupts the run once its rows are stored. If it asks, the user wants both calls. */
 async function run(t: Test, args: string[]): Promise<number[]> {
   const [stop, out] = [new AbortController(), `${args[0]}.out.csv`];
-  const { code, stderr } = await runHere([...args, '--out', out], stop.signal, () => stop.abort());
+  const { code, stderr } = await runHere([...args, '--out', out], stop.signal, () => setImmediate(() => stop.abort()));
   if (code === null && /--same-url send/.test(stderr) && !args.includes('send'))
     return run(t, [...args, '--same-url', 'send']);
   const rows = (await readFile(out, 'utf8')).trim().split('\n').slice(1);

@@ -56,7 +56,9 @@ async function setup(t: Test, method = 'PATCH', definition: object = { idempoten
   await intake.putUpstream(upstream, { base_url: api.url, allow_private_addresses: true, ...definition });
   const folder = t.testdir();
   let file = join(folder, 'in.csv');
-  const nameFile = (name: string) => void (file = join(folder, name));
+  function nameFile(name: string) {
+    file = join(folder, name);
+  }
   const args = ['--url', url, '--upstream', upstream, '--method', method, '--path', '/{id}'];
   const jobs = async () =>
     (

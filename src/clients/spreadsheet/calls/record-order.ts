@@ -15,7 +15,6 @@ import type { RowItems } from './row-items.ts';
 
 export class RecordOrder {
   readonly #isWrite: boolean;
-  readonly #hasFixedUrl: boolean;
   readonly #hasCellOutsideUrl: boolean;
   readonly #endsInPlaceholder: boolean;
   readonly #urls = new FirstIndexes();
@@ -24,10 +23,9 @@ export class RecordOrder {
 
   constructor({ method, inUrl, keyColumn }: RowItems, { path = '' }: CallOptions) {
     this.#isWrite = method !== 'GET' && method !== 'POST';
-    this.#hasFixedUrl = inUrl.length === 0;
     this.#hasCellOutsideUrl =
       keyColumn !== undefined && !inUrl.some(({ column }) => columnKey(column) === columnKey(keyColumn.column));
-    this.#endsInPlaceholder = /}\/?(\?|$)/.test(path);
+    this.#endsInPlaceholder = /}(\.\w+)?\/?(\?|$)/.test(path);
   }
 
   /** Call it once for each different request of the file. */
@@ -39,7 +37,7 @@ export class RecordOrder {
 
   /** Whether the rows get ordering keys. */
   get namesRecords(): boolean {
-    const isBulk = this.#sharesUrls && (this.#hasFixedUrl || this.#hasList);
+    const isBulk = this.#sharesUrls && (!this.#endsInPlaceholder || this.#hasList);
     return this.#isWrite && (this.#hasCellOutsideUrl || !isBulk);
   }
 

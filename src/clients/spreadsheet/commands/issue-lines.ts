@@ -9,6 +9,7 @@ import { plannedEntry } from '../../../system/text-file/not-sent.ts';
 import { textOf } from '../../../system/text-file/sentence.ts';
 import type { ProgressView } from '../../commands/progress-view.ts';
 import type { LineVerdict } from '../../library/index.ts';
+import { rowKeyOf } from '../submission/item-keys.ts';
 
 type Issue = NonNullable<LineVerdict['errors']>[number];
 
@@ -46,7 +47,9 @@ export class IssueLines {
   }
 
   /** Says nothing about a line that was taken as it is. */
-  tell(line: number, { verdict, idempotency_key, errors = [], ignored, replayed }: LineVerdict): void {
+  tell(line: number, { verdict, idempotency_key, errors = [], replayed, ignored: all }: LineVerdict): void {
+    // The command, and not its user, has given a row its ordering key.
+    const ignored = rowKeyOf(idempotency_key ?? '') && all?.join() === 'ordering_key' ? undefined : all;
     const isRefused = verdict === 'rejected' || verdict === 'conflict';
     if (!isRefused && ignored === undefined) return;
     // A repeated submission gets the stored verdicts of the first one (`replayed`), so `end` advises a new `--key`.

@@ -3,7 +3,7 @@
  * update before it is held until a person decides, or gets a 500 for a day. Only the user knows whether that price is
  * still wanted, so the note has the command that cancels its call.
  */
-import { type Sentence, wording } from '../../../system/text-file/sentence.ts';
+import { type Sentence, sentence, wording } from '../../../system/text-file/sentence.ts';
 import { batchArguments } from '../../commands/batch-arguments.ts';
 import type { Comparison } from './compare-rows.ts';
 
@@ -20,9 +20,13 @@ export function behindNotes({ submission: { client, calls }, known, rowAt }: Com
     const { call, decision } = rowAt(index);
     const waits = decision.action === 'send' || (call?.state === 'waiting' && call.name!.jobId !== stuck.job_id);
     if (!waits || count++ >= maxNamed) continue;
-    const note = `${calls.unit} ${calls.numberOf(index)} waits behind an earlier call to its record, which ${stuck.isHeld ? 'is held' : 'is failing'}. If that call is no longer wanted`;
-    const command = `sluice jobs cancel ${batchArguments(`--idempotency-key '${stuck.idempotency_key}'`, client!)}`;
-    notes.push(wording(`${note}: ${command}`, `${note}, cancel the job ${stuck.job_id}`));
+    const key = `'${stuck.idempotency_key}'`;
+    const why = stuck.isHeld ? 'is held' : 'is failing';
+    const commands = `For its next step: sluice explain ${batchArguments(key, client!)}. If it is no longer wanted: sluice jobs cancel ${batchArguments(`--idempotency-key ${key}`, client!)}`;
+    const step = wording(commands, `Decide or cancel the job ${stuck.job_id}`);
+    notes.push(
+      sentence`${calls.unit} ${calls.numberOf(index)} waits behind an earlier call to its URL, which ${why}. ${step}`,
+    );
   }
   return count > maxNamed ? [...notes, `${count - maxNamed} more ${calls.unit}s wait behind such calls`] : notes;
 }

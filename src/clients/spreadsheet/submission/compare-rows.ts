@@ -20,7 +20,6 @@ export interface PlanOptions extends GatherOptions, HeldChoices {
   readonly again?: boolean | undefined;
   readonly undone?: GuardOptions['undone'];
   readonly retry?: boolean | undefined;
-  readonly sameUrl?: 'send' | undefined;
   /** Whether a POST that equals an earlier one is the same row. */
   readonly mergeEqual?: boolean | undefined;
   readonly spelling?: GuardOptions['spelling'];
@@ -119,6 +118,7 @@ function decider(
         call,
         shown: shownStates[shown[index]!],
         mayBeEdited: known.hasStrayPosts,
+        sharesRecord: !known.rows.hasKeyColumn && known.rows.sharesUrl[index] === 1,
         isUndone: undone.has(index),
         ...known.overwrites.openCallsOf(index, call),
         isRespelled: known.respelled.has(index),
@@ -133,6 +133,7 @@ function decider(
         isSubmit,
         sameUrl,
         isFifo: options.isFifo,
+        isLocal: options.isLocal,
         held: listed.get(index) ?? otherHeld,
       },
     );

@@ -38,6 +38,7 @@ export interface KnownCall {
   readonly isHeldForEarlier?: boolean;
   /** The user has given up on this failed call. */
   readonly isDismissed?: boolean;
+  readonly isCancelled?: boolean;
   /** The API has accepted it, so a retry only polls for the result. */
   readonly retryPolls?: boolean;
 }
@@ -47,6 +48,8 @@ export interface RowFacts {
   readonly call?: KnownCall | undefined;
   /** Its call has succeeded, but a later call has probably undone that, as a DELETE undoes a POST. */
   readonly isUndone?: boolean;
+  /** Another row of the file writes to its record. */
+  readonly sharesRecord?: boolean;
   /** A call that writes the row's members was submitted after `call`, and has not ended. */
   readonly hasNewerCall?: boolean;
   /** An open call writes the row's members, and lacks its ordering key. `own`: only `call` is such a call. */
@@ -89,17 +92,24 @@ export function decideRow(row: RowFacts, options: RowOptions): Decision {
   const { call } = row;
   const isDeclaredNew = call?.match === 'reshaped' && options.columns === 'new' && !call.hasKeyCell;
   if (call === undefined || isDeclaredNew) return { kind: 'new', action: 'send' };
-  const kind = !row.hasNewerCall && isUnchanged(call, options) ? 'unchanged' : 'changed';
+  const kind =
+    !row.hasNewerCall && !isStranded(row, call, options) && isUnchanged(call, options) ? 'unchanged' : 'changed';
   if (options.again) return { kind, ...decideAgain(call, kind) };
   return { kind, ...(kind === 'unchanged' ? decideUnchanged(row, call, options) : decideChanged(row, call, options)) };
+}
+
+/** No retry can send a failed row that another file has overtaken, so it needs a new call. */
+function isStranded({ sharesRecord }: RowFacts, call: KnownCall, { isSubmit }: RowOptions): boolean {
+  const isGivenUp = call.isDismissed || call.isCancelled;
+  // `run` first asks for a verdict on a call that may have taken effect.
+  const needsVerdict = call.isOutcomeUnknown && !isSubmit;
+  return call.isOvertaken === true && !sharesRecord && !isGivenUp && !needsVerdict && !call.retryPolls;
 }
 
 function isUnchanged(call: KnownCall, { columns, isSubmit }: RowOptions): boolean {
   // An overwritten row must be written anew, unless its call is still on its way.
   const isOnItsWay = call.state === 'running' || (isSubmit && call.state === 'waiting');
   if (call.isOverwritten && !isOnItsWay) return false;
-  // No retry can send an overtaken row, so it needs a new call. A call that may have taken effect needs a verdict first.
-  if (call.isOvertaken && !mayHaveActed(call) && !call.isDismissed && !call.retryPolls) return false;
   // If the call had no effect, a reshaped row counts as changed, so that its present columns are sent.
   if (call.match === 'reshaped') return columns === 'same' && mayHaveActed(call);
   return call.match === 'same';
@@ -107,6 +117,8 @@ function isUnchanged(call: KnownCall, { columns, isSubmit }: RowOptions): boolea
 
 /** `--again` sends every row, but does not double a call that is still waiting or running. */
 function decideAgain(call: KnownCall, kind: Kind): Action {
+  // A new call would wait behind the held one.
+  if (call.isOrdered && call.state === 'held') return { action: 'replace' };
   if (kind === 'changed') return { action: call.state === 'waiting' || !mayHaveActed(call) ? 'replace' : 'send' };
   if (call.state === 'waiting') return canReuseJob(call) ? { action: 'continue', call } : { action: 'replace' };
   return call.state === 'running' ? { action: 'answer', call } : { action: 'send' };

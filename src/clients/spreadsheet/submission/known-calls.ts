@@ -11,20 +11,16 @@ import { type KeyedItem, keyIn } from './item-keys.ts';
 import { type Clues, emptyClues, type ListOptions, listByPath } from './listed-calls.ts';
 import { withOtherHeaders } from './read-calls.ts';
 import { callOfReceipt, findNewest, inLookups } from './receipts.ts';
-import { RowCalls } from './row-calls.ts';
+import { type Options as RowCallOptions, RowCalls } from './row-calls.ts';
 import { indexRows, type RowIndex } from './row-index.ts';
 import { hasRows, type OwnKeys, type PlannedSubmission, type Submission } from './submission.ts';
 
-export interface GatherOptions extends ListOptions {
+export interface GatherOptions extends ListOptions, RowCallOptions {
   /** The template of the path, such as `/customers/{id}`. */
   readonly path?: string | undefined;
   /** `--updates`: the POSTs update records, so they are compared as PATCHes are. */
   readonly updates?: boolean | undefined;
   readonly columns?: 'same' | 'new' | undefined;
-  /** Whether every call keeps its key and job id. Plain successes usually drop them, to save memory. */
-  readonly namesAll?: boolean;
-  /** The numbers of the rows whose older calls are kept too, in `history`. */
-  readonly historyOf?: ReadonlySet<number>;
 }
 
 /** Equal rows make one call, which is kept under the first of them. `Clues` has the facts for the run's warnings. */
@@ -47,7 +43,7 @@ export async function gatherCalls(
   const { client, calls: file } = planned;
   const pattern = pathPattern((hasRows(file) && options.path) || '/');
   const { rows, writes } = await indexRows(file, own, pattern, options.updates);
-  const found = new RowCalls(rows, file, writes === undefined, options.namesAll, options.historyOf);
+  const found = new RowCalls(rows, file, writes === undefined, options);
   const clues = emptyClues(rows, file, writes, options.columns);
   if (client !== undefined && rows.count > 0) {
     const submission = { ...planned, client };

@@ -28,6 +28,8 @@ export interface ListOptions {
   readonly isSubmit?: boolean | undefined;
   /** The run has no service, so the waiting call of another file leaves only if that file runs again. */
   readonly isLocal?: boolean | undefined;
+  /** `--same-url send`: the calls add values, so those of other tables overwrite no row. */
+  readonly sameUrl?: 'send' | undefined;
   /** The idempotency key of the whole submission. */
   readonly key?: string | undefined;
 }
@@ -65,7 +67,10 @@ export async function listByPath(
   const finder = new RowFinder(kept.rows, pattern);
   await finder.addOtherKeys(submission.calls);
   // If the input is the output of an earlier run, its POSTs were sent under another file name.
-  const isNamed = method === 'POST' ? submission.calls.shownState === undefined : changesRecords && !options.isSubmit;
+  const isNamed =
+    method === 'POST'
+      ? submission.calls.shownState === undefined
+      : changesRecords && (!options.isSubmit || options.sameUrl);
   const name = isNamed ? options.name : undefined;
   await readCalls(submission, {
     // Calls with other methods are listed only if they can have changed a row's record.
@@ -83,11 +88,9 @@ export async function listByPath(
       if (found.historyRow !== undefined) kept.history.get(found.historyRow)?.push(call);
       if (options.key && !call.hasOrderingKey) clues.unorderedJobs.set(hashOf(listed.job_id));
       const write = writeOf(listed, key, call, options);
-      if (listed.method !== 'GET') noteWrite(write, found, kept, clues);
+      if (listed.method !== 'GET') noteWrite(write, found, kept, clues, options);
       if (found.is === 'irrelevant') return;
-      if (changesRecords && 'row' in found && call.state !== 'succeeded') {
-        Object.assign(call, differences(write, found, kept.rows, submission.calls));
-      }
+      if (changesRecords && 'row' in found) Object.assign(call, differences(write, found, kept.rows, submission.calls));
       offerToRow(write, found, kept);
       noteClues(listed, key!, call, found, kept.rows, clues);
     },
@@ -105,8 +108,16 @@ function writeOf(listed: ListedCall, key: RowKey | undefined, call: StoredCall, 
 }
 
 /** Any write can overwrite a row's record or keep the row waiting, even if the call belongs to no row. */
-function noteWrite(write: Write, { urlRow }: Found, { rows, overwrites }: RowCalls, clues: Clues): void {
+function noteWrite(
+  write: Write,
+  found: Found,
+  { rows, overwrites }: RowCalls,
+  clues: Clues,
+  { sameUrl }: ListOptions,
+): void {
   const { listed, call, order } = write;
+  const onlyAdds = sameUrl && found.is === 'edited' && !listed.in_named_batch;
+  const urlRow = onlyAdds ? undefined : found.urlRow;
   const { path, called_at, job_id, idempotency_key } = listed;
   if (path !== null && called_at !== null && mayHaveActed(call)) {
     // The calls of one ordering key land in the order of their submission, however late they are made.
@@ -121,15 +132,15 @@ function noteWrite(write: Write, { urlRow }: Found, { rows, overwrites }: RowCal
     clues.stuckCalls.set(order, { job_id, idempotency_key, isHeld });
 }
 
-/** What decides whether a new call of the row may replace or follow this update, which has not succeeded. */
+/** What decides whether a new call of the row may replace or follow this update. */
 function differences({ listed, order }: Write, found: Found & { row: number }, rows: RowIndex, file: Calls) {
   const isEdited = found.is === 'edited';
   // An output has another name than its table, but shows which of its rows are unfinished.
   const isShown = ![undefined, 'succeeded'].includes(file.shownState?.(found.row));
   return {
     isOrdered: rows.isOrderedWith(found.row, order),
-    writesMore: isEdited && !cover(rows.membersOf(found.row), membersIn(listed)),
-    isOfOtherTable: isEdited && !listed.in_named_batch && !isShown,
+    writesMore: isEdited && listed.state !== 'succeeded' && !cover(rows.membersOf(found.row), membersIn(listed)),
+    isOfOtherTable: !listed.in_named_batch && !isShown,
   };
 }
 

@@ -75,15 +75,16 @@ export async function objectionsToPlan(comparison: Comparison, { summary, sent, 
 }
 
 /** Two tables may set a price twice, or add a note each. Only the user knows, so a run asks before it cancels the first. */
-function otherTablesCalls({ submission: { calls }, known, rowAt }: Comparison): Objection[] {
+function otherTablesCalls({ submission: { calls }, known, options, rowAt }: Comparison): Objection[] {
   const rows = new ObjectionRows();
   for (const [index, first] of known.rows.first.entries()) {
-    if (!known.callOf(first)?.isOfOtherTable) continue;
-    if (rowAt(index).decision.action === 'replace') rows.add(calls.numberOf(index));
+    const call = known.callOf(first);
+    if (call?.isOfOtherTable && call.match === 'edited' && rowAt(index).decision.action === 'replace')
+      rows.add(calls.numberOf(index));
   }
   return rows.objections({
     cause: 'this would cancel an unfinished call that a table with another name has made to the same record',
-    remedy: sentence`To send both calls, say so with ${option('--same-url')} send. To replace the earlier call, ${wording('add --yes', 'send these rows as they are')}`,
+    remedy: sentence`To send both calls, say so with ${option('--same-url')} send${options.isLocal ? ', and then run that table again' : ''}. To replace the earlier call, ${wording('add --yes', 'send these rows as they are')}`,
     option: { name: 'sameUrl', values: ['send'] },
   });
 }

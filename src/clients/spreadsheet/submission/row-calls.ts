@@ -5,6 +5,14 @@ import { type KnownCall, mayHaveActed } from './decide-row.ts';
 import { Overwrites } from './overwrites.ts';
 import type { RowIndex } from './row-index.ts';
 
+export interface Options {
+  /** Whether every call keeps its key and job id. Plain successes usually drop them, to save memory. */
+  readonly namesAll?: boolean;
+  /** The numbers of the rows whose older calls are kept too, in `history`. */
+  readonly historyOf?: ReadonlySet<number>;
+  readonly sameUrl?: 'send' | undefined;
+}
+
 export class RowCalls extends CallList {
   /** When the oldest call began that equals a row. undefined: no such call is known. */
   firstEqualMs: number | undefined;
@@ -18,11 +26,13 @@ export class RowCalls extends CallList {
   /** By row: a POST with its key cell whose job is deleted. It may be from any table with these key cells. */
   readonly deletedPosts = new CallList();
   readonly #namesAll: boolean;
+  readonly #addsValues: boolean;
 
-  constructor(rows: RowIndex, file: Calls, hasFixedUrl: boolean, namesAll = false, historyOf?: ReadonlySet<number>) {
+  constructor(rows: RowIndex, file: Calls, hasFixedUrl: boolean, { namesAll = false, historyOf, sameUrl }: Options) {
     super(rows.count);
     this.rows = rows;
     this.#namesAll = namesAll;
+    this.#addsValues = sameUrl !== undefined;
     this.lastRepeat = new Int32Array(rows.count).fill(-1);
     this.overwrites = new Overwrites(rows, hasFixedUrl);
     for (let index = 0; historyOf?.size && index < rows.count; index++) {
@@ -48,11 +58,17 @@ export class RowCalls extends CallList {
   offer(index: number, call: StoredCall): void {
     if (call.match === 'same') this.firstEqualMs = Math.min(this.firstEqualMs ?? Infinity, call.startedMs);
     const other = this.get(index);
-    if (other !== undefined && !wins(call, other, this.rows.comparedAs !== 'POST')) return;
+    if (other !== undefined && !this.#isBetter(call, other)) return;
     // A plain success needs no action, so it drops its key and job id (`name`) to save memory.
     const isPlain = call.hasOwnKey && call.state === 'succeeded' && !call.isKeyExpiring && !call.isKeyForgotten;
     this.involveHeaders ||= call.hasHeaders === true || this.rows.hasHeaders;
     this.set(index, isPlain && !this.#namesAll ? { ...call, name: undefined } : call);
+  }
+
+  #isBetter(call: StoredCall, other: StoredCall): boolean {
+    // If the calls add values, a note of another table must not make the row's own note look unsent.
+    if (this.#addsValues && !call.isOfOtherTable !== !other.isOfOtherTable) return !call.isOfOtherTable;
+    return wins(call, other, this.rows.comparedAs !== 'POST');
   }
 }
 

@@ -20,6 +20,7 @@ export interface GuardOptions extends RowOptions {
   readonly spelling?: 'new' | undefined;
   /** `--same-url send`: the calls add values, and overwrite none. */
   readonly sameUrl?: 'send' | undefined;
+  readonly isLocal?: boolean | undefined;
   readonly isFifo?: boolean | undefined;
 }
 
@@ -57,17 +58,19 @@ function guardEarlierWrite(decision: Decision, row: GuardedRow, { again, sameUrl
   const { state, match, writesMore, isOfOtherTable, isOrdered, isOvertaken } = row.call!;
   // A replacement has the position of the job that it replaces.
   const wouldPass = isOvertaken || (isOrdered && row.hasNewerCall);
-  // `--again` is the way to give up a call that would keep the row back.
-  const dropsMembers = writesMore && (isOrdered || !again);
   // A batch succeeds if its failed jobs have successful replacements, so another table's failure must stay.
-  const isKept =
-    state === 'failed' ? isOfOtherTable : sameUrl && match === 'edited' && (state === 'waiting' || isOfOtherTable);
-  return wouldPass || dropsMembers || isKept ? { ...decision, action: 'send' } : decision;
+  const isKeptFailure = state === 'failed' && match === 'edited' && (writesMore || isOfOtherTable);
+  const adds = sameUrl && match === 'edited' && (state === 'waiting' || isOfOtherTable);
+  // `--again` is the way to give up an unfinished call of the same table.
+  const isKept = state !== 'failed' && (again ? adds && isOfOtherTable : adds || writesMore);
+  return wouldPass || isKeptFailure || isKept ? { ...decision, action: 'send' } : decision;
 }
 
 /** An open call without the row's ordering key could land after the row, and bring an older value back. */
-function guardOrder(decision: Decision, { unorderedCall }: GuardedRow, options: GuardOptions): Decision {
-  if (!unorderedCall || options.again || options.sameUrl || options.isFifo || !startsCall(decision)) return decision;
+function guardOrder(decision: Decision, { call, unorderedCall }: GuardedRow, options: GuardOptions): Decision {
+  // Without a service, no later run would send the waiting call of a row that has been edited.
+  const adds = options.sameUrl && !(options.isLocal && unorderedCall === 'own' && !call!.isOfOtherTable);
+  if (!unorderedCall || options.again || adds || options.isFifo || !startsCall(decision)) return decision;
   const endsOwnCall = decision.action !== 'send' || decision.recordsDone;
   return unorderedCall === 'own' && endsOwnCall ? decision : { ...decision, action: 'report', why: 'behind' };
 }

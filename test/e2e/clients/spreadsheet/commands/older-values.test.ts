@@ -215,6 +215,7 @@ t.test('a row is sent although its older call ends during the upload', async (t)
 t.test('the rows of a bulk endpoint wait neither for each other, nor for other files', async (t) => {
   for (const options of [
     ['--path', '/bulk'],
+    ['--path', '/shops/{shop}/items', '--same-url', 'send'],
     ['--path', '/shops/{shop}', '--body', '[{"id":"{id}"}]', '--same-url', 'send'],
   ]) {
     const { control, jobs, submit } = await setup(t);
@@ -297,6 +298,60 @@ t.test("run replaces the failed call of its own table, and leaves another table'
     nameFile(name);
     t.equal((await run(price(8))).code, 0);
     t.equal(await conclusionOf(first), conclusion);
+  }
+});
+
+for (const command of ['submit', 'beginRun'] as const) {
+  t.test(
+    `with --same-url send, ${command} repeats no note when a file comes again, but a value that returns`,
+    async (t) => {
+      const { control, nameFile, finish, sent, [command]: send } = await setup(t);
+      async function sendAs(name: string, value: number) {
+        nameFile(name);
+        await send(price(value), '--same-url', 'send');
+      }
+      await control('pause');
+      for (const _time of ['waiting', 'sent']) {
+        await sendAs('a.csv', 1);
+        await sendAs('b.csv', 2);
+        await sendAs('a.csv', 1);
+        await finish();
+      }
+      await sendAs('c.csv', 1);
+      await finish();
+      t.same(sent(), ['1', '2', '1']);
+    },
+  );
+}
+
+t.test('a row that a later row of its own file has overtaken is not sent anew', async (t) => {
+  const { submit, submitWith, finish } = await setup(t);
+  await submitWith('refused', `${price(10)}1,8\n`, '--yes');
+  await finish();
+  await submit(`${price(10)}1,8\n`, '--yes');
+  t.same(await finish(), { '/1': { price: '8' } });
+});
+
+t.test('submit repeats an overtaken row that has given up after a 500', async (t) => {
+  const definition = { idempotency_header: 'Idempotency-Key', retry: { max_attempts: 1 } };
+  const { submit, submitWith, finish } = await setup(t, 'PATCH', definition);
+  await submitWith('error', price(10));
+  for (const table of [stock, price(10)]) {
+    await finish();
+    await submit(table);
+  }
+  t.same(await finish(), { '/1': { price: '10', stock: '3' } });
+});
+
+t.test('run --again passes the held or failing call of its own table', async (t) => {
+  for (const [fault, table, definition] of [
+    ['lost', price(10), { on_unknown: 'hold' }],
+    ['error', priceAndStock, undefined],
+  ] as const) {
+    const { beginRun, submitWith, finish } = await setup(t, 'PUT', definition);
+    await submitWith(fault, table);
+    await beginRun(price(10), '--again');
+    t.same(await finish(), { '/1': { price: '10' } });
   }
 });
 

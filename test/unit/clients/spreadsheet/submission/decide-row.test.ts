@@ -72,6 +72,14 @@ t.test('an overwritten call counts as another request', async (t) => {
   );
 });
 
+t.test('without a service, no waiting call is left behind in silence', async (t) => {
+  const options = { sameUrl: 'send', isLocal: true } as const;
+  const row = { method: 'PUT', call: edited('waiting'), unorderedCall: 'own' } as const;
+  t.equal(said(row, options), 'changed report behind');
+  t.equal(said(row, { ...options, again: true }), 'changed replace');
+  t.equal(said({ ...row, call: edited('waiting', { isOfOtherTable: true }) }, options), 'changed send');
+});
+
 t.test('a POST that may have taken effect in another form is sent only on request', async (t) => {
   const posts: Array<[Omit<GuardedRow, 'method'>, GuardOptions, string]> = [
     [{ call: reshaped('succeeded') }, {}, 'changed report reshaped'],

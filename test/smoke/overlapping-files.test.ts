@@ -93,7 +93,7 @@ async function play(t: Test, seed: number, effect: keyof typeof effects, method:
     base_url: api.url,
     allow_private_addresses: true,
     idempotency_header: 'Idempotency-Key',
-    retry: { base_ms: 20, cap_ms: 20 },
+    retry: { base_ms: 200, cap_ms: 200 },
   });
   const control = (verb: string) => intake.request('POST', `/admin/upstreams/${upstream}/${verb}`);
   async function drain() {

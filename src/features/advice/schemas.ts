@@ -88,6 +88,25 @@ export const advisedRequestsSchema = z
     'The requests that carry out `advice`. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed',
   );
 
+const pieceSchema = z
+  .object({
+    is: z
+      .enum(['text', 'quote', 'item', 'job', 'batch', 'failures', 'items', 'rule', 'receipt', 'replace', 'table'])
+      .describe(
+        '`quote`: text of the API or of a user. `item`: an idempotency key. `job`, `batch` and `failures`: a job, a poll or the failures of a batch. `items`: the refused items of the problem. `rule`: `text` is a rule in JSON. `receipt`, `replace` and `table`: the words for storing a receipt, for replacing a job, and for running a table again. For an unknown value, show `text`',
+      ),
+    text: z.string().describe('Its part of `advice`'),
+    value: z.string().optional().describe('The id of the job or batch, or the key of the item'),
+  })
+  .meta({ id: 'AdvicePiece', description: 'A part of an advice, for a page that shows links and buttons' });
+
+export type Piece = z.output<typeof pieceSchema>;
+
+export const advicePiecesSchema = z
+  .array(pieceSchema)
+  .optional()
+  .describe('`advice` in typed pieces. Absent: it is only text');
+
 export const batchProblemSchema = z
   .object({
     kind: z
@@ -113,6 +132,7 @@ export const batchProblemSchema = z
       .describe(
         '`failing`: Sluice still tries a call, a lookup or a poll. `cooling`: the API has refused each call for an hour, or has named a wait of over an hour. `not_accepted`: items are rejected or in conflict. `order_blocked`: jobs wait behind a held job of another batch. `not_sent`: a receipt, or a success at another `base_url`, has kept a call from being sent. `duplicates`: the batch is cancelled, but the jobs of its duplicates have not ended. Later releases may add kinds',
       ),
+    id: z.string().optional().describe('The same in each poll while the cause lasts, and unique in the list'),
     needs_action: z.boolean().describe('A person has to do something. false: it only reports or warns'),
     title: z.string().describe("What is wrong, in one sentence with the count and the API's own message"),
     jobs: count
@@ -121,7 +141,15 @@ export const batchProblemSchema = z
         'How many jobs it concerns, with the jobs that wait behind a held job or a stop. For `not_accepted`, the items. If `title` says "at least", there may be more. null: Sluice knows only an example, or no number',
       ),
     job_id: z.uuid().nullable().describe('An example; null: there is none'),
+    upstream: z.string().optional().describe('The upstream that it is about'),
+    status: z.number().int().optional().describe('The HTTP status that the example got'),
+    message: z.string().optional().describe("The API's whole message to the example, or the first error of an item"),
+    verdict: z.enum(['rejected', 'conflict']).optional().describe('For `not_accepted`: the verdict of the items'),
+    index: count.optional().describe('For `not_accepted`: the index of an example'),
+    is_sample: z.boolean().optional().describe('Only `/failures` has all jobs and their steps. Absent: false'),
+    waits_for: z.string().optional().describe('The `id` of the problem whose step comes first'),
     advice: z.string().describe('The next step and its warnings, for people'),
+    advice_pieces: advicePiecesSchema,
     advised_requests: advisedRequestsSchema,
   })
   .meta({

@@ -74,8 +74,8 @@ export function summarize(own: readonly Own[], problems: readonly Problem[]): Fi
   const titleOf = (title: string) => `${problems.filter((each) => each.title === title).map(fullTitle)[0] ?? title}.`;
   const start = say(...new Set(leads.flatMap(({ title, text }) => [title && titleOf(title), text]))).text;
   const titles = problems.map((each) => `${fullTitle(each)}.`).filter((title) => !` ${start}`.includes(` ${title}`));
-  const { text } = say(start, ...titles, problems.length === maxProblems && 'Its /failures may have more causes.');
-  return { text, requests, outlook: combineOutlooks(own.map(({ outlook }) => outlook)) };
+  const summary = say(start, ...titles, problems.length === maxProblems && 'Its /failures may have more causes.');
+  return { ...summary, requests, outlook: combineOutlooks(own.map(({ outlook }) => outlook)) };
 }
 
 function adviseOnStream({ batchId, status, stream, counts }: Batch): Problem | undefined {

@@ -7,7 +7,7 @@ import { proveRepeats } from '../../engine/io/jobs/repeats.ts';
 import { instant, sample } from '../../http/schemas.ts';
 import { adviseOnFailing, type FailingFacts } from '../advice/failing.ts';
 import { showAdvice } from '../advice/say.ts';
-import { advisedRequestsSchema } from '../advice/schemas.ts';
+import { advicePiecesSchema, advisedRequestsSchema } from '../advice/schemas.ts';
 import { maxGroups } from './max-groups.ts';
 
 /** Each job costs a read of its attempts, and the masking of its message. */
@@ -25,6 +25,7 @@ const failingGroupSchema = z
     job_id: z.uuid().describe('One of the jobs, as an example'),
     label: z.string().nullable().describe('The label of its item in this batch; null: none'),
     advice: z.string().describe('What to do, for people'),
+    advice_pieces: advicePiecesSchema,
     advised_requests: advisedRequestsSchema,
   })
   .meta({

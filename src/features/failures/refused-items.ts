@@ -1,7 +1,7 @@
 /** The items of a batch that were not accepted, in groups by their first error, as `/failures` shows them. */
 
 import { z } from 'zod';
-import { advisedRequestsSchema } from '../advice/schemas.ts';
+import { advicePiecesSchema, advisedRequestsSchema } from '../advice/schemas.ts';
 
 export const refusedGroupSchema = z
   .object({
@@ -14,6 +14,7 @@ export const refusedGroupSchema = z
     idempotency_key: z.string().nullable().describe('The key of that item; null: it has no valid key'),
     label: z.string().nullable().describe('The label of that item; null: none'),
     advice: z.string().describe('What to do, for people'),
+    advice_pieces: advicePiecesSchema,
     advised_requests: advisedRequestsSchema,
   })
   .meta({

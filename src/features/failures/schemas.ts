@@ -5,7 +5,7 @@ import { ruleSchema } from '../../engine/model/definitions/rule.ts';
 import { instant, sample, suspectSchema } from '../../http/schemas.ts';
 import { retryNotes } from '../actions/schemas.ts';
 import { showAdvice } from '../advice/say.ts';
-import { advisedRequestsSchema, stepJobSchema, stepSchema } from '../advice/schemas.ts';
+import { advicePiecesSchema, advisedRequestsSchema, stepJobSchema, stepSchema } from '../advice/schemas.ts';
 import { endFilters, inDoubtFilter, packIdFilter } from '../jobs/filter-schemas.ts';
 import { jobExample, jobSchema, lookOnlySchema } from '../jobs/schemas.ts';
 import { failingSchema } from './failing-jobs.ts';
@@ -76,6 +76,7 @@ const failureGroupSchema = z
     step: stepSchema,
     step_job_id: stepJobSchema,
     advice: z.string().describe('The next step, for people'),
+    advice_pieces: advicePiecesSchema,
     advised_requests: advisedRequestsSchema,
     overtaken: z
       .boolean()
@@ -118,6 +119,7 @@ const suspectGroupSchema = z
       'A rule that would decide these responses. With `"then": "success"`, it declares them harmless',
     ),
     advice: z.string().describe('The next step, for people'),
+    advice_pieces: advicePiecesSchema,
     advised_requests: advisedRequestsSchema,
     rules_at: z
       .string()

@@ -2,7 +2,7 @@
 
 import { z } from 'zod';
 import { instant, jobState, sample } from '../../http/schemas.ts';
-import { advisedRequestsSchema, stepJobSchema, stepSchema } from '../advice/schemas.ts';
+import { advicePiecesSchema, advisedRequestsSchema, stepJobSchema, stepSchema } from '../advice/schemas.ts';
 import { waitKinds } from './explain.ts';
 
 export const explanationSchema = z
@@ -32,6 +32,7 @@ export const explanationSchema = z
     step: stepSchema.optional(),
     step_job_id: stepJobSchema,
     advice: z.string().optional().describe('The next step for a held or unsuccessful job, for people'),
+    advice_pieces: advicePiecesSchema,
     advised_requests: advisedRequestsSchema.optional(),
     cancelled_in_doubt: z
       .boolean()

@@ -115,9 +115,9 @@ function addStep(found: Problem, groups: Groups | undefined, failure: Failure | 
   return withRetry(advised, failure, causes.every(({ inDoubt }) => inDoubt === 0) ? { in_doubt: false } : {});
 }
 
-function withAdvice(found: Problem, { text, requests }: Words): Problem {
+function withAdvice(found: Problem, step: Words): Problem {
   const headers = { 'Sluice-Tenant': found.tenant! };
-  const ofTenant = { text, requests: requests.map((request) => ({ ...request, headers })) };
+  const ofTenant = { ...step, requests: step.requests.map((request) => ({ ...request, headers })) };
   return { ...found, ...showAdvice(say(found.advice.slice(0, -seeGroups.length).trimEnd(), ofTenant)) };
 }
 

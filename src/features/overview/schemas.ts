@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { count, instant, jobsByState, sample } from '../../http/schemas.ts';
-import { advisedRequestsSchema, stepSchema } from '../advice/schemas.ts';
+import { advicePiecesSchema, advisedRequestsSchema, stepSchema } from '../advice/schemas.ts';
 
 const age = z.number().min(0).nullable();
 
@@ -65,6 +65,7 @@ const problemSchema = z
     needs_action: z.boolean().describe('A person has to do something. false: the service copes by itself'),
     title: z.string().describe('What is wrong, in one sentence'),
     advice: z.string().describe('What to do, for people'),
+    advice_pieces: advicePiecesSchema,
     advised_requests: advisedRequestsSchema,
     step: stepSchema.optional(),
     since: instant.nullable().describe('Since when; null: unknown'),

@@ -87,6 +87,7 @@ function findEarlyFailing({ batch: { problems = [] }, report, jobs }: Findings):
       const { jobs, status, message } = group;
       const subject = `${report.failing_sampled ? 'At least ' : ''}${counted(jobs, 'job')} ${jobs === 1 ? 'is' : 'are'}`;
       const cause = `${status === null ? 'without a response' : `with ${status}`}${message ? `: ${JSON.stringify(message)}` : ''}`;
-      return { ...group, kind: 'failing', needs_action: false, title: `${subject} failing ${cause}` };
+      const { status: _, message: __, ...rest } = group;
+      return { ...rest, kind: 'failing', needs_action: false, title: `${subject} failing ${cause}` };
     });
 }

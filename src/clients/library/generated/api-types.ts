@@ -146,6 +146,27 @@ export interface AccountPatchInput {
   credentials?: CredentialsPatch | null;
 }
 
+/** A part of an advice, for a page that shows links and buttons */
+export interface AdvicePiece {
+  /** `quote`: text of the API or of a user. `item`: an idempotency key. `job`, `batch` and `failures`: a job, a poll or the failures of a batch. `items`: the refused items of the problem. `rule`: `text` is a rule in JSON. `receipt`, `replace` and `table`: the words for storing a receipt, for replacing a job, and for running a table again. For an unknown value, show `text` */
+  is:
+    | "text"
+    | "quote"
+    | "item"
+    | "job"
+    | "batch"
+    | "failures"
+    | "items"
+    | "rule"
+    | "receipt"
+    | "replace"
+    | "table";
+  /** Its part of `advice` */
+  text: string;
+  /** The id of the job or batch, or the key of the item */
+  value?: string;
+}
+
 /** An action that the advice names */
 export interface AdvisedRequest {
   /** HTTP method */
@@ -732,6 +753,8 @@ export interface BatchProblem {
     | "deleted"
     | "not_sent"
     | "duplicates";
+  /** The same in each poll while the cause lasts, and unique in the list */
+  id?: string;
   /** A person has to do something. false: it only reports or warns */
   needs_action: boolean;
   /** What is wrong, in one sentence with the count and the API's own message */
@@ -746,8 +769,27 @@ export interface BatchProblem {
    * @format uuid
    */
   job_id: string | null;
+  /** The upstream that it is about */
+  upstream?: string;
+  /** The HTTP status that the example got */
+  status?: number;
+  /** The API's whole message to the example, or the first error of an item */
+  message?: string;
+  /** For `not_accepted`: the verdict of the items */
+  verdict?: "rejected" | "conflict";
+  /**
+   * For `not_accepted`: the index of an example
+   * @min 0
+   */
+  index?: number;
+  /** Only `/failures` has all jobs and their steps. Absent: false */
+  is_sample?: boolean;
+  /** The `id` of the problem whose step comes first */
+  waits_for?: string;
   /** The next step and its warnings, for people */
   advice: string;
+  /** `advice` in typed pieces. Absent: it is only text */
+  advice_pieces?: AdvicePiece[];
   /** The requests that carry out `advice`. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
   advised_requests: AdvisedRequest[];
 }
@@ -1654,6 +1696,8 @@ export interface Explanation {
   step_job_id?: string;
   /** The next step for a held or unsuccessful job, for people */
   advice?: string;
+  /** `advice` in typed pieces. Absent: it is only text */
+  advice_pieces?: AdvicePiece[];
   /** The requests that carry out `advice`. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
   advised_requests?: AdvisedRequest[];
   /** The job was cancelled after a call that may have taken effect, and a retry can apply it twice. Absent: false */
@@ -1732,6 +1776,8 @@ export interface FailingGroup {
   label: string | null;
   /** What to do, for people */
   advice: string;
+  /** `advice` in typed pieces. Absent: it is only text */
+  advice_pieces?: AdvicePiece[];
   /** The requests that carry out `advice`. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
   advised_requests: AdvisedRequest[];
 }
@@ -1792,6 +1838,8 @@ export interface FailureGroup {
   step_job_id?: string;
   /** The next step, for people */
   advice: string;
+  /** `advice` in typed pieces. Absent: it is only text */
+  advice_pieces?: AdvicePiece[];
   /** The requests that carry out `advice`. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
   advised_requests: AdvisedRequest[];
   /** The jobs are overtaken, so a retry skips them. Submit the current value of each record, or dismiss them. false: no job of the group is overtaken */
@@ -2858,6 +2906,8 @@ export interface OverviewProblem {
   title: string;
   /** What to do, for people */
   advice: string;
+  /** `advice` in typed pieces. Absent: it is only text */
+  advice_pieces?: AdvicePiece[];
   /** The requests that carry out `advice`. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
   advised_requests: AdvisedRequest[];
   /** The step that `advice` describes. `correct`: fix the cause and retry, or replace the item. `retry_pack`: only one retry of the whole pack is safe. `judge`: apply the corrected definition to the stored responses. `look_only`: let Sluice search. `search`: check at the API whether the call has taken effect, before any retry. `none`: send nothing. Later releases may add steps */
@@ -3737,6 +3787,8 @@ export interface RefusedGroup {
   label: string | null;
   /** What to do, for people */
   advice: string;
+  /** `advice` in typed pieces. Absent: it is only text */
+  advice_pieces?: AdvicePiece[];
   /** The requests that carry out `advice`. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
   advised_requests: AdvisedRequest[];
 }
@@ -4284,6 +4336,8 @@ export interface SuspectGroup {
   };
   /** The next step, for people */
   advice: string;
+  /** `advice` in typed pieces. Absent: it is only text */
+  advice_pieces?: AdvicePiece[];
   /** The requests that carry out `advice`. They are alternatives: send one, and poll again. Reads, new items and changes of definitions are not listed */
   advised_requests: AdvisedRequest[];
   /** Where the rule belongs, as a JSON pointer into the upstream's definition: `/rules`, or the `rules` of a list in `packs` if the answers are elements. null: the definition has no such list now, or several; the answers are records that lookups have found; or a rule of the upstream could not read them, or they are empty streams of a model, as `message` says */

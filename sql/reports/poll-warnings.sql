@@ -1,7 +1,7 @@
 -- Finds early warnings for the status of a batch (a *poll* of GET /v1/batches/{id}), while Sluice still retries its
 -- jobs. For example, a job has got a 500 five times while the API works. The status names that job at once, so that a
 -- person need not wait until Sluice gives up. fn.poll_warnings returns at most one example for each kind of warning,
--- and src/features/batches/advice.ts writes the sentences.
+-- and src/features/advice/batch-problems.ts makes problems of them.
 --
 -- It reads only unfinished jobs that have made a call, and only a sample of those. Only `refusal`
 -- (refused-questions.sql) and `onlyFailing` (only-failing.sql) may read more.

@@ -1,4 +1,4 @@
--- The facts that only the `problems` of a poll need (src/features/advice/problems.ts). For example, one POST is held,
+-- The facts that only the `problems` of a poll need (src/features/advice/problem.ts). For example, one POST is held,
 -- and 40 updates of its record wait behind it. Its entry then counts 41 jobs, and comes before 25 failed ones.
 -- Each function reads a bounded number of jobs, because a client may poll each second.
 

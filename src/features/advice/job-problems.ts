@@ -1,9 +1,10 @@
-/** The problems of a batch's held and ended jobs, and the one step among them that the poll itself advises. Only reads. */
+/** The problems of a batch's held and ended jobs, of which one leads the poll's own step. Only reads. */
 import type { Database } from '../../db/database.ts';
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
-import { type Advice, adviseOnGroups, alone, pollAgain } from './advise.ts';
-import { combineOutlooks, type Outlook, outlookOfManyFailures } from './outlook.ts';
-import { type Findings, type Problem, problem, sampled, seeFailures, waitFor } from './problems.ts';
+import { type Advice, adviseOnGroups, alone } from './advise.ts';
+import { combineOutlooks, outlookOfManyFailures } from './outlook.ts';
+import { type Outlook, type Problem, problem } from './problem.ts';
+import { type Findings, sampled, waitFor } from './problem-list.ts';
 import {
   type ClosedJobs,
   type DescribedGroup,
@@ -14,15 +15,15 @@ import {
   sampleFailures,
 } from './read-facts.ts';
 import { followReplacements } from './replacements.ts';
-import { post } from './requests.ts';
-import { say } from './say.ts';
-import { titleOfJobs, were } from './titles.ts';
+import { pollOf, words } from './say.ts';
+import { describeEnd, were } from './titles.ts';
 
 interface Batch {
   readonly tenant: string;
   readonly batchId: string;
   readonly jobs: Readonly<Record<(typeof failureStates)[number], number>>;
   readonly duplicates: number;
+  readonly hasSeveralUpstreams: boolean;
   /** It has at least so many failures that are not dismissed. */
   readonly minFailures: number;
   /** A retry of all causes could select a failure that nothing has checked. */
@@ -50,12 +51,12 @@ const closings: Readonly<Record<ClosedJobs['kind'], string>> = {
 export async function adviseOnBatch(database: Database, batch: Batch): Promise<Findings | null> {
   const { tenant, batchId } = batch;
   const failures = await adviseOnFailures(database, batch);
-  const hasStep = failures?.isOpen && (batch.goesOn || failures.own.outlook === 'open_step');
+  const hasStep = failures?.isOpen && (batch.goesOn || failures.outlook === 'open_step');
   const kinds = await findClosedJobs(database, batchId, maxFailures, hasStep ? maxClosed : null);
   if (failures === null && kinds.length === 0) return null;
   const closed = await adviseOnClosed(database, kinds);
-  const first: Findings['own'] = failures?.isOpen ? failures.own : (closed[0] ?? failures?.own ?? pollAgain);
-  const outlook = combineOutlooks([first.outlook, failures?.own.outlook]);
+  const ofClosed = failures?.isOpen ? undefined : (closed[0]?.outlook ?? (failures ? undefined : 'goes_on'));
+  const outlook = combineOutlooks([ofClosed, failures?.outlook]);
   const decides = outlook !== 'open_step' && !batch.goesOn;
   const replaced = kinds.find(({ kind }) => kind === 'replaced')?.ids ?? [];
   const unlisted =
@@ -65,20 +66,17 @@ export async function adviseOnBatch(database: Database, batch: Batch): Promise<F
     : sum(kinds.map(({ ids }) => ids.length)) === maxFailures;
   const toFollow = decides ? (isCut ? null : replaced) : replaced.slice(0, maxFollowed);
   const last = toFollow?.length === 0 ? null : await followReplacements(database, tenant, batchId, toFollow);
-  const pointer = last?.batchId && say(`The replacement needs a step, which GET /v1/batches/${last.batchId} has.`);
-  const entries = closed.map((each) => ({
+  const pointer = last?.batchId && words`The replacement needs a step, which ${pollOf(last.batchId)} has.`;
+  const entries = closed.map((each, at) => ({
     ...each,
+    leads: at === 0 && !failures?.isOpen,
     ...(isCut && { title: `At least ${each.title}` }),
-    ...(pointer && each.kind === 'replaced' && { ...pointer, needsAction: true }),
+    ...(pointer && each.is === 'replaced' && { step: pointer, needsStep: true }),
   }));
-  const own = entries[closed.findIndex(({ title }) => title === first.title)] ?? first;
-  return {
-    problems: [...(failures?.problems ?? []), ...entries],
-    own: { ...own, outlook: decides && last ? last.outlook : outlook },
-  };
+  return { problems: [...(failures?.problems ?? []), ...entries], outlook: decides && last ? last.outlook : outlook };
 }
 
-/** null: it has none. `isOpen`: `own` has a step or an offer, which comes before that of any closed job. */
+/** null: it has none. `isOpen`: one has a step or an offer, which comes before that of any closed job. */
 async function adviseOnFailures(database: Database, batch: Batch): Promise<(Findings & { isOpen: boolean }) | null> {
   const { batchId } = batch;
   const failures =
@@ -91,40 +89,44 @@ async function adviseOnFailures(database: Database, batch: Batch): Promise<(Find
     const sample = await sampleFailures(database, batchId, states);
     // Only cancelled or expired jobs in doubt need a person, which the outlook shows if there are no others.
     const isFinal = ({ state }: DescribedGroup) => isEnded(state) && !sample.every((each) => isEnded(each.state));
-    const found = sample.map((group) => ofGroup(group, sample, isFinal(group) ? 'final' : outlook));
-    const problems = mergeEnded(found).map((each) => sampled(each, batchId));
-    return { problems, own: { ...say(seeFailures(batchId)), outlook }, isOpen: true };
+    const found = sample.map((group) => ofGroup(batch, group, sample, isFinal(group) ? 'final' : outlook));
+    return { problems: mergeEnded(found).map((each) => sampled(each, batchId)), outlook, isOpen: true };
   }
   const advice = await adviseOnGroups(database, batchId, groups);
   const causes = groups.flatMap((group, at) =>
-    advice[at] ? { ...ofGroup(group, groups, advice[at].outlook, advice[at]), advice: advice[at] } : [],
+    advice[at] ? { ...ofGroup(batch, group, groups, advice[at].outlook, advice[at]), advice: advice[at] } : [],
   );
-  const problems = mergeEnded(causes.map((cause) => inOrder(cause, causes)));
-  if (groups.length > 1 && !batch.mayFailMore && advice.every((each) => each?.suitsRetryOfAll)) {
-    const titles = problems.toSorted((a, b) => b.jobs! - a.jobs!).map(({ title }) => title);
-    const retry = post(`/v1/batches/${batchId}/retry`, 'cause_fixed', { filter: { in_doubt: false } });
-    const step = say('None is in doubt. Once all these causes are fixed, retry them together.', retry);
-    return { problems, own: { title: titles.join('. '), ...step, outlook: 'open_step' }, isOpen: true };
-  }
-  const outlook = combineOutlooks(advice.map((each) => each?.outlook ?? 'goes_on'));
+  const suitsRetryOfAll = groups.length > 1 && !batch.mayFailMore && advice.every((each) => each?.suitsRetryOfAll);
   const open = causes.filter(({ advice }) => advice.step.is !== 'none' || advice.requests.length > 0);
-  const [first = causes[0]] = open.toSorted((a, b) => effortOf(a.advice) - effortOf(b.advice));
-  if (first === undefined) return { problems, own: pollAgain, isOpen: false };
-  const { title } = ownerOfStep(first, causes);
-  return { problems, own: { ...first, title, outlook }, isOpen: open.length > 0 };
+  const [first] = open.toSorted((a, b) => effortOf(a.advice) - effortOf(b.advice));
+  const ordered = causes.map((cause) => ({ ...inOrder(cause, causes), leads: cause === first, suitsRetryOfAll }));
+  const outlook = suitsRetryOfAll ? 'open_step' : combineOutlooks(advice.map((each) => each?.outlook ?? 'goes_on'));
+  return { problems: mergeEnded(ordered), outlook, isOpen: first !== undefined };
 }
 
 type Cause = Problem & { readonly advice: Advice };
 
 /** The cancelled jobs get one entry, and so do the expired ones, so each of their groups counts them all. */
-function ofGroup(group: DescribedGroup, all: readonly DescribedGroup[], outlook: Outlook, advice?: Advice): Problem {
-  const { state, orderedIds } = group;
+function ofGroup(
+  batch: Batch,
+  group: DescribedGroup,
+  all: readonly DescribedGroup[],
+  outlook: Outlook,
+  advice?: Advice,
+): Problem {
+  const { state, orderedIds, upstream, status, message } = group;
   const same = isEnded(state) ? all.filter((each) => each.state === state) : [group];
   const jobs = sum(same.map((each) => each.jobs));
-  const jobId = advice?.stepJobId === undefined ? (advice?.jobId ?? group.jobId) : group.jobId;
-  const needsAction = outlook === 'open_step' || (state === 'failed' && advice?.step.is === 'resubmit');
-  const facts = { title: titleOfJobs(jobs, group), jobs, jobId, orderedIds, needsAction };
-  return problem(state as Problem['kind'], facts, outlook, advice);
+  const job_id = advice?.stepJobId === undefined ? (advice?.jobId ?? group.jobId) : group.jobId;
+  const needsStep = outlook === 'open_step' || (state === 'failed' && advice?.step.is === 'resubmit');
+  const where = batch.hasSeveralUpstreams && !isEnded(state) ? ` for ${upstream}` : '';
+  const title = `${numberOfJobs(jobs)}${where} ${describeEnd(group, jobs)}`;
+  const cause = !isEnded(state) && { cause: group.cause ?? group.jobId, upstream, status, message };
+  return problem(
+    state as (typeof failureStates)[number],
+    { title, jobs, job_id, orderedIds, needsStep, ...cause },
+    advice,
+  );
 }
 
 /** The cause that has the job of this one's step. If that job is in another batch, the first cause that waits for it. */
@@ -143,10 +145,10 @@ function ownerOfStep(cause: Cause, all: readonly Cause[]): Cause {
 function inOrder(cause: Cause, all: readonly Cause[]): Problem {
   const owner = ownerOfStep(cause, all);
   const waiting = all.filter((other) => other !== cause && ownerOfStep(other, all) === cause);
-  const awaiting = owner === cause && (cause.needsAction || waiting.length === 0) ? cause : waiting[0];
-  if (awaiting === undefined) return waitFor({ ...cause, text: 'A retry of these jobs would overtake it.' }, owner);
-  const needsAction = [cause, ...waiting].some((each) => each.needsAction);
-  return { ...cause, ...say(awaiting), jobId: awaiting.advice.jobId, needsAction };
+  const awaiting = owner === cause && (cause.needsStep || waiting.length === 0) ? cause : waiting[0];
+  if (awaiting === undefined) return waitFor(cause, owner, 'A retry of these jobs would overtake it.');
+  const needsStep = [cause, ...waiting].some((each) => each.needsStep);
+  return { ...cause, step: awaiting.step, job_id: awaiting.advice.jobId, needsStep };
 }
 
 function sum(counts: readonly number[] = []): number {
@@ -159,21 +161,23 @@ function isEnded(state: string): boolean {
 
 /** The one entry of the cancelled or expired jobs has the most urgent of their steps. */
 function mergeEnded(problems: readonly Problem[]): Problem[] {
-  const urgency = ({ needsAction, requests }: Problem) => 2 * Number(needsAction) + Number(requests.length > 0);
-  return [...Map.groupBy(problems, (each) => (isEnded(each.kind) ? each.kind : each)).values()].map((same) => ({
+  const urgency = ({ needsStep, step }: Problem) => 2 * Number(needsStep) + Number(step.requests.length > 0);
+  return [...Map.groupBy(problems, ({ id }) => id).values()].map((same) => ({
     ...same.toSorted((a, b) => urgency(b) - urgency(a))[0]!,
+    leads: same.some(({ leads }) => leads),
     orderedIds: same.length === 1 ? same[0]!.orderedIds : same.flatMap(({ orderedIds }) => orderedIds ?? []),
   }));
 }
 
 /** The first job of each kind stands for all. */
-async function adviseOnClosed(database: Database, kinds: readonly ClosedJobs[]): Promise<Problem[]> {
+async function adviseOnClosed(database: Database, kinds: readonly ClosedJobs[]) {
   const examples = kinds.map(({ ids }) => alone(ids[0]!));
   const advice = await adviseOnGroups(database, null, examples);
   return kinds.flatMap(({ kind, ids }, at) => {
     const title = `${numberOfJobs(ids.length)} ${were(ids.length)} ${closings[kind]}`;
-    const facts = { title, jobs: ids.length, jobId: ids[0]!, orderedIds: ids };
-    return advice[at] ? problem(kind, facts, advice[at].outlook, advice[at]) : [];
+    const outlook = advice[at]?.outlook;
+    const facts = { title, cause: 'closed', jobs: ids.length, job_id: ids[0]!, orderedIds: ids };
+    return outlook ? { ...problem(kind, { ...facts, needsStep: outlook === 'open_step' }, advice[at]), outlook } : [];
   });
 }
 

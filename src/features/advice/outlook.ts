@@ -2,11 +2,9 @@
 import type { Database } from '../../db/database.ts';
 import type { JobFacts } from './job-facts.ts';
 import type { Step } from './next-step.ts';
+import type { Outlook } from './problem.ts';
 import { surveyFailures } from './read-outlook.ts';
 import type { Words } from './say.ts';
-
-/** `goes_on`: another poll will know more. `final`: the advice only reports, offers, or leads to a new batch. */
-export type Outlook = 'open_step' | 'goes_on' | 'final';
 
 export interface Finding extends Words {
   readonly outlook: Outlook;

@@ -163,6 +163,8 @@ export function idsOf(rows: readonly Pick<Row, 'jobId'>[]): string[] {
 /** `jobId` is its newest job, which the other fields describe. */
 export interface DescribedGroup extends Example, Pick<Group, 'jobs'> {
   readonly jobId: string;
+  readonly upstream: string;
+  readonly cause?: string;
   /** Its jobs that may have an ordering key or a FIFO queue. */
   readonly orderedIds: readonly string[] | null;
 }

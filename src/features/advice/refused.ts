@@ -1,9 +1,10 @@
 /** The items of a batch that were not accepted, in groups by their first error, and their advice. Only reads. */
 import type { Database } from '../../db/database.ts';
 import { askForEffect } from '../../system/effect-question.ts';
-import { type Problem, problem, sampled } from './problems.ts';
+import { type Problem, problem } from './problem.ts';
+import { sampled } from './problem-list.ts';
 import { countFirstJobs, type FirstJobs, groupRefused, type RefusedRow } from './read-facts.ts';
-import { say } from './say.ts';
+import { piece, say, showAdvice, type Words, words } from './say.ts';
 import { quote, were } from './titles.ts';
 import { testNewBatch } from './words.ts';
 
@@ -18,7 +19,7 @@ const ofPoll = { items: 1_000, conflicts: 200, groups: 11 };
 export async function findRefusedProblems(database: Database, batch: Batch): Promise<Problem[]> {
   const { rejected, conflict } = batch.counts;
   const groups = await readRefusedGroups(database, batch, ofPoll);
-  return groups.map(({ verdict, items, resubmitted, field, message, has_one_message, advice }) => {
+  return groups.map(({ verdict, items, resubmitted, field, message, has_one_message, code, index, step }) => {
     // The further sentences of a conflict's message are its step.
     const what =
       verdict === 'conflict'
@@ -26,8 +27,8 @@ export async function findRefusedProblems(database: Database, batch: Batch): Pro
         : `rejected${field && ` for ${field.slice(1)}`}${has_one_message ? '' : ', for example'}${quote(message)}`;
     const title = `${items.toLocaleString('en-US')} ${items === 1 ? 'item' : 'items'} ${were(items)} ${what}`;
     const isSample = (verdict === 'conflict' && conflict > ofPoll.conflicts) || rejected + conflict > ofPoll.items;
-    const needsAction = isSample || resubmitted < items;
-    const found = problem('not_accepted', { title, jobs: items, needsAction }, 'final', advice);
+    const facts = { title, cause: `${verdict} ${code} ${field}`, jobs: items, verdict, index, message, leads: true };
+    const found = problem(isSample || resubmitted < items ? 'not_accepted' : 'accepted_since', facts, step);
     return isSample ? sampled(found, batch.batchId) : found;
   });
 }
@@ -42,13 +43,13 @@ export async function readRefusedGroups(database: Database, { batchId, counts }:
   return rows.map(({ errors, ...row }) => {
     const [first]: Array<{ pointer?: string; code?: string; message?: string }> = JSON.parse(errors ?? '[]');
     const { pointer = '', code = 'invalid', message = 'the item was not accepted' } = first ?? {};
-    const list = `GET /v1/batches/${batchId}/items?verdict=${row.verdict} lists them.`;
+    const list = piece('items', `GET /v1/batches/${batchId}/items?verdict=${row.verdict}`);
     const repair = row.verdict === 'conflict' ? ofConflicts : adviseOnRejected(code, row.resubmitted);
     const isSettled = row.resubmitted === row.items && counts.rejected + counts.conflict <= max.items;
-    const advice = isSettled
-      ? 'Each of their keys has been submitted again and accepted, so they need no step here. GET /v1/receipts?key= shows what became of each.'
-      : `${row.resubmitted > 0 ? 'This batch sent nothing' : 'Nothing was sent'} for these items. ${repair} ${list}`;
-    return { ...row, code, field: pointer.replace(/^\/items\/\d+/, ''), message, advice, advised_requests: [] };
+    const step = isSettled
+      ? words`Each of their keys has been submitted again and accepted, so they need no step here. GET /v1/receipts?key= shows what became of each.`
+      : words`${row.resubmitted > 0 ? 'This batch sent nothing' : 'Nothing was sent'} for these items. ${repair} ${list} lists them.`;
+    return { ...row, code, field: pointer.replace(/^\/items\/\d+/, ''), message, step, ...showAdvice(step) };
   });
 }
 
@@ -66,8 +67,9 @@ function adviseOnConflicts({ items, succeeded, inDoubt }: FirstJobs): string {
   ).text;
 }
 
-function adviseOnRejected(code: string, resubmitted: number): string {
-  if (code === 'not_sent') return 'Sluice has kept these rows back. Run their table again, which names the next step.';
+function adviseOnRejected(code: string, resubmitted: number): Words | string {
+  if (code === 'not_sent')
+    return words`Sluice has kept these rows back. ${piece('table', 'Run their table again')}, which names the next step.`;
   if (code === 'cannot_replace')
     return 'The error of each item says what became of the earlier job. Without "replaces", the item would be sent in addition to that job.';
   const lead =

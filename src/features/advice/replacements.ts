@@ -2,7 +2,7 @@
 
 import type { Database } from '../../db/database.ts';
 import { adviseOnGroups } from './advise.ts';
-import type { Outlook } from './outlook.ts';
+import type { Outlook } from './problem.ts';
 import { idsOf, maxCauses, readGroupsOf } from './read-facts.ts';
 import { areStuck, findOnlyFailing, type Replacement, readOpenReplacements } from './read-outlook.ts';
 import { adviseOnSuspectsOf } from './suspects.ts';
@@ -63,8 +63,8 @@ async function findOpenSuspect(
 ): Promise<Replacement | undefined> {
   const [first] = suspects;
   if (first === undefined) return undefined;
-  const { own } = await adviseOnSuspectsOf(database, tenant, first.batchId, suspects.length);
-  return own.outlook === 'final' ? undefined : first;
+  const { outlook } = await adviseOnSuspectsOf(database, tenant, first.batchId, suspects.length);
+  return outlook === 'final' ? undefined : first;
 }
 
 /** One of them, if each waits for a person, or is in a batch of which only failing jobs are left. */

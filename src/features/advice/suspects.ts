@@ -1,13 +1,15 @@
 /** The advice for successes that read like errors: first a rule, and then the judgement that applies it. Only reads. */
+import { hash } from 'node:crypto';
 import type { Database } from '../../db/database.ts';
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
 import { keepRules } from '../../engine/decisions/reports/stated-limit.ts';
 import { findChangedByJudgement } from '../judgement/judge-responses.ts';
 import { asElementRule } from './element-rule.ts';
-import { type Findings, problem, sampled } from './problems.ts';
+import { problem } from './problem.ts';
+import { type Findings, sampled } from './problem-list.ts';
 import { findSuspectExamples, type Suspects, sampleSuspects } from './read-facts.ts';
 import { judge } from './requests.ts';
-import { say, type Words } from './say.ts';
+import { rule as ruleOf, say, type Words, words } from './say.ts';
 import { quote } from './titles.ts';
 
 /** Each example costs the parsing of a response. */
@@ -44,22 +46,28 @@ export async function adviseOnSuspectsOf(
   const groups = await sampleSuspects(database, batchId, maxSuspects);
   const isSample = suspects > maxSuspects;
   const advised = await adviseOnSuspects(database, tenant, batchId, groups.slice(0, maxExamples));
-  const problems = advised.map(({ jobs, job_id: jobId, status, message, advice }) => {
-    const title = `${numberOfJobs(jobs)} got a ${status} that reads like an error${quote(message)}`;
-    const found = problem('suspect_successes', { title, jobs, jobId, needsAction: true }, 'final', advice);
-    return isSample ? sampled(found, batchId) : found;
-  });
   const examples = await findSuspectExamples(database, batchId, maxExamples);
-  const changed = await findChangedByJudgement(database, tenant, examples);
-  const [largest] = problems;
+  const mayJudge = (await findChangedByJudgement(database, tenant, examples)).size > 0;
+  // One judgement covers all groups, also those outside the sample.
+  const lead = Math.max(
+    0,
+    advised.findIndex(({ advice }) => advice.requests.length > 0),
+  );
+  const problems = advised.map(({ jobs, job_id, upstream, status, message, rule, advice }, at) => {
+    const title = `${numberOfJobs(jobs)} got a ${status} that reads like an error${quote(message)}`;
+    const cause = hash('sha256', JSON.stringify([status, rule])).slice(0, 16);
+    const found = problem(
+      'suspects',
+      { title, cause, jobs, job_id, upstream, status, message, leads: at === lead },
+      advice,
+    );
+    const shown = isSample ? sampled(found, batchId) : found;
+    return mayJudge && at === lead ? { ...shown, step: judgeAgain(batchId) } : shown;
+  });
   // A judgement has come since the count.
-  if (largest === undefined) return { problems, own: { ...say(), outlook: 'goes_on' } };
-  if (changed.size > 0) {
-    const { title } = problems.find(({ requests }) => requests.length > 0) ?? largest;
-    return { problems, own: { title, ...judgeAgain(batchId), outlook: 'open_step' } };
-  }
+  if (problems.length === 0) return { problems, outlook: 'goes_on' };
   const lacksRule = groups.some(({ rules_at, hasRule }) => rules_at !== null && !hasRule);
-  return { problems, own: { ...largest, requests: [], outlook: isSample || lacksRule ? 'open_step' : 'final' } };
+  return { problems, outlook: mayJudge || isSample || lacksRule ? 'open_step' : 'final' };
 }
 
 function judgeAgain(batchId: string): Words {
@@ -73,7 +81,7 @@ function proposeRule({ upstream, rule, rules_at, hasRule }: Suspects): Words {
   if (rules_at === null || hasRule)
     return say('A new judgement cannot change these jobs, so check their records at the API.');
   return say(
-    `If these responses are errors, add ${JSON.stringify(rule)} ${rule.then === 'fail' || rule.then === 'hold' ? 'to' : 'first in'} the field ${rules_at.slice(1)} of ${upstream}. If harmless, add it with "then":"success".`,
+    words`If these responses are errors, add ${ruleOf(rule)} ${rule.then === 'fail' || rule.then === 'hold' ? 'to' : 'first in'} the field ${rules_at.slice(1)} of ${upstream}. If harmless, add it with "then":"success".`,
     keepRules,
     'Then poll: only a judgement changes these jobs.',
     `They${rule.then === 'hold' ? ', and later ones,' : ''} can then be held.`,

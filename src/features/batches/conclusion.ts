@@ -1,9 +1,9 @@
 /** Says in one word what the caller of a poll does next. Pure. */
 
 import type { Condition } from '../../engine/decisions/reports/condition.ts';
-import type { Finding } from '../advice/outlook.ts';
+import type { BatchRefusal, Warnings } from '../advice/batch-facts.ts';
+import type { Outlook } from '../advice/problem.ts';
 import type { CountedBatch } from './batch-status.ts';
-import type { BatchRefusal, Warnings } from './count-batch-jobs.ts';
 
 type Conclusion = 'success' | 'action_required' | 'failure';
 
@@ -14,14 +14,14 @@ interface Facts extends Pick<CountedBatch, 'status' | 'stream'> {
   readonly onlyFailing?: Warnings['onlyFailing'];
 }
 
-/** null: poll again. @param advice of this batch, from `summarize` */
-export function conclusionOf(batch: Facts, advice: Finding | undefined): Conclusion | null {
+/** null: poll again. @param outlook undefined: nothing is wrong with the batch */
+export function conclusionOf(batch: Facts, outlook: Outlook | undefined): Conclusion | null {
   if (goesOnByItself(batch)) return null;
-  if (advice === undefined) {
+  if (outlook === undefined) {
     if (batch.status !== 'completed' && batch.status !== 'cancelled') return null;
     return batch.condition.cause === null ? 'success' : 'failure';
   }
-  switch (advice.outlook) {
+  switch (outlook) {
     case 'goes_on':
       return null;
     case 'open_step':

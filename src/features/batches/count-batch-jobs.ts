@@ -14,7 +14,7 @@ import type { Failures } from '../../engine/decisions/reports/condition.ts';
 import type { StoredState } from '../../engine/io/jobs/job-state.ts';
 import { withClock } from '../../engine/io/reports/read-obstacles.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
-import type { FailingJob } from '../advice/failing.ts';
+import type { RefusedPoll } from '../advice/batch-facts.ts';
 import { batchColumns, type StoredBatch } from './read-batches.ts';
 
 export interface JobCount {
@@ -110,25 +110,6 @@ export async function findPossiblyBadJob(database: Database, tenant: string, job
   return (await database.query<{ id: string | null }>(text, [jobIds, tenant], 'find-possibly-bad-job'))[0]!.id;
 }
 
-/** A lookup or poll that the API refuses, and for which a job of the batch waits. */
-export interface BatchRefusal {
-  readonly jobId: string;
-  readonly status: number;
-  readonly error: string | null;
-  /** Each unfinished job waits for such a question, behind one, or for a person. */
-  readonly keepsAll: boolean;
-}
-
-/** What `fn.poll_warnings` has found. */
-export interface Warnings {
-  readonly refusal: BatchRefusal | null;
-  /** Only failing jobs are left, of which this is one (sql/reports/only-failing.sql). */
-  readonly onlyFailing: FailingJob | null;
-  readonly failingJob: FailingJob | null;
-  readonly riskyJob: string | null;
-  readonly failedLookup: (RefusedPoll & { readonly error: string | null }) | null;
-}
-
 /** The failed and expired jobs of these batches, in the same order, up to 1,000 each. */
 export async function countFailedJobs(database: Database, batchIds: readonly string[]): Promise<number[]> {
   const rows = await database.query<{ failed: number }>(
@@ -182,11 +163,6 @@ export async function findBatchOfJob(database: Database, tenant: string, jobId: 
   const text = 'select j.batch_id as id from sluice.jobs j where j.id = $1 and j.tenant = $2';
   const [row] = await database.query<{ id: string }>(text, [jobId, tenant]);
   return row?.id ?? null;
-}
-
-export interface RefusedPoll {
-  readonly jobId: string;
-  readonly status: number;
 }
 
 export async function findRefusedPoll(database: Database, batchId: string): Promise<RefusedPoll | null> {

@@ -4,15 +4,17 @@ import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { findStop } from '../../engine/decisions/reports/obstacle.ts';
 import { traitsOf } from '../../engine/decisions/reports/traits.ts';
+import type { AdviceFacts, Example, PolledBatch, Warnings } from '../advice/batch-facts.ts';
+import { findProblems } from '../advice/batch-problems.ts';
 import { adviseOnFailing, type FailingFacts } from '../advice/failing.ts';
 import { adviseOnBatch, failureStates } from '../advice/job-problems.ts';
-import type { Finding } from '../advice/outlook.ts';
-import { arrange, type Problem } from '../advice/problems.ts';
+import type { Outlook, Problem } from '../advice/problem.ts';
+import { arrange } from '../advice/problem-list.ts';
 import { findRefusedProblems } from '../advice/refused.ts';
+import type { Words } from '../advice/say.ts';
 import { adviseOnSuspectsOf } from '../advice/suspects.ts';
-import { findProblems, summarize } from './advice.ts';
-import type { AdviceFacts, Example, PolledBatch } from './advice-facts.ts';
-import { activeStates, countActive } from './batch-status.ts';
+import { withWaitingJobs } from '../advice/waiting-jobs.ts';
+import { activeStates, type CountedBatch, countActive } from './batch-status.ts';
 import { goesOnByItself } from './conclusion.ts';
 import {
   findBatchOfJob,
@@ -22,27 +24,31 @@ import {
   findThrottledAlone,
   isStuck,
   type JobCount,
-  type Warnings,
 } from './count-batch-jobs.ts';
-import { withWaitingJobs } from './waiting-jobs.ts';
+
+/** A poll counts no more failing jobs than these, so that its cost is bounded. */
+const maxCounted = 200;
 
 export interface BatchAdvice extends Pick<AdviceFacts, 'refusal' | 'onlyFailing'> {
   /** undefined: the batch needs nothing. */
-  readonly advice: Finding | undefined;
+  readonly advice: { readonly step: Words; readonly outlook: Outlook } | undefined;
   readonly problems: readonly Problem[];
 }
 
 export async function readAdvice(
   database: Database,
   tenant: string,
-  batch: PolledBatch,
+  batch: CountedBatch & PolledBatch & { readonly following: number },
   counts: readonly JobCount[],
   warnings: Warnings | null,
 ): Promise<BatchAdvice> {
   const { batchId, jobs, suspects, obstacles, following, waitsForPerson } = batch;
   const blocker =
     (waitsForPerson || findStop(obstacles)) &&
-    obstacles.find((each) => each.is === 'order' && traitsOf(each).ends === 'person')?.job_id;
+    (
+      obstacles.find((each) => each.is === 'order' && each.head === 'held') ??
+      obstacles.find((each) => each.is === 'order' && traitsOf(each).ends === 'person')
+    )?.job_id;
   const mayBeThrottled =
     jobs.scheduled > following || obstacles.some(({ is }) => is === 'cooldown' || is === 'probing');
   const failed = obstacles.flatMap(({ is, job_id }) => (['stop', 'outage', 'failing'].includes(is) && job_id) || []);
@@ -69,13 +75,14 @@ export async function readAdvice(
     jobs,
     duplicates: batch.counts.duplicate,
     minFailures: countKnownFailures(counts),
+    hasSeveralUpstreams: batch.upstreams.length > 1,
     mayFailMore: countActive(batch) > 0,
     goesOn,
   };
-  const { own, problems: found } = findProblems({
+  const found = findProblems({
     ...batch,
     ...tries,
-    examples: await readExamples(database, Object.values(tries)),
+    examples: await readExamples(database, batchId, Object.values(tries)),
     jobAdvice: mayNeedJobAdvice(counts) ? await adviseOnBatch(database, ofJobs) : null,
     suspectAdvice: suspects > 0 ? await adviseOnSuspectsOf(database, tenant, batchId, suspects) : null,
     refusedItems: await findRefusedProblems(database, batch),
@@ -83,8 +90,9 @@ export async function readAdvice(
     areDuplicatesStuck: outlivesCancel && (refusal?.keepsAll || (await isStuck(database, batch))),
     blockingBatch: blocker ? await findBatchOfJob(database, tenant, blocker) : null,
   });
-  const problems = arrange(await withWaitingJobs(database, batch, found), batchId);
-  return { refusal, onlyFailing, problems, advice: summarize(own, problems) };
+  if (found === null) return { refusal, onlyFailing, problems: [], advice: undefined };
+  const { problems, step } = arrange(await withWaitingJobs(database, batch, found.problems), batchId);
+  return { refusal, onlyFailing, problems, advice: { step, outlook: found.outlook } };
 }
 
 function countKnownFailures(counts: readonly JobCount[]): number {
@@ -95,14 +103,21 @@ function countKnownFailures(counts: readonly JobCount[]): number {
 
 async function readExamples(
   database: Database,
+  batchId: string,
   named: ReadonlyArray<string | { readonly jobId: string } | null>,
 ): Promise<Map<string, Example>> {
   const ids = named.flatMap((each) => (typeof each === 'string' ? each : (each?.jobId ?? [])));
   if (ids.length === 0) return new Map();
   const rows = await database.query<Example>(
-    `select j.id, j.idempotency_key as key, j.upstream, a.status, coalesce(a.message, a.error) as message
-       from sluice.jobs j left join lateral ${fn}.last_failed_call(j.id, true) a on true where j.id = any ($1::uuid[])`,
-    [ids],
+    `with called as materialized (
+       select ${fn}.cause(u.id, null, a.status, coalesce(a.message, a.error))
+         from unnest(${fn}.called_jobs_of($2, $3)) u (id) left join lateral ${fn}.last_failed_call(u.id, true) a on true)
+     select j.id, j.idempotency_key as key, j.upstream, a.status, m.message, (select count(*) = $3 from called) as "hasMore",
+            (select count(*)::int from called c where c.cause = ${fn}.cause(j.id, null, a.status, m.message)) as jobs
+       from sluice.jobs j left join lateral ${fn}.last_failed_call(j.id, true) a on true,
+            coalesce(a.message, a.error) m (message)
+      where j.id = any ($1::uuid[])`,
+    [ids, batchId, maxCounted],
   );
   return new Map(rows.map((row) => [row.id, row]));
 }

@@ -2,8 +2,9 @@
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 import { type Obstacles, withClock, withDatabaseObstacles } from '../../engine/io/reports/read-obstacles.ts';
+import type { Warnings } from '../advice/batch-facts.ts';
 import { type CountedBatch, countActive } from './batch-status.ts';
-import type { JobCount, Warnings } from './count-batch-jobs.ts';
+import type { JobCount } from './count-batch-jobs.ts';
 import type { Poll } from './poll-memory.ts';
 import { callbackBatches } from './read-callbacks.ts';
 

@@ -1,7 +1,6 @@
 /** Turns a batch into the fields of the API. */
 import type { z } from 'zod';
-import { fullTitle, type Problem } from '../advice/problems.ts';
-import { showAdvice } from '../advice/say.ts';
+import { showToOwner } from '../advice/problem.ts';
 import { showSummary as showJob } from '../jobs/show-job.ts';
 import type { CountedBatch } from './batch-status.ts';
 import { conclusionOf } from './conclusion.ts';
@@ -14,15 +13,15 @@ export function showProgress(batch: BatchProgress): z.output<typeof batchProgres
   const { advice, problems } = batch;
   return {
     ...showCounts(batch),
-    conclusion: conclusionOf(batch, advice),
+    conclusion: conclusionOf(batch, advice?.outlook),
     name: batch.name,
     upstreams: [...batch.upstreams],
     api_key_id: batch.apiKeyId,
     condition: batch.condition,
     waits_for_person: batch.waitsForPerson,
     ...(batch.onlyFailing && { only_failing: true }),
-    ...(problems.length > 0 && { problems: problems.map(showProblem) }),
-    ...(advice !== undefined && showAdvice(advice)),
+    ...(problems.length > 0 && { problems: problems.map(showToOwner) }),
+    ...(advice !== undefined && { advice: advice.step.text, advised_requests: [...advice.step.requests] }),
     cancelled_at: batch.cancelledAt?.toISOString() ?? null,
     answers: batch.answers,
     suspects: batch.suspects,
@@ -36,11 +35,6 @@ export function showProgress(batch: BatchProgress): z.output<typeof batchProgres
     held_by: batch.heldBy,
     eta: showEta(batch.eta),
   };
-}
-
-function showProblem(problem: Problem) {
-  const { kind, needsAction, jobs, jobId } = problem;
-  return { kind, needs_action: needsAction, title: fullTitle(problem), jobs, job_id: jobId, ...showAdvice(problem) };
 }
 
 /** The fields that a callback has too. */

@@ -5,10 +5,10 @@ import { z } from 'zod';
 import type { Database } from '../../db/database.ts';
 import { type LiveWorker, readWorkers } from '../../engine/worker/read-workers.ts';
 import { listOf, listParameters } from '../../http/list-schemas.ts';
+import { countJobs, type Snapshot } from '../advice/snapshot.ts';
 import { type HideForeignId, hideForeignIds } from '../jobs/hide-foreign-ids.ts';
 import { statsSchema, workerSchema } from './fleet-schemas.ts';
-import { countJobs, countWorkers, glanceAtQueues, oldestAge } from './glance.ts';
-import type { Snapshot } from './read-snapshot.ts';
+import { countWorkers, glanceAtQueues, oldestAge } from './glance.ts';
 import { type RecentWork, readRecentWork } from './recent-work.ts';
 import type { Snapshots } from './snapshots.ts';
 

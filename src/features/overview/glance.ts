@@ -2,14 +2,10 @@
 import { limitCondition, upstreamCondition } from '../../engine/decisions/reports/condition.ts';
 import type { Obstacle } from '../../engine/decisions/reports/obstacle.ts';
 import { upstreamState, windowState } from '../../engine/decisions/reports/states.ts';
-import type { JobGroup, Snapshot } from './read-snapshot.ts';
+import { instant } from '../advice/problem.ts';
+import { type JobGroup, type Snapshot, sum } from '../advice/snapshot.ts';
 
 export const maxShown = 20;
-
-/** Jobs by state. */
-export function countJobs({ jobs, waiting, running }: Snapshot) {
-  return { ...jobs, ready: sum(waiting) + (jobs.ready ?? 0), running: sum(running) };
-}
 
 /** Worker processes, their slots, and how many of these are in use. */
 export function countWorkers({ workers, running }: Snapshot) {
@@ -103,11 +99,6 @@ export function oldestAge(
   return ages.length === 0 ? null : Math.max(0, ...ages);
 }
 
-/** As the API writes it. */
-export function instant(text: string | null | undefined): string | null {
-  return text == null ? null : new Date(text).toISOString();
-}
-
 function namesOf(obstacles: readonly Obstacle[], kind: Obstacle['kind']): string[] {
   return obstacles.filter((each) => each.kind === kind).map(({ name }) => name);
 }
@@ -116,10 +107,6 @@ function namesOf(obstacles: readonly Obstacle[], kind: Obstacle['kind']): string
 function grouped<Row>(rows: readonly Row[], field: keyof Row): (value: string) => Row[] {
   const groups = Map.groupBy<unknown, Row>(rows, (row) => row[field]);
   return (value) => groups.get(value) ?? [];
-}
-
-function sum(rows: ReadonlyArray<{ readonly jobs: number }>): number {
-  return rows.reduce((total, { jobs }) => total + jobs, 0);
 }
 
 function compare(a: string, b: string): number {

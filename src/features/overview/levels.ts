@@ -1,11 +1,13 @@
 /** The gauges of `/metrics`: for the whole service from its snapshot, and for this process. */
 
 import type { GaugeName, Level } from '../../system/metrics.ts';
+import { catalogue } from '../advice/catalogue.ts';
+import { overviewKindOf, type Problem } from '../advice/problem.ts';
+import { problemKinds } from '../advice/schemas.ts';
+import { failingJobs } from '../advice/service-problems.ts';
+import { countJobs, type Snapshot } from '../advice/snapshot.ts';
 import { isOfSomeAccounts } from './account-problems.ts';
-import { countJobs, oldestAge } from './glance.ts';
-import { failingJobs } from './problems.ts';
-import type { Snapshot } from './read-snapshot.ts';
-import { type Problem, problemKinds } from './schemas.ts';
+import { oldestAge } from './glance.ts';
 
 export interface ProcessLevels {
   readonly slots: number;
@@ -21,7 +23,7 @@ export function levelsOf(
   problems: readonly Problem[],
   { slots, slotsUsed, unwritten }: ProcessLevels,
 ): Partial<Record<GaugeName, Level[]>> {
-  const open = problems.filter((each) => each.needs_action);
+  const open = problems.filter(({ is }) => catalogue[is].overview![1] === 'is_alerted');
   const ofAccounts = open.filter((each) => snapshot && isOfSomeAccounts(each, snapshot));
   return {
     sluice_problems: countByKind(open),
@@ -38,7 +40,7 @@ export function levelsOf(
 function countByKind(problems: readonly Problem[]): Level[] {
   return Object.keys(problemKinds).map((kind) => ({
     labels: { kind },
-    value: problems.filter((each) => each.kind === kind).length,
+    value: problems.filter((each) => overviewKindOf(each) === kind).length,
   }));
 }
 
@@ -46,7 +48,7 @@ function countByKind(problems: readonly Problem[]): Level[] {
 function countByUpstream(problems: readonly Problem[], ofAccounts: ReadonlySet<Problem>): Level[] {
   const named = new Set([...new Set(problems.flatMap(({ upstream }) => upstream ?? []))].sort().slice(0, maxNamed));
   const series = problems.map((each) => ({
-    kind: each.kind,
+    kind: overviewKindOf(each),
     upstream: named.has(each.upstream!) ? each.upstream! : '',
     scope: ofAccounts.has(each) ? 'accounts' : 'all',
   }));

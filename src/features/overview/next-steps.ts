@@ -4,16 +4,15 @@
  * If the read is too expensive or fails, an unread failure could come first in an order. The problem then leads to the groups.
  */
 import { holdsBeforeCall } from '../../system/job-values.ts';
-import { say, showAdvice, type Words } from '../advice/say.ts';
+import { catalogue } from '../advice/catalogue.ts';
+import type { Problem } from '../advice/problem.ts';
+import { say, type Words } from '../advice/say.ts';
+import type { Snapshot } from '../advice/snapshot.ts';
 import { titleOfJobs } from '../advice/titles.ts';
 import { type Groups, groupFailures } from '../failures/failures.ts';
 import { maxGroups } from '../failures/max-groups.ts';
 import { countFailed } from './count-failed.ts';
-import { problem } from './problem-of.ts';
-import { seeGroups } from './problems.ts';
 import type { ProblemDependencies } from './read-problems.ts';
-import type { Snapshot } from './read-snapshot.ts';
-import type { Problem } from './schemas.ts';
 
 type Failure = Snapshot['failures'][number];
 
@@ -35,15 +34,15 @@ export class NextSteps {
     this.#deps = deps;
   }
 
-  /** @param reader the tenant of the request */
-  addTo(problems: readonly Problem[], snapshot: Snapshot, reader: string): Promise<Problem[]> {
+  /** @param snapshot null: the state of the service is not known. @param reader the tenant of the request */
+  addTo(problems: readonly Problem[], snapshot: Snapshot | null, reader: string): Promise<Problem[]> {
     const advised = problems.map(async (each) => {
-      if (!each.advice.endsWith(seeGroups)) return each;
-      const failure = snapshot.failures.find(({ job_id }) => job_id === each.job_id);
-      const groups = await this.#causesOf(each.tenant!, snapshot);
-      const withStep = each.kind === 'suspect_successes' ? addRule(each, groups) : addStep(each, groups, failure);
-      if (each.tenant === reader) return withStep;
-      return { ...withStep, advice: `Requests need the header "Sluice-Tenant: ${each.tenant}". ${withStep.advice}` };
+      if (each.is !== 'failed' && each.is !== 'held' && each.is !== 'suspects') return each;
+      const failure = snapshot?.failures.find(({ job_id }) => job_id === each.job_id);
+      const groups = snapshot ? await this.#causesOf(each.tenant!, snapshot) : undefined;
+      const found = each.is === 'suspects' ? addRule(each, groups) : addStep(each, groups, failure);
+      const header = each.tenant !== reader && `Requests need the header "Sluice-Tenant: ${each.tenant}".`;
+      return { ...(found ?? each), step: say(header, found?.step ?? say(each.step, catalogue[each.is].step)) };
     });
     return Promise.all(advised);
   }
@@ -76,16 +75,16 @@ export class NextSteps {
   }
 }
 
-function addRule(found: Problem, groups: Groups | undefined): Problem {
+function addRule(found: Problem, groups: Groups | undefined): Problem | undefined {
   const ofUpstream = groups?.suspects.filter(({ upstream }) => upstream === found.upstream) ?? [];
   const group = ofUpstream.length === 1 ? ofUpstream[0] : ofUpstream.find(({ job_id }) => job_id === found.job_id);
-  return group === undefined ? found : withAdvice(found, group.advice);
+  return group && withAdvice(found, group.advice);
 }
 
 /** A problem can cover several causes, whose messages differ. A search comes before the other steps. */
-function addStep(found: Problem, groups: Groups | undefined, failure: Failure | undefined): Problem {
+function addStep(found: Problem, groups: Groups | undefined, failure: Failure | undefined): Problem | undefined {
   const ofUpstream = (groups?.failures ?? []).filter(
-    ({ state, upstream, isOvertaken }) => state === found.kind && upstream === found.upstream && !isOvertaken,
+    ({ state, upstream, isOvertaken }) => state === found.is && upstream === found.upstream && !isOvertaken,
   );
   // The same jobs as the filter of the fix selects.
   const causes = ofUpstream.filter(
@@ -94,7 +93,7 @@ function addStep(found: Problem, groups: Groups | undefined, failure: Failure | 
   const withStep = (name: string) => causes.find(({ advice }) => advice.step.is === name);
   const first =
     withStep('look_only') ?? withStep('search') ?? causes.find(({ passed }) => passed !== null) ?? causes[0];
-  if (first === undefined) return found;
+  if (first === undefined) return undefined;
   const which = causes.length > 1 && `This is one of ${causes.length} causes in /admin/dead-letter/groups.`;
   // The title of held jobs has no cause, because its count covers all causes.
   const hold = causes.find(({ state, reason }) => state === 'held' && holdsBeforeCall.includes(reason ?? ''))?.reason;
@@ -102,7 +101,7 @@ function addStep(found: Problem, groups: Groups | undefined, failure: Failure | 
   const advised = {
     ...withAdvice(found, say(`${titleOfJobs(first.jobs, first)}.`, which, first.advice)),
     title,
-    step: first.advice.step.is,
+    stepName: first.advice.step.is,
   };
   // The retry of one cause would overtake a failure of another cause in the same order.
   const hasAllCauses = causes.length === ofUpstream.length;
@@ -110,24 +109,19 @@ function addStep(found: Problem, groups: Groups | undefined, failure: Failure | 
     ({ head, advice: { step } }) =>
       (head === null || hasAllCauses) && (step.is === 'retry' || (step.is === 'correct' && !step.freshKey)),
   );
-  if (failure === undefined || !canRetryAll)
-    return { ...advised, cure: found.cure && { ...found.cure, advice: advised.advice } };
+  if (failure === undefined || !canRetryAll) return advised;
   return withRetry(advised, failure, causes.every(({ inDoubt }) => inDoubt === 0) ? { in_doubt: false } : {});
 }
 
 function withAdvice(found: Problem, step: Words): Problem {
   const headers = { 'Sluice-Tenant': found.tenant! };
   const ofTenant = { ...step, requests: step.requests.map((request) => ({ ...request, headers })) };
-  return { ...found, ...showAdvice(say(found.advice.slice(0, -seeGroups.length).trimEnd(), ofTenant)) };
+  return { ...found, step: say(found.step, ofTenant) };
 }
 
-function withRetry(
-  { cure: _, ...fields }: Problem,
-  { tenant, upstream, reason, status }: Failure,
-  only: object,
-): Problem {
+function withRetry(found: Problem, { tenant, upstream, reason, status }: Failure, only: object): Problem {
   const cause = { upstream, reason: reason ?? undefined, status: status ?? undefined };
   const filter = { state: 'failed', ...cause, ...only, safe_to_retry: true };
   const request = { method: 'POST', path: '/admin/dead-letter/redrive', headers: { 'Sluice-Tenant': tenant } } as const;
-  return problem({ ...fields, fix: { label: 'Retry failed jobs', ...request, body: { filter } } });
+  return { ...found, fix: { label: 'Retry failed jobs', ...request, body: { filter } } };
 }

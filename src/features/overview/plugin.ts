@@ -5,14 +5,15 @@
 
 import type { FastifyInstance } from 'fastify';
 import type { ZodTypeProvider } from 'fastify-type-provider-zod';
+import { showToOperator } from '../advice/problem.ts';
+import { countJobs, isStale } from '../advice/snapshot.ts';
 import { hideForeignIds } from '../jobs/hide-foreign-ids.ts';
 import { adminFleetRoutes } from './fleet-routes.ts';
-import { countJobs, countWorkers, glanceAtQueues, glanceAtUpstreams, glanceAtWindows, maxShown } from './glance.ts';
+import { countWorkers, glanceAtQueues, glanceAtUpstreams, glanceAtWindows, maxShown } from './glance.ts';
 import { NextSteps } from './next-steps.ts';
-import { statusOf, summarize } from './problems.ts';
 import { type ProblemDependencies, readProblems, timeOfRead } from './read-problems.ts';
 import { overviewQuery, overviewSchema } from './schemas.ts';
-import { isStale } from './snapshots.ts';
+import { statusOf, summarize } from './summary.ts';
 
 /** The routes with which an operator cures a problem. */
 const curing = /^\/admin\/|\/(retry|dismiss|resume|cancel|erase)$/;
@@ -46,14 +47,14 @@ export async function overviewPlugin(app: FastifyInstance, deps: ProblemDependen
       const { snapshot, error, problems: found } = await readProblems(deps);
       if (snapshot === undefined) throw error;
       const now = timeOfRead(snapshot);
-      const commitsHang = found.some(({ kind }) => kind === 'commits_hang');
+      const commitsHang = found.some(({ is }) => is === 'commits_hang');
       const isFresh = error === null && !isStale(snapshot);
       const isKnown = isFresh && !commitsHang;
-      const problems = isKnown ? await nextSteps.addTo(found, snapshot, request.principal.tenant) : found;
+      const problems = await nextSteps.addTo(found, isKnown ? snapshot : null, request.principal.tenant);
       const ifFresh = <Row extends object>(row: Row) => (isFresh ? row : { ...row, condition: null });
 
       const { skip, problems: maxProblems } = request.query;
-      const shown = problems.slice(skip, skip + maxProblems);
+      const shown = problems.slice(skip, skip + maxProblems).map(showToOperator);
       const jobIds = shown.map(({ job_id }) => job_id);
       const hideId = error === null ? await hideForeignIds(deps, request.principal.tenant, jobIds) : () => null;
       return {

@@ -2,11 +2,10 @@
 import type { Database } from '../../db/database.ts';
 import { ofService } from '../../engine/decisions/reports/obstacle.ts';
 import { databaseObstacles } from '../../engine/io/reports/read-obstacles.ts';
+import type { Problem } from '../advice/problem.ts';
+import { databaseProblems, findProblems, withoutIdleOutages } from '../advice/service-problems.ts';
+import type { Snapshot } from '../advice/snapshot.ts';
 import type { ProcessLevels } from './levels.ts';
-import { withoutIdleOutages } from './outages.ts';
-import { databaseProblems, findProblems } from './problems.ts';
-import type { Snapshot } from './read-snapshot.ts';
-import type { Problem } from './schemas.ts';
 import type { Snapshots } from './snapshots.ts';
 
 export interface ProblemDependencies {

@@ -3,100 +3,14 @@
 import { z } from 'zod';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
 import { count, instant, jobsByState, sample } from '../../http/schemas.ts';
-import { advicePiecesSchema, advisedRequestsSchema, stepSchema } from '../advice/schemas.ts';
+import { overviewProblemSchema } from '../advice/schemas.ts';
 
 const age = z.number().min(0).nullable();
-
-/** The most urgent first. */
-export const problemKinds = {
-  database: 'PostgreSQL cannot be used',
-  commits_hang: 'PostgreSQL does not confirm commits',
-  unwritten_outcomes: 'a worker cannot store the outcomes of its calls',
-  stale: 'the figures are old, so the state is unknown',
-  no_workers: 'no worker is running',
-  unreadable_definition: 'a stored definition has a field or a value that this version does not know',
-  not_starting: 'jobs could start, but do not',
-  stopped:
-    'an upstream refuses all calls, or lookups or polls, for example with a 401, or its token endpoint refuses the credentials',
-  cannot_connect:
-    'connections fail for a reason that waiting cannot cure, such as an untrusted certificate, or the DNS resolver fails',
-  no_token: 'requests for an OAuth token fail, and Sluice repeats them',
-  live_refused: 'Sluice or the API has refused at least half of the recent live calls to an upstream',
-  order_blocked: 'jobs wait behind a held job, because of their ordering key or their FIFO queue',
-  callback_failing: 'the receiver of callbacks does not accept them',
-  held: 'jobs need a decision',
-  failed: 'jobs have failed in the last hour',
-  suspect_successes: 'jobs have succeeded in the last day with a response that looks like an error',
-  cooling:
-    'an upstream asked for a pause, or is down, or a failover has closed a limit. If jobs wait, an outage needs action after five minutes, and so does a limit that a failover keeps closed for over five more',
-  failing: 'the calls of jobs have been failing for five minutes outside an outage, and Sluice still tries them',
-  failover: 'a standby was promoted in the last day, and may lack the last commits',
-  paused: 'a person has paused something, or the database was restored from a backup',
-  slowed: 'an upstream refused faster calls, so Sluice spreads them',
-  config_differs: 'the config file differs from a stored definition that Sluice keeps',
-};
-
-const cureActions = {
-  request: 'send `fix`',
-  account_credentials: 'change the credentials of the account `partition_key`',
-  accounts: 'change the credentials of several accounts of `upstream`',
-  upstream_settings: 'change the definition of `upstream`',
-  limit_settings: 'change or resume `limit`',
-  held_jobs: 'decide on the held jobs',
-  suspects: 'decide on the suspect successes of `upstream`',
-  workers: 'look at the workers',
-};
-
-function described<Name extends string>(meanings: Record<Name, string>) {
-  const lines = Object.entries(meanings).map(([name, meaning]) => `\`${name}\`: ${meaning}`);
-  return z.enum(Object.keys(meanings) as Name[]).describe(lines.join('. '));
-}
 
 export const overviewQuery = z.strictObject({
   problems: z.coerce.number().int().min(1).max(1_000).default(5).describe('The most problems to return'),
   skip: z.coerce.number().int().min(0).max(1_000_000).default(0).describe('How many problems to leave out first'),
 });
-
-export type Problem = z.output<typeof problemSchema>;
-
-const problemSchema = z
-  .object({
-    kind: described(problemKinds),
-    needs_action: z.boolean().describe('A person has to do something. false: the service copes by itself'),
-    title: z.string().describe('What is wrong, in one sentence'),
-    advice: z.string().describe('What to do, for people'),
-    advice_pieces: advicePiecesSchema,
-    advised_requests: advisedRequestsSchema,
-    step: stepSchema.optional(),
-    since: instant.nullable().describe('Since when; null: unknown'),
-    until: instant.nullable().describe('When it ends by itself; null: it does not'),
-    jobs: count.nullable().describe('How many jobs it concerns; null: unknown'),
-    tenant: z.string().nullable().describe('The tenant whose jobs or calls it is about; null: no single tenant'),
-    upstream: z.string().nullable().describe('The upstream that it is about; null: none'),
-    queue: z.string().nullable().describe('The queue that it is about; null: none'),
-    limit: z.string().nullable().describe('The rate limit that it is about; null: none'),
-    partition_key: z.string().nullable().describe('The partition that it is about; null: all of them'),
-    job_id: z.uuid().nullable().describe('An example, of `tenant` or else of your tenant; null: there is none'),
-    fix: z
-      .object({
-        label: z.string().describe('For a button'),
-        method: z.literal('POST').describe('HTTP method'),
-        path: z.string().describe('Path in this API'),
-        headers: z.record(z.string(), z.string()).optional().describe('Headers to send, such as `Sluice-Tenant`'),
-        body: z.record(z.string(), z.unknown()).describe('Body to send'),
-      })
-      .nullable()
-      .describe('The request that fixes it; null: no single request does'),
-    cure: z
-      .object({
-        action: described(cureActions),
-        label: z.string().describe('For a button'),
-        advice: z.string().describe('Like `advice` of the problem, but it names no request'),
-      })
-      .nullable()
-      .describe('What a user interface should offer; null: the cure lies outside this API, or none is needed'),
-  })
-  .meta({ id: 'OverviewProblem', description: 'Something that is wrong, and what to do about it' });
 
 export const overviewSchema = z
   .object({
@@ -108,7 +22,7 @@ export const overviewSchema = z
       ),
     summary: z.string().describe('The state of the service in a few sentences'),
     problems: z
-      .array(problemSchema)
+      .array(overviewProblemSchema)
       .describe('The most urgent first. Each kind comes once before any kind comes again'),
     more_problems: count.describe('How many problems follow these'),
     jobs: jobsByState.describe('Jobs by state. Large numbers are estimates'),

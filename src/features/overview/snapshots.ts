@@ -7,11 +7,10 @@ import { commitsHangSince, type Database, DatabaseUnavailableError } from '../..
 import type { Clock } from '../../system/clock.ts';
 import { deadlines } from '../../system/deadlines.ts';
 import type { Logger } from '../../system/logger.ts';
-import { readSnapshot, refreshSnapshot, type Snapshot, takeSnapshot } from './read-snapshot.ts';
+import { isStale, refreshEveryMs, type Snapshot } from '../advice/snapshot.ts';
+import { readSnapshot, refreshSnapshot, takeSnapshot } from './read-snapshot.ts';
 import { UnreadableDefinitions } from './unreadable-definitions.ts';
 
-/** As in `fn.is_snapshot_due`. */
-const refreshEveryMs = 10_000;
 /** Readers do not trigger a new snapshot before this age. */
 const youngestMs = 1_000;
 const leastShare = 50;
@@ -23,11 +22,6 @@ export interface SnapshotDependencies {
   readonly database: Database;
   readonly clock: Clock;
   readonly logger?: Logger;
-}
-
-/** Whether three refreshes in a row have not happened. */
-export function isStale({ ageMs, tookMs }: Snapshot): boolean {
-  return ageMs > 3 * (refreshEveryMs + tookMs);
 }
 
 export class Snapshots {

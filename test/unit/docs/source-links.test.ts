@@ -3,7 +3,7 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { problemKinds } from '../../../src/features/overview/schemas.ts';
+import { problemKinds } from '../../../src/features/advice/schemas.ts';
 import { anchors, readDocument } from '../../support/documents.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));

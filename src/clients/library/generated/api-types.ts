@@ -734,7 +734,7 @@ export interface BatchJudged {
 
 /** One cause that keeps a batch from a full success, and its next step */
 export interface BatchProblem {
-  /** `failing`: Sluice still tries a call, a lookup or a poll. `cooling`: the API has refused each call for an hour, or has named a wait of over an hour. `not_accepted`: items are rejected or in conflict. `order_blocked`: jobs wait behind a held job of another batch. `not_sent`: a receipt, or a success at another `base_url`, has kept a call from being sent. `duplicates`: the batch is cancelled, but the jobs of its duplicates have not ended. Later releases may add kinds */
+  /** `failing`: Sluice still tries a call, a lookup or a poll. `cooling`: the API has refused each call for an hour, has named a wait of over an hour, or has been down for five minutes. `cannot_connect`: connections or requests for a token keep failing. `service`: the overview has another problem that keeps the jobs waiting. `not_accepted`: items are rejected or in conflict. `order_blocked`: jobs wait behind a held job of another batch. `not_sent`: a receipt, or a success at another `base_url`, has kept a call from being sent. `duplicates`: the batch is cancelled, but the jobs of its duplicates have not ended. Later releases may add kinds */
   kind:
     | "failed"
     | "held"
@@ -752,7 +752,10 @@ export interface BatchProblem {
     | "dismissed"
     | "deleted"
     | "not_sent"
-    | "duplicates";
+    | "duplicates"
+    | "no_workers"
+    | "cannot_connect"
+    | "service";
   /** The same in each poll while the cause lasts, and unique in the list */
   id?: string;
   /** A person has to do something. false: it only reports or warns */
@@ -2876,7 +2879,7 @@ export interface Overview {
 
 /** Something that is wrong, and what to do about it */
 export interface OverviewProblem {
-  /** `database`: PostgreSQL cannot be used. `commits_hang`: PostgreSQL does not confirm commits. `unwritten_outcomes`: a worker cannot store the outcomes of its calls. `stale`: the figures are old, so the state is unknown. `no_workers`: no worker is running. `unreadable_definition`: a stored definition has a field or a value that this version does not know. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, or lookups or polls, for example with a 401, or its token endpoint refuses the credentials. `cannot_connect`: connections fail for a reason that waiting cannot cure, such as an untrusted certificate, or the DNS resolver fails. `no_token`: requests for an OAuth token fail, and Sluice repeats them. `live_refused`: Sluice or the API has refused at least half of the recent live calls to an upstream. `order_blocked`: jobs wait behind a held job, because of their ordering key or their FIFO queue. `callback_failing`: the receiver of callbacks does not accept them. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `suspect_successes`: jobs have succeeded in the last day with a response that looks like an error. `cooling`: an upstream asked for a pause, or is down, or a failover has closed a limit. If jobs wait, an outage needs action after five minutes, and so does a limit that a failover keeps closed for over five more. `failing`: the calls of jobs have been failing for five minutes outside an outage, and Sluice still tries them. `failover`: a standby was promoted in the last day, and may lack the last commits. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them. `config_differs`: the config file differs from a stored definition that Sluice keeps */
+  /** `database`: PostgreSQL cannot be used. `commits_hang`: PostgreSQL does not confirm commits. `unwritten_outcomes`: a worker cannot store the outcomes of its calls. `stale`: the figures are old, so the state is unknown. `no_workers`: no worker is running. `unreadable_definition`: a stored definition has a field or a value that this version does not know. `not_starting`: jobs could start, but do not. `stopped`: an upstream refuses all calls, or lookups or polls, for example with a 401, or its token endpoint refuses the credentials. `cannot_connect`: connections fail for a reason that waiting cannot cure, such as an untrusted certificate, or the DNS resolver fails. `no_token`: requests for an OAuth token fail, and Sluice repeats them. `live_refused`: Sluice or the API has refused at least half of the recent live calls to an upstream. `order_blocked`: jobs wait behind a held job, because of their ordering key or their FIFO queue. `callback_failing`: the receiver of callbacks does not accept them. `held`: jobs need a decision. `failed`: jobs have failed in the last hour. `suspect_successes`: jobs have succeeded in the last day with a response that looks like an error. `cooling`: an upstream asked for a pause, or is down, or a failover has closed a limit. If jobs wait, an outage needs action after five minutes, a quota that refuses each call after an hour, and so does a limit that a failover keeps closed for over five more. `failing`: the calls of jobs have been failing for five minutes outside an outage, and Sluice still tries them. `failover`: a standby was promoted in the last day, and may lack the last commits. `paused`: a person has paused something, or the database was restored from a backup. `slowed`: an upstream refused faster calls, so Sluice spreads them. `config_differs`: the config file differs from a stored definition that Sluice keeps */
   kind:
     | "database"
     | "commits_hang"

@@ -2,7 +2,7 @@
 import { createServer } from 'node:https';
 import t, { type Test } from 'tap';
 import { Vault } from '../../../../src/engine/decisions/credentials/vault.ts';
-import type { Problem } from '../../../../src/features/overview/schemas.ts';
+import type { OverviewProblem as Problem } from '../../../../src/features/advice/schemas.ts';
 import { createAuthority } from '../../../support/certificates.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { defaults, useIntake } from '../../../support/intake.ts';

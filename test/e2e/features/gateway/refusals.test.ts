@@ -2,11 +2,11 @@
 import { randomBytes } from 'node:crypto';
 import t from 'tap';
 import { publishAccount } from '../../../../src/engine/io/accounts/account-jobs.ts';
-import { findProblems } from '../../../../src/features/overview/problems.ts';
 import { takeSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { useComposedService } from '../../../support/composed-service.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { expectError } from '../../../support/log.ts';
+import { findProblems } from '../../../support/overview-problems.ts';
 import { json, type Responder, startRecordingApi } from '../../../support/recording-api.ts';
 import { thisFile } from '../../../support/this-file.ts';
 import { startTokenApi } from '../../../support/token-api.ts';

@@ -1,13 +1,13 @@
 /** The overview against a store whose jobs are known: each fault is named, with the request that fixes it. */
 
 import t, { type Test } from 'tap';
-import { findProblems } from '../../../../src/features/overview/problems.ts';
 import { readSnapshot, refreshSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { asProblem } from '../../../../src/http/error-handler.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { type Claims, heldUnknown, stoppedLane, throttledFor, useApiClaims } from '../../../support/claims.ts';
 import { databaseNowMs, passTime } from '../../../support/counted-clock.ts';
 import { refused } from '../../../support/ordered-jobs.ts';
+import { findProblems } from '../../../support/overview-problems.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON of any shape, compared by the tests.

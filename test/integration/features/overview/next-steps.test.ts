@@ -1,12 +1,16 @@
 /** The overview words the step of its dead letters, and offers a fix only if that step is a retry. */
 import t from 'tap';
+import { catalogue } from '../../../../src/features/advice/catalogue.ts';
+import { showToOperator } from '../../../../src/features/advice/problem.ts';
+import { findProblems } from '../../../../src/features/advice/service-problems.ts';
 import { NextSteps } from '../../../../src/features/overview/next-steps.ts';
-import { findProblems, seeGroups } from '../../../../src/features/overview/problems.ts';
 import { refreshSnapshot, takeSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { addBacklog } from '../../../support/backlog.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { response, usePackedJobs } from '../../../support/packed-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
+
+const seeGroups = catalogue.failed.step!;
 
 const nextSteps = (store: object) =>
   new NextSteps({ ...store, snapshots: { within: (_: number, read: unknown) => read } } as never);
@@ -63,10 +67,12 @@ t.test('many old failures take no step from held jobs without an order, or from 
     await store.work(response(status, { ok: false }));
   }
   const snapshot = await takeSnapshot(store.database);
-  const found = findProblems(snapshot, new Date()).filter(({ advice }) => advice.endsWith(seeGroups));
+  const found = findProblems(snapshot, new Date()).filter(({ is }) => catalogue[is].step === seeGroups);
   t.strictSame(found.map(({ kind }) => kind).sort(), ['failed', 'held', 'suspect_successes']);
   const advise = (failed: number) =>
-    nextSteps(store).addTo(found, { ...snapshot, jobs: { ...snapshot.jobs, failed } }, 'default');
+    nextSteps(store)
+      .addTo(found, { ...snapshot, jobs: { ...snapshot.jobs, failed } }, 'default')
+      .then((all) => all.map(showToOperator));
   const withFew = await advise(1);
   t.strictSame(withFew.flatMap(({ step }) => step ?? []).sort(), ['correct', 'search']);
   const withMany = withFew.map((each, at) => (each.kind === 'failed' ? found[at] : each));

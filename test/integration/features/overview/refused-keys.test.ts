@@ -4,7 +4,6 @@ import t, { type Test } from 'tap';
 import { WorkJournal } from '../../../../src/engine/io/journal/work-journal.ts';
 import { createApiKey, deleteApiKey } from '../../../../src/features/access/api-keys.ts';
 import { HistoryWriter } from '../../../../src/features/history/history-writer.ts';
-import { findProblems } from '../../../../src/features/overview/problems.ts';
 import { takeSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { apiKeyText, secretBytes } from '../../../../src/system/api-key.ts';
 import { systemClock as clock } from '../../../../src/system/clock.ts';
@@ -12,6 +11,7 @@ import { Metrics } from '../../../../src/system/metrics.ts';
 import { createTestApp } from '../../../support/app.ts';
 import { createCountedDatabase } from '../../../support/counted-clock.ts';
 import { testLogger } from '../../../support/log.ts';
+import { findProblems } from '../../../support/overview-problems.ts';
 import { thisFile } from '../../../support/this-file.ts';
 
 const { database } = await createCountedDatabase(thisFile);

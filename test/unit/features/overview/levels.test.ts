@@ -1,11 +1,11 @@
 /** The number of series stays small, however many upstreams have a problem. */
 import t from 'tap';
+import { problem } from '../../../../src/features/advice/problem.ts';
 import { levelsOf } from '../../../../src/features/overview/levels.ts';
-import { problem } from '../../../../src/features/overview/problem-of.ts';
 
 t.test('of 10,000 upstreams with a problem, 1,000 are named, and the others count without a name', async (t) => {
   const problems = Array.from({ length: 10_000 }, (_, n) =>
-    problem({ kind: 'cooling', needs_action: true, title: '', advice: '', upstream: `api-${n}` }),
+    problem('long_outage', { title: '', upstream: `api-${n}` }, ''),
   );
   const seriesOf = (all: typeof problems) =>
     new Map(

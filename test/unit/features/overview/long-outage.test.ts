@@ -1,7 +1,7 @@
 /** When an outage needs a person. */
 import t from 'tap';
-import { problemOf } from '../../../../src/features/overview/problem-of.ts';
 import { exampleNow, examples } from '../../../support/obstacles.ts';
+import { problemOf } from '../../../support/overview-problems.ts';
 
 t.test('an outage needs action after five minutes, while jobs keep probing it', async (t) => {
   const ago = (seconds: number) => new Date(exampleNow.getTime() - seconds * 1000).toISOString();

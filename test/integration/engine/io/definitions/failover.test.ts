@@ -2,7 +2,7 @@
 import t, { type Test } from 'tap';
 import { fn } from '../../../../../src/db/functions.ts';
 import { noticeRestore } from '../../../../../src/engine/io/definitions/restored.ts';
-import type { Problem } from '../../../../../src/features/overview/schemas.ts';
+import type { OverviewProblem as Problem } from '../../../../../src/features/advice/schemas.ts';
 import { createTestApp } from '../../../../support/app.ts';
 import { type Claims, useApiClaims, useClaims } from '../../../../support/claims.ts';
 import { strictly } from '../../../../support/patterns.ts';

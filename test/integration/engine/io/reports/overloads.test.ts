@@ -4,10 +4,10 @@ import { fn } from '../../../../../src/db/functions.ts';
 import type { Obstacle } from '../../../../../src/engine/decisions/reports/obstacle.ts';
 import { readLaneObstacles } from '../../../../../src/engine/io/reports/read-obstacles.ts';
 import { getBatch } from '../../../../../src/features/batches/get-batch.ts';
-import { findProblems } from '../../../../../src/features/overview/problems.ts';
 import { takeSnapshot } from '../../../../../src/features/overview/read-snapshot.ts';
 import { createTestApp } from '../../../../support/app.ts';
 import { useClaims } from '../../../../support/claims.ts';
+import { findProblems } from '../../../../support/overview-problems.ts';
 
 const sentence = (subject: string, calls = 4) =>
   `Calls to ${subject} are limited to ${calls} at a time, because the API becomes slow with more (a call takes about 7.5 s).`;

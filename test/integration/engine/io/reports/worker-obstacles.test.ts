@@ -4,10 +4,10 @@ import { renewLease } from '../../../../../src/engine/io/claim/leases.ts';
 import { bucketLevels } from '../../../../../src/engine/worker/process-buckets.ts';
 import { getBatch } from '../../../../../src/features/batches/get-batch.ts';
 import { glanceAtQueues, glanceAtUpstreams, glanceAtWindows } from '../../../../../src/features/overview/glance.ts';
-import { findProblems } from '../../../../../src/features/overview/problems.ts';
 import { takeSnapshot } from '../../../../../src/features/overview/read-snapshot.ts';
 import { createTestApp } from '../../../../support/app.ts';
 import { newWorker, useClaims } from '../../../../support/claims.ts';
+import { findProblems } from '../../../../support/overview-problems.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
 async function setup(t: Test, limit: object) {

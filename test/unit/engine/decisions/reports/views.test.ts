@@ -17,10 +17,10 @@ import {
   windowState,
 } from '../../../../../src/engine/decisions/reports/states.ts';
 import { hasEta, traitsOf, traitsTable } from '../../../../../src/engine/decisions/reports/traits.ts';
+import type { OverviewProblem as Problem } from '../../../../../src/features/advice/schemas.ts';
 import { explainWait, type WaitKind } from '../../../../../src/features/jobs/explain.ts';
-import { problemOf } from '../../../../../src/features/overview/problem-of.ts';
-import type { Problem } from '../../../../../src/features/overview/schemas.ts';
 import { examples, exampleNow as now } from '../../../../support/obstacles.ts';
+import { problemOf } from '../../../../support/overview-problems.ts';
 import { strictly } from '../../../../support/patterns.ts';
 
 type Row = readonly [

@@ -1,11 +1,35 @@
-/** All that the advice of a poll may know. `read-advice.ts` reads it, and `advice.ts` words it. */
+/** All that the problems of a batch may know. batches/read-advice.ts reads it. */
 import type { Condition } from '../../engine/decisions/reports/condition.ts';
 import type { Obstacles } from '../../engine/io/reports/read-obstacles.ts';
-import type { FailingFacts } from '../advice/failing.ts';
-import type { Findings, Problem } from '../advice/problems.ts';
-import type { Words } from '../advice/say.ts';
-import type { CountedBatch } from './batch-status.ts';
-import type { BatchRefusal, RefusedPoll, Warnings } from './count-batch-jobs.ts';
+import type { JobState } from '../../engine/model/jobs/job.ts';
+import type { FailingFacts, FailingJob } from './failing.ts';
+import type { Problem } from './problem.ts';
+import type { Findings } from './problem-list.ts';
+import type { Words } from './say.ts';
+
+/** A lookup or poll that the API refuses, and for which a job of the batch waits. */
+export interface BatchRefusal {
+  readonly jobId: string;
+  readonly status: number;
+  readonly error: string | null;
+  /** Each unfinished job waits for such a question, behind one, or for a person. */
+  readonly keepsAll: boolean;
+}
+
+/** What `fn.poll_warnings` has found. */
+export interface Warnings {
+  readonly refusal: BatchRefusal | null;
+  /** Only failing jobs are left, of which this is one (sql/reports/only-failing.sql). */
+  readonly onlyFailing: FailingJob | null;
+  readonly failingJob: FailingJob | null;
+  readonly riskyJob: string | null;
+  readonly failedLookup: (RefusedPoll & { readonly error: string | null }) | null;
+}
+
+export interface RefusedPoll {
+  readonly jobId: string;
+  readonly status: number;
+}
 
 export interface AdviceFacts {
   readonly refusal?: BatchRefusal | null;
@@ -39,11 +63,20 @@ export interface AdviceFacts {
 export type Example = Pick<FailingFacts, 'key' | 'upstream' | 'message'> & {
   readonly id: string;
   readonly status: number | null;
+  /** The unfinished jobs of the batch whose last calls have failed alike. */
+  readonly jobs: number;
+  readonly hasMore: boolean;
 };
 
 /** What the poll has read so far. */
-export interface PolledBatch extends CountedBatch, Obstacles {
+export interface PolledBatch extends Obstacles {
+  readonly batchId: string;
+  readonly status: 'incomplete' | 'processing' | 'completed' | 'cancelled';
+  readonly stream: 'writing' | 'resumable' | 'broken' | 'abandoned' | null;
+  readonly upstreams: readonly string[];
+  readonly counts: { readonly total: number };
+  readonly jobs: Readonly<Record<JobState, number>>;
+  readonly elsewhere: number;
   readonly condition: Condition;
-  readonly following: number;
   readonly waitsForPerson: boolean;
 }

@@ -192,8 +192,29 @@ begin
                   (select max(a.ended_at) from sluice.attempts a where a.job_id = p_job));
 end $$;
 
--- The jobs that this one replaces, and whose own calls may have taken effect: [{key, method}], the oldest first.
--- An element of nulls stands for such jobs that retention has deleted.
+-- What a person needs to find a job's call at the API: a `NamedCall` (src/features/advice/question.ts). The query is
+-- left out, because it can hold a secret. p_batch: as for fn.label_in.
+create function fn.named_call(p_job uuid, p_batch uuid) returns json language plpgsql stable
+set sluice.plan = 'lookups' as $$
+begin
+  return (
+    select json_build_object(
+             'tenant', j.tenant, 'key', j.idempotency_key, 'keySource', j.key_source, 'method', j.method,
+             'label', fn.label_in(p_batch, j.id),
+             'path', case when j.erased_at is null then split_part(j.path, '?', 1) end,
+             'sentOutboundKey', j.fresh_keys = 0 and exists (
+               select from sluice.upstreams u
+                where u.name = j.upstream collate "C" and u.definition ->> 'idempotency_header' is not null
+                  and u.definition ->> 'key_format' is null
+                  -- The present definition says nothing about a call from before a change of the header.
+                  and (select bool_and(a.pack_id is null
+                                       and a.started_at >= greatest(u.target_changed_at, u.created_at, '-infinity'))
+                         from sluice.attempts a where a.job_id = j.id)))
+      from sluice.jobs j where j.id = p_job);
+end $$;
+
+-- The calls of the jobs that this one replaces, if they may have taken effect: fn.named_call, the oldest first.
+-- A null stands for such jobs that retention has deleted.
 create function fn.replaced_calls(p_job uuid) returns json language plpgsql stable set sluice.plan = 'lookups' as $$
 begin
   return (
@@ -205,13 +226,13 @@ begin
                             where x.replaced_by = c.job_id and x.reason <> 'superseded' offset 0) d),
     member as (
       select j.*, c.is_unknown from chain c
-       cross join lateral (select x.id, x.idempotency_key, x.method, x.inherited_doubt_at from sluice.jobs x
+       cross join lateral (select x.id, x.inherited_doubt_at from sluice.jobs x
                             where x.id = c.job_id offset 0) j)
-    select coalesce(json_agg(json_build_object('key', r.key, 'method', r.method) order by r.id nulls first), '[]')
-      from (select m.id, m.idempotency_key as key, m.method from member m
+    select coalesce(json_agg(fn.named_call(r.id, null) order by r.id nulls first), '[]')
+      from (select m.id from member m
              where m.id <> p_job and (fn.own_doubt(m.id, m.is_unknown) is not null or fn.has_unrefused_call(m.id))
              union all
-            select null, null, null from member m
+            select null from member m
              where m.inherited_doubt_at is not null
                and (select true from sluice.done_jobs x
                      where x.replaced_by = m.id and x.reason <> 'superseded' limit 1) is null) r);

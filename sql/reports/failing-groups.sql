@@ -12,12 +12,14 @@
 -- job with a `repeated_status` (fn.risky_status) comes first. `in_doubt` counts the jobs whose call may have taken
 -- effect.
 -- Jobs form groups of their own if they wait after a 409 (`waits_at_conflict`), or if their next step is a search for
--- the record at the API (`waits_for_lookup`). `has_keys`: the upstream takes idempotency keys.
-create function fn.failing_groups(p_jobs uuid[], p_max int)
+-- the record at the API (`waits_for_lookup`). `has_keys`: the upstream takes idempotency keys. p_batch: as for
+-- fn.label_in.
+create function fn.failing_groups(p_jobs uuid[], p_max int, p_batch uuid default null)
 returns table (upstream text, status int, message text, jobs int, in_doubt int, first_at timestamptz,
                gives_up_at timestamptz, job_id uuid, key text, was_sent boolean, waits_at_conflict boolean,
                repeated_status int, method text, is_throttled boolean, holds_replacement boolean, is_fifo boolean,
-               tenant text, waits_for_lookup boolean, has_keys boolean, met_spent_quota boolean)
+               tenant text, waits_for_lookup boolean, has_keys boolean, met_spent_quota boolean, own_call json,
+               replaced_calls json)
 language plpgsql stable set sluice.plan = 'lookups' as $$
 begin
   return query
@@ -48,7 +50,8 @@ begin
            g.repeats, g.method::text, g.is_alone, fn.holds_replacement(g.id, g.outcome_unknown, null),
            exists (select from fn.fifo_job(g.id)), g.tenant::text, g.looks_up,
            (select u.definition ->> 'idempotency_header' from sluice.upstreams u
-             where u.name = g.upstream collate "C") is not null, g.is_of_quota
+             where u.name = g.upstream collate "C") is not null, g.is_of_quota,
+           fn.named_call(g.id, p_batch), fn.replaced_calls(g.id)
       from grouped g
      order by g.size desc, g.since, g.id
      limit p_max;

@@ -48,7 +48,7 @@ export async function adviseOnGroups(
   );
   const heads = distinct([...groups.map(({ head }) => head), ...deciding.map(({ earlier }) => earlier)]);
   const others = distinct([...groups.map(({ passed }) => passed), ...deciding.map(({ own }) => own)]);
-  const facts = await readFacts(database, [...heads, ...others], heads, proofs);
+  const facts = await readFacts(database, batchId, [...heads, ...others], heads, proofs);
   const sharesOrder = groups.some(({ head }) => head !== null);
   const advice = groups.map((group, at): Advice | null => {
     const factsOf = (id: string): JobFacts => ({ ...facts.get(id)!, ...(id === group.passed && { isPassed: true }) });

@@ -13,7 +13,7 @@ import {
   timeOfDay,
 } from '../../engine/decisions/reports/cause.ts';
 import { findStop, type Obstacle } from '../../engine/decisions/reports/obstacle.ts';
-import { statedLimitAdvice, statedLimitRule } from '../../engine/decisions/reports/stated-limit.ts';
+import { statedLimitRule } from '../../engine/decisions/reports/stated-limit.ts';
 import type { AdviceFacts, PolledBatch } from './batch-facts.ts';
 import { catalogue } from './catalogue.ts';
 import { describeFailing, offerCancel, offerCorrection, quotaAdvice } from './failing.ts';
@@ -21,6 +21,7 @@ import { problemOf } from './obstacle-problems.ts';
 import { combineOutlooks } from './outlook.ts';
 import { type Facts, type Outlook, ownerMustAct, type Problem, problem } from './problem.ts';
 import { type Findings, outlookOf } from './problem-list.ts';
+import { statedLimitAdvice } from './refusal.ts';
 import { post } from './requests.ts';
 import { failuresOf, item, type Part, piece, pollOf, say, words } from './say.ts';
 import { quote } from './titles.ts';

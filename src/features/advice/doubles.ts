@@ -1,13 +1,14 @@
 /** The rule that ends repeats which may each store a record (`fn.risky_status`). Pure. */
-import { keepRules } from '../../engine/decisions/reports/stated-limit.ts';
 import { isGatewayTimeout } from '../../system/job-values.ts';
+import { putFirst } from './refusal.ts';
+import { type Words, words } from './say.ts';
 
 export function describeHoldRule(
   { upstream, method }: { readonly upstream: string; readonly method: string },
   status: number,
-): string {
-  const rule = JSON.stringify({ ...(!isGatewayTimeout(status) && { method }), status, then: 'hold' });
-  return `${isGatewayTimeout(status) ? 'To stop the repeats' : 'If it has taken effect more than once'}, put ${rule} first in the rules of ${upstream}. ${keepRules}`;
+): Words {
+  const rule = { ...(!isGatewayTimeout(status) && { method }), status, then: 'hold' };
+  return words`${isGatewayTimeout(status) ? 'To stop the repeats' : 'If it has taken effect more than once'}, ${putFirst(upstream, rule)}`;
 }
 
 /** @param hasKeys the upstream sends idempotency keys */

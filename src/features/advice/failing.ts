@@ -3,9 +3,10 @@ import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.t
 import { spentQuotaRemedy } from '../../engine/decisions/reports/remedies.ts';
 import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { describeHoldRule, describeRisk } from './doubles.ts';
-import { askAboutCalls, type ReplacedCall } from './question.ts';
+import { askAboutCalls, type NamedCall } from './question.ts';
 import { post, receipt } from './requests.ts';
-import { say, type Words } from './say.ts';
+import { pollOf, say, type Words, words } from './say.ts';
+import { replaces, storeReceipt } from './words.ts';
 
 /** A row of `fn.failing_groups`. All fields but `in_doubt` describe its example. */
 export interface FailingFacts {
@@ -28,7 +29,8 @@ export interface FailingFacts {
   readonly met_spent_quota: boolean;
   readonly holds_replacement: boolean;
   readonly is_fifo: boolean;
-  readonly replaced_calls?: readonly ReplacedCall[];
+  readonly own_call: NamedCall;
+  readonly replaced_calls: ReadonlyArray<NamedCall | null>;
 }
 
 /** From `fn.failing_job`: a job that a poll names. */
@@ -75,8 +77,7 @@ export function offerCorrection(job: FailingJob): Words | false {
 
 /** A program knows only the keys of its own batch, so it gets no request for the job of another. */
 export function offerCancel({ jobId, key, otherBatch }: FailingJob): Words {
-  if (otherBatch !== null)
-    return say(`That job is ahead in the order, and GET /v1/batches/${otherBatch} has its next step.`);
+  if (otherBatch !== null) return words`That job is ahead in the order, and ${pollOf(otherBatch)} has its next step.`;
   return say('To give up that job, cancel it between two of its calls.', {
     ...post(`/v1/jobs/${jobId}/cancel`, 'not_wanted'),
     idempotency_key: key,
@@ -116,8 +117,8 @@ export function adviseOnFailing(job: FailingFacts, proof: Proof | undefined): Wo
 
 function afterSearch(job: FailingFacts): Words {
   return say(
-    askAboutCalls(job.key, job.method, job.replaced_calls),
-    'If the call has taken effect, store a receipt.',
+    askAboutCalls(job.own_call, job.replaced_calls),
+    words`If the call has taken effect, ${storeReceipt}.`,
     `If not,${job.repeated_status === null ? '' : ' and the error stays for five minutes,'}`,
     replace(job),
     job.holds_replacement && 'The new job is held until you retry it.',
@@ -131,7 +132,7 @@ function replace(
   action = 'correct the item if it is at fault, and submit the item',
 ): Words {
   return say(
-    `${action} under a new key with "replaces":${JSON.stringify(key)}.`,
+    words`${action} under a new key ${replaces(key)}.`,
     is_fifo && 'It arrives after the later jobs of its FIFO lane, so give it the current value.',
   );
 }

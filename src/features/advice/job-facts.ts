@@ -3,7 +3,7 @@
 import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
 import type { PlainRefusal } from '../../engine/decisions/reports/stated-limit.ts';
 import type { JobState } from '../../engine/model/jobs/job.ts';
-import type { ReplacedCall } from './question.ts';
+import type { NamedCall } from './question.ts';
 
 export interface JobFacts {
   readonly jobId: string;
@@ -34,8 +34,9 @@ export interface JobFacts {
   readonly isInDoubt: boolean;
   /** Only the call of a job that it replaces may have taken effect. */
   readonly isUnappliedCorrection?: boolean;
+  readonly call: NamedCall;
   /** The jobs that it replaces, and whose calls may have taken effect. */
-  readonly replacedCalls?: readonly ReplacedCall[];
+  readonly replacedCalls?: ReadonlyArray<NamedCall | null>;
   /** Why a retry under the same key cannot apply its call twice. */
   readonly proof: Proof | null;
   /** `look_only` takes it, and the present lookup has not yet searched for it in vain. */

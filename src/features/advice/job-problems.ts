@@ -120,7 +120,7 @@ function ofGroup(
   const job_id = advice?.stepJobId === undefined ? (advice?.jobId ?? group.jobId) : group.jobId;
   const needsStep = outlook === 'open_step' || (state === 'failed' && advice?.step.is === 'resubmit');
   const where = batch.hasSeveralUpstreams && !isEnded(state) ? ` for ${upstream}` : '';
-  const title = `${numberOfJobs(jobs)}${where} ${describeEnd(group, jobs)}`;
+  const title = `${numberOfJobs(jobs)}${where} ${describeEnd(group, jobs).text}`;
   const cause = !isEnded(state) && { cause: group.cause ?? group.jobId, upstream, status, message };
   return problem(
     state as (typeof failureStates)[number],

@@ -12,9 +12,10 @@ import {
 } from '../../engine/decisions/reports/cause.ts';
 import type { Obstacle, ObstacleOf } from '../../engine/decisions/reports/obstacle.ts';
 import { endpointRemedy } from '../../engine/decisions/reports/remedies.ts';
-import { statedLimitAdvice, statedLimitRule } from '../../engine/decisions/reports/stated-limit.ts';
+import { statedLimitRule } from '../../engine/decisions/reports/stated-limit.ts';
 import { lastingFailure, unreadableResponse } from '../../engine/model/jobs/connection-failure.ts';
 import { type Cure, type Facts, type Problem, problem } from './problem.ts';
+import { statedLimitAdvice } from './refusal.ts';
 import { post } from './requests.ts';
 import { type Part, say } from './say.ts';
 import type { RefusedQuestions } from './snapshot.ts';

@@ -1,24 +1,51 @@
-/** The question of a search by hand. It covers the calls of replaced jobs, whose keys and methods can differ. Pure. */
+/**
+ * The question of a search by hand. It covers the calls of replaced jobs, whose keys and methods can differ. Pure.
+ *
+ * Most APIs never see an item's key. A search for it would then find nothing, and the retry would double the record.
+ */
+import { outboundKey } from '../../engine/decisions/requests/outbound-key.ts';
+import type { KeySource } from '../../engine/model/jobs/job.ts';
 import { signsOfMethods } from '../../system/effect-question.ts';
-import { say, type Words } from './say.ts';
+import { item, piece, say, type Words, words } from './say.ts';
 
-/** A row of `fn.replaced_calls`. Both fields are null if Sluice no longer keeps that job. */
-export interface ReplacedCall {
-  readonly key: string | null;
-  readonly method: string | null;
+/** From `fn.named_call`. */
+export interface NamedCall {
+  readonly tenant: string;
+  readonly key: string;
+  readonly keySource: KeySource;
+  readonly label: string | null;
+  readonly method: string;
+  /** Without its query. null: it is erased. */
+  readonly path: string | null;
+  /** Each call had the job's first outbound key, as it is, in an idempotency header. */
+  readonly sentOutboundKey: boolean;
 }
 
-/** @param method of the job's own call. null: only the replaced calls are in doubt */
-export function askAboutCalls(key: string, method: string | null, replaced: readonly ReplacedCall[] = []): Words {
-  const keys = replaced.flatMap((call) => (call.key === null ? [] : JSON.stringify(call.key)));
-  const methods = replaced.map((call) => call.method ?? 'unknown');
-  const [jobs, items] = keys.length === 1 ? ['job with the key', 'that item'] : ['jobs with the keys', 'those items'];
+/** @param replaced null: Sluice no longer keeps that job. @param isUnapplied only the replaced calls are in doubt */
+export function askAboutCalls(
+  own: NamedCall,
+  replaced: ReadonlyArray<NamedCall | null> = [],
+  isUnapplied = false,
+): Words {
+  const calls = isUnapplied && replaced.length > 0 ? replaced : [own, ...replaced];
   return say(
-    `Search the API for ${JSON.stringify(key)}, and check whether the call has taken effect.`,
-    keys.length > 0 && `The doubt covers the replaced ${jobs} ${keys.join(', ')}, so search for ${items} too.`,
-    keys.length < replaced.length &&
-      'The doubt covers a replaced job that Sluice no longer keeps, so search for each earlier version of the item too.',
-    signsOfMethods(...(method === null ? methods : [method, ...methods])),
-    `If you cannot tell${method === 'DELETE' ? '' : ', as after an increment'}, send nothing.`,
+    ...calls.map((call) =>
+      call === null
+        ? words`Sluice no longer keeps a job that ${item(own.key)} replaces, so check each earlier version of the item at the API.`
+        : askAbout(call, call === own ? 'call' : 'replaced call'),
+    ),
+    signsOfMethods(...calls.map((call) => call?.method ?? 'unknown')),
+    `If you cannot tell${calls.every((call) => call?.method === 'DELETE') ? '' : ', as after an increment'}, send nothing.`,
+  );
+}
+
+function askAbout(call: NamedCall, noun: string): Words {
+  const { key, label, method, path } = call;
+  const name = piece('item', JSON.stringify(key) + (label ? ` (${JSON.stringify(label)})` : ''), key);
+  const request = path !== null && words`, ${piece('quote', `${method} ${path}`)},`;
+  const gotKey = call.sentOutboundKey && outboundKey(call) === key;
+  return say(
+    words`Check at the API whether the ${noun} for ${name}${request} has taken effect.`,
+    gotKey && words`Search the API for its data, or for the idempotency key ${piece('quote', JSON.stringify(key))}.`,
   );
 }

@@ -90,7 +90,7 @@ const factsText = `
          job.method = 'POST' and not api.definition ? 'lookups' as "lacksLookups",
          queue.definition ->> 'ordering' = 'fifo' as "isFifo",
          ${inheritsDoubtOfRows} and not ${fn}.has_unrefused_call(job.id) as "isUnappliedCorrection",
-         ${fn}.replaced_calls(job.id) as "replacedCalls",
+         ${fn}.named_call(job.id, $3) as call, ${fn}.replaced_calls(job.id) as "replacedCalls",
          -- A deleted queue may have been a FIFO queue.
          queue.name is null and job.ordering_key is null or asked.id in (select ${fn}.passed_jobs($2)) as "isPassed"
     from unnest((select $1::uuid[])) asked (id) ${jobRows('asked.id')}
@@ -107,17 +107,19 @@ interface Row extends Omit<JobFacts, 'proof' | 'isSearchable' | 'succeedsIfJudge
 
 /**
  * By id, for jobs of one tenant. A deleted job has only `jobId` and `last`.
+ * @param batchId the batch whose labels the reader knows
  * @param heads only these jobs get `isPassed`. For the others, their groups say it
  */
 export async function readFacts(
   database: Database,
+  batchId: string | null,
   jobIds: readonly string[],
   heads: readonly string[],
   proofs: ReadonlyMap<string, Proof>,
 ): Promise<Map<string, JobFacts>> {
   const rows = await database.query<Row>(
     factsText,
-    [[...new Set(jobIds)], heads.length === 0 ? null : heads],
+    [[...new Set(jobIds)], heads.length === 0 ? null : heads, batchId],
     'read-advice-facts',
   );
   const searchable = await findSearchable(database, idsOf(rows.filter((row) => row.isInDoubt && row.mayLookUp)));

@@ -8,7 +8,7 @@ import { holdsAlone } from '../../engine/decisions/outcome/doubts/repeat-proof.t
 import { proveRepeats } from '../../engine/io/jobs/repeats.ts';
 import { nextStep } from './next-step.ts';
 import { findFreeInOrder, type Group, type Kind, readFacts } from './read-facts.ts';
-import { say, type Words } from './say.ts';
+import { item, say, type Words, words } from './say.ts';
 import { describeStep } from './words.ts';
 
 /** null: the group has no such job. @param batchId null: they are dead letters */
@@ -24,11 +24,11 @@ export async function adviseOnSafePart(
     if (jobId === undefined) continue;
     const isAllWithoutDoubt = kind.hadNoEffect && kind.jobs === group.jobs - group.inDoubt;
     const jobs = isAllWithoutDoubt && free.length === ordered.length ? kind.jobs : 1;
-    const job = (await readFacts(database, [jobId], [], await proveRepeats(database, [jobId]))).get(jobId)!;
+    const job = (await readFacts(database, batchId, [jobId], [], await proveRepeats(database, [jobId]))).get(jobId)!;
     const step = nextStep(job, jobs);
     if (step === null || !('proof' in step)) continue;
     return say(
-      `Not every job with this cause needs a search. For ${jobs === 1 ? JSON.stringify(job.key) : `${jobs} of them`}:`,
+      words`Not every job with this cause needs a search. For ${jobs === 1 ? item(job.key) : `${jobs} of them`}:`,
       describeStep(step, job, { batchId, jobs, inDoubt: 0 }),
     );
   }

@@ -2,12 +2,12 @@
 import { hash } from 'node:crypto';
 import type { Database } from '../../db/database.ts';
 import { numberOfJobs } from '../../engine/decisions/reports/cause.ts';
-import { keepRules } from '../../engine/decisions/reports/stated-limit.ts';
 import { findChangedByJudgement } from '../judgement/judge-responses.ts';
 import { asElementRule } from './element-rule.ts';
 import { problem } from './problem.ts';
 import { type Findings, sampled } from './problem-list.ts';
 import { findSuspectExamples, type Suspects, sampleSuspects } from './read-facts.ts';
+import { keepRules } from './refusal.ts';
 import { judge } from './requests.ts';
 import { rule as ruleOf, say, type Words, words } from './say.ts';
 import { quote } from './titles.ts';

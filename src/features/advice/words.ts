@@ -7,17 +7,18 @@
 
 import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
 import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
-import { adviceOnRefusal, isRouterPage } from '../../engine/decisions/reports/stated-limit.ts';
+import { isRouterPage } from '../../engine/decisions/reports/stated-limit.ts';
 import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { isSlowUpload, slowUploadAdvice } from '../../engine/model/jobs/slow-upload.ts';
 import { describeHoldRule, describeRisk } from './doubles.ts';
 import type { Closed, JobFacts } from './job-facts.ts';
 import type { Send, Step } from './next-step.ts';
 import { askAboutCalls } from './question.ts';
+import { adviceOnRefusal } from './refusal.ts';
 import { type Requests, requestsOf, type Scope, wasRetriedInVain } from './requests.ts';
-import { type Part, say, type Words } from './say.ts';
+import { item, type Part, piece, pollOf, rule, say, type Words, words } from './say.ts';
 import type { AdvisedRequest } from './schemas.ts';
-import { describeEnd, quote } from './titles.ts';
+import { describeEnd, quoted } from './titles.ts';
 
 const closings: Readonly<Record<Exclude<Closed, 'overtaken'>, string>> = {
   dismissed: 'No retry is advised after a dismissal.',
@@ -37,12 +38,14 @@ const preparations: Readonly<Record<string, string>> = {
 };
 
 export const testNewBatch = 'then poll the new batch, because this one keeps its advice';
+export const storeReceipt = piece('receipt', 'store a receipt');
+export const replaces = (key: string, lead = 'with'): Words =>
+  piece('replace', `${lead} "replaces":${JSON.stringify(key)}`, key);
 
 export function describeStep(step: Step, job: JobFacts, scope: Scope): Words {
   const { ifFound, act, giveUp, isActUnlisted } = requestsOf(step, job, scope);
-  const { text } = say(
-    scope.isBehind &&
-      `Begin with ${JSON.stringify(job.key)}, the first failure of its order, which ${describeEnd(job)}.`,
+  const text = say(
+    scope.isBehind && words`Begin with ${item(job.key)}, the first failure of its order, which ${describeEnd(job)}.`,
     describeDuplicate(job, scope),
     job.hasFailedRetry && 'The last retry has failed too.',
     ('proof' in step || 'ifAbsent' in step) && adviceOnRefusal(job.upstream, job.refusal),
@@ -78,13 +81,13 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
         requests.act && 'While the job is held, it blocks its batch, and may block later jobs. To end it, cancel it.',
       );
     case 'see_replacement':
-      return `The replacement has no clear success yet. GET /v1/batches/${job.last.batchId} shows its batch.`;
+      return words`The replacement has no clear success yet. ${pollOf(job.last.batchId!)} shows its batch.`;
     case 'correction_unsent':
       return `A receipt has ended the correction before its call, so it was not sent. Submit the remaining change as a new item, ${testNewBatch}.`;
     case 'dismiss':
       return job.repeatedBy === null
-        ? `The key ${JSON.stringify(job.key)} now belongs to job ${step.otherJob}, so a retry is refused. Check that job, and dismiss this one.`
-        : `Job ${step.otherJob} has taken over the call, so a retry could apply it twice. Dismiss ${scope.jobs > 1 ? 'these jobs' : 'this job'}.`;
+        ? words`The key ${item(job.key)} now belongs to ${piece('job', `job ${step.otherJob}`, step.otherJob)}, so a retry is refused. Check that job, and dismiss this one.`
+        : words`${piece('job', `Job ${step.otherJob}`, step.otherJob)} has taken over the call, so a retry could apply it twice. Dismiss ${scope.jobs > 1 ? 'these jobs' : 'this job'}.`;
     case 'judge':
       return describeJudgement(job);
     case 'poll_again':
@@ -106,10 +109,9 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
 
 function describeOvertaken({ key, proof, isInDoubt }: JobFacts, { jobs, inDoubt }: Scope): Words {
   const isUnapplied = proof?.is === 'no_effect' && !isInDoubt && inDoubt === 0;
-  const calls =
-    jobs > 1 ? `These calls, such as ${JSON.stringify(key)}, were` : `The call for ${JSON.stringify(key)} was`;
+  const calls = jobs > 1 ? words`These calls, such as ${item(key)}, were` : words`The call for ${item(key)} was`;
   return say(
-    isUnapplied && `${calls} not applied.`,
+    isUnapplied && words`${calls} not applied.`,
     'A retry is refused, because it could undo the later job of the same ordering key that has overtaken it.',
     `${isUnapplied ? 'Submit' : 'Check at the API first, and submit'} what is still missing, with current values, under a new key and without "replaces".`,
     'Do so only once, because this advice stays.',
@@ -124,13 +126,13 @@ function describeJudgement({ succeedsIfJudged, status, upstream }: JobFacts): st
 
 function describePoll(job: JobFacts, { ifFound }: Requests): Words {
   return say(
-    job.questionError && `The last poll ended with${quote(job.questionError)}.`,
+    job.questionError && words`The last poll ended with${quoted(job.questionError)}.`,
     'The API has accepted the call. A retry polls again for its result, and does not repeat the call.',
     ifFound &&
       say(
         'The API may have forgotten the operation.',
-        askAboutCalls(job.key, job.method, job.replacedCalls),
-        `If it has, store a receipt. If not, even after ${job.searchAfter}, ${newItem(job, 'the item')}`,
+        askAboutCalls(job.call, job.replacedCalls),
+        words`If it has, ${storeReceipt}. If not, even after ${job.searchAfter}, ${newItem(job, 'the item')}`,
       ),
   );
 }
@@ -138,12 +140,12 @@ function describePoll(job: JobFacts, { ifFound }: Requests): Words {
 function describeLookup(job: JobFacts, { jobs, inDoubt }: Scope, { act }: Requests): Words {
   const lead = { cause_fixed: 'Once the cause is fixed, let', still_wanted: 'If you still want the work done, let' };
   return say(
-    `A call may have taken effect. ${lead[act?.when as keyof typeof lead] ?? 'Let'} Sluice look for ${jobs > 1 ? 'each record' : `the record of ${JSON.stringify(job.key)}`}, and send a call${act?.body.fresh_key ? ' under a new key' : ''} only if its record is surely absent.`,
+    words`A call may have taken effect. ${lead[act?.when as keyof typeof lead] ?? 'Let'} Sluice look for ${jobs > 1 ? 'each record' : words`the record of ${item(job.key)}`}, and send a call${act?.body.fresh_key ? ' under a new key' : ''} only if its record is surely absent.`,
     inDoubt > 0 &&
       inDoubt < jobs &&
       `This step is for the ${inDoubt} in doubt, and the next poll advises on the others.`,
     (mayBeWrong(job) || (act?.when === 'cause_fixed' && job.hasFailedAgain)) &&
-      `If the item itself is wrong and has no record after ${job.searchAfter}, ${newItem(job, 'a corrected one')}`,
+      words`If the item itself is wrong and has no record after ${job.searchAfter}, ${newItem(job, 'a corrected one')}`,
   );
 }
 
@@ -168,14 +170,14 @@ function describeSearch(
   const [ifAny, ifNone] = hasEarlierCalls ? ['any of these calls', 'none has'] : ['the call', 'not'];
   return say(
     isCorrection && 'The job replaces a call that may have taken effect.',
-    askAboutCalls(job.key, job.isUnappliedCorrection ? null : job.method, job.replacedCalls),
-    `If ${ifAny} has taken effect, ${ifFound === 'receipt' ? 'store a receipt' : 'dismiss the job'}. If ${ifNone}${conditions.join('')}, ${resend}`,
+    askAboutCalls(job.call, job.replacedCalls, job.isUnappliedCorrection),
+    words`If ${ifAny} has taken effect, ${ifFound === 'receipt' ? storeReceipt : 'dismiss the job'}. If ${ifNone}${conditions.join('')}, ${resend}`,
     `An absence proves nothing before ${job.searchAfter}.`,
     hasEarlierCalls && 'A receipt does not send the correction, so submit missing changes as a new item.',
     job.hasStoredError && 'The API replays a stored error for its key.',
     job.state === 'held' && status !== null && status < 300 && `Its ${status} does not prove that nothing was stored.`,
-    mayCorrect && `If the item itself is wrong and has had no effect, ${newItem(job, 'a corrected one')}`,
-    isRedirect && `The rule {"status":${status},"then":"success"} declares a success.`,
+    mayCorrect && words`If the item itself is wrong and has had no effect, ${newItem(job, 'a corrected one')}`,
+    isRedirect && words`The rule ${rule({ status, then: 'success' })} declares a success.`,
     inDoubt > 1 && `Decide one job at a time${job.lacksLookups ? `, or give ${job.upstream} "lookups"` : ''}.`,
   );
 }
@@ -199,7 +201,7 @@ function warnOfDoubles(job: JobFacts): Words | null {
   const { repeatedStatus: status, key } = job;
   if (status == null) return null;
   return say(
-    `${describeRisk(status, job.idempotencyHeader !== null)}, so count the effects of ${JSON.stringify(key)} at the API.`,
+    words`${describeRisk(status, job.idempotencyHeader !== null)}, so count the effects of ${item(key)} at the API.`,
     describeHoldRule(job, status),
   );
 }
@@ -222,28 +224,26 @@ function describeSend(send: Send, job: JobFacts, jobs: number, { act }: Requests
   const asks = act?.when === 'still_wanted';
   if (send.is !== 'retry' && send.is !== 'correct') {
     const resend = act === undefined ? newItem(job, 'the item') : 'retry under a new key.';
-    return say(
-      `The API ${job.hasStoredError ? 'replays' : 'may replay'} a stored error. ${asks ? 'If you still want the call,' : 'To escape it,'} ${resend}`,
-    );
+    return words`The API ${job.hasStoredError ? 'replays' : 'may replay'} a stored error. ${asks ? 'If you still want the call,' : 'To escape it,'} ${resend}`;
   }
   const retry = send.is === 'correct' && send.freshKey ? 'retry under a new key, as the old one may be spent' : 'retry';
   const fix = job.state === 'failed' || wasRetriedInVain(job) ? 'fix the cause and ' : '';
   return say(
     asks
-      ? `If you still want ${jobs === 1 ? `the call for ${JSON.stringify(job.key)}` : 'the calls'}, ${fix}${retry}.`
+      ? words`If you still want ${jobs === 1 ? words`the call for ${item(job.key)}` : 'the calls'}, ${fix}${retry}.`
       : `Fix the cause, and ${retry}.`,
     send.is === 'correct' &&
       !isRouterPage(job.refusal) &&
-      `If ${jobs === 1 ? 'the' : 'an'} item itself is wrong, ${newItem(job, 'a corrected one', jobs === 1)}`,
+      words`If ${jobs === 1 ? 'the' : 'an'} item itself is wrong, ${newItem(job, 'a corrected one', jobs === 1)}`,
   );
 }
 
-function newItem({ key, keyOwner, isFifo }: JobFacts, item: string, isOne = true): string {
+function newItem({ key, keyOwner, isFifo }: JobFacts, what: string, isOne = true): Words {
   const value = isFifo ? ' with the current value (it arrives after the later jobs of its FIFO lane)' : '';
-  const submit = `submit ${item}${value} under a new key`;
-  if (keyOwner === null) return `${submit}, ${testNewBatch}.`;
-  const which = isOne ? ' with' : '. Keep the order of such items, and give each its old key, as in';
-  return `${submit}${which} "replaces":${JSON.stringify(key)}.`;
+  const submit = `submit ${what}${value} under a new key`;
+  if (keyOwner === null) return words`${submit}, ${testNewBatch}.`;
+  if (isOne) return words`${submit} ${replaces(key)}.`;
+  return words`${submit}. Keep the order of such items, and give each its old key, ${replaces(key, 'as in')}.`;
 }
 
 function describeDuplicate(job: JobFacts, { batchId, isBehind }: Scope): string | false {

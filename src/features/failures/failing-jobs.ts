@@ -63,7 +63,7 @@ export const failingSchema = z.object({
 
 export type Failing = z.output<typeof failingSchema>;
 
-interface Row extends FailingFacts, Pick<z.output<typeof failingGroupSchema>, 'status' | 'jobs' | 'job_id' | 'label'> {
+interface Row extends FailingFacts, Pick<z.output<typeof failingGroupSchema>, 'status' | 'jobs' | 'job_id'> {
   readonly first_at: Date;
   readonly gives_up_at: Date | null;
 }
@@ -73,11 +73,11 @@ export async function readFailing(database: Database, batchId: string): Promise<
     `select * from ${fn}.failing_in_batch($1, $2)`,
     [batchId, maxJobs],
   );
-  const rows = await database.query<Row>(
-    `select g.*, ${fn}.label_in($1, g.job_id) as label, ${fn}.replaced_calls(g.job_id) as replaced_calls
-       from ${fn}.failing_groups($2, $3) g`,
-    [batchId, found!.job_ids, maxGroups],
-  );
+  const rows = await database.query<Row>(`select * from ${fn}.failing_groups($1, $2, $3)`, [
+    found!.job_ids,
+    maxGroups,
+    batchId,
+  ]);
   const proofs = await proveRepeats(
     database,
     rows.map(({ job_id }) => job_id),
@@ -85,6 +85,7 @@ export async function readFailing(database: Database, batchId: string): Promise<
   const failing = rows.map((row) =>
     failingGroupSchema.parse({
       ...row,
+      label: row.own_call.label,
       first_at: row.first_at.toISOString(),
       gives_up_at: row.gives_up_at?.toISOString() ?? null,
       ...showAdvice(adviseOnFailing(row, proofs.get(row.job_id))),

@@ -57,7 +57,7 @@ t.test('each problem is a card with buttons, and without routes, hashes or JSON'
   ]);
   const text = await page.locator('.problems').innerText();
   t.notMatch(text, /\/v1\/|\/admin\/|PUT|[{}]|":|[\da-f]{8}/);
-  t.match(text, /Search the API for “row 37”.*An absence proves nothing before/s);
+  t.match(text, /whether the call for .*row 37.*An absence proves nothing before/s);
   t.match(text, /such as 2026-12-01T09:00:00Z/, 'a quoted time is not converted');
   await inspect(t, 'the problems');
   await page.setViewportSize({ width: 360, height: 780 });

@@ -116,32 +116,3 @@ function wordsIn(excerpt: string, status: number): Pick<Rule, 'body' | 'contains
   if (pointer !== '' && text.startsWith(words)) return { body: { [pointer]: `${words}*` } };
   return excerpt.includes(words) ? { contains: words } : null;
 }
-
-/** A PATCH replaces a list whole. */
-export const keepRules = 'A PATCH must repeat the other rules.';
-
-/** Comes before the advice to resume or retry. */
-export function statedLimitAdvice(upstream: string, rule: object): string {
-  return `The response looks like a rate limit. If it is one, put ${JSON.stringify(rule)} first in the rules of ${upstream}. ${keepRules}`;
-}
-
-/** The rule to add before a retry of the jobs that got this response. null: none is proposed. */
-export function adviceOnRefusal(upstream: string, refusal: PlainRefusal | null | undefined): string | null {
-  const stop = challengeRule(refusal);
-  if (stop !== null) return challengeAdvice(upstream, stop);
-  if (refusal?.outage != null) return routerAdvice(upstream, refusal);
-  const rule = statedLimitRule(refusal);
-  return rule && statedLimitAdvice(upstream, rule);
-}
-
-function routerAdvice(upstream: string, refusal: PlainRefusal): string {
-  const seen = 'These 404 pages came in a row after successes, as in a deployment.';
-  if (!isRouterPage(refusal)) return `${seen} The API's own errors are pages too, so check the paths.`;
-  const rule = routerRule(refusal);
-  if (rule === null) return `${seen} The upstream has its rule for them.`;
-  return `${seen} The API's own errors differ, as far as Sluice has seen. If the paths are right, put ${JSON.stringify(rule)} first in the rules of ${upstream}. ${keepRules}`;
-}
-
-function challengeAdvice(upstream: string, rule: object): string {
-  return `Ask the API's owner to let these calls through. So that jobs wait for that instead of failing, add ${JSON.stringify(rule)} to the rules of ${upstream}. ${keepRules}`;
-}

@@ -3,6 +3,7 @@ import t from 'tap';
 import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
 import { order } from '../../../support/looked-up-jobs.ts';
 import { response } from '../../../support/packed-jobs.ts';
+import { containing } from '../../../support/patterns.ts';
 
 const holding = { idempotency_header: null, on_unknown: 'hold' };
 const signs = { create: /create, the record exists/, update: /shows this change.*proves nothing/, delete: /is gone/ };
@@ -45,7 +46,7 @@ t.test('a chain of replacements names the key and asks for the method of the cal
   await s.add(order('second', { method: 'PATCH', replaces: 'first' }));
   await s.add(order('third', { method: 'PATCH', replaces: 'second' }));
   const { advice, advised_requests } = await s.poll('third');
-  t.match(advice, /replaced job with the key "first"/);
+  t.match(advice, /replaced call for "first"/);
   t.match(advice, /does not send the correction, so submit missing changes as a new item/);
   t.notMatch(advice, /"second"/, 'that job has made no call');
   t.strictSame(kindsIn(advice), ['delete']);
@@ -58,7 +59,7 @@ t.test('a chain of replacements names the key and asks for the method of the cal
   await s.after(60, response(504));
   await s.add(order('fourth', { method: 'PATCH', replaces: 'third' }));
   const ofBoth = (await s.poll('fourth')).advice;
-  t.match(ofBoth, /replaced jobs with the keys "first", "third"/);
+  t.match(ofBoth, /replaced call for "first".*replaced call for "third"/);
   t.match(ofBoth, /does not send the correction, so submit missing changes as a new item/);
   t.strictSame(kindsIn(ofBoth), ['create', 'update', 'delete']);
 });
@@ -72,7 +73,7 @@ t.test('a replacement that Sluice still tries names the replaced call too', asyn
   await s.act('new', 'retry');
   await s.after(60, response(504));
   const { failing } = (await s.get(`/v1/batches/${(await s.poll('new')).batch_id}/failures`)).body;
-  t.match(failing[0].advice, /replaced job with the key "old"/);
+  t.match(failing[0].advice, /replaced call for "old"/);
   t.strictSame(kindsIn(failing[0].advice), ['update']);
 });
 
@@ -81,7 +82,7 @@ t.test('the advice for a held job begins with its facts, and offers a correction
   await s.add(order('a'));
   await s.work(response(500, { message: 'no such project' }));
   const { advice, batch_id } = await s.poll('a');
-  t.match(advice, /^1 job is held with 500: "no such project"\. Search the API for "a"/);
+  t.match(advice, /^1 job is held with 500: "no such project"\. Check at the API whether the call for "a"/);
   t.match(advice, /a corrected one under a new key with "replaces":"a"/);
   t.equal((await s.get(`/v1/batches/${batch_id}/items`)).body.items[0].message, 'no such project');
 
@@ -98,4 +99,25 @@ t.test('a repeated 500 under a key doubles only if the API ignores the key, and 
   const { advice } = await s.poll('a');
   t.match(advice, /can take effect again if the API ignores the key/);
   t.match(advice, /correct the item/);
+});
+
+t.test('the search names the item and its call, and is for the key only if the API got that text', async (t) => {
+  const keyed = { idempotency_header: 'Idempotency-Key', on_unknown: 'hold' };
+  for (const [upstream, key, gotKey] of [
+    [keyed, 'order-7', true],
+    [holding, 'order-7', false],
+    [{ ...keyed, key_format: 'uuid' }, 'order-7', false],
+    [keyed, 'order 7', false],
+  ] as const) {
+    const s = await useAdvisedJobs(t, upstream);
+    await s.add(order(key, { label: 'Ada', path: '/orders?token=hidden' }));
+    await s.work(response(504));
+    const { advice, problems } = await s.poll(key);
+    t.match(advice, containing(`the call for "${key}" ("Ada"), POST /orders, has taken effect`));
+    t.equal(/Search the API for/.test(advice), gotKey, advice);
+    t.strictSame(
+      problems[0].advice_pieces?.flatMap(({ is }: { is: string }) => (is === 'text' ? [] : is)),
+      ['item', 'quote', ...(gotKey ? ['quote'] : []), 'receipt'],
+    );
+  }
 });

@@ -200,7 +200,7 @@ t.test('jobs that only await their turn do not hide the warning of doubles for a
   for (let calls = 0; calls < 2; calls += 1) await s.after(120, response(504), 1);
   t.match(
     (await s.read(id)).advice,
-    /take effect again if the API ignores the key, so search now.*Search the API for "b"/,
+    /take effect again if the API ignores the key, so search now.*Check at the API whether the call for "b"/,
   );
 });
 

@@ -111,7 +111,10 @@ t.test('a held job waits for a person once no other job can go on, and the advic
   const poll = await s.poll(id);
   t.ok(poll.waits_for_person);
   for (const advised of [poll, (await s.failures(id)).items[0]!]) {
-    t.match(withRequests(advised), /Search the API for "a".*PUT \/v1\/receipts\?key=a POST \S+retry$/);
+    t.match(
+      withRequests(advised),
+      /Check at the API whether the call for "a".*PUT \/v1\/receipts\?key=a POST \S+retry$/,
+    );
   }
   await s.app.app.inject({ method: 'PUT', url: '/v1/receipts?key=a' });
   t.hasStrict(await s.poll(id), { waits_for_person: false, condition: { state: 'completed' }, advice: undefined });
@@ -171,7 +174,7 @@ t.test('the advice for a refused call names the doubt about an earlier call', as
   await passTime(s, 3_700_000);
   await s.work(refused);
   const group = (await s.failures(id)).items[0]!;
-  t.match(withRequests(group), /Search the API for "a".*"replaces":"a".*key=a /);
+  t.match(withRequests(group), /Check at the API whether the call for "a".*"replaces":"a".*key=a /);
   t.equal(group.in_doubt, 1);
 });
 

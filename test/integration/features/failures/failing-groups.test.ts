@@ -68,7 +68,7 @@ for (const [first, second] of [
       [
         second,
         new RegExp(
-          `search now.*To stop the repeats, put \\{"status":${second},"then":"hold"\\}.*Search the API for "a"`,
+          `search now.*To stop the repeats, put \\{"status":${second},"then":"hold"\\}.*Check at the API whether the call for "a"`,
         ),
       ],
       [409, /send nothing/],

@@ -39,8 +39,8 @@ t.test('a held job asks for a look at the records, and names lookups unless it i
   const { add, work, detail } = await setup(t);
   await add(item('a', '/refunds'), item('b', '/orders/1', 'PATCH'));
   await work(lost);
-  t.match(await detail('a'), /no idempotency keys\. .*"lookups".*Search the API for/);
-  t.match(await detail('b'), /no idempotency keys\. Search the API for/);
+  t.match(await detail('a'), /no idempotency keys\. .*"lookups".*Check at the API whether the call for/);
+  t.match(await detail('b'), /no idempotency keys\. Check at the API whether the call for/);
 });
 
 for (const [method, result, isInDoubt] of [

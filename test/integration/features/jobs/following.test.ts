@@ -75,7 +75,10 @@ t.test('a held or cancelled job says whether its retry polls or calls again', as
     for (const part of message.split('. ')) t.match(lines.replaceAll(/\n |"/g, ''), containing(part));
     t.match(lines, containing(name === 'b' ? ': unknown, 202' : ': accepted, 202'));
   }
-  t.match((await read('/admin/overview')).summary, /No job is waiting\. .*This is one of 2 causes.*Search the API for/);
+  t.match(
+    (await read('/admin/overview')).summary,
+    /No job is waiting\. .*This is one of 2 causes.*Check at the API whether the call for/,
+  );
 });
 
 t.test('the status of a deciding poll is not taken for a throttle', async (t) => {
@@ -100,6 +103,6 @@ t.test('no report proposes lookups for a job that a rule of follow holds', async
   t.same(lookupAdvice((await batch('a', '/failures')).items[0], {}), []);
   t.match(
     (await read('/admin/overview')).summary,
-    /An API is working on accepted calls\. 1 job is held .*Search the API for/,
+    /An API is working on accepted calls\. 1 job is held .*Check at the API whether the call for/,
   );
 });

@@ -30,7 +30,10 @@ t.test('a refusal gets a correction, and one job in doubt makes the search come 
   await work(response(504));
   await later();
   await work(response(422));
-  t.match(await problems(), strictly([{ jobs: 2, step: 'search', advice: /Search the API for "doubt"/, fix: null }]));
+  t.match(
+    await problems(),
+    strictly([{ jobs: 2, step: 'search', advice: /Check at the API whether the call for "doubt"/, fix: null }]),
+  );
 });
 
 t.test('safe_to_retry takes exactly the safe ones among failures of many kinds', async (t) => {

@@ -104,7 +104,7 @@ t.test('the refusal of a sealed pack holds it, and its retry is called safe only
   t.strictSame(await store.states(), { held: 'ab' });
   t.match(await advice(store), /redrive/);
   await passTime(store, 3_601_000);
-  t.match(await advice(store), /Search the API for/);
+  t.match(await advice(store), /Check at the API whether the call for/);
   t.notMatch(await advice(store), /redrive/);
 });
 
@@ -161,7 +161,7 @@ t.test('if the retry of a pack fails too, the advice is to decide one job at a t
   t.notMatch(await advice(store), /one job may be the cause/);
   await store.send('/admin/dead-letter/redrive', { filter: { state: 'held' } });
   t.strictSame(await store.names(response(500)), ['ab']);
-  t.match(await advice(store), /one job may be the cause.*Search the API for/);
+  t.match(await advice(store), /one job may be the cause.*Check at the API whether the call for/);
 });
 
 t.test('a job with one attempt is not sent again after a lost response', async (t) => {

@@ -38,27 +38,17 @@ export async function finish(batchId, { tookEffect, replacedKey, isFixed, isWant
     const oldKey = await replacedKey(key);
     return !oldKey || isAbsent(oldKey);
   }
+  const conditions = {
+    cause_fixed: isFixed,
+    still_wanted: (key) => isWanted(key),
+    not_wanted: async (key) => !(await isWanted(key)),
+    record_exists: async (key) => (await tookEffect(key)) === true,
+    record_absent: isAbsent,
+  };
+  // A `when` such as `cause_fixed_and_still_wanted` has several conditions. An unknown condition is false.
   async function holds({ when, idempotency_key: key }, titles) {
-    switch (when) {
-      case null:
-        return true;
-      case 'cause_fixed':
-        return isFixed(key, titles);
-      case 'still_wanted':
-        return isWanted(key);
-      case 'not_wanted':
-        return !(await isWanted(key));
-      case 'record_exists':
-        return (await tookEffect(key)) === true;
-      case 'record_absent':
-        return isAbsent(key);
-      case 'record_absent_and_still_wanted':
-        return (await isAbsent(key)) && isWanted(key);
-      case 'record_absent_and_cause_fixed':
-        return (await isAbsent(key)) && isFixed(key, titles);
-      default:
-        return false;
-    }
+    for (const name of when?.split('_and_') ?? []) if (!(await conditions[name]?.(key, titles))) return false;
+    return true;
   }
   const timesSent = new Map();
   while (true) {

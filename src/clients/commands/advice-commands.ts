@@ -16,6 +16,9 @@ const conditions: Readonly<Record<NonNullable<AdvisedRequest['when']>, string>> 
   still_wanted: 'If still wanted',
   record_absent_and_still_wanted: 'If the call had no effect, and is still wanted',
   record_absent_and_cause_fixed: 'If the call had no effect, and the cause is fixed',
+  cause_fixed_and_still_wanted: 'If still wanted, once the cause is fixed',
+  record_absent_and_cause_fixed_and_still_wanted:
+    'If the call had no effect and is still wanted, once the cause is fixed',
   not_wanted: 'If no longer wanted',
 };
 

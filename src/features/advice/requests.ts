@@ -19,8 +19,6 @@ export interface Scope {
 export interface Requests {
   /** Absent: the step is a read or a new item. */
   readonly act?: AdvisedRequest | undefined;
-  /** No `when` has all the questions of `act`, so only the words offer it. */
-  readonly isActUnlisted?: boolean;
   readonly ifFound?: AdvisedRequest | undefined;
   readonly giveUp?: AdvisedRequest | undefined;
 }
@@ -31,8 +29,15 @@ const redrive = '/admin/dead-letter/redrive';
 
 export function requestsOf(step: Step, job: JobFacts, scope: Scope): Requests {
   const requests = chooseRequests(step, job, scope);
-  const asksIfWanted = requests.act?.when?.endsWith('still_wanted') === true;
-  return { ...requests, isActUnlisted: asksIfWanted && wouldFailAgain(step, job) };
+  const { act } = requests;
+  if (!act || !asksIfWanted(act) || !wouldFailAgain(step, job)) return requests;
+  const when =
+    act.when === 'still_wanted' ? 'cause_fixed_and_still_wanted' : 'record_absent_and_cause_fixed_and_still_wanted';
+  return { ...requests, act: { ...act, when } };
+}
+
+export function asksIfWanted(request: AdvisedRequest | undefined): boolean {
+  return request?.when?.endsWith('still_wanted') === true;
 }
 
 /** A program that is asked only whether it wants the call would send such a retry for ever. */

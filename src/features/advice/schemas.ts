@@ -48,6 +48,8 @@ const advisedRequestSchema = z
         'record_absent_and_still_wanted',
         'record_absent_and_cause_fixed',
         'not_wanted',
+        'cause_fixed_and_still_wanted',
+        'record_absent_and_cause_fixed_and_still_wanted',
       ])
       .nullable()
       .describe(

@@ -15,9 +15,8 @@ import type { Closed, JobFacts } from './job-facts.ts';
 import type { Send, Step } from './next-step.ts';
 import { askAboutCalls } from './question.ts';
 import { adviceOnRefusal } from './refusal.ts';
-import { type Requests, requestsOf, type Scope, wasRetriedInVain } from './requests.ts';
+import { asksIfWanted, type Requests, requestsOf, type Scope, wasRetriedInVain } from './requests.ts';
 import { item, type Part, piece, pollOf, rule, say, type Words, words } from './say.ts';
-import type { AdvisedRequest } from './schemas.ts';
 import { describeEnd, quoted } from './titles.ts';
 
 const closings: Readonly<Record<Exclude<Closed, 'overtaken'>, string>> = {
@@ -43,27 +42,18 @@ export const replaces = (key: string, lead = 'with'): Words =>
   piece('replace', `${lead} "replaces":${JSON.stringify(key)}`, key);
 
 export function describeStep(step: Step, job: JobFacts, scope: Scope): Words {
-  const { ifFound, act, giveUp, isActUnlisted } = requestsOf(step, job, scope);
-  const text = say(
+  const { ifFound, act, giveUp } = requestsOf(step, job, scope);
+  return say(
     scope.isBehind && words`Begin with ${item(job.key)}, the first failure of its order, which ${describeEnd(job)}.`,
     describeDuplicate(job, scope),
     job.hasFailedRetry && 'The last retry has failed too.',
     ('proof' in step || 'ifAbsent' in step) && adviceOnRefusal(job.upstream, job.refusal),
     describeAction(step, job, scope, { ifFound, act }),
     giveUp && `If you no longer want the call, ${job.state === 'held' ? 'cancel' : 'dismiss'} it.`,
-    act?.when === 'still_wanted' && !act.idempotency_key && scope.jobs > 1 && 'First dismiss each unwanted job.',
+    asksIfWanted(act) && !act?.idempotency_key && scope.jobs > 1 && 'First dismiss each unwanted job.',
     scope.batchId !== null && act?.path.startsWith('/admin/') && describeAdminScope(step),
-    isActUnlisted && act && spellOut(act),
+    ...(step.is === 'poll_again' ? [act, ifFound, giveUp] : [ifFound, act, giveUp]),
   );
-  const requests = step.is === 'poll_again' ? [act, ifFound, giveUp] : [ifFound, act, giveUp];
-  return say(text, ...requests.filter((each) => !(isActUnlisted && each === act)));
-}
-
-/** The one request that only the words can offer (`Requests.isActUnlisted`). */
-function spellOut({ method, path, body, headers }: AdvisedRequest): string {
-  const tenant = headers?.['Sluice-Tenant'] ?? 'default';
-  const header = tenant === 'default' ? '' : `(with "Sluice-Tenant: ${tenant}") `;
-  return `A program would repeat this retry for ever, so only a person may send ${header}${method} ${path} ${JSON.stringify(body)} once the cause is fixed.`;
 }
 
 /** The reader of a batch may have only the scopes `submit` and `read`. */
@@ -138,7 +128,11 @@ function describePoll(job: JobFacts, { ifFound }: Requests): Words {
 }
 
 function describeLookup(job: JobFacts, { jobs, inDoubt }: Scope, { act }: Requests): Words {
-  const lead = { cause_fixed: 'Once the cause is fixed, let', still_wanted: 'If you still want the work done, let' };
+  const lead = {
+    cause_fixed: 'Once the cause is fixed, let',
+    still_wanted: 'If you still want the work done, let',
+    cause_fixed_and_still_wanted: 'If you still want the work done, fix the cause and let',
+  };
   return say(
     words`A call may have taken effect. ${lead[act?.when as keyof typeof lead] ?? 'Let'} Sluice look for ${jobs > 1 ? 'each record' : words`the record of ${item(job.key)}`}, and send a call${act?.body.fresh_key ? ' under a new key' : ''} only if its record is surely absent.`,
     inDoubt > 0 &&
@@ -160,7 +154,7 @@ function describeSearch(
   const isRedirect = mayFollowEffect(status ?? 0);
   const conditions = [
     act !== undefined && wasRetriedInVain(job) && ', and the cause is fixed',
-    act?.when === 'record_absent_and_still_wanted' && ', and you still want the call',
+    asksIfWanted(act) && ', and you still want the call',
   ].filter(Boolean);
   const resend = act === undefined ? newItem(job, 'the item') : `retry${act.body.fresh_key ? ' under a new key' : ''}.`;
   // A redirect does not say that the item is wrong.
@@ -221,7 +215,7 @@ function safeUntil(proof: Proof, { idempotencyHeader }: JobFacts): string | fals
 }
 
 function describeSend(send: Send, job: JobFacts, jobs: number, { act }: Requests): Words {
-  const asks = act?.when === 'still_wanted';
+  const asks = asksIfWanted(act);
   if (send.is !== 'retry' && send.is !== 'correct') {
     const resend = act === undefined ? newItem(job, 'the item') : 'retry under a new key.';
     return words`The API ${job.hasStoredError ? 'replays' : 'may replay'} a stored error. ${asks ? 'If you still want the call,' : 'To escape it,'} ${resend}`;

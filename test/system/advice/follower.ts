@@ -71,7 +71,7 @@ export class Follower {
     const { order, events, hasDeadline, items, invalidItems = [] } = this.#script.case;
     const mayLoseItem = invalidItems.length > 0 || items.some((item) => item.hasDeadline);
     const mayLoseJob = order === 'key' || events.length > 0 || hasDeadline || this.#hasDismissed;
-    const onlyOffers = advised_requests.every(({ when }) => when === 'still_wanted' || when === 'not_wanted');
+    const onlyOffers = advised_requests.every(({ when }) => /^(cause_fixed_and_)?(still|not)_wanted$/.test(when ?? ''));
     assert((mayLoseJob || mayLoseItem) && onlyOffers, `A batch concludes failure too early: ${advice}`);
   }
 
@@ -211,8 +211,7 @@ export class Follower {
     }
     if ((await this.#takeStep(failed)) || (await this.#removeCause())) return true;
     const read = script.case.reads === 'problems' && open.length > 0 ? await readProblems(script) : open;
-    if (await this.#follow(read, true)) return true;
-    return (await this.#follow(read.flatMap(readUnlistedRetry), true)) || this.#submitAnew();
+    return (await this.#follow(read, true)) || this.#submitAnew();
   }
 
   async #submitAnew(): Promise<boolean> {
@@ -241,16 +240,4 @@ export class Follower {
     for (const action of ['cancel', 'dismiss'])
       await this.#script.send('POST', `/v1/jobs/${jobId}/${action}`, {}, [409]);
   }
-}
-
-/** The retry that only the words offer, beside a listed way to give up. */
-function readUnlistedRetry({ advice = '', advised_requests = [] }: Advised): Advised[] {
-  const [, path, body = '{}'] = /POST (\S+\/(?:retry|redrive))(?: (\{\S*\}))?/.exec(advice) ?? [];
-  const giveUp = advised_requests.find(({ when }) => when === 'not_wanted');
-  if (path === undefined || giveUp === undefined || advised_requests.some((each) => each.path === path)) return [];
-  const needsSearch = advised_requests.some(({ when }) => when === 'record_exists');
-  const when = needsSearch ? 'record_absent_and_still_wanted' : 'still_wanted';
-  const [, tenant = 'default'] = /Sluice-Tenant: (\w+)/.exec(advice) ?? [];
-  const headers = { 'Sluice-Tenant': tenant };
-  return [{ advice, advised_requests: [{ ...giveUp, path, headers, body: JSON.parse(body), when }] }];
 }

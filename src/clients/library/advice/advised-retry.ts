@@ -5,7 +5,7 @@ export type Advised = Pick<Explanation, 'step' | 'step_job_id' | 'advice' | 'adv
 
 /** Whether a person needs to know nothing about the API's records to send the request. */
 export function needsNoSearch({ when }: AdvisedRequest): boolean {
-  return when === null || when === 'cause_fixed' || when === 'still_wanted';
+  return when === null || ['cause_fixed', 'still_wanted', 'cause_fixed_and_still_wanted'].includes(when);
 }
 
 /** Whether its condition asks about the API's records. */

@@ -186,6 +186,8 @@ export interface AdvisedRequest {
     | "record_absent_and_still_wanted"
     | "record_absent_and_cause_fixed"
     | "not_wanted"
+    | "cause_fixed_and_still_wanted"
+    | "record_absent_and_cause_fixed_and_still_wanted"
     | null;
   /** The key of the job that `when` asks about. If that job replaces others, search for their items too. Absent: many jobs */
   idempotency_key?: string;

@@ -164,3 +164,16 @@ t.test('it cancels only the unwanted ones of the jobs that keep failing, althoug
   t.equal(await s.finish(user, { name: 'b' }), 'failure');
   t.strictSame(await s.states(), { succeeded: 'acb', cancelled: 'bad1bad2' });
 });
+
+t.test('a retry in a FIFO queue that has come too early is offered again once the cause is fixed', async (t) => {
+  let isFixed = false;
+  const api: Respond = ({ names }) => (names === 'b' && !isFixed ? response(422) : created);
+  const s = await setup(t, ['other'], api);
+  await s.putQueue('line', { ordering: 'fifo' });
+  await s.add(...['a', 'b', 'c'].map((name) => order(name, { queue: 'line' })));
+  const finish = () => s.finish({ isFixed: () => isFixed, isWanted: () => true }, { name: 'a' });
+  t.equal(await finish(), 'action_required');
+  t.strictSame(await s.advised('a'), ['cause_fixed_and_still_wanted: retry b', 'not_wanted: dismiss b']);
+  isFixed = true;
+  t.equal(await finish(), 'success');
+});

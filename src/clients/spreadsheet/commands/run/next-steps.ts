@@ -105,7 +105,7 @@ export function nextSteps(
 function retryAdvice(groups: readonly FailureGroup[], batch: BatchProgress): string[] {
   const sent = groups.filter(({ state, overtaken }) => state !== 'held' && !overtaken);
   if (sent.length === 0 || !(sent.every(allowsPlainRetry) || retryOfAll(batch))) return [];
-  if (sent.every((group) => advisedRetry(group)?.when !== 'still_wanted'))
+  if (sent.every((group) => !advisedRetry(group)?.when?.endsWith('still_wanted')))
     return ['To send the failed rows again, add --retry.'];
   return ['If you still want the unsuccessful rows, add --retry. They arrive after the rows that were sent since.'];
 }

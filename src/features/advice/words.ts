@@ -97,13 +97,15 @@ function describeAction(step: Step, job: JobFacts, scope: Scope, requests: Reque
   }
 }
 
-function describeOvertaken({ key, proof, isInDoubt }: JobFacts, { jobs, inDoubt }: Scope): Words {
+function describeOvertaken({ key, state, proof, isInDoubt }: JobFacts, { jobs, inDoubt }: Scope): Words {
   const isUnapplied = proof?.is === 'no_effect' && !isInDoubt && inDoubt === 0;
   const calls = jobs > 1 ? words`These calls, such as ${item(key)}, were` : words`The call for ${item(key)} was`;
   return say(
     isUnapplied && words`${calls} not applied.`,
     'A retry is refused, because it could undo the later job of the same ordering key that has overtaken it.',
-    `${isUnapplied ? 'Submit' : 'Check at the API first, and submit'} what is still missing, with current values, under a new key and without "replaces".`,
+    state === 'failed' && isUnapplied && /^row-[\da-f]{32}/.test(key)
+      ? words`If the values are still current, ${piece('table', 'send its table again')}, which sends the row anew.`
+      : `${isUnapplied ? 'Submit' : 'Check at the API first, and submit'} what is still missing, with current values, under a new key and without "replaces".`,
     'Do so only once, because this advice stays.',
   );
 }

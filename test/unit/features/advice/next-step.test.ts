@@ -109,6 +109,7 @@ const cases: [name: string, facts: Partial<JobFacts>, jobs: number, step: string
     'none',
     /^A retry is refused.*overtaken.*may have taken effect\.$/,
   ],
+  ['overtaken row', { closed: 'overtaken', key: `row-${'0'.repeat(32)}` }, 1, 'none', /send its table again/],
   ['replaced', replaced('open'), 1, 'see_replacement', /GET \/v1\/batches\/C /],
   ['not corrected', replaced('unsent'), 1, 'correction_unsent', /not sent.*poll the new batch/],
   ['deleted', replaced('deleted'), 1, 'none', /no longer keeps/],
@@ -147,8 +148,12 @@ t.test('after a failed retry, no listed request asks only whether the same call 
   };
   const retried = { wasRetried: true, hasFailedRetry: true };
   t.strictSame(questions({}), ['still_wanted', 'not_wanted']);
-  t.strictSame(questions(retried), ['not_wanted']);
-  t.strictSame(questions({ ...retried, ...refused }), ['not_wanted']);
-  t.strictSame(questions({ wasRetried: true, proof: { is: 'only_polls' } }), ['not_wanted']);
+  t.strictSame(questions(retried), ['cause_fixed_and_still_wanted', 'not_wanted']);
+  t.strictSame(questions({ ...retried, ...refused }), ['cause_fixed_and_still_wanted', 'not_wanted']);
+  t.strictSame(questions({ wasRetried: true, proof: { is: 'only_polls' } }), [
+    'cause_fixed_and_still_wanted',
+    'not_wanted',
+  ]);
+  t.strictSame(questions({ ...retried, ...unsafe })[1], 'record_absent_and_cause_fixed_and_still_wanted');
   t.strictSame(questions({ ...retried, hasStoredError: true }), ['still_wanted', 'not_wanted'], 'a new key may help');
 });

@@ -1,6 +1,6 @@
--- Describes a group of failures (failures.sql) by its newest job, p_job, and by that job's last call.
+-- Describes a group of failures (failures.sql) by its example, p_job, and by that job's last call.
 -- `FailureGroup` in src/features/failures/queries.ts explains the columns.
-create function fn.failure_example(p_job uuid, p_oldest uuid)
+create function fn.failure_example(p_job uuid, p_newest uuid)
 returns table (upstream text, state text, reason text, status int, code text, message text,
                "amidSuccesses" boolean, "isOneRecord" boolean, "retryPolls" boolean, "operationEnded" boolean)
 language plpgsql stable set sluice.plan = 'indexes no_sorts' as $$
@@ -13,8 +13,8 @@ begin
              || coalesce(fn.operation_message(j.id, j.operation, f.reason),
                          a.question_message, a.seal_message, a.message, a.error) as message,
            a.status is not null and a.rule is null and a.accepted_status is null and a.question_message is null
-             and fn.has_success_near(p_oldest, j.upstream) as amid_successes,
-           (j.ordering_key = (select x.ordering_key from sluice.jobs x where x.id = p_oldest)) is true as is_one_record,
+             and fn.has_success_near(p_job, j.upstream) as amid_successes,
+           (j.ordering_key = (select x.ordering_key from sluice.jobs x where x.id = p_newest)) is true as is_one_record,
            -- The reason `upstream_changed` is left out, because its group mixes jobs with and without operations.
            f.reason = 'operation_unknown' and j.operation is not null as retry_polls,
            a.accepted_status is not null as operation_ended

@@ -8,9 +8,10 @@
 -- a FIFO queue with one upstream, tenant and partition key (a *lane*). No job is in both kinds.
 
 -- The entry: the p_max largest groups (failures.sql), each with the facts of fn.order_of_groups and fn.earlier_doubts.
+-- `jobId` is its example: the job that the advice is about, unless a later one of `doubts` is less safe to retry.
 create function fn.largest_failure_groups(p_tenant text, p_batch uuid, p_max int, p_jobs uuid[]) returns table (
-  jobs int, "oldestId" uuid, "jobId" uuid, "firstAt" timestamptz, "lastAt" timestamptz, "isOvertaken" boolean,
-  "inDoubt" int, doubts uuid[], kinds json, "hasFifo" boolean,
+  cause text, jobs int, "jobId" uuid, "newestId" uuid, "firstAt" timestamptz, "lastAt" timestamptz,
+  "isOvertaken" boolean, "inDoubt" int, doubts uuid[], kinds json, "hasFifo" boolean,
   "firstId" uuid, head uuid, passed uuid, "followsOutsider" boolean, earlier uuid[], "orderedIds" uuid[])
 language plpgsql stable set sluice.plan = 'indexes no_sorts' as $$
 begin
@@ -20,7 +21,8 @@ begin
       select array_agg(id) as jobs, array_agg(g.oldest_id) as groups from each_group g, unnest(g.ordered_ids) id
        where not ((g.key).is_overtaken or (g.key).is_cancelled_alone or (g.key).is_repeated)),
     order_of_group as materialized (select o.* from to_retry r, fn.order_of_groups(r.jobs, r.groups) o)
-    select g.jobs, g.oldest_id, g.newest_id, g.first_at, g.last_at, (g.key).is_overtaken,
+    select fn.cause_text(g.key), g.jobs, coalesce(g.doubts[1], o.first_in_order, g.oldest_id), g.newest_id,
+           g.first_at, g.last_at, (g.key).is_overtaken,
            g.in_doubt, g.doubts, g.kinds, g.has_fifo, coalesce(o.first_in_order, g.oldest_id),
            o.head, o.passed, o.follows_outsider is true, coalesce(fn.earlier_doubts(g.ordered_ids), '{}'),
            case when p_jobs is not null then g.ordered_ids end

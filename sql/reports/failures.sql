@@ -12,6 +12,11 @@ create type fn.group_key as (
   is_cancelled_alone boolean,  -- a person has cancelled this job, and not its whole batch
   is_repeated boolean);        -- a newer job has made the same call
 
+-- A short opaque name for a group, which stays the same while its jobs come and go.
+create function fn.cause_text(p_key fn.group_key) returns text language sql stable as $$
+  select left(encode(sha256(convert_to(p_key::text, 'UTF8')), 'hex'), 12)
+$$;
+
 -- Groups the failures of p_batch, or the jobs p_jobs, or, if both are null, all failed and held jobs of the tenant.
 create function fn.failure_groups(p_tenant text, p_batch uuid, p_jobs uuid[]) returns table (
   key fn.group_key, jobs int, oldest_id uuid, newest_id uuid, first_at timestamptz, last_at timestamptz,

@@ -6,7 +6,7 @@
 -- often changes during a run, as when the credit ends. So it takes some failures from each of 20 parts of the batch,
 -- and only then fills the sample from the start. A *duplicate* is an item whose key already had a job in another batch.
 create function fn.sampled_failures(p_batch uuid, p_state text)
-returns table (jobs int, "jobId" uuid, "orderedIds" uuid[])
+returns table (jobs int, "jobId" uuid, "orderedIds" uuid[], cause text)
 language plpgsql stable set sluice.plan = 'lookups generic no_bitmaps' as $$
 declare
   k_sample constant int := 1000;
@@ -39,11 +39,12 @@ begin
                        select d.job_id, d.cause from fn.duplicate_failures(p_batch, array[p_state]) d) r
        where r.job_id not in (select s.job_id from spread s)
       limit k_sample)
-    select count(*)::int, (min(array[s.job_id]))[1], array_agg(s.job_id) from sample s
-     -- Cancelled jobs get one entry whatever their causes, and so do expired ones.
-     group by case when p_state in ('failed', 'held') then
-                coalesce(s.cause, (select fn.cause(f.job_id, f.reason, f.status, null) from fn.failures() f
-                                    where f.job_id = s.job_id)) end
+    select count(*)::int, (min(array[s.job_id]))[1], array_agg(s.job_id),
+           -- Cancelled jobs get one entry whatever their causes, and so do expired ones.
+           fn.cause_text((p_state, case when p_state in ('failed', 'held') then
+             coalesce(s.cause, (select fn.cause(f.job_id, f.reason, f.status, null) from fn.failures() f
+                                 where f.job_id = s.job_id)) end, false, false, false))
+      from sample s group by 4
      order by 1 desc, 2 limit k_max_causes;
 end $$;
 

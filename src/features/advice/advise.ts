@@ -20,6 +20,8 @@ export interface Advice extends Finding {
   readonly suitsRetryOfAll: boolean;
   /** The job that the words are about. */
   readonly jobId: string;
+  /** The group's job whose retry is least safe. It takes the place of the group's own example. */
+  readonly example: { readonly jobId: string; readonly message: string | null; readonly label: string | null };
 }
 
 /** The jobs that decide the step of a group. */
@@ -58,10 +60,11 @@ export async function adviseOnGroups(
     const suitsRetryOfAll = deciding[at]!.earlier === undefined && suitsOneRetry(group, job, step, sharesOrder);
     const firstId = findFirstInOrder(group, deciding[at]!, job, step);
     const outlook = outlookOfStep(step, job);
-    if (firstId === null)
-      return { step, outlook, ...describeStep(step, job, { ...group, batchId }), suitsRetryOfAll, jobId: job.jobId };
+    const example = { jobId: job.jobId, message: job.groupMessage, label: job.call?.label };
+    const shared = { suitsRetryOfAll, example, jobId: firstId ?? job.jobId };
+    if (firstId === null) return { step, outlook, ...describeStep(step, job, { ...group, batchId }), ...shared };
     const first = adviseOnFirst(factsOf(firstId), batchId);
-    return { ...first, outlook: combineOutlooks([outlook, first.outlook]), suitsRetryOfAll, jobId: firstId };
+    return { ...first, outlook: combineOutlooks([outlook, first.outlook]), ...shared };
   });
   for (const [at, each] of advice.entries()) {
     if (each?.step.is === 'search')
@@ -93,7 +96,7 @@ function findFirstInOrder(group: Group, { own, earlier }: Deciding, job: JobFact
   return head ?? (group.jobs > 1 ? group.passed : null);
 }
 
-function adviseOnFirst(facts: JobFacts, batchId: string | null): Omit<Advice, 'suitsRetryOfAll' | 'jobId'> {
+function adviseOnFirst(facts: JobFacts, batchId: string | null): Omit<Advice, 'suitsRetryOfAll' | 'jobId' | 'example'> {
   // A cancel of this job has not ended its doubt.
   const job = { ...facts, closed: null };
   const step = nextStep(job);

@@ -19,6 +19,8 @@ export interface JobFacts {
   /** Of its last call. */
   readonly status: number | null;
   readonly message: string | null;
+  /** As a group shows it, if the job is its example. */
+  readonly groupMessage: string | null;
   /** Why it gets no further call. `cancelled`: by itself, and not with its batch. */
   readonly closed: Closed | null;
   /** The end of its chain of replacements, which may be the job itself (`fn.last_replacement`). */

@@ -52,6 +52,7 @@ const factsText = `
   select asked.id as "jobId", job.batch_id as "batchId", job.idempotency_key as key, ${stateOfRows} as state,
          ${reasonOfRows} as reason, coalesce(done.status, call.status) as status,
          coalesce(done.message, call.message, call.error) as message,
+         (select e.message from ${fn}.failure_example(job.id, job.id) e) as "groupMessage",
          (select q.error from sluice.reconciliations q
            where q.job_id = job.id and q.epoch > call.epoch order by q.epoch desc limit 1) as "questionError",
          case when done.reason = 'rejected_by_upstream' or call.rule is not null then ${fn}.plain_refusal(job.id) end as refusal,
@@ -162,8 +163,10 @@ export function idsOf(rows: readonly Pick<Row, 'jobId'>[]): string[] {
   return rows.map(({ jobId }) => jobId);
 }
 
-/** `jobId` is its newest job, which the other fields describe. */
+/** `jobId` is its example, which the other fields describe. */
 export interface DescribedGroup extends Example, Pick<Group, 'jobs'> {
+  /** Opaque, and the same in each poll (`fn.cause_text`). */
+  readonly cause: string;
   readonly jobId: string;
   readonly upstream: string;
   readonly cause?: string;
@@ -179,7 +182,7 @@ export function readGroupsOf(database: Database, jobIds: readonly string[]): Pro
   return database.query(
     `select g.*, e.* from ${fn}.largest_failure_groups(
        (select j.tenant from sluice.jobs j where j.id = ($1::uuid[])[1]) collate "default", null, $2, $1) g,
-       ${fn}.failure_example(g."jobId", g."oldestId") e
+       ${fn}.failure_example(g."jobId", g."newestId") e
       order by "firstId"`,
     [jobIds, maxCauses + 1],
   );

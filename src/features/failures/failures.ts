@@ -47,7 +47,8 @@ export interface Groups {
   /** Only a batch has them. */
   readonly refused?: RefusedGroup[];
   readonly failing?: Failing;
-  readonly failures: readonly (FailureGroup & { readonly advice: Advice; readonly rule: Rule | null })[];
+  readonly failures: readonly (FailureGroup &
+    Advice['example'] & { readonly advice: Advice; readonly rule: Rule | null })[];
   readonly suspects: readonly (SuspectGroup & { readonly advice: Words })[];
 }
 
@@ -77,7 +78,9 @@ export async function groupFailures(
   return {
     ...(batch !== null && { failing: await readFailing(database, batch.batchId) }),
     ...(batch !== null && { refused: await readRefusedGroups(database, batch, maxRefused) }),
-    failures: groups.flatMap((group, at) => (advice[at] ? { ...group, advice: advice[at], rule: ruleFor(group) } : [])),
+    failures: groups.flatMap((group, at) =>
+      advice[at] ? { ...group, ...advice[at].example, advice: advice[at], rule: ruleFor(group) } : [],
+    ),
     suspects: await adviseOnSuspects(database, tenant, batchId, await readSuspectGroups(database, tenant, batchId)),
   };
 }

@@ -6,11 +6,12 @@ import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspects/suspect.ts';
 import type { PlainRefusal } from '../../engine/decisions/reports/stated-limit.ts';
 import type { Group } from '../advice/advise.ts';
+import type { DescribedGroup } from '../advice/read-facts.ts';
 import { maxGroups } from './max-groups.ts';
 import type { RetryableState } from './retry-jobs.ts';
 
 /** Failures with the same cause. */
-export interface FailureGroup extends Group {
+export interface FailureGroup extends Group, Pick<DescribedGroup, 'cause'> {
   readonly upstream: string;
   readonly state: RetryableState;
   readonly reason: string | null;
@@ -21,13 +22,11 @@ export interface FailureGroup extends Group {
   readonly firstAt: Date | null;
   readonly lastAt: Date | null;
   readonly jobId: string;
-  /** The label of `jobId`. In a batch, that of its item. */
-  readonly label: string | null;
   /** No rule has decided the last call, and other calls to the upstream have succeeded about the same time. */
   readonly amidSuccesses: boolean;
-  /** The last response to its oldest job. */
+  /** The last response to `jobId`. */
   readonly response?: PlainRefusal | null;
-  /** Its first and its newest job have the same ordering key. */
+  /** `jobId` and its newest job have the same ordering key. */
   readonly isOneRecord: boolean;
   /** Of the last call of `jobId`. */
   readonly code: AttemptCode | null;
@@ -63,10 +62,10 @@ export function readFailureGroups(
   onlyHeld = false,
 ): Promise<FailureGroup[]> {
   return database.query<FailureGroup>(
-    `select g.*, e.*, ${fn}.label_in($2::uuid, g."jobId") as label, ${fn}.plain_refusal(g."oldestId") as response
+    `select g.*, e.*, ${fn}.plain_refusal(g."jobId") as response
        from ${fn}.largest_failure_groups($1, $2, $3,
               case when $4 then array(select job_id from ${fn}.failures() where state = 'held') end) g,
-            ${fn}.failure_example(g."jobId", g."oldestId") e
+            ${fn}.failure_example(g."jobId", g."newestId") e
       order by g.jobs desc, g."lastAt" desc`,
     [tenant, batchId, maxGroups, onlyHeld],
   );

@@ -121,3 +121,25 @@ t.test('the search names the item and its call, and is for the key only if the A
     );
   }
 });
+
+t.test('the title, the example and the step of a cause are about one job', async (t) => {
+  const s = await useAdvisedJobs(t);
+  await s.add(...['ada', 'bob', 'eve'].map((name) => order(name, { label: name })));
+  await s.drain(({ names }) => response(422, { message: `${names}@example.com is not valid` }));
+  const { job_id } = await s.job('ada');
+  const advice = /"replaces":"ada"/;
+  t.match((await s.poll('ada')).problems, [{ jobs: 3, job_id, title: /ada@/, advice }]);
+  t.match((await s.poll('ada', '/failures')).items, [{ job_id, label: 'ada', message: /ada@/, advice }]);
+});
+
+t.test('the example of a cause is the job that needs the search', async (t) => {
+  const s = await useAdvisedJobs(t, { idempotency_header: null, retry: {} });
+  await s.add(order('ada', { method: 'PUT' }), order('bob', { label: 'bob' }), order('eve', { method: 'PUT' }));
+  await s.work(response(504));
+  await s.act('bob', 'retry');
+  await s.after(60, ({ names }) => response(422, { message: `${names}@example.com is not valid` }));
+  const { job_id } = await s.job('bob');
+  const example = { jobs: 3, job_id, label: 'bob', message: /bob@/, advice: /call for "bob"/ };
+  t.match((await s.poll('ada', '/failures')).items, [example]);
+  t.match((await s.poll('ada')).problems, [{ job_id }]);
+});

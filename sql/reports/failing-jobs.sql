@@ -234,6 +234,7 @@ begin
              'is', 'failing', 'kind', 'upstream', 'name', j.upstream, 'partitions', 0, 'partition_keys', '[]'::jsonb,
              'since', p_since, 'until', null, 'job_id', j.id, 'tenant', j.tenant, 'jobs', p_count,
              'is_ahead', p_is_ahead, 'gives_up_at', fn.gives_up_at(j.id, p_since),
+             'at_conflict', (fn.awaited_conflict(j.id)).job_id is not null,
              'status', a.status, 'message', fn.start_of(coalesce(a.message, a.error), 200))
              || case when a.outcome = 'not_sent' then fn.unreached_detail(j.id) else '{}' end
       from sluice.jobs j
@@ -241,11 +242,26 @@ begin
      where j.id = p_job);
 end $$;
 
+-- The job's last failed call, if it got a 409 after which the job waits for an earlier call.
+create function fn.awaited_conflict(p_job uuid) returns sluice.attempts language plpgsql stable strict as $$
+begin
+  return (select a from fn.last_failed_call(p_job) a
+           where case when a.status = 409 then fn.waits_at_conflict(p_job) end);
+end $$;
+
 -- When Sluice stops retrying a job: at the end of the upstream's `retry.for_s`, as in
 -- src/engine/decisions/outcome/give-up.ts. null: no time applies, and the job ends when its attempts are spent.
+-- A wait at a 409 has its own end (src/engine/decisions/outcome/doubts/earlier-call.ts).
 create function fn.gives_up_at(p_job uuid, p_since timestamptz) returns timestamptz
 language plpgsql stable strict set sluice.plan = 'indexes' as $$
+declare
+  conflict sluice.attempts := fn.awaited_conflict(p_job);
 begin
+  if conflict.job_id is not null then
+    return fn.last_doubt_at(p_job) + make_interval(secs => case when conflict.code = 'still_running' then (
+      select least(greatest(case when j.max_attempts is null then u.retry_for_s end, 60), 600)
+        from sluice.jobs j join sluice.upstreams u on u.name = j.upstream collate "C" where j.id = p_job) else 600 end);
+  end if;
   return (select p_since + make_interval(secs => nullif(u.retry_for_s, 0))
             from sluice.jobs j join sluice.upstreams u on u.name = j.upstream collate "C"
            -- `for_s` applies neither to a job with its own `max_attempts` nor to a callback.

@@ -79,7 +79,7 @@ begin
              'givesUpAt', fn.gives_up_at(j.id, s.since), 'is_fifo', exists (select from fn.fifo_job(j.id)),
              'isSealed', j.sealed_pack is not null, 'isLookup', a.is_lookup is true,
              'waitsForQuota', exists (select from fn.spent_quota_of(j.lane_id)) and not fn.has_spent_throttles(j),
-             'metSpentQuota', a.met_spent_quota is true,
+             'metSpentQuota', a.met_spent_quota is true, 'atConflict', (fn.awaited_conflict(j.id)).job_id is not null,
              'mayDouble', fn.is_unsafe_call(j) and fn.own_doubt(j.id, s.outcome_unknown) is not null)
       from sluice.jobs j
       left join lateral fn.failing_state(j.id, j.lane_id, j.rank, j.seq) s on true

@@ -1,5 +1,6 @@
 /** The advice for jobs that Sluice still tries. It has no retry, and names the way out of an error that stays. Pure. */
 import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
+import { describeConflict } from '../../engine/decisions/reports/cause.ts';
 import { spentQuotaRemedy } from '../../engine/decisions/reports/remedies.ts';
 import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { describeHoldRule, describeRisk } from './doubles.ts';
@@ -39,6 +40,8 @@ export interface FailingJob extends Pick<FailingFacts, 'key' | 'is_fifo'> {
   readonly status: number | null;
   /** null: only its attempts count. */
   readonly givesUpAt: string | null;
+  /** It waits at a 409 for its earlier call. */
+  readonly atConflict: boolean;
   /** A call may have taken effect, and one under a new key would do so again. */
   readonly mayDouble: boolean;
   /** Its pack can only be repeated as a whole. */
@@ -55,9 +58,10 @@ export interface FailingJob extends Pick<FailingFacts, 'key' | 'is_fifo'> {
 
 export const quotaAdvice = `${spentQuotaRemedy} The jobs then go on by themselves, so do not submit them again.`;
 
-export function describeFailing({ givesUpAt, isSealed }: FailingJob): Words {
+export function describeFailing({ givesUpAt, atConflict, isSealed }: FailingJob): Words {
+  const until = `until ${givesUpAt === null ? 'its attempts are spent' : new Date(givesUpAt).toISOString()}`;
   return say(
-    `Sluice keeps trying until ${givesUpAt === null ? 'its attempts are spent' : new Date(givesUpAt).toISOString()}.`,
+    atConflict ? describeConflict(until) : `Sluice keeps trying ${until}.`,
     isSealed &&
       'Another job of its pack may be at fault. If you end one of them, the others are in doubt, and may be held.',
   );
@@ -86,10 +90,7 @@ export function offerCancel({ jobId, key, otherBatch }: FailingJob): Words {
 
 export function adviseOnFailing(job: FailingFacts, proof: Proof | undefined): Words {
   const { upstream, repeated_status: status } = job;
-  if (job.waits_at_conflict)
-    return say(
-      'The API is probably still working on an earlier call with the same key. Sluice waits for its result, so send nothing.',
-    );
+  if (job.waits_at_conflict) return say(describeConflict('for at most ten minutes'), 'Until then, send nothing.');
   if (status !== null)
     return say(
       `${describeRisk(status, job.has_keys)}, so search now.`,

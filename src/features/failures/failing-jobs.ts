@@ -21,7 +21,9 @@ const failingGroupSchema = z
     jobs: z.number().int().describe('Number of jobs with this cause'),
     in_doubt: z.number().int().describe('How many of them have made a call that may have taken effect'),
     first_at: instant.describe('Since when `job_id` has been failing'),
-    gives_up_at: instant.nullable().describe('When `retry.for_s` ends for `job_id`; null: only its attempts count'),
+    gives_up_at: instant
+      .nullable()
+      .describe('When `retry.for_s`, or a wait at a 409, ends for `job_id`; null: only its attempts count'),
     job_id: z.uuid().describe('One of the jobs, as an example'),
     label: z.string().nullable().describe('The label of its item in this batch; null: none'),
     advice: z.string().describe('What to do, for people'),

@@ -227,7 +227,7 @@ export const jobSchema = z
     gives_up_at: instant
       .nullable()
       .describe(
-        '`failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count, as after a POST that `resend` may apply twice',
+        '`failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. A wait at a 409 for an earlier call ends sooner, and this is then its end. null: the job is not failing, or only its attempts count, as after a POST that `resend` may apply twice',
       ),
     evidence: z
       .enum(['response', 'receipt', 'reconciled'])

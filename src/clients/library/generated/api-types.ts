@@ -1768,7 +1768,7 @@ export interface FailingGroup {
    */
   first_at: string;
   /**
-   * When `retry.for_s` ends for `job_id`; null: only its attempts count
+   * When `retry.for_s`, or a wait at a 409, ends for `job_id`; null: only its attempts count
    * @format date-time
    */
   gives_up_at: string | null;
@@ -2239,7 +2239,7 @@ export interface JobSummary {
    */
   failing_since: string | null;
   /**
-   * `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. null: the job is not failing, or only its attempts count, as after a POST that `resend` may apply twice
+   * `failing_since` plus `retry.for_s`. Sluice tries the job until then, and for longer in an outage. A wait at a 409 for an earlier call ends sooner, and this is then its end. null: the job is not failing, or only its attempts count, as after a POST that `resend` may apply twice
    * @format date-time
    */
   gives_up_at: string | null;

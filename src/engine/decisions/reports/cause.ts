@@ -145,13 +145,19 @@ export function failingSince({ since, status, message }: ObstacleOf<'failing'>, 
  * Says how long a failing job is still tried. A job fails only when its time and its attempts are both spent. An outage
  * spends no attempts, so `gives_up_at` can be in the past.
  */
-export function giveUpOf({ gives_up_at, jobs }: ObstacleOf<'failing'>, now: Date): string {
+export function giveUpOf({ gives_up_at, at_conflict, jobs }: ObstacleOf<'failing'>, now: Date): string {
   const job = jobs === 1 ? 'it' : 'that job';
   if (gives_up_at === null) return `Sluice tries ${job} until its attempts are spent.`;
   const time = timeOfDay(gives_up_at, now);
+  if (at_conflict) return describeConflict(`until ${time}`);
   return Date.parse(gives_up_at) > now.getTime()
     ? `Sluice tries ${job} until ${time}.`
     : `Its time ended at ${time}, so Sluice tries ${job} only until its attempts are spent.`;
+}
+
+/** @param howLong such as "until 09:40" */
+export function describeConflict(howLong: string): string {
+  return `An earlier call may have taken effect, or may still be running. Sluice repeats the call ${howLong}. If the 409 stays, a person must decide.`;
 }
 
 /**

@@ -210,6 +210,8 @@ interface Details {
     readonly message: string | null;
     /** When Sluice stops retrying. null: only the number of attempts limits the retries. */
     readonly gives_up_at: string | null;
+    /** The job waits at a 409 for its earlier call. */
+    readonly at_conflict?: boolean;
     /** One of the jobs that the report is about waits behind a failing job. */
     readonly is_ahead: boolean;
   };

@@ -3,8 +3,10 @@ import t, { type Test } from 'tap';
 import { failingLines } from '../../../../src/clients/commands/failure-lines.ts';
 import { fn } from '../../../../src/db/functions.ts';
 import { withRequests } from '../../../support/advice-text.ts';
-import { passTime } from '../../../support/counted-clock.ts';
-import { response, usePackedJobs } from '../../../support/packed-jobs.ts';
+import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
+import { databaseNowMs, passTime } from '../../../support/counted-clock.ts';
+import { order } from '../../../support/looked-up-jobs.ts';
+import { lost, response, usePackedJobs } from '../../../support/packed-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
 
 const create = (name: string, fields = {}) => ({
@@ -133,3 +135,25 @@ t.test('a job that gets only 429s is failing only if other calls succeed in betw
     strictly({ items: [{ reason: 'throttled_too_long', step: 'fresh_key' }], failing: [] }),
   );
 });
+
+for (const [name, first, upstream] of [
+  ['a lost response', lost, { idempotency_header: null }],
+  ['a 500', response(500), { idempotency_header: 'Idempotency-Key' }],
+] as const) {
+  t.test(`after ${name}, each report says that the wait at a 409 ends after ten minutes`, async (t) => {
+    const s = await useAdvisedJobs(t, { ...upstream, retry: {} });
+    await s.add(order('a', { method: 'PUT' }));
+    await s.work(first);
+    for (let calls = 0; calls < 6; calls += 1) await s.after(60, response(409));
+    const { job_id, gives_up_at } = await s.job('a');
+    const leftMs = Date.parse(gives_up_at) - (await databaseNowMs(s));
+    t.ok(leftMs > 0 && leftMs <= 240_000, gives_up_at);
+    const [group] = (await s.poll('a', '/failures')).failing;
+    t.equal(group.gives_up_at, gives_up_at);
+    const { failing } = (await s.get(`/v1/jobs/${job_id}/explain`)).body;
+    for (const text of [group.advice, (await s.poll('a')).advice, failing])
+      t.match(text, /earlier call may have taken effect.*a person must decide/);
+    for (let calls = 0; calls < 5; calls += 1) await s.after(60, response(409));
+    t.match((await s.job('a')).state, /^(held|failed)$/);
+  });
+}

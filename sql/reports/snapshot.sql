@@ -279,7 +279,9 @@ begin
         from next_job h cross join lateral (select * from sluice.lanes x where x.id = h.lane_id offset 0) l
         join sluice.lane_groups g on g.id = l.group_id)
     select p.queue::text, p.upstream::text, count(distinct p.job_id),
-           min(greatest(p.since, p.opens_at)) filter (where p.opens_at <= p_now and not p.is_at_limit),
+           -- After a restore, no job can start, although its lane is open.
+           min(greatest(p.since, p.opens_at))
+             filter (where p.opens_at <= p_now and not p.is_at_limit and not (select fn.is_restored())),
            min(p.since) filter (where p.opens_at > p_now and p.opens_at < 'infinity'
                                   and p.closed_by in ('window', 'saved', 'pace', 'cooldown', 'probing', 'in_flight')
                                    or p.opens_at <= p_now and p.is_at_limit)

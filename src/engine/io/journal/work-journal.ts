@@ -49,6 +49,7 @@ const healthLines = {
   fine: ['info', 'calls to the upstream succeed again'],
   failing: ['warn', 'calls to the upstream fail'],
   cooling: ['warn', 'the upstream throttles calls: it cools down'],
+  refused: ['warn', 'the upstream has refused a call: its lane waits until another call succeeds'],
   stopped: ['error', 'the upstream refuses all calls: their lane stops'],
 } as const satisfies Record<Health, readonly ['info' | 'warn' | 'error', string]>;
 
@@ -179,7 +180,7 @@ export class WorkJournal {
 
   /** The refusal of a call with a token has stopped its lane. */
   tokenRefused(job: ClaimedJob, row: SettleRow): void {
-    this.#watch(job, row, 'stop');
+    this.#watch(job, row, signOf(row) ?? 'stop');
   }
 
   tokenFetched({ upstream: { name: upstream }, partitionKey, failures }: TokenLease, end: FetchEnd): void {
@@ -329,7 +330,7 @@ const knownEnds = {
 function signOf(row: SettleRow): HealthSign | null {
   const { outcome, throttle, next, isFutile } = row;
   if (isFutile || isKeptBack(row)) return null;
-  if (next.kind === 'stopped') return 'stop';
+  if (next.kind === 'stopped') return next.probeSeconds === undefined ? 'stop' : 'refusal';
   if (throttle !== null) return 'throttle';
   if (outcome === 'success' || outcome === 'rejected') return 'answer';
   return outcome === null ? null : 'failure';

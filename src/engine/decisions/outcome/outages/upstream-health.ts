@@ -1,14 +1,14 @@
 /**
  * Decides when to log that calls to an upstream start to fail or recover. A thousand failed calls give two lines:
  * `failing` at the third failure in a row, and `fine` at the next answer. A 429 gives `cooling`, and a 401 gives
- * `stopped`. An upstream that keeps failing and recovering is reported less and less often. The caller provides the
- * time.
+ * `refused`. One record can get a 401 while the others succeed, so only the third in a row gives `stopped`. An upstream
+ * that keeps failing and recovering is reported less and less often. The caller provides the time.
  */
 
-export type Health = 'fine' | 'failing' | 'cooling' | 'stopped';
+export type Health = 'fine' | 'failing' | 'cooling' | 'refused' | 'stopped';
 
-/** How a call ended: with an answer of any status, without a useful one, with a throttle, or with a refusal of all calls. */
-export type HealthSign = 'answer' | 'failure' | 'throttle' | 'stop';
+/** How a call ended: with an answer of any status, without a useful one, with a throttle, with a refusal that further calls will test, or with a final one. */
+export type HealthSign = 'answer' | 'failure' | 'throttle' | 'refusal' | 'stop';
 
 /** One call may fail by chance. */
 const failuresInRow = 3;
@@ -16,8 +16,8 @@ const failuresInRow = 3;
 const firstQuietMs = 60_000;
 const longestQuietMs = 3_600_000;
 
-const severity = { fine: 0, failing: 1, cooling: 2, stopped: 3 } as const;
-const states = { failure: 'failing', throttle: 'cooling', stop: 'stopped' } as const;
+const severity = { fine: 0, failing: 1, cooling: 2, refused: 3, stopped: 4 } as const;
+const states = { failure: 'failing', throttle: 'cooling', refusal: 'refused', stop: 'stopped' } as const;
 
 export class UpstreamHealth {
   #state: Health = 'fine';
@@ -36,7 +36,7 @@ export class UpstreamHealth {
     if (this.#failures === 0) this.#firstFailureMs = nowMs;
     this.#failures += 1;
     const mayPass = this.#failures < failuresInRow || nowMs - this.#firstFailureMs < patienceMs;
-    const state = states[sign];
+    const state = sign === 'refusal' && !mayPass ? 'stopped' : states[sign];
     if (severity[state] <= severity[this.#state] || (sign === 'failure' && mayPass)) return null;
     this.#state = state;
     // A person has to act on a stop.

@@ -42,6 +42,7 @@ t.test('failures, throttles and refusals are in the log and in the metrics', asy
       item('busy', { upstream: 'busy' }),
       item('locked-1', { upstream: 'locked' }),
       item('locked-2', { upstream: 'locked' }),
+      item('locked-3', { upstream: 'locked' }),
     ],
     { correlation_id: 'import-7' },
   );

@@ -1,5 +1,6 @@
 /** After a restore from a backup, no claim gives a job until an operator resumes. */
 import t from 'tap';
+import { fn } from '../../../../../src/db/functions.ts';
 import { noticeRestore } from '../../../../../src/engine/io/definitions/restored.ts';
 import { createTestApp } from '../../../../support/app.ts';
 import { jobIds, useClaims } from '../../../../support/claims.ts';
@@ -30,6 +31,8 @@ t.test('a restored dump pauses all calls, in all processes, until POST /admin/re
   );
   await store.addJobs({ count: 1 });
   t.same((await store.claim(9)).jobs, []);
+  const waiting = await database.query(`select eligible_since from ${fn}.oldest_waiting(clock_timestamp())`);
+  t.same(waiting, [{ eligible_since: null }], 'no job could start');
 
   t.match(await app.inject({ method: 'POST', url: '/admin/resume' }), strictly({ statusCode: 200 }));
   t.equal((await store.claim(1)).jobs.length, 1);

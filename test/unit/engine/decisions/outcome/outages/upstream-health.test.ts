@@ -37,3 +37,9 @@ t.test('with patience, failures between answers are not reported, and lasting on
   t.equal(health.note('answer', 3_000), null);
   t.same([3_001, 3_002, 6_000, 6_001].map(fail), [null, null, null, 'failing']);
 });
+
+t.test('only the third refusal in a row is a stop, because one record can get a 401', async (t) => {
+  const health = new UpstreamHealth();
+  const states = (['refusal', 'answer', 'refusal', 'refusal', 'refusal'] as const).map((sign) => health.note(sign, 0));
+  t.strictSame(states, ['refused', 'fine', null, null, 'stopped']);
+});

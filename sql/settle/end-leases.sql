@@ -99,11 +99,15 @@ begin
 end $$;
 
 -- These jobs were sent again although an earlier call may have had its effect. Records the jobs whose call is unsafe to
--- repeat, because that effect may now exist twice.
+-- repeat, because that effect may now exist twice. If the upstream holds such a call, a person has decided that it had
+-- no effect, so it is left out (`isNeverRepeated` in src/engine/decisions/outcome/doubts/effect.ts).
 create function fn.record_repeats(p_jobs uuid[]) returns void language plpgsql strict as $$
 begin
   insert into sluice.repeated_jobs (job_id)
-  select j.id from sluice.jobs j where j.id = any (p_jobs) and fn.is_unsafe_call(j)
+  select j.id from sluice.jobs j join sluice.upstreams u on u.name = j.upstream collate "C"
+   where j.id = any (p_jobs) and fn.is_unsafe_call(j)
+     and (j.retried_at is null or coalesce(u.definition ->> 'on_unknown' = 'resend',
+            u.definition ->> 'idempotency_header' is not null or j.supersede or fn.is_at_resend_path(j)))
       on conflict do nothing;
 end $$;
 

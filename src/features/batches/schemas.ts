@@ -260,7 +260,7 @@ export const batchProgressSchema = z
       ),
     repeated: count.describe(
       'POSTs and PATCHes that were sent again after a call in doubt, such as a timeout, a 500 or a 504. ' +
-        'If the API ignores idempotency keys, each may have taken effect twice',
+        'If the API ignores idempotency keys, each may have taken effect twice. A call that only a person may repeat does not count',
     ),
     progress: z.number().min(0).max(1).describe('Ended jobs out of all; 1 where there is none'),
     held_by: heldBySchema

@@ -929,7 +929,7 @@ export interface BatchProgress {
     created_at: string;
   }[];
   /**
-   * POSTs and PATCHes that were sent again after a call in doubt, such as a timeout, a 500 or a 504. If the API ignores idempotency keys, each may have taken effect twice
+   * POSTs and PATCHes that were sent again after a call in doubt, such as a timeout, a 500 or a 504. If the API ignores idempotency keys, each may have taken effect twice. A call that only a person may repeat does not count
    * @min 0
    */
   repeated: number;

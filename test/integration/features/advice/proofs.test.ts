@@ -116,3 +116,12 @@ t.test('a judgement leads on: to the lookup, or to the end of an overtaken job',
     await s.follow('a', null);
   }
 });
+
+t.test('a held call that a person has decided does not count as repeated', async (t) => {
+  const s = await useAdvisedJobs(t, { idempotency_header: null });
+  await s.add(order('a'));
+  await s.work(response(504));
+  await s.follow('a', 'record_absent');
+  await s.after(60, created);
+  t.has(await s.poll('a'), { conclusion: 'success', repeated: 0 });
+});

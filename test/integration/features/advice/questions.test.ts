@@ -3,7 +3,7 @@ import t from 'tap';
 import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
 import { order } from '../../../support/looked-up-jobs.ts';
 import { response } from '../../../support/packed-jobs.ts';
-import { containing } from '../../../support/patterns.ts';
+import { containing, strictly } from '../../../support/patterns.ts';
 
 const holding = { idempotency_header: null, on_unknown: 'hold' };
 const signs = { create: /create, the record exists/, update: /shows this change.*proves nothing/, delete: /is gone/ };
@@ -128,8 +128,8 @@ t.test('the title, the example and the step of a cause are about one job', async
   await s.drain(({ names }) => response(422, { message: `${names}@example.com is not valid` }));
   const { job_id } = await s.job('ada');
   const advice = /"replaces":"ada"/;
-  t.match((await s.poll('ada')).problems, [{ jobs: 3, job_id, title: /ada@/, advice }]);
-  t.match((await s.poll('ada', '/failures')).items, [{ job_id, label: 'ada', message: /ada@/, advice }]);
+  t.match((await s.poll('ada')).problems, strictly([{ jobs: 3, job_id, title: /ada@/, advice }]));
+  t.match((await s.poll('ada', '/failures')).items, strictly([{ job_id, label: 'ada', message: /ada@/, advice }]));
 });
 
 t.test('the example of a cause is the job that needs the search', async (t) => {
@@ -140,6 +140,6 @@ t.test('the example of a cause is the job that needs the search', async (t) => {
   await s.after(60, ({ names }) => response(422, { message: `${names}@example.com is not valid` }));
   const { job_id } = await s.job('bob');
   const example = { jobs: 3, job_id, label: 'bob', message: /bob@/, advice: /call for "bob"/ };
-  t.match((await s.poll('ada', '/failures')).items, [example]);
-  t.match((await s.poll('ada')).problems, [{ job_id }]);
+  t.match((await s.poll('ada', '/failures')).items, strictly([example]));
+  t.match((await s.poll('ada')).problems, strictly([{ job_id }]));
 });

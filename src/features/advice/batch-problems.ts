@@ -20,7 +20,7 @@ import { describeFailing, offerCancel, offerCorrection, quotaAdvice } from './fa
 import { problemOf } from './obstacle-problems.ts';
 import { combineOutlooks } from './outlook.ts';
 import { type Facts, type Outlook, ownerMustAct, type Problem, problem } from './problem.ts';
-import { type Findings, outlookOf } from './problem-list.ts';
+import { type Findings, isCancel, outlookOf } from './problem-list.ts';
 import { statedLimitAdvice } from './refusal.ts';
 import { post } from './requests.ts';
 import { failuresOf, item, type Part, piece, pollOf, say, words } from './say.ts';
@@ -43,7 +43,7 @@ export function findProblems(batch: Batch): Findings | null {
     ...[findStream(batch), duplicates, ...findStops(batch), ...findPauses(batch), findOtherHeld(batch)],
     ...failing.filter(({ is }) => is === 'questions_refused'),
     ...(jobAdvice?.problems ?? []).map((each) => (offersJobs ? each : { ...each, leads: false })),
-    ...[...batch.refusedItems, findSentElsewhere(batch), ...(suspectAdvice?.problems ?? []), ...ofObstacles],
+    ...[...(suspectAdvice?.problems ?? []), ...batch.refusedItems, findSentElsewhere(batch), ...ofObstacles],
     ...failing.filter(({ is }) => is !== 'questions_refused'),
   ].filter((each) => each != null);
   const ofDuplicates = duplicates && (ownerMustAct(duplicates) ? 'open_step' : 'goes_on');
@@ -296,10 +296,11 @@ function keyOf({ examples }: Batch, jobId: string): string {
   return examples.get(jobId)?.key ?? jobId;
 }
 
-/** The gravest kind comes first, and decides. */
+/** The gravest kind comes first, and decides. A call that has taken effect needs its receipt, so a cancel comes last. */
 function oneForEachJob(problems: readonly Problem[]): Problem[] {
-  return [...Map.groupBy(problems, ({ job_id }) => job_id).values()].map((same) => ({
-    ...same[0]!,
-    step: say(...same.map(({ step }) => step)),
-  }));
+  return [...Map.groupBy(problems, ({ job_id }) => job_id).values()].map((same) => {
+    const step = say(...same.map((each) => each.step));
+    const requests = step.requests.toSorted((a, b) => Number(isCancel(a)) - Number(isCancel(b)));
+    return { ...same[0]!, step: { ...step, requests } };
+  });
 }

@@ -121,7 +121,7 @@ function ofGroup(
   const needsStep = outlook === 'open_step' || (state === 'failed' && advice?.step.is === 'resubmit');
   const where = batch.hasSeveralUpstreams && !isEnded(state) ? ` for ${upstream}` : '';
   const title = `${numberOfJobs(jobs)}${where} ${describeEnd(group, jobs).text}`;
-  const cause = !isEnded(state) && { cause: group.cause ?? group.jobId, upstream, status, message };
+  const cause = !isEnded(state) && { cause: group.cause, upstream, status, message };
   return problem(
     state as (typeof failureStates)[number],
     { title, jobs, job_id, orderedIds, needsStep, ...cause },

@@ -106,8 +106,9 @@ function bound(sorted: readonly Problem[], firsts: readonly Problem[], batchId: 
   const title = `${jobs.toLocaleString('en-US')} more jobs are held for ${held.length} other causes, or wait behind these`;
   const facts = { title, jobs, job_id: held[0]?.job_id ?? null, needsStep: true, is_sample: true };
   const ofHeld = held.length > 1 ? problem('held', facts, seeFailures(batchId)) : held[0];
-  const kept = new Set([...first, ofHeld, awaited, ...others].filter((each) => each !== undefined));
-  return [...kept].slice(0, maxProblems).toSorted(byUrgency);
+  const kept = [...new Set([...first, ofHeld, awaited, ...others].filter((each) => each !== undefined))];
+  const listed = kept.slice(0, maxProblems);
+  return [...new Set([...sorted.filter((each) => listed.includes(each)), ...listed])].toSorted(byUrgency);
 }
 
 function retryOfAll(causes: readonly Problem[], batchId: string): Words {

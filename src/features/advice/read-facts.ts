@@ -169,7 +169,6 @@ export interface DescribedGroup extends Example, Pick<Group, 'jobs'> {
   readonly cause: string;
   readonly jobId: string;
   readonly upstream: string;
-  readonly cause?: string;
   /** Its jobs that may have an ordering key or a FIFO queue. */
   readonly orderedIds: readonly string[] | null;
 }

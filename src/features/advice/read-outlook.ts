@@ -1,4 +1,4 @@
-/** Reads the facts for `outlook.ts` and `replacements.ts`. Most SQL functions are in sql/reports/outlook.sql. */
+/** Reads the facts for `outlook.ts`, `replacements.ts` and `waiting-jobs.ts`. Most SQL functions are in sql/reports/outlook.sql. */
 import type { Database } from '../../db/database.ts';
 import { fn } from '../../db/functions.ts';
 
@@ -36,6 +36,18 @@ export async function findOnlyFailing(database: Database, batchIds: readonly str
     [batchIds],
   );
   return new Set(rows.map(({ id }) => id));
+}
+
+/** The arguments are those of `fn.count_behind`. */
+export async function countBehind(database: Database, ...values: [string, readonly string[] | null, string | null, number, boolean]) {
+  const text = `select * from ${fn}.count_behind($1, $2, $3, $4, $5)`;
+  return (await database.query<{ jobs: number; isCut: boolean }>(text, values))[0]!;
+}
+
+/** @param cancelled null: the batch is resumed */
+export async function findFailureInTheWay(database: Database, batchId: string, ids: string[], cancelled: string | null) {
+  const text = `select ${fn}.failure_in_the_way($1, $2, $3) as id`;
+  return (await database.query<{ id: string }>(text, [batchId, ids, cancelled]))[0]!.id;
 }
 
 type Survey = Readonly<Record<'hasOpen' | 'hasAny', boolean>>;

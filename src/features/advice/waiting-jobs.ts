@@ -1,10 +1,10 @@
 /** What the waiting jobs of a batch mean for its problems: they count, and must not overtake a failure. Only reads. */
 import type { Database } from '../../db/database.ts';
-import { fn } from '../../db/functions.ts';
 import { maxCounted, numberOfJobs } from '../../engine/decisions/reports/cause.ts';
 import type { PolledBatch } from './batch-facts.ts';
 import { ownerMustAct, type Problem } from './problem.ts';
 import { isCancel, waitFor } from './problem-list.ts';
+import { countBehind, findFailureInTheWay } from './read-outlook.ts';
 import { say } from './say.ts';
 
 export async function withWaitingJobs(
@@ -24,12 +24,10 @@ export async function withWaitingJobs(
     const found = await keepOrder(database, batch.batchId, each, all);
     if (!blockers.includes(each)) return found;
     const stopped = each.is === 'stop' ? each.upstream : null;
-    const [read] = await database.query<{ jobs: number; isCut: boolean }>(
-      `select * from ${fn}.count_behind($1, $2, $3, $4, $5)`,
-      [batch.batchId, each.orderedIds ?? null, stopped, Math.ceil(maxCounted / blockers.length), !keepsAll],
-    );
+    const max = Math.ceil(maxCounted / blockers.length);
+    const read = await countBehind(database, batch.batchId, each.orderedIds ?? null, stopped ?? null, max, !keepsAll);
     // If it alone keeps all jobs back, the poll has already counted them.
-    const { jobs, isCut } = keepsAll && (read!.isCut || stopped) ? { jobs: waiting, isCut: false } : read!;
+    const { jobs, isCut } = keepsAll && (read.isCut || stopped) ? { jobs: waiting, isCut: false } : read;
     others -= isCut ? Number.NaN : jobs;
     return withBehind(found, jobs, isCut);
   });
@@ -52,9 +50,8 @@ async function keepOrder(
   const failures = all.filter((each) => each.is !== 'held' && ownerMustAct(each) && each.waits_for !== found.id);
   const ids = failures.flatMap(({ orderedIds }) => orderedIds ?? []);
   if (release === undefined || ids.length === 0) return found;
-  const query = `select ${fn}.failure_in_the_way($1, $2, $3) as id`;
-  const [row] = await database.query<{ id: string }>(query, [batchId, ids, isCancel(release) ? found.job_id : null]);
-  const first = failures.find(({ orderedIds }) => orderedIds?.includes(row!.id));
+  const id = await findFailureInTheWay(database, batchId, ids, (isCancel(release) && found.job_id) || null);
+  const first = failures.find(({ orderedIds }) => orderedIds?.includes(id));
   const step = say('Retry, replace or dismiss it, or later jobs of its order overtake it. After that:', found.step);
   return first === undefined ? found : waitFor(found, first, step);
 }

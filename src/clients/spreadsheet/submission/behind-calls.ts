@@ -4,7 +4,6 @@
  * still wanted, so the note has the command that cancels its call.
  */
 import { type Sentence, sentence, wording } from '../../../system/text-file/sentence.ts';
-import { batchArguments } from '../../commands/batch-arguments.ts';
 import type { Comparison } from './compare-rows.ts';
 
 /** After an outage, every row can be such a row. */
@@ -20,9 +19,9 @@ export function behindNotes({ submission: { client, calls }, known, rowAt }: Com
     const { call, decision } = rowAt(index);
     const waits = decision.action === 'send' || (call?.state === 'waiting' && call.name!.jobId !== stuck.job_id);
     if (!waits || count++ >= maxNamed) continue;
-    const key = `'${stuck.idempotency_key}'`;
+    const key = `'${stuck.idempotency_key}'${client!.tenant === undefined ? '' : ` --tenant ${client!.tenant}`}`;
     const why = stuck.isHeld ? 'is held' : 'is failing';
-    const commands = `For its next step: sluice explain ${batchArguments(key, client!)}. If it is no longer wanted: sluice jobs cancel ${batchArguments(`--idempotency-key ${key}`, client!)}`;
+    const commands = `For its next step: sluice explain ${key}. If it is no longer wanted: sluice jobs cancel --idempotency-key ${key}`;
     const step = wording(commands, `Decide or cancel the job ${stuck.job_id}`);
     notes.push(
       sentence`${calls.unit} ${calls.numberOf(index)} waits behind an earlier call to its URL, which ${why}. ${step}`,

@@ -61,6 +61,7 @@ t.test('a batch counts its jobs by state, those of its duplicates too, each once
     'expired',
     'failed',
     'held',
+    'no_workers',
     'not_accepted',
     'not_accepted',
   ]);

@@ -71,14 +71,15 @@ t.test('many old failures take no step from held jobs without an order, or from 
   }
   const snapshot = await takeSnapshot(store.database);
   const found = findProblems(snapshot, new Date()).filter(({ is }) => catalogue[is].step === seeGroups);
-  t.strictSame(found.map(({ kind }) => kind).sort(), ['failed', 'held', 'suspect_successes']);
+  t.strictSame(found.map(({ is }) => is).sort(), ['failed', 'held', 'suspects']);
   const advise = (failed: number) =>
     nextSteps(store)
       .addTo(found, { ...snapshot, jobs: { ...snapshot.jobs, failed } }, 'default')
       .then((all) => all.map(showToOperator));
   const withFew = await advise(1);
   t.strictSame(withFew.flatMap(({ step }) => step ?? []).sort(), ['correct', 'search']);
-  const withMany = withFew.map((each, at) => (each.kind === 'failed' ? found[at] : each));
+  const withoutSteps = (await nextSteps(store).addTo(found, null, 'default')).map(showToOperator);
+  const withMany = withFew.map((each, at) => (each.kind === 'failed' ? withoutSteps[at] : each));
   t.strictSame(await advise(19_000), withMany);
 });
 

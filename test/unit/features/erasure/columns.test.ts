@@ -38,7 +38,7 @@ const kept = {
     queues: 'name definition',
     rate_limits: 'name algorithm calendar timezone scope cost_from settle_from upstreams queues',
     revoked_keys: 'hash',
-    tokens: 'access_token refresh_token error error_code',
+    tokens: 'access_token refresh_token error error_code host',
     upstreams: 'name definition former_addresses retried_errors',
   },
   "numbers, names of definitions, and Sluice's own words": {

@@ -39,13 +39,21 @@ export async function findOnlyFailing(database: Database, batchIds: readonly str
 }
 
 /** The arguments are those of `fn.count_behind`. */
-export async function countBehind(database: Database, ...values: [string, readonly string[] | null, string | null, number, boolean]) {
+export async function countBehind(
+  database: Database,
+  ...values: [string, readonly string[] | null, string | null, number, boolean]
+) {
   const text = `select * from ${fn}.count_behind($1, $2, $3, $4, $5)`;
   return (await database.query<{ jobs: number; isCut: boolean }>(text, values))[0]!;
 }
 
 /** @param cancelled null: the batch is resumed */
-export async function findFailureInTheWay(database: Database, batchId: string, ids: string[], cancelled: string | null) {
+export async function findFailureInTheWay(
+  database: Database,
+  batchId: string,
+  ids: string[],
+  cancelled: string | null,
+) {
   const text = `select ${fn}.failure_in_the_way($1, $2, $3) as id`;
   return (await database.query<{ id: string }>(text, [batchId, ids, cancelled]))[0]!.id;
 }

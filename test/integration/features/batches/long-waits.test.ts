@@ -1,5 +1,6 @@
 /** A spent quota and failing lookups get advice and a conclusion. Waits with a known end get no conclusion. */
 import t, { type Test } from 'tap';
+import { refreshSnapshot } from '../../../../src/features/overview/read-snapshot.ts';
 import { storeCallbacks } from '../../../../src/features/submit/callbacks.ts';
 import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
 import { passTime } from '../../../support/counted-clock.ts';
@@ -53,6 +54,9 @@ for (const [what, count, fields, respond, upstream] of [
     const title = /^api has refused every call since .* with 4\d\d: "Monthly quota exceeded"$/;
     t.match(poll.problems, strictly([{ kind: 'cooling', needs_action: true, title, advice: /quota/ }]));
     t.strictSame(await s.advised('k0'), [], 'no program cancels a good job');
+    await refreshSnapshot(s.database, null);
+    const { body: overview } = await s.get('/admin/overview');
+    t.hasStrict(overview, { status: 'action', problems: [{ kind: 'cooling', needs_action: true }] }, 'both views agree');
     const explained = await s.job(`k${count - 1}`, '/explain');
     t.notMatch(JSON.stringify([poll, explained]), /partition_key, and|only one endpoint|"even\\"/);
     await s.after(1_000, created, 1);

@@ -1,7 +1,9 @@
 /** The `problems` of a poll: one entry for each cause, with its title, its step and its requests. */
+import { isDeepStrictEqual } from 'node:util';
 import t, { type Test } from 'tap';
 import type { BatchProblem } from '../../../../src/clients/library/generated/api-types.ts';
 import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
+import { passTime } from '../../../support/counted-clock.ts';
 import { created, order } from '../../../support/looked-up-jobs.ts';
 import { lost, response } from '../../../support/packed-jobs.ts';
 import { strictly } from '../../../support/patterns.ts';
@@ -132,7 +134,11 @@ for (const [name, fields] of Object.entries({ key: { ordering_key: 'k' }, fifo: 
     const [stop, failure] = await s.problems('bad-0');
     t.match(stop, strictly({ kind: 'stopped', jobs: 4, advised_requests: [], needs_action: true }));
     t.strictSame([stop!.title.includes('Invalid key'), stop!.advice.includes(failure!.title)], [true, true]);
-    t.equal((await s.advised('bad-0'))![0], 'cause_fixed: resume all', 'the poll’s own requests begin with it');
+    t.strictSame(
+      (await s.poll('bad-0')).advised_requests,
+      failure!.advised_requests,
+      'the poll offers no resume either',
+    );
     await s.take(failure!);
     await s.respond({ bad: refusal('Invalid key', 401) });
     t.equal((await s.actions('bad-0'))[0], 'resume');
@@ -259,12 +265,76 @@ t.test('a pause is a problem, and counts the jobs that wait', async (t) => {
   t.hasStrict(await s.problems('a-0'), [{ kind: 'paused', title: 'The upstream api is paused', jobs: 3 }]);
 });
 
-t.test('a job that keeps failing has no count, and its title names its key', async (t) => {
+t.test('jobs that keep failing alike get one entry with their count, and its title names a key', async (t) => {
+  for (const [count, subject] of [
+    [1, '"bad-0"'],
+    [2, '2 jobs, such as "bad-0",'],
+  ] as const) {
+    const s = await setup(t, { retry: {} });
+    await s.add(...many('bad', count, { method: 'PUT' }));
+    for (let call = 0; call < 5; call++) await s.after(60, refusal('Database error', 500));
+    const title = `The calls for ${subject} keep failing with 500: "Database error"`;
+    t.hasStrict(await s.problems('bad-0'), [{ kind: 'failing', title, jobs: count, needs_action: false, status: 500 }]);
+  }
+});
+
+t.test('with twelve causes, the step of the poll is that of a listed entry, and not a retry of all', async (t) => {
+  const s = await setup(t);
+  const names = words.split(' ').slice(0, 12);
+  // The first cause is the smallest, so it would not be among the ten.
+  await s.add(
+    ...names.flatMap((name, nth) => many(name, nth === 0 ? 1 : 2, { ordering_key: name < 'c' ? 'k' : name })),
+  );
+  await s.respond(Object.fromEntries(names.map((name) => [name, refusal(`No ${name}`)])));
+  const { problems, advised_requests } = await s.poll('ant-0');
+  t.equal(problems.length, 10);
+  t.equal(advised_requests.length, 1);
+  t.equal(problems.filter((each) => isDeepStrictEqual(each.advised_requests, advised_requests)).length, 1);
+});
+
+t.test('two upstreams that fail alike get two entries, each of which names its upstream', async (t) => {
+  const s = await setup(t);
+  await s.putUpstream('crm', { base_url: 'https://crm.example.test' });
+  await s.add(order('bad-0'), order('bad-1', { upstream: 'crm' }));
+  await s.respond({ bad: postcode });
+  const problems = await s.problems('bad-0');
+  t.strictSame(
+    problems.map(({ title, upstream }) => [title, upstream]).sort(),
+    ['api', 'crm'].map((name) => [`1 job for ${name} failed with 422: "The postcode is unknown"`, name]),
+  );
+  t.not(problems[0]!.id, problems[1]!.id);
+});
+
+for (const fields of [{ ordering_key: 'k' }, { queue: 'fifo' }]) {
+  t.test(`a stop does not count the jobs behind another batch's held job: ${Object.keys(fields)}`, async (t) => {
+    const s = await setup(t);
+    await s.putQueue('fifo', { ordering: 'fifo' });
+    await s.putUpstream('crm', { base_url: 'https://crm.example.test', idempotency_header: null });
+    await s.add(order('lost-0', { upstream: 'crm', ...fields }));
+    await s.add(...many('next', 4), ...many('later', 50, { upstream: 'crm', ...fields }));
+    for (let round = 0; round < 3; round++) {
+      await s.respond({ lost, next: refusal('Invalid key', 401) });
+      await s.later();
+    }
+    t.strictSame(
+      (await s.problems('next-0')).map(({ kind, jobs }) => `${kind} ${jobs}`),
+      ['order_blocked 50', 'stopped 4'],
+    );
+  });
+}
+
+t.test('a poll lists an untrusted certificate and the lack of a worker, and goes on', async (t) => {
   const s = await setup(t, { retry: {} });
-  await s.add(order('bad-0', { method: 'PUT' }));
-  for (let call = 0; call < 5; call++) await s.after(60, refusal('Database error', 500));
-  const title = 'The calls for "bad-0" keep failing with 500: "Database error"';
-  t.hasStrict(await s.problems('bad-0'), [{ kind: 'failing', title, jobs: null, needs_action: false }]);
+  await s.add(order('a-0'));
+  await s.work({ kind: 'not_sent', reason: 'connect', error: 'DEPTH_ZERO_SELF_SIGNED_CERT' } as never);
+  const untrusted = { kind: 'cannot_connect', needs_action: true, upstream: 'api', advice: /certificate/ };
+  t.match(await s.poll('a-0'), strictly({ conclusion: null, problems: [untrusted] }));
+  await passTime(s, 5_000);
+  await s.database.query(`update sluice.workers set lease_expires_at = 'epoch'`);
+  const { conclusion, problems } = await s.poll('a-0');
+  t.equal(conclusion, null);
+  const lack = problems.find(({ kind }) => kind === 'no_workers');
+  t.strictSame(lack.advice, 'This concerns an administrator. Start a worker with "sluice serve".', 'it names no host');
 });
 
 const words = 'ant bee cat dog eel fox gnu hen ibis jay kiwi lark mole newt owl pig quail rat seal toad vole wasp';
@@ -332,7 +402,9 @@ t.test('the held jobs that do not fit into ten entries get one together', async 
   await s.respond(Object.fromEntries(names.map((name, nth) => [name, refusal(`No ${name}`, nth < 9 ? 422 : 500)])));
   const problems = await s.problems('ant-0');
   t.equal(problems.length, 10);
-  t.match(problems[0], strictly({ kind: 'held', jobs: 3, advice: /failures/, advised_requests: [] }));
+  const [merged, own] = problems.filter(({ kind }) => kind === 'held');
+  t.match(merged, strictly({ jobs: 2, is_sample: true, advice: /failures/, advised_requests: [] }));
+  t.strictSame((await s.poll('ant-0')).advised_requests, own!.advised_requests, 'the poll’s own step is listed');
 });
 
 t.test('a cancel waits for the earlier failure of its order', async (t) => {
@@ -343,7 +415,7 @@ t.test('a cancel waits for the earlier failure of its order', async (t) => {
   await s.respond({ bad: postcode, down: response(500) });
   for (let call = 0; call < 6; call++) await s.after(1_000, response(500));
   const [failure, failing] = await s.problems('bad-0');
-  t.ok((await s.advised('bad-0'))!.includes('not_wanted: cancel down-0'));
+  t.notOk((await s.advised('bad-0'))!.includes('not_wanted: cancel down-0'));
   t.strictSame([failing!.advised_requests, failing!.advice.includes(failure!.title)], [[], true]);
   await s.act('bad-0', 'dismiss');
   t.equal((await s.actions('bad-0'))[0], 'cancel');

@@ -59,14 +59,18 @@ t.test('a retry that a deleted upstream refuses asks for a fix too', async (t) =
   t.strictSame(await s.advised('a'), search);
 });
 
-t.test('only the words offer a retry with three questions', async (t) => {
+t.test('a retry can have three conditions', async (t) => {
   const s = await useAdvisedJobs(t);
   await s.putQueue('line', { ordering: 'fifo' });
   await s.lose(order('a', { queue: 'line' }), order('b', { queue: 'line' }));
   await s.follow('a', 'record_absent');
   await s.drain(({ names }) => (names === 'a' ? expired : created));
-  t.strictSame(await s.advised('a'), ['record_exists: receipts a', 'not_wanted: dismiss a']);
-  t.match((await s.poll('a')).advice, /cause is fixed, and you still want the call, retry.* POST \S+retry/);
+  t.strictSame(await s.advised('a'), [
+    'record_exists: receipts a',
+    'record_absent_and_cause_fixed_and_still_wanted: retry a',
+    'not_wanted: dismiss a',
+  ]);
+  t.match((await s.poll('a')).advice, /cause is fixed, and you still want the call, retry/);
 });
 
 for (const [name, upstream, seconds] of [

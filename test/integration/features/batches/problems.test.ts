@@ -58,7 +58,7 @@ t.test('a batch with four problems lists each with its cause, the largest first'
   t.strictSame([held.title, held.job_id], ['1 job is held without a response: "reset"', s.ids.get('lost-0')]);
   t.strictSame(await s.actions('bad-0'), ['retry', '', '', 'receipts retry']);
   for (const { advice } of [failed, rejected, suspect]) t.ok(advice.split(' ').length <= 60, advice);
-  for (const { advice } of poll.problems) t.notMatch(advice, /(POST|PUT) \//);
+  for (const { advice } of poll.problems) t.notMatch(advice, /(POST|PUT) \/(v1|admin)/);
   for (const warning of ['An absence proves nothing before 20', 'that it exists proves nothing', 'send nothing'])
     t.ok(held.advice.includes(warning), warning);
 

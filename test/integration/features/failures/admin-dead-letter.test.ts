@@ -157,9 +157,9 @@ t.test('failures are grouped by cause, with the words of the upstream, the large
   const { dead, get, database } = await setup(t);
   await dead('fine', {});
   const first = await dead('a', refusedWith('Unknown country'));
-  await dead('b', refusedWith('VAT id BAD3 is not valid'));
+  const oldest = await dead('b', refusedWith('VAT id BAD3 is not valid'));
   await passTime({ database }, 1);
-  const last = await dead('c', refusedWith('VAT id BAD17 is not valid'));
+  await dead('c', refusedWith('VAT id BAD17 is not valid'));
   await dead('d', { ...heldUnknown, excerpt: null, error: 'no answer within 15000 ms' });
   await dead('e', refusedWith('Unknown country'), { upstream: 'mail' });
   const { items } = (await get<Json>('/admin/dead-letter/groups')).body;
@@ -169,9 +169,9 @@ t.test('failures are grouped by cause, with the words of the upstream, the large
       upstream: 'api',
       reason: 'rejected_by_upstream',
       status: 422,
-      message: 'VAT id BAD17 is not valid',
+      message: 'VAT id BAD3 is not valid',
       jobs: 2,
-      job_id: last.job,
+      job_id: oldest.job,
     }),
   );
   t.ok(items[0].first_at < items[0].last_at);

@@ -51,7 +51,7 @@ t.test('overtaken jobs have a group of their own, which `like_job` selects', asy
   const { batch, first, read, send, ids } = await setup(t);
   const { batch_id: duplicates } = await send('/v1/batches', { defaults, items: first });
   const groups = [
-    { jobs: 2, overtaken: true, job_id: ids.get('b1') },
+    { jobs: 2, overtaken: true, job_id: ids.get('a1') },
     { jobs: 1, overtaken: false, job_id: ids.get('c1') },
   ];
   for (const url of [`${batch}/failures`, `/v1/batches/${duplicates}/failures`, '/admin/dead-letter/groups'])

@@ -122,8 +122,8 @@ t.test('the advice leads out of a stored error that a rule holds', async (t) => 
   t.match((await retryFresh('a')).detail, /its own key.*"replaces"/);
   await act('a', 'retry');
   await work(storedError(500));
-  t.match(await advice('a'), /check whether the call has taken effect.*receipts.*"fresh_key":true/);
-  t.match(JSON.stringify(await job('a', '/explain')), /check whether the call has taken effect.*fresh_key/);
+  t.match(await advice('a'), /whether the call for .* has taken effect.*receipts.*"fresh_key":true/);
+  t.match(JSON.stringify(await job('a', '/explain')), /whether the call for .* has taken effect.*fresh_key/);
   const redriven = await send('/admin/dead-letter/redrive', { all: true, fresh_key: true });
   t.equal(redriven.redriven, 0);
   t.match(redriven.warnings?.[0], /fresh_key.*GET \/v1\/jobs\/[\da-f-]{36}\/explain/);

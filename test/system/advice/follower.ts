@@ -160,7 +160,7 @@ export class Follower {
     if (isCircle && when !== null && script.case.items.some((item) => this.#isWrong(item))) return false;
     script.log.push(`advice: ${advice}`, line);
     assert(!isCircle, 'The advice goes in a circle.');
-    if (when?.endsWith('cause_fixed'))
+    if (when?.includes('cause_fixed'))
       await this.#removeCause(key === undefined ? undefined : script.jobWith(key).item);
     // The user knows of the deletion without a question.
     if (!script.isDefined && when !== null && when !== 'record_exists' && when !== 'not_wanted') await script.define();

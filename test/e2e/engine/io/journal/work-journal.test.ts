@@ -57,7 +57,7 @@ t.test('failures, throttles and refusals are in the log and in the metrics', asy
     return done.length === 2;
   });
   await eventually('the locked upstream is stopped', async () => {
-    const stops = await intake.database.query(`select from sluice.stops where cardinality(refused) = 2`);
+    const stops = await intake.database.query(`select from sluice.stops where cardinality(refused) = 3`);
     return stops.length === 1;
   });
   await eventually('the rejected job has failed', () => told('a job failed', 'api'));
@@ -107,7 +107,7 @@ t.test('failures, throttles and refusals are in the log and in the metrics', asy
       'sluice_cooldown_seconds{upstream="api"}',
       'sluice_lease_expirations_total',
     ].map(value),
-    [1, 1, 1, 0, 3, 1, 2, 1, 1, 1, 7, 2, 2, 0, 1],
+    [1, 1, 1, 0, 3, 1, 2, 1, 1, 1, 8, 3, 2, 0, 1],
   );
   t.ok(value('sluice_slot_wait_seconds_count') >= 8);
   t.ok(value('sluice_attempt_duration_seconds_count{upstream="down"}') === 3);

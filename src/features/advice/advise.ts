@@ -5,12 +5,12 @@ import { proveRepeats } from '../../engine/io/jobs/repeats.ts';
 import type { JobFacts } from './job-facts.ts';
 import { nextStep, type Step } from './next-step.ts';
 import { combineOutlooks, type Finding, outlookOfStep } from './outlook.ts';
-import { type Group, readFacts, readGroupsOf } from './read-facts.ts';
+import { type DescribedGroup, type Group, readFacts, readGroupsOf } from './read-facts.ts';
 import { adviseOnSafePart } from './safe-part.ts';
 import { say } from './say.ts';
 import { describeStep } from './words.ts';
 
-export type { Group };
+export type { DescribedGroup, Group };
 
 export interface Advice extends Finding {
   readonly step: Step;

@@ -1,5 +1,5 @@
 /**
- * Turns the facts of a batch into its problems, besides those of its ended jobs (job-problems.ts). Pure.
+ * Turns the facts of a batch into its problems, apart from its ended jobs (job-problems.ts). Pure.
  *
  * A problem `leads` if its step is due now. A stop, for example, leads only once no other job goes on. problem-list.ts
  * makes the poll's own step of the leading problems.
@@ -125,7 +125,7 @@ function waitsAs(state: 'stopped' | 'paused', { waitsForPerson, condition }: Bat
   return waitsForPerson && condition.state === state;
 }
 
-/** Those of the batch's lanes, and of the jobs that are ahead of its jobs in an order. */
+/** The obstacles of the batch's lanes, and of the jobs that are ahead of its jobs in an order. */
 function allObstacles({ obstacles }: Batch): Obstacle[] {
   return obstacles.flatMap((each) => [each, ...((each.is === 'order' && each.obstacles) || [])]);
 }

@@ -114,13 +114,13 @@ function ofGroup(
   outlook: Outlook,
   advice?: Advice,
 ): Problem {
-  const { state, orderedIds, upstream, status, message } = group;
+  const example = { ...group, ...advice?.example };
+  const { state, orderedIds, upstream, status, message, jobId: job_id } = example;
   const same = isEnded(state) ? all.filter((each) => each.state === state) : [group];
   const jobs = sum(same.map((each) => each.jobs));
-  const job_id = advice?.stepJobId === undefined ? (advice?.jobId ?? group.jobId) : group.jobId;
   const needsStep = outlook === 'open_step' || (state === 'failed' && advice?.step.is === 'resubmit');
   const where = batch.hasSeveralUpstreams && !isEnded(state) ? ` for ${upstream}` : '';
-  const title = `${numberOfJobs(jobs)}${where} ${describeEnd(group, jobs).text}`;
+  const title = `${numberOfJobs(jobs)}${where} ${describeEnd(example, jobs).text}`;
   const cause = !isEnded(state) && { cause: group.cause, upstream, status, message };
   return problem(
     state as (typeof failureStates)[number],
@@ -148,7 +148,7 @@ function inOrder(cause: Cause, all: readonly Cause[]): Problem {
   const awaiting = owner === cause && (cause.needsStep || waiting.length === 0) ? cause : waiting[0];
   if (awaiting === undefined) return waitFor(cause, owner, 'A retry of these jobs would overtake it.');
   const needsStep = [cause, ...waiting].some((each) => each.needsStep);
-  return { ...cause, step: awaiting.step, job_id: awaiting.advice.jobId, needsStep };
+  return { ...cause, step: awaiting.step, needsStep };
 }
 
 function sum(counts: readonly number[] = []): number {
@@ -184,7 +184,7 @@ async function adviseOnClosed(database: Database, kinds: readonly ClosedJobs[]) 
 /** What Sluice can decide comes first. A refused item may never succeed, nor a cancelled one be wanted, so these must hide no step. */
 function effortOf({ step, requests }: Advice): number {
   if (step.is === 'judge' || requests.some(({ when }) => when === null)) return 0;
-  if (step.is !== 'search' && requests.at(-1)?.when === 'still_wanted') return 3;
+  if (step.is !== 'search' && requests.at(-1)?.when?.endsWith('still_wanted')) return 3;
   const hasFailedAgain = requests.some(({ when }) => when === 'record_absent_and_cause_fixed');
   const mayNeverEnd = step.is === 'correct' || step.is === 'look_only' || hasFailedAgain || requests.length === 0;
   return mayNeverEnd ? 2 : 1;

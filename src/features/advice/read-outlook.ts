@@ -38,7 +38,7 @@ export async function findOnlyFailing(database: Database, batchIds: readonly str
   return new Set(rows.map(({ id }) => id));
 }
 
-/** The arguments are those of `fn.count_behind`. */
+/** Takes the arguments of `fn.count_behind`. */
 export async function countBehind(
   database: Database,
   ...values: [string, readonly string[] | null, string | null, number, boolean]

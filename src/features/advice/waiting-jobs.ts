@@ -50,7 +50,7 @@ async function keepOrder(
   const failures = all.filter((each) => each.is !== 'held' && ownerMustAct(each) && each.waits_for !== found.id);
   const ids = failures.flatMap(({ orderedIds }) => orderedIds ?? []);
   if (release === undefined || ids.length === 0) return found;
-  const id = await findFailureInTheWay(database, batchId, ids, (isCancel(release) && found.job_id) || null);
+  const id = await findFailureInTheWay(database, batchId, ids, isCancel(release) ? release.path.split('/')[3]! : null);
   const first = failures.find(({ orderedIds }) => orderedIds?.includes(id));
   const step = say('Retry, replace or dismiss it, or later jobs of its order overtake it. After that:', found.step);
   return first === undefined ? found : waitFor(found, first, step);

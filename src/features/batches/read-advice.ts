@@ -63,7 +63,7 @@ export async function readAdvice(
     onlyFailing,
     failingJob: warnings?.failingJob ?? null,
     failedLookup: warnings?.failedLookup ?? null,
-    doubles: warnings?.riskyJob ? await readDoublesWarning(database, warnings.riskyJob, named) : null,
+    doubles: warnings?.riskyJob ? await readDoublesWarning(database, batchId, warnings.riskyJob, named) : null,
     refusedPoll: following === 0 ? null : await findRefusedPoll(database, batchId),
     throttledAlone: mayBeThrottled ? await findThrottledAlone(database, batchId) : null,
     possiblyBadJob: failed.length > 0 ? await findPossiblyBadJob(database, tenant, failed) : null,
@@ -125,11 +125,15 @@ async function readExamples(
 /** The warning that `/failures` has for a job, if possible for the one that the advice names anyway. null: it no longer applies. */
 async function readDoublesWarning(
   database: Database,
+  batchId: string,
   riskyJob: string,
   named: Warnings['failingJob'] | undefined,
 ): Promise<NonNullable<AdviceFacts['doubles']> | null> {
   for (const jobId of new Set([named?.otherBatch === null ? named.jobId : riskyJob, riskyJob])) {
-    const [job] = await database.query<FailingFacts>(`select * from ${fn}.failing_groups($1, 1)`, [[jobId]]);
+    const [job] = await database.query<FailingFacts>(`select * from ${fn}.failing_groups($1, 1, $2)`, [
+      [jobId],
+      batchId,
+    ]);
     if (job !== undefined && job.repeated_status !== null) return { jobId, warning: adviseOnFailing(job, undefined) };
   }
   return null;

@@ -5,8 +5,7 @@ import { fn } from '../../db/functions.ts';
 import type { AttemptCode } from '../../engine/decisions/outcome/settlement.ts';
 import type { Suspect } from '../../engine/decisions/outcome/suspects/suspect.ts';
 import type { PlainRefusal } from '../../engine/decisions/reports/stated-limit.ts';
-import type { Group } from '../advice/advise.ts';
-import type { DescribedGroup } from '../advice/read-facts.ts';
+import type { DescribedGroup, Group } from '../advice/advise.ts';
 import { maxGroups } from './max-groups.ts';
 import type { RetryableState } from './retry-jobs.ts';
 

@@ -28,7 +28,7 @@ export interface ListOptions {
   readonly isSubmit?: boolean | undefined;
   /** The run has no service, so the waiting call of another file leaves only if that file runs again. */
   readonly isLocal?: boolean | undefined;
-  /** `--same-url send`: the calls add values, so those of other tables overwrite no row. */
+  /** `--same-url send`: the calls add values, so another table overwrites no row. */
   readonly sameUrl?: 'send' | undefined;
   /** The idempotency key of the whole submission. */
   readonly key?: string | undefined;

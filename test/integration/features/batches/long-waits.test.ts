@@ -56,7 +56,11 @@ for (const [what, count, fields, respond, upstream] of [
     t.strictSame(await s.advised('k0'), [], 'no program cancels a good job');
     await refreshSnapshot(s.database, null);
     const { body: overview } = await s.get('/admin/overview');
-    t.hasStrict(overview, { status: 'action', problems: [{ kind: 'cooling', needs_action: true }] }, 'both views agree');
+    t.hasStrict(
+      overview,
+      { status: 'action', problems: [{ kind: 'cooling', needs_action: true }] },
+      'both views agree',
+    );
     const explained = await s.job(`k${count - 1}`, '/explain');
     t.notMatch(JSON.stringify([poll, explained]), /partition_key, and|only one endpoint|"even\\"/);
     await s.after(1_000, created, 1);

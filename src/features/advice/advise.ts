@@ -18,8 +18,6 @@ export interface Advice extends Finding {
   readonly stepJobId?: string;
   /** One retry of all causes suits this group too. */
   readonly suitsRetryOfAll: boolean;
-  /** The job that the words are about. */
-  readonly jobId: string;
   /** The group's job whose retry is least safe. It takes the place of the group's own example. */
   readonly example: { readonly jobId: string; readonly message: string | null; readonly label: string | null };
 }
@@ -61,7 +59,7 @@ export async function adviseOnGroups(
     const firstId = findFirstInOrder(group, deciding[at]!, job, step);
     const outlook = outlookOfStep(step, job);
     const example = { jobId: job.jobId, message: job.groupMessage, label: job.call?.label };
-    const shared = { suitsRetryOfAll, example, jobId: firstId ?? job.jobId };
+    const shared = { suitsRetryOfAll, example };
     if (firstId === null) return { step, outlook, ...describeStep(step, job, { ...group, batchId }), ...shared };
     const first = adviseOnFirst(factsOf(firstId), batchId);
     return { ...first, outlook: combineOutlooks([outlook, first.outlook]), ...shared };
@@ -96,7 +94,7 @@ function findFirstInOrder(group: Group, { own, earlier }: Deciding, job: JobFact
   return head ?? (group.jobs > 1 ? group.passed : null);
 }
 
-function adviseOnFirst(facts: JobFacts, batchId: string | null): Omit<Advice, 'suitsRetryOfAll' | 'jobId' | 'example'> {
+function adviseOnFirst(facts: JobFacts, batchId: string | null): Omit<Advice, 'suitsRetryOfAll' | 'example'> {
   // A cancel of this job has not ended its doubt.
   const job = { ...facts, closed: null };
   const step = nextStep(job);

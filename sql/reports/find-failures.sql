@@ -167,10 +167,15 @@ begin
               from (select x.verdict, x.index, x.errors, x.idempotency_key from sluice.stored_items x
                      where x.batch_id = p_batch and x.verdict in ('rejected', 'conflict')
                      order by x.index limit p_max_items) i
-             group by i.verdict, split_part(split_part(i.errors, '"code":"', 2), '"', 1),
-                      ltrim(split_part(split_part(i.errors, '"pointer":"/items/', 2), '"', 1), '0123456789')
+             group by i.verdict, fn.refusal_cause(i.verdict, i.errors)
              order by 2 desc, 3 limit p_max_groups) g
      cross join lateral (select * from sluice.stored_items x
                           where x.batch_id = p_batch and x.index = g.index offset 0) example
      order by g.items desc, g.index;
 end $$;
+
+-- Refused items with equal causes form a group: the verdict, and the code and the field of the first error.
+create function fn.refusal_cause(p_verdict text, p_errors text) returns text language sql immutable as $$
+  select p_verdict || ' ' || split_part(split_part(p_errors, '"code":"', 2), '"', 1) || ' '
+         || ltrim(split_part(split_part(p_errors, '"pointer":"/items/', 2), '"', 1), '0123456789')
+$$;

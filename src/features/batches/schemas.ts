@@ -5,6 +5,7 @@ import { ruleSchema } from '../../engine/model/definitions/rule.ts';
 import { callbackEvents } from '../../engine/model/jobs/callback.ts';
 import { ignorableFields } from '../../engine/model/jobs/placement.ts';
 import { conditionSchema, sampleCondition } from '../../http/condition-schema.ts';
+import { integerParameter } from '../../http/list-schemas.ts';
 import { issueSchema, problemSchema } from '../../http/problem-details.ts';
 import { count, instant, jobMessage, jobState, jobsByState, keySource, sample } from '../../http/schemas.ts';
 import { advisedRequestsSchema, batchProblemSchema } from '../advice/schemas.ts';
@@ -330,6 +331,11 @@ export const batchItemSchema = z
 export const itemFilters = {
   verdict: verdict.optional().describe('Only items with this verdict'),
   state: jobState.optional().describe('Only items whose job is in this state'),
+  like_item: integerParameter(0, 2_147_483_647)
+    .optional()
+    .describe(
+      'Only items that were refused for the same cause as the item with this index, such as the `index` of a problem',
+    ),
   failed: z
     .enum(['true', 'false'])
     .optional()

@@ -3,11 +3,11 @@
 import { z } from 'zod';
 import { httpStatusParameter } from '../../http/list-schemas.ts';
 import { retryNotes } from '../actions/schemas.ts';
-import { endFilters, inDoubtFilter, packIdFilter, toEndFilter } from '../jobs/filter-schemas.ts';
+import { endFilters, inDoubtFilter, likeJob, packIdFilter, toEndFilter } from '../jobs/filter-schemas.ts';
 import { lookOnlySchema } from '../jobs/schemas.ts';
 import type { FailureFilter } from './failures.ts';
 import type { RetryableState } from './retry-jobs.ts';
-import { byStateSchema, likeJob } from './schemas.ts';
+import { byStateSchema } from './schemas.ts';
 
 export const deadLetterFilters = {
   state: z.enum(['failed', 'held']).optional().describe('Only jobs in this state'),

@@ -4,7 +4,6 @@ import type { Database } from '../../db/database.ts';
 import { challengeRule, routerRule } from '../../engine/decisions/reports/stated-limit.ts';
 import { readDefinitions } from '../../engine/io/definitions/stored-definitions.ts';
 import type { Rule } from '../../engine/model/definitions/rule.ts';
-import { ProblemError } from '../../system/errors.ts';
 import { type ActionResult, actOnJobs, idsOf, type JobAction, withIds } from '../actions/act-on-jobs.ts';
 import { type Advice, adviseOnGroups } from '../advice/advise.ts';
 import { readRefusedGroups } from '../advice/refused.ts';
@@ -13,19 +12,13 @@ import { adviseOnSuspects } from '../advice/suspects.ts';
 import { requireBatch } from '../batches/get-batch.ts';
 import type { JobFilter } from '../jobs/job-filter.ts';
 import { getJob, type JobDependencies, type JobView } from '../jobs/jobs.ts';
+import { selectSameCause } from '../jobs/same-cause.ts';
 import { markCancelledDoubts } from './cancelled-doubts.ts';
 import { throttleRuleFor } from './disguised-refusal.ts';
 import { dismissJobs } from './dismiss-jobs.ts';
 import { type Failing, readFailing } from './failing-jobs.ts';
 import { maxGroups } from './max-groups.ts';
-import {
-  type FailureGroup,
-  findFailures,
-  readCauses,
-  readFailureGroups,
-  readSuspectGroups,
-  type SuspectGroup,
-} from './queries.ts';
+import { type FailureGroup, findFailures, readFailureGroups, readSuspectGroups, type SuspectGroup } from './queries.ts';
 import type { RefusedGroup } from './refused-items.ts';
 import { notAllowed, retryable } from './retry.ts';
 import type { Narrow } from './retry-action.ts';
@@ -104,17 +97,8 @@ export async function actOnFailures(
 
 async function narrowToGroup(database: Database, tenant: string, likeJob: string | undefined): Promise<Narrow> {
   if (likeJob === undefined) return async (jobs) => jobs;
-  // Read the cause only once, because the action changes the example itself.
-  const [example] = await readCauses(database, tenant, [likeJob]);
-  if (example === undefined) {
-    const detail = `job ${likeJob} is not among the failures; list them again, and use the job of a group`;
-    throw new ProblemError('not_found', detail);
-  }
-  return async (jobs) => {
-    const causes = await readCauses(database, tenant, idsOf(jobs));
-    const alike = causes.flatMap(({ jobId, cause }) => (cause === example.cause ? jobId : []));
-    return withIds(jobs, alike);
-  };
+  const keepAlike = await selectSameCause(database, tenant, likeJob);
+  return async (jobs) => withIds(jobs, await keepAlike(idsOf(jobs)));
 }
 
 /** Dismisses one job. Repeating it is safe. Throws ProblemError `not_found`, and `conflict` with the job's state. */

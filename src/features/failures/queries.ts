@@ -81,17 +81,6 @@ export function readSuspectGroups(database: Database, tenant: string, batchId: s
   );
 }
 
-interface FailureCause {
-  readonly jobId: string;
-  /** Equal for all jobs of a group. */
-  readonly cause: string;
-}
-
-/** Leaves out jobs that are not failures of the tenant. */
-export function readCauses(database: Database, tenant: string, jobIds: readonly string[]): Promise<FailureCause[]> {
-  return database.query<FailureCause>(`select * from ${fn}.failure_causes($1, $2::uuid[])`, [tenant, jobIds]);
-}
-
 /** The given jobs that are in one of these states, and not dismissed. */
 export async function findFailures(
   database: Database,

@@ -6,7 +6,7 @@ import { instant, sample, suspectSchema } from '../../http/schemas.ts';
 import { retryNotes } from '../actions/schemas.ts';
 import { showAdvice } from '../advice/say.ts';
 import { advicePiecesSchema, advisedRequestsSchema, stepJobSchema, stepSchema } from '../advice/schemas.ts';
-import { endFilters, inDoubtFilter, packIdFilter } from '../jobs/filter-schemas.ts';
+import { endFilters, inDoubtFilter, likeJob, packIdFilter } from '../jobs/filter-schemas.ts';
 import { jobExample, jobSchema, lookOnlySchema } from '../jobs/schemas.ts';
 import { failingSchema } from './failing-jobs.ts';
 import type { Groups } from './failures.ts';
@@ -185,13 +185,6 @@ export function showGroups({ failures, suspects, refused, failing }: Groups): z.
     ...failing,
   };
 }
-
-export const likeJob = z
-  .uuid()
-  .optional()
-  .describe(
-    'Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now',
-  );
 
 export const dismissJobRequestSchema = z
   .strictObject({ dry_run: z.boolean().default(false).describe('Only count') })

@@ -32,6 +32,13 @@ export const packIdFilter = z
   .optional()
   .describe('Only the jobs of this pack, as `pack_id` of an attempt names it');
 
+export const likeJob = z
+  .uuid()
+  .optional()
+  .describe(
+    'Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now',
+  );
+
 export const inDoubtFilter = z
   .boolean()
   .optional()

@@ -61,3 +61,9 @@ type ListedRow = JobSummary &
 function toListedJob({ id, truncated, sha256, ...job }: ListedRow): ListedJob {
   return { ...job, response: truncated === null ? null : { truncated, sha256 } };
 }
+
+/** Leaves out jobs that are not failures of the tenant. */
+export function readCauses(database: Database, tenant: string, jobIds: readonly string[]) {
+  const text = `select * from ${fn}.failure_causes($1, $2::uuid[])`;
+  return database.query<{ readonly jobId: string; readonly cause: string }>(text, [tenant, jobIds]);
+}

@@ -8,14 +8,22 @@ import type { JobState } from '../../engine/model/jobs/job.ts';
 import type { JobDependencies } from './jobs.ts';
 import { readListedJobs, listJobs as readPageOfJobs, type ListedJob as StoredListedJob } from './list-jobs.ts';
 import { type Overtaking, withOvertaking } from './overtaken.ts';
+import { selectSameCause } from './same-cause.ts';
 import { type JobPage, type JobWalk, walkJobs } from './walk-jobs.ts';
 
 export type ListedJob = StoredListedJob & Overtaking;
 
-/** The jobs of a tenant that pass the filter. */
-export async function listJobs({ database }: JobDependencies, walk: JobWalk): Promise<JobPage<ListedJob>> {
+/** The jobs of a tenant that pass the filter. Throws a ProblemError `not_found` if `likeJob` is no failure. */
+export async function listJobs(
+  { database }: JobDependencies,
+  walk: JobWalk,
+  likeJob?: string,
+): Promise<JobPage<ListedJob>> {
+  const keepAlike = likeJob === undefined ? undefined : await selectSameCause(database, walk.tenant, likeJob);
   const { items, next } = await readPageOfJobs(database, walk);
-  return { items: await completeJobs(database, items), next };
+  const alike = keepAlike && new Set(await keepAlike(items.map(({ jobId }) => jobId)));
+  const kept = items.filter(({ jobId }) => alike?.has(jobId) ?? true);
+  return { items: await completeJobs(database, kept), next };
 }
 
 export interface SelectedJob {

@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { integerParameter, listOf, listParameters, shortPages } from '../../http/list-schemas.ts';
 import { jobParameter } from '../../http/schemas.ts';
 import { explainRoute } from './explain-route.ts';
-import { jobFilters, toJobFilter } from './filter-schemas.ts';
+import { jobFilters, likeJob, toJobFilter } from './filter-schemas.ts';
 import { getJob, type JobDependencies } from './jobs.ts';
 import { listJobs } from './lists.ts';
 import { jobSchema, jobSummarySchema } from './schemas.ts';
@@ -44,7 +44,7 @@ export async function jobsPlugin(app: FastifyInstance, deps: JobDependencies): P
         summary: 'List jobs',
         description: `Newest first. ${shortPages}`,
         tags: ['jobs'],
-        querystring: z.strictObject({ ...listParameters, ...jobFilters }),
+        querystring: z.strictObject({ ...listParameters, ...jobFilters, like_job: likeJob }),
         response: { 200: listOf(jobSummarySchema).describe('A page of jobs') },
       },
     },
@@ -52,7 +52,8 @@ export async function jobsPlugin(app: FastifyInstance, deps: JobDependencies): P
       const { limit } = request.query;
       const filter = toJobFilter(request.query);
       const before = (await request.openCursor(z.uuid())) ?? null;
-      const { items, next } = await listJobs(deps, { tenant: request.principal.tenant, filter, before, limit });
+      const walk = { tenant: request.principal.tenant, filter, before, limit };
+      const { items, next } = await listJobs(deps, walk, request.query.like_job);
       return { items: items.map(showSummary), next_cursor: await request.sealCursor(next) };
     },
   );

@@ -6897,6 +6897,12 @@ export interface ListBatchItemsParams {
     | "held"
     | "cancelled"
     | "expired";
+  /**
+   * Only items that were refused for the same cause as the item with this index, such as the `index` of a problem
+   * @min 0
+   * @max 2147483647
+   */
+  like_item?: number;
   /** true: only items that are `rejected` or a `conflict`, or whose job is `failed`, `held` or `expired`. false: all items */
   failed?: "true" | "false";
   /** Id of the batch, from the response to its submission */
@@ -7436,6 +7442,11 @@ export interface ListJobsParams {
    * @format date-time
    */
   ended_until?: string;
+  /**
+   * Only jobs in the same group of failures as this job, such as the `job_id` of a group. 404 if the job is not a failure now
+   * @format uuid
+   */
+  like_job?: string;
 }
 
 /** A page of jobs */

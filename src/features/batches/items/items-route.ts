@@ -41,8 +41,8 @@ export function itemsRoute(app: FastifyInstance, deps: BatchDependencies & { rea
       },
     },
     async (request, reply) => {
-      const { verdict = null, state = null, failed, cursor, limit } = request.query;
-      const filter = { verdict, state, failed: failed === 'true' };
+      const { verdict = null, state = null, like_item: likeItem = null, failed, cursor, limit } = request.query;
+      const filter = { verdict, state, likeItem, failed: failed === 'true' };
       const { tenant } = request.principal;
       const batchId = request.params.batch_id;
       reply.header('vary', 'accept');

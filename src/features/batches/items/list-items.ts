@@ -38,7 +38,7 @@ export async function exportBatchItems(
   { database }: BatchDependencies,
   tenant: string,
   batchId: string,
-  filter: Pick<ItemFilter, 'verdict' | 'state' | 'failed'>,
+  filter: Pick<ItemFilter, 'verdict' | 'state' | 'likeItem' | 'failed'>,
 ): Promise<AsyncIterable<readonly BatchItem[]>> {
   const { counts } = await requireBatch(database, tenant, batchId);
   return (async function* () {

@@ -12,6 +12,8 @@ export type BatchItem = z.output<typeof batchItemSchema>;
 export interface ItemFilter {
   readonly verdict: Verdict | null;
   readonly state: JobState | null;
+  /** Only items that were refused for the same cause as the item with this index. */
+  readonly likeItem?: number | null;
   /** Only items that were not accepted, or whose job has failed, is held or has expired. */
   readonly failed?: boolean;
   /** No other job passes the filter, so no other is looked up. null: unknown. */
@@ -49,7 +51,7 @@ export async function findUnsuccessfulJobs(
 export async function readBatchItems(
   database: Database,
   batchId: string,
-  { verdict, state, failed = false, jobIds = null, after, until = lastIndex, limit }: ItemFilter,
+  { verdict, state, likeItem = null, failed = false, jobIds = null, after, until = lastIndex, limit }: ItemFilter,
 ): Promise<BatchItem[]> {
   const storedItem = 'sluice.stored_items x where x.batch_id = $1 and x.index = i.index';
   const items = await database.query<BatchItem>(
@@ -66,12 +68,15 @@ export async function readBatchItems(
               coalesce(i.errors::json, '[]') as errors
          from sluice.batch_items i ${jobRows('i.job_id')}
         where i.batch_id = $1 and i.index > $2 and i.index <= $6 and ($3::text is null or i.verdict = $3)
+          and ($10::int is null or ${fn}.refusal_cause(i.verdict, i.errors) = (
+                select ${fn}.refusal_cause(x.verdict, x.errors) from sluice.stored_items x
+                 where x.batch_id = $1 and x.index = $10 and x.verdict in ('rejected', 'conflict')))
           and ($8::uuid[] is null or i.verdict in ('rejected', 'conflict')
                or i.job_id in (select unnest($8::uuid[])))) s
       where ($4::text is null or s.job_state = $4)
         and (not $7::boolean or s.verdict in ('rejected', 'conflict') or s.job_state = any ($9::text[]))
       order by s.index limit $5`,
-    [batchId, after, verdict, state, limit, until, failed, jobIds, failedStates],
+    [batchId, after, verdict, state, limit, until, failed, jobIds, failedStates, likeItem],
     'read-batch-items',
   );
   // The API leaves `ignored` out where the database has null.

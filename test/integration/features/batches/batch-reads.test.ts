@@ -194,6 +194,8 @@ t.test('items show what became of each, and can be narrowed to a verdict or a st
     (await intake.get<Page>(`${path}?${query}`)).body.items.map((item) => item.index);
   t.same(await indices('verdict=duplicate'), [1]);
   t.same(await indices('verdict=rejected'), [4]);
+  t.same(await indices('like_item=4'), [4], 'not the conflict');
+  for (const index of [0, 1, 99]) t.same(await indices(`like_item=${index}`), [], 'no such item was refused');
   t.same(await indices('state=failed'), [0, 1]);
   t.same(await indices('state=ready'), [3]);
   t.same(await indices('state=failed&verdict=accepted'), [0]);

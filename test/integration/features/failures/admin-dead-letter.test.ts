@@ -259,7 +259,7 @@ t.test('a batch retries and dismisses the failures behind its items, also those 
 });
 
 t.test('a filter selects the jobs that a group shows, and no other group', async (t) => {
-  const { dead, send, post, keys } = await setup(t);
+  const { dead, send, post, get, keys } = await setup(t);
   const a = await dead('a', refusedWith('VAT id BAD3 is not valid'));
   await dead('b', refusedWith('VAT id BAD17 is not valid'));
   const c = await dead('c', refusedWith('Unknown country'));
@@ -270,7 +270,13 @@ t.test('a filter selects the jobs that a group shows, and no other group', async
     t.equal((await send({ filter: { like_job: a.job }, dry_run: true }, path)).body.dismissed, 2);
     t.equal((await send({ filter: { status: 200 }, dry_run: true }, path)).body.dismissed, 1, 'the held job');
   }
+  const list = () => get<{ items: Array<{ idempotency_key: string }> }>(`/v1/jobs?like_job=${a.job}`);
+  t.same(
+    (await list()).body.items.map((job) => job.idempotency_key),
+    ['b', 'a'],
+  );
   t.equal((await send({ filter: { like_job: a.job } })).body.redriven, 2);
+  t.equal((await list()).status, 404);
   t.equal((await send({ filter: { like_job: a.job } })).status, 404, 'the example is no longer a failure');
   t.same(await keys(), ['d', 'c']);
   const one = `/v1/jobs/${c.job}/dismiss`;

@@ -56,7 +56,7 @@ async function refuseIfRejected(client: SluiceClient, key: string, signal: Abort
 }
 
 export function explanationLines(job: Job, explanation: Explanation, caller: Caller = {}): string[] {
-  const { waiting_on, failing, pack, cancelled_in_doubt, advice } = explanation;
+  const { waiting_on, failing, pack, cancelled_in_doubt } = explanation;
   const { job_id, idempotency_key, label, state, reason, upstream, method, path, attempts } = job;
   const lines = [
     `${label || idempotency_key}: ${state}${reason === null ? '' : `, ${reason}`}`,
@@ -85,9 +85,7 @@ export function explanationLines(job: Job, explanation: Explanation, caller: Cal
   else if (job.dismissed_at !== null) lines.push(`dismissed at ${job.dismissed_at}`);
   if (job.last_replacement) lines.push(replacementLine(job.last_replacement));
   for (const { kind, detail, until } of waiting_on) {
-    // The detail of a held job ends with the advice.
-    const why = detail.replace(advice ?? '', '').trimEnd();
-    if (kind !== 'ended') lines.push(`waits${until === null ? '' : ` until ${until}`}: ${why}`);
+    if (kind !== 'ended') lines.push(`waits${until === null ? '' : ` until ${until}`}: ${detail}`);
   }
   return [...lines, ...adviceLines(explanation, caller)];
 }

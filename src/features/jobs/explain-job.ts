@@ -47,7 +47,8 @@ export async function explainJob(
   const pack = explainPack(state, reason, facts.pack);
   const isCancelledInDoubt = state === 'cancelled' && facts.doubt?.isRetryUnsafe === true;
   return {
-    ...explainWait({ ...facts, blocker }),
+    // Only the wait for a blocker has an advice in its text. The job's own advice is a member.
+    ...explainWait({ ...facts, blocker, advice: null }),
     jobId,
     state,
     failing: explainFailing(facts),

@@ -14,6 +14,7 @@ export interface TestResult {
   readonly job: Job;
   /** What the job waited for when it was cancelled. */
   readonly waits: Explanation['waiting_on'];
+  readonly advice?: string | undefined;
 }
 
 interface TestOptions {
@@ -42,7 +43,7 @@ export async function sendTestCall(upstream: string, request: object, options: T
       return { job, waits: [] };
     }
     if (job.state !== 'running') {
-      const { waiting_on: waits } = await call<Explanation>('GET', `${path}/explain`);
+      const { waiting_on: waits, advice } = await call<Explanation>('GET', `${path}/explain`);
       const blocks = waits.filter(({ kind }) => needsPerson.includes(kind));
       // After one 401, Sluice may fetch a new token and repeat the call.
       const isAnswered = job.attempts.length > 1 || job.attempts.some(({ status }) => status !== 401);
@@ -52,7 +53,7 @@ export async function sendTestCall(upstream: string, request: object, options: T
         mayResume = false;
       } else if (isAnswered || isOver || blocks.length > 0) {
         const cancelled = await cancel(path);
-        if (cancelled !== undefined) return { job: cancelled, waits };
+        if (cancelled !== undefined) return { job: cancelled, waits, advice };
       }
     }
     await systemClock.sleep(everyMs);

@@ -77,7 +77,7 @@ export function TestCall({ form, upstream, isNew = false, otherButtons, after }:
   );
 }
 
-function Result({ job, waits }: TestResult) {
+function Result({ job, waits, advice }: TestResult) {
   const attempt = job.attempts.at(-1);
   const details = <a href={link('jobs', job.job_id)}>Details of the call</a>;
   if (attempt === undefined) {
@@ -88,6 +88,7 @@ function Result({ job, waits }: TestResult) {
         </h3>
         <p>
           <Sentence text={waits.map(({ detail }) => detail).join(' ') || words(job.reason ?? job.state)} />
+          {advice && <span class="under">{advice}</span>}
         </p>
         <p class="soft">Sluice will not send it later. {details}</p>
       </>

@@ -11,7 +11,10 @@ async function setup(t, upstream = {}, options = {}) {
   const store = await usePackedJobs(t, { idempotency_header: null, ...upstream }, {}, options);
   return {
     ...store,
-    detail: async (name) => (await store.job(name, '/explain')).waiting_on[0].detail,
+    async detail(name) {
+      const { waiting_on, advice } = await store.job(name, '/explain');
+      return advice ? `${waiting_on[0].detail}. ${advice}` : waiting_on[0].detail;
+    },
     groups: async (name) => (await store.get(`/v1/batches/${(await store.job(name)).batch_id}/failures`)).body.items,
   };
 }

@@ -69,8 +69,11 @@ t.test('a held or cancelled job says whether its retry polls or calls again', as
     t.same([retry_polls, group.retry_polls ?? false], [name !== 'b', name === 'a']);
     t.notOk(group.cancelled_in_doubt || (await explain(name)).cancelled_in_doubt);
     // The advice quotes the error of the last poll.
-    const detail = (await explain(name)).waiting_on[0].detail.replaceAll('"', '');
-    t.match(detail, containing(name === 'b' ? message : message.split('. ')[0]!));
+    const { waiting_on, advice } = await explain(name);
+    t.match(
+      `${waiting_on[0].detail}. ${advice}`.replaceAll('"', ''),
+      containing(name === 'b' ? message : message.split('. ')[0]!),
+    );
     const lines = explanationLines(await job(name), await explain(name)).join('\n');
     for (const part of message.split('. ')) t.match(lines.replaceAll(/\n |"/g, ''), containing(part));
     t.match(lines, containing(name === 'b' ? ': unknown, 202' : ': accepted, 202'));

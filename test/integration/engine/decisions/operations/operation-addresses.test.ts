@@ -57,7 +57,7 @@ t.test('after base_url was changed and changed back, a redrive polls', async (t)
   t.equal((await store.job('a')).retry_polls, undefined);
   await store.define({ base_url: 'https://api.example.test/' });
   t.hasStrict(await store.job('a'), { state: 'held', reason: 'upstream_changed', retry_polls: true });
-  t.match((await store.job('a', '/explain')).waiting_on[0].detail, /does not repeat the call/);
+  t.match((await store.job('a', '/explain')).advice, /does not repeat the call/);
   t.equal((await redrive(store)).in_doubt, undefined);
   t.equal(await store.after(0, task('done')), 'GET a');
 });
@@ -88,7 +88,7 @@ for (const get of ['/tasks/{/missing}', '{/self}']) {
     t.equal((await store.job('a')).retry_polls, undefined);
     await store.define(following());
     t.equal((await store.job('a')).retry_polls, true);
-    t.match((await store.job('a', '/explain')).waiting_on[0].detail, /does not repeat the call/);
+    t.match((await store.job('a', '/explain')).advice, /does not repeat the call/);
     t.equal((await redrive(store)).in_doubt, undefined);
     t.same(await pathsAfter(store, 0), ['/tasks/7']);
     t.same(await store.states(), { succeeded: 'ab' });
@@ -143,7 +143,7 @@ t.test('explain promises a poll only if the corrected get finds an address in th
   await store.after(0, response(202, { id: 7 }, { 'x-task': '/tasks/7' }));
   const adviceWith = async (get) => {
     await store.define(following({ get }));
-    return (await store.job('a', '/explain')).waiting_on[0].detail;
+    return (await store.job('a', '/explain')).advice;
   };
   t.notMatch(await adviceWith('{header:x-task}'), /a retry polls/i, 'that header was not stored');
   t.match(await adviceWith('/tasks/{/id}'), /does not repeat the call/);

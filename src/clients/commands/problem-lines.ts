@@ -24,12 +24,14 @@ export interface ListOptions {
 export function problemLines(batch: BatchProgress, caller: Caller, options: ListOptions = {}): string[] {
   const { batch_id: batchId, problems = [] } = batch;
   const { omitted = [], hasOwnSteps = false, groups = [] } = options;
-  const listCauses = `sluice failures ${batchArguments(batchId, caller)}`;
   const lines = problems.flatMap((problem) => {
     if (omitted.includes(problem.kind)) return [];
     const title = problem.title + labelNote(groups.find(({ job_id }) => job_id === problem.job_id)?.label ?? null);
     if (hasOwnSteps && isUnsuccessful(problem)) return title;
-    const advice = problem.advice.replace(`GET /v1/batches/${batchId}/failures`, () => listCauses);
+    const texts = problem.advice_pieces?.map(({ is, text, value = batchId }) =>
+      is === 'failures' ? `sluice failures ${batchArguments(value, caller)}` : text,
+    );
+    const advice = texts?.join('') ?? problem.advice;
     return [title, ...adviceLines({ ...problem, advice }, caller)];
   });
   const retry = hasOwnSteps ? undefined : retryOfAll(batch);

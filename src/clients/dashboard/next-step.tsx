@@ -2,9 +2,8 @@
 import { type Advised, advisedRetry, needsNoSearch } from '../library/advice/advised-retry.ts';
 import type { FailureGroup } from '../library/generated/api-types.ts';
 import { retryPollsNote } from '../library/held-jobs.ts';
-import { toPieces } from './plain-advice.ts';
+import { Advice } from './advice.tsx';
 import { link } from './route.ts';
-import { Sentence } from './time.tsx';
 
 /** null: the advice needs no other words. */
 const stepWords: Record<FailureGroup['step'], string | null> = {
@@ -31,7 +30,7 @@ export const ifStillWanted =
 export function asksIfWanted({ advised_requests = [] }: Advised): boolean {
   // After a failed retry, only the way to give up is listed.
   if (advised_requests.length === 1 && advised_requests[0]?.when === 'not_wanted') return true;
-  return advised_requests.some(({ when }) => when === 'still_wanted' || when === 'record_absent_and_still_wanted');
+  return advised_requests.some(({ when }) => when?.endsWith('still_wanted'));
 }
 
 export function NextStep({ advised }: { readonly advised: Advised }) {
@@ -43,7 +42,7 @@ export function NextStep({ advised }: { readonly advised: Advised }) {
       </p>
     );
   const summary = summarise(advised);
-  const advice = <PlainAdvice text={advised.advice ?? ''} />;
+  const advice = <Advice of={advised} />;
   if (!summary) return <p>{advice}</p>;
   return (
     <details>
@@ -51,22 +50,6 @@ export function NextStep({ advised }: { readonly advised: Advised }) {
       <p>{advice}</p>
     </details>
   );
-}
-
-/** @param labels of jobs, by their keys */
-export function PlainAdvice({
-  text,
-  labels,
-}: {
-  readonly text: string;
-  readonly labels?: ReadonlyMap<string, string>;
-}) {
-  const parts = toPieces(text, labels).map((piece) => {
-    if (typeof piece !== 'string') return <a href={link(piece.page, piece.id, piece.query)}>{piece.text}</a>;
-    // A time in an API's message stays as the API wrote it.
-    return piece.startsWith('“') ? piece : <Sentence text={piece} />;
-  });
-  return <>{parts}</>;
 }
 
 function summarise(advised: Advised): string | null {

@@ -23,6 +23,10 @@ interface Words {
 
 const alone = sentence`To send it anyway, run a table with only such rows, with ${terminalOption('--again')}. That makes a second POST`;
 const check = sentence`Check that at the API, and then ${addOption('--held-done')} or ${terminalOption('--retry-held')}`;
+const decide = wording(
+  textOf(check),
+  'Choose “Decide these calls” in the earlier batch, and then run the table again. A retry there sends the row as it was before the edit; "sluice run --retry-held" sends the edited row instead',
+);
 
 export const notSentWords: Readonly<Record<NotSent, Words>> = {
   edited: {
@@ -37,7 +41,7 @@ export const notSentWords: Readonly<Record<NotSent, Words>> = {
     cause: 'the call before the edit is in flight',
     remedy: 'Run the table again when that call has ended. Without a service, run it once without the edit',
   },
-  held: { state: 'held', cause: 'the call before the edit may have taken effect', remedy: check },
+  held: { state: 'held', cause: 'the call before the edit may have taken effect', remedy: decide },
   behind: {
     state: 'rejected',
     cause: 'an earlier call to its URL waits, runs or is held, and could overwrite it',

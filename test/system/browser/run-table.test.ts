@@ -153,7 +153,7 @@ t.test('a person without a terminal runs a table', async (t) => {
     await send('Continue without a call');
     await sees('Nothing new was sent');
     await sees('3 rows had a call already');
-    await sees(`1 job failed with 422: “No ${hostile}”`);
+    await sees(`1 job failed with 422: "No ${hostile}"`);
     await look('a second upload');
     await press('Follow the batch');
     t.equal(page.url(), batchAddress);
@@ -392,6 +392,8 @@ t.test('a person without a terminal runs a table', async (t) => {
     await database.query(
       `update sluice.jobs set created_at = created_at - interval '13 hours' where path = '/invoices'`,
     );
+    await database.query(`update sluice.attempts set started_at = started_at - interval '13 hours',
+      ended_at = ended_at - interval '13 hours' where job_id in (select id from sluice.jobs where path = '/invoices')`);
     await upload('id,tier\n1,12.50\n');
     await click('Preview the calls');
     await sees('sent all rows of this file');
@@ -545,6 +547,32 @@ t.test('a person without a terminal runs a table', async (t) => {
       ['sale_a', 'sale_c', 'sale_b'],
     );
     t.equal(upstream.log.requests.filter(({ path }) => path === '/sales').length, 4);
+  });
+
+  await t.test('an edited held row leads to the decision in the page, and is then not sent twice', async (t) => {
+    const { other, click, sendAndHold, shows, confirm } = await previewSales(t, '/refunds', 'ref');
+    const id = await sendAndHold();
+    const previewEdit = async () => {
+      await other.goto(`${url}/#/run`);
+      const buffer = Buffer.from(sales.replace('Grace', 'Hopper'));
+      await other.locator('input[type=file]').setInputFiles({ name: 'edited.csv', mimeType: 'text/csv', buffer });
+      await shows('Hopper');
+      await click('Preview the calls');
+      return other.getByText(/not sent, because/).innerText();
+    };
+    const way = 'Choose “Decide these calls” in the earlier batch';
+    t.match(await previewEdit(), containing(way));
+    await click('Continue without a call');
+    t.match(await other.locator('.problem', { hasText: 'Show the items' }).innerText(), containing(way));
+
+    await other.goto(`${url}/#/batches/${id}`);
+    await other.getByRole('link', { name: 'Decide these calls' }).click();
+    await other
+      .getByLabel(/^Answer for/)
+      .last()
+      .fill('{}');
+    await confirm('Record that 1 call went through…', 'Recorded 1 of 1 job.');
+    t.match(await previewEdit(), /the call before the edit has succeeded/);
   });
 
   await t.test('without a key column, the list of held calls shows what each row has sent', async (t) => {

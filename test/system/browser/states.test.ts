@@ -260,7 +260,7 @@ t.test('every page shows the same state and cause', async (t) => {
           isOpen(kind, name) ? 'open' : staged[name][1],
         );
         if (!isOpen(kind, name))
-          await page.locator('.cause, .problem h2').getByText(causes.get(name)!).first().waitFor();
+          await page.locator('.cause, .problem h2').getByText(causes.get(name)!.slice(0, -1)).first().waitFor();
       }
     });
   }

@@ -22,14 +22,24 @@ import { UpstreamSettings } from './upstream.tsx';
 
 const views = { activity: 'Activity', troubled: 'Accounts in trouble', edit: 'Settings' } as const;
 
+/** The cards that tell the cause of a condition, where their kind is not its state. */
+const kindsOfState: Readonly<Record<string, readonly string[]>> = {
+  outage: ['cooling', 'cannot_connect'],
+  waiting: ['no_token', 'unreadable_definition'],
+  open: ['stopped', 'failing'],
+};
+
 export function Upstream({ name, view }: { readonly name: string; readonly view: keyof typeof views }) {
   const { data, error } = useAllProblems();
   const overview = error === undefined ? data : undefined;
   // The other views are where problems are cured.
   const problems = (view === 'activity' && overview?.problems.filter(({ upstream }) => upstream === name)) || [];
   const glance = overview?.upstreams.find(({ upstream }) => upstream === name);
-  const isExplained = ({ state, cause }: UpstreamData['condition']) =>
-    problems.some(({ title }) => cause?.startsWith(title)) || (view === 'troubled' && state === 'open');
+  const isExplained = ({ state }: UpstreamData['condition']) =>
+    problems.some(
+      ({ kind, queue, limit }) => (queue ?? limit) === null && (kindsOfState[state] ?? [state]).includes(kind),
+    ) ||
+    (view === 'troubled' && state === 'open');
   return (
     <>
       <p class="crumb">

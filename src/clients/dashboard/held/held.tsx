@@ -3,7 +3,7 @@
  * The answers stay in the page until they are recorded.
  */
 
-import { useRef, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { signsOfEffect } from '../../../system/effect-question.ts';
 import type { Explanation, JobSummary } from '../../library/generated/api-types.ts';
 import { mayHaveTakenEffect } from '../../library/held-jobs.ts';
@@ -43,7 +43,13 @@ interface Row {
 
 export function Held({ filter }: { readonly filter: Route['query'] }) {
   const { state = 'held' } = filter;
-  const polled = usePolled('/v1/jobs', { ...filter, state }, () => readHeld(filter));
+  const group = useRef(new Map<string, Set<string>>());
+  const polled = usePolled('/v1/jobs', { ...filter, state }, () => readHeld(filter, group.current));
+  const first = polled.data?.[0]?.job_id;
+  // A reload needs an example that is still undecided.
+  useEffect(() => {
+    if (filter.like_job && first) history.replaceState(null, '', link('held', null, { ...filter, like_job: first }));
+  }, [first, filter]);
   const answers = useAnswers();
   return (
     <>
@@ -77,15 +83,19 @@ export function Held({ filter }: { readonly filter: Route['query'] }) {
   );
 }
 
-/** Oldest first. The items of a batch include duplicates, which have their own label and the job of another batch. */
-async function readHeld({
-  batch_id: batchId,
-  reason,
-  state = 'held',
-  ...filter
-}: Route['query']): Promise<JobSummary[]> {
-  const jobs = (await readMatching({ ...filter, state, ...(state !== 'held' && { in_doubt: 'true' }) }))
-    .filter((job) => reason === undefined || job.reason === reason)
+/**
+ * Oldest first. The items of a batch include duplicates, which have their own label and the job of another batch.
+ * @param groups the jobs like each example. They are read once, because a decided job is no longer an example
+ */
+async function readHeld(
+  { batch_id: batchId, like_job, state = 'held', ...filter }: Route['query'],
+  groups: Map<string, Set<string>>,
+): Promise<JobSummary[]> {
+  const undecided = { state, ...(state !== 'held' && { in_doubt: 'true' }) };
+  if (like_job && !groups.has(like_job))
+    groups.set(like_job, new Set((await readMatching({ ...undecided, like_job })).map(({ job_id }) => job_id)));
+  const jobs = (await readMatching({ ...filter, ...undecided }))
+    .filter(({ job_id }) => !like_job || groups.get(like_job)!.has(job_id))
     .reverse();
   if (batchId === undefined) return jobs;
   const labels = new Map<string, string | null>();

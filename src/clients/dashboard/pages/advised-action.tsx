@@ -32,7 +32,7 @@ export function RequestButton(props: RequestProps) {
   const words = describeRequest(props);
   if (words === undefined || !may(path.startsWith('/admin/') ? 'admin' : 'submit')) return null;
   const { label, effect } = words;
-  const note = when === 'still_wanted' ? ifStillWanted : undefined;
+  const note = when?.endsWith('still_wanted') ? ifStillWanted : undefined;
   if (body.filter !== undefined)
     return (
       <GroupAction main={when === null} request={request} effect={effect} note={note}>

@@ -1,12 +1,6 @@
 /** The `problems` of a batch's poll as cards, each with a button for each advised request. */
 import { retryOfAll } from '../../library/advice/advised-retry.ts';
-import type {
-  BatchProblem,
-  BatchProgress,
-  FailingGroup,
-  Job,
-  FailureGroups as Report,
-} from '../../library/generated/api-types.ts';
+import type { BatchProblem, BatchProgress, Job, FailureGroups as Report } from '../../library/generated/api-types.ts';
 import { ignoreNotFound } from '../../library/not-found.ts';
 import { call, type Request } from '../api.ts';
 import { counted } from '../format.ts';
@@ -42,9 +36,8 @@ function Cards({ findings }: { readonly findings: Findings }) {
   const { batch, report } = findings;
   const { batch_id: batchId, held_by: stop, problems = [] } = batch;
   const stops = problems.filter(({ kind }) => kind === 'stopped');
-  const upstreamOf = (entry: BatchProblem) => findings.jobs.find(({ job_id }) => job_id === entry.job_id)?.upstream;
-  const ofStop = stops.find((each) => upstreamOf(each) === stop?.upstream) ?? stops[0];
-  const isSample = problems.some(({ advice }) => advice.includes(`${batchId}/failures`));
+  const ofStop = stops.find(({ upstream }) => upstream === stop?.upstream) ?? stops[0];
+  const isSample = problems.some(({ is_sample }) => is_sample);
   const retry = retryOfAll(batch);
   return (
     <div class="problems">
@@ -52,7 +45,7 @@ function Cards({ findings }: { readonly findings: Findings }) {
         stop && problem === ofStop ? (
           <Stopped key="stop" batch={batch} stop={stop} entry={problem} />
         ) : (
-          <ProblemCard key={keyOf(problem)} problem={problem} findings={findings} />
+          <ProblemCard key={problem.id} problem={problem} findings={findings} />
         ),
       )}
       {stop && ofStop === undefined && <Stopped batch={batch} stop={stop} />}
@@ -71,23 +64,13 @@ function Cards({ findings }: { readonly findings: Findings }) {
   );
 }
 
-/** The kind, the status and the message, without their numbers and other values, so that a growing card keeps the focus. */
-function keyOf({ kind, title }: BatchProblem): string {
-  return `${kind} ${/\b\d{3}(?=:| that|$)/.exec(title)} ${/: ".*/s.exec(title)?.[0].replace(/\S*[\d@]\S*/g, '')}`;
-}
-
 /** A poll names a failing job only after five minutes, but a person who watches the page wants to know at once. */
-function findEarlyFailing({ batch: { problems = [] }, report, jobs }: Findings): BatchProblem[] {
-  const named = jobs.filter((job) => problems.some(({ kind, job_id }) => kind === 'failing' && job_id === job.job_id));
-  const isNamed = ({ upstream, status }: FailingGroup) =>
-    named.some((job) => job.upstream === upstream && job.last_call?.status === status);
-  return (report.failing ?? [])
-    .filter((group) => !isNamed(group))
-    .map((group) => {
-      const { jobs, status, message } = group;
-      const subject = `${report.failing_sampled ? 'At least ' : ''}${counted(jobs, 'job')} ${jobs === 1 ? 'is' : 'are'}`;
-      const cause = `${status === null ? 'without a response' : `with ${status}`}${message ? `: ${JSON.stringify(message)}` : ''}`;
-      const { status: _, message: __, ...rest } = group;
-      return { ...rest, kind: 'failing', needs_action: false, title: `${subject} failing ${cause}` };
-    });
+function findEarlyFailing({ batch: { problems = [] }, report }: Findings): BatchProblem[] {
+  const named = problems.filter(({ kind }) => kind === 'failing' || kind === 'cannot_connect');
+  return (report.failing ?? []).flatMap(({ status, message, ...group }) => {
+    if (named.some((each) => each.upstream === group.upstream && (each.status ?? null) === status)) return [];
+    const subject = `${report.failing_sampled ? 'At least ' : ''}${counted(group.jobs, 'job')} ${group.jobs === 1 ? 'is' : 'are'}`;
+    const cause = `${status === null ? 'without a response' : `with ${status}`}${message ? `: ${JSON.stringify(message)}` : ''}`;
+    return { ...group, id: group.job_id, kind: 'failing', needs_action: false, title: `${subject} failing ${cause}` };
+  });
 }

@@ -63,6 +63,7 @@ export function Batch({ id, filter }: { readonly id: string; readonly filter: Re
             {filter.failed === 'true' ? 'Failed items' : 'Items'}
             {filter.state !== undefined && ` in the state ${filter.state}`}
             {filter.verdict !== undefined && ` with the verdict ${filter.verdict}`}
+            {filter.like_item !== undefined && ', for one cause'}
           </h2>
           {(filter.state ?? filter.verdict ?? filter.failed) === undefined ? (
             <a href={link('batches', id, { failed: 'true' })}>Only failed items</a>
@@ -101,11 +102,15 @@ function Progress({ batch }: { readonly batch: BatchProgress }) {
     <>
       <div class="lead">
         <p>
-          <StateOf
-            state={condition}
-            detail={isStopped(batch) ? 'brief' : 'full'}
-            isFlawed={batch.suspects > 0 || hasUnsentItems(batch)}
-          />
+          {batch.only_failing ? (
+            <State is="held" word="Each remaining job keeps failing, or waits behind one that does." />
+          ) : (
+            <StateOf
+              state={condition}
+              detail={isStopped(batch) ? 'brief' : 'full'}
+              isFlawed={batch.suspects > 0 || hasUnsentItems(batch)}
+            />
+          )}
         </p>
         <Replaced batch={batch} />
         {batch.waits_for_person && (

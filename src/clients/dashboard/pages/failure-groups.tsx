@@ -105,8 +105,8 @@ function Group({ group, batchId }: GroupProps) {
   );
 }
 
-export function DecideCalls({ group: { upstream, state, reason, status, step }, batchId }: GroupProps) {
-  const filter = { upstream, state: state === 'held' ? null : state, reason, status: status?.toString() };
+export function DecideCalls({ group: { upstream, state, step, job_id }, batchId }: GroupProps) {
+  const filter = { upstream, state: state === 'held' ? null : state, like_job: job_id };
   return (
     <a class={step === 'search' ? 'button main' : 'button'} href={link('held', null, { ...filter, batch_id: batchId })}>
       Decide these calls

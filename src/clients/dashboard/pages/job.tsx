@@ -25,7 +25,7 @@ import { WentThrough } from './held-calls.tsx';
 import { canRetry, isActionable } from './job-actions.ts';
 import { Retry } from './job-retry.tsx';
 import { callOf, nameOf } from './label.tsx';
-import { NewKeyActions } from './new-key.tsx';
+import { NewKeyActions, Replace } from './new-key.tsx';
 import { NotHere } from './not-here.tsx';
 import { isSingleCall } from './single-call.ts';
 import { callsShown, Timeline } from './timeline.tsx';
@@ -172,7 +172,7 @@ function Why({ path, job }: { readonly path: string; readonly job: JobData }) {
             </>
           )}
           <span class="under">
-            <Sentence text={detail.replace(data?.advice ?? '', '')} />
+            <Sentence text={detail} />
           </span>
         </p>
       ))}
@@ -249,6 +249,7 @@ function Controls({ path, job }: { readonly path: string; readonly job: JobData 
   const { state, dismissed_at } = job;
   const pack_id = packOf(job);
   const isInDoubt = state === 'held' && mayHaveTakenEffect(job);
+  const isFailing = state === 'scheduled' && job.last_call != null && job.reason !== 'following';
   const { data: advised } = usePolled<Explanation>(canRetry(job) ? `${path}/explain` : undefined);
   const act = (verb: string, done: string) => async () => {
     await call('POST', `${path}/${verb}`);
@@ -270,6 +271,7 @@ function Controls({ path, job }: { readonly path: string; readonly job: JobData 
         <Action run={act('cancel', 'Cancelled the job.')}>Cancel</Action>
       )}
       {may('submit') && canRetry(job) && advised !== undefined && <NewKeyActions job={job} advised={advised} />}
+      {may('submit') && isFailing && <Replace job={job} />}
     </div>
   );
 }

@@ -42,7 +42,7 @@ function FreshKey({ job }: { readonly job: Job }) {
   );
 }
 
-function Replace({ job, main }: { readonly job: Job; readonly main: boolean }) {
+export function Replace({ job, main = false }: { readonly job: Job; readonly main?: boolean }) {
   const field = useRef<HTMLTextAreaElement>(null);
   const ask = async () => {
     const response = await read(`/v1/jobs/${job.job_id}`, 'application/json');

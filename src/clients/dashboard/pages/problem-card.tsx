@@ -1,11 +1,13 @@
 /** One problem of a batch: its title, its step, and the buttons that take the step. */
+import { plannedEntry } from '../../../system/text-file/not-sent.ts';
 import { needsSearch } from '../../library/advice/advised-retry.ts';
 import type { BatchProblem, BatchProgress, FailureGroups, Job } from '../../library/generated/api-types.ts';
 import { mayPutReceipts } from '../access.ts';
-import { PlainAdvice } from '../next-step.tsx';
+import { Advice } from '../advice.tsx';
 import { Problem } from '../problem.tsx';
 import { link } from '../route.ts';
-import { type StateName, unsuccessful } from '../state.tsx';
+import { inPageWords } from '../run/option-words.ts';
+import type { StateName } from '../state.tsx';
 import { RequestButton } from './advised-action.tsx';
 import { DecideCalls, DismissGroup } from './failure-groups.tsx';
 import { WentThrough } from './held-calls.tsx';
@@ -29,22 +31,34 @@ const shapes: Partial<Record<BatchProblem['kind'], StateName>> = {
 };
 
 export function ProblemCard({ problem, findings }: { readonly problem: BatchProblem; readonly findings: Findings }) {
-  const { kind, title, advice, needs_action, job_id: jobId, advised_requests: requests } = problem;
+  const {
+    kind,
+    title,
+    needs_action,
+    upstream,
+    message,
+    verdict,
+    index,
+    job_id: jobId,
+    advised_requests: requests,
+  } = problem;
   const { batch_id: batchId } = findings.batch;
-  const { items: groups, suspects, failing = [] } = findings.report;
+  const { items: groups, suspects, failing = [], refused = [] } = findings.report;
   const job = findings.jobs.find(({ job_id }) => job_id === jobId);
   const labelOf = ({ job_id, label }: Job) =>
     [...groups, ...failing].find((each) => each.job_id === job_id)?.label ?? label;
   const labels = new Map(
     findings.jobs.map((each) => [each.idempotency_key, labelOf(each)?.trim() || each.idempotency_key]),
   );
-  const isOfJob = unsuccessful.includes(kind) && job?.state === kind;
-  const group = isOfJob ? findGroup(groups, job, title) : undefined;
-  const suspect = kind === 'suspect_successes' ? findGroup(suspects, job, title) : undefined;
+  const group = groups.find(({ job_id, state }) => job_id === jobId && state === kind);
+  const ofApi = suspects.filter((each) => kind === 'suspect_successes' && each.upstream === upstream);
+  // A poll reads only a sample of the suspects, so its example can differ from that of the group.
+  const suspect = ofApi.find(({ job_id }) => job_id === jobId) ?? ofApi.find((each) => each.message === message);
+  const row = refused.find((each) => each.index === index);
+  const remedy = row && needs_action && plannedEntry(row.idempotency_key)?.remedy;
   const isInDoubt = requests.some((each) => needsSearch(each) || each.body.look_only);
   const direct = requests.filter((each) => !needsSearch(each));
   const isOne = (problem.jobs ?? 1) === 1;
-  const verdict = /^[^:]* in conflict/.test(title) ? 'conflict' : 'rejected';
   const buttons = (
     <div class="buttons">
       {direct.map((request) => (
@@ -57,7 +71,10 @@ export function ProblemCard({ problem, findings }: { readonly problem: BatchProb
       )}
       {suspect && requests.length === 0 && <SuspectRules group={suspect} />}
       {(job || kind === 'not_accepted') && (
-        <a class="button" href={job ? link('jobs', jobId) : link('batches', batchId, { verdict })}>
+        <a
+          class="button"
+          href={job ? link('jobs', jobId) : link('batches', batchId, { verdict, like_item: index?.toString() })}
+        >
           {job ? `Show ${isOne ? 'the' : 'one'} job` : 'Show the items'}
         </a>
       )}
@@ -66,11 +83,15 @@ export function ProblemCard({ problem, findings }: { readonly problem: BatchProb
   return (
     <Problem
       state={shapes[kind] ?? (needs_action ? 'held' : 'cancelled')}
-      title={<PlainAdvice text={title} labels={labels} />}
+      title={<span>{title}</span>}
       action={buttons}
     >
       <p>
-        <PlainAdvice text={advice} labels={labels} />
+        {remedy ? (
+          `For ${row.label ?? 'the first row'}: ${inPageWords([remedy]).lines.join(' ')}. The download gives the cause for each row.`
+        ) : (
+          <Advice of={problem} labels={labels} />
+        )}
       </p>
       {job && (
         <p class="under">
@@ -81,26 +102,4 @@ export function ProblemCard({ problem, findings }: { readonly problem: BatchProb
       {group?.rule && <ProposedRule upstream={group.upstream} rule={group.rule} next="It applies to new calls." />}
     </Problem>
   );
-}
-
-type Group = { readonly job_id: string; readonly upstream: string; readonly status: number | null } & Partial<
-  Pick<Job, 'state' | 'reason'>
-> & { readonly message: string | null };
-
-/** A group and its problem can have different examples. undefined: not exactly one group fits. */
-function findGroup<Found extends Group>(
-  groups: readonly Found[],
-  job: Job | undefined,
-  title: string,
-): Found | undefined {
-  if (job === undefined) return undefined;
-  const alike = groups.filter(
-    ({ upstream, status, state = job.state, reason = job.reason }) =>
-      upstream === job.upstream &&
-      state === job.state &&
-      reason === job.reason &&
-      status === (job.last_call?.status ?? null),
-  );
-  const fitting = alike.length > 1 ? alike.filter(({ message }) => title.includes(JSON.stringify(message))) : alike;
-  return groups.find(({ job_id }) => job_id === job.job_id) ?? (fitting.length === 1 ? fitting[0] : undefined);
 }

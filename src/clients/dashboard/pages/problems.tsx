@@ -63,11 +63,10 @@ export function Problems({ problems, upstreams }: Pick<Overview, 'problems' | 'u
   const hasSuspects = problems.some(({ kind }) => kind === 'suspect_successes');
   const left = new Set(usePolled<FailureGroups>(hasSuspects ? '/admin/dead-letter/groups' : undefined).data?.suspects);
   const cards = problems.map((problem) => {
-    const { kind, upstream, job_id, title, tenant, limit, partition_key, queue } = problem;
+    const { kind, upstream, job_id, tenant, limit, partition_key, queue } = problem;
     const hasGroup = kind === 'suspect_successes' && !isOtherTenant(tenant);
     const groups = [...left].filter((group) => hasGroup && group.upstream === upstream);
-    const group =
-      groups.find((each) => each.job_id === job_id) ?? groups.find((each) => title.includes(each.message)) ?? groups[0];
+    const group = groups.find((each) => each.job_id === job_id) ?? groups[0];
     if (group === undefined) {
       const condition = upstreams.find((each) => each.upstream === upstream)?.condition;
       // The title has counts and times, and a card with a new key would lose the focus.

@@ -2,8 +2,8 @@
 import type { BatchProblem, BatchProgress, HeldBy } from '../../library/generated/api-types.ts';
 import { may } from '../access.ts';
 import { Action } from '../action.tsx';
+import { Advice } from '../advice.tsx';
 import { call } from '../api.ts';
-import { PlainAdvice } from '../next-step.tsx';
 import { Problem } from '../problem.tsx';
 import { link } from '../route.ts';
 import { At } from '../time.tsx';
@@ -28,7 +28,6 @@ export function Stopped({ batch, entry, stop: { upstream, partition_key, job_id,
   if (may('admin') && (data ?? error) === undefined) return null;
   const cause = (isStopped(batch) && batch.condition.cause) || `Calls to ${upstream} are stopped.`;
   const advice = problem?.cure?.advice ?? 'The jobs continue when an administrator corrects the cause.';
-  const title = problem !== undefined && cause.startsWith(problem.title) ? problem.title : cause;
   // A resume would overtake an earlier failure of the same order.
   const waits = entry?.advised_requests.length === 0;
   const canResume = !waits && (problem === undefined || problem.fix !== null);
@@ -39,7 +38,7 @@ export function Stopped({ batch, entry, stop: { upstream, partition_key, job_id,
   return (
     <Problem
       state="stopped"
-      title={title}
+      title={entry?.title ?? cause}
       action={
         <div class="buttons">
           {canResume && <Action run={resume}>Resume</Action>}
@@ -48,8 +47,8 @@ export function Stopped({ batch, entry, stop: { upstream, partition_key, job_id,
       }
     >
       <p>
-        <PlainAdvice text={waits ? entry.advice : cause.slice(title.length) || advice} />{' '}
-        <a href={link('jobs', job_id)}>This job</a> met the stop at <At time={at} />.
+        <Advice of={entry && (waits || canResume) ? entry : { advice }} /> <a href={link('jobs', job_id)}>This job</a>{' '}
+        met the stop at <At time={at} />.
       </p>
       {rule && <ProposedRule upstream={upstream} rule={rule} next="Resume to continue the jobs." />}
     </Problem>

@@ -59,7 +59,7 @@ t.test('advice for the command line is worded for the page', async (t) => {
   const { message, sentences } = await errorOf('id\n1\n', { path: '/x', headers: [`X-Key: \${KEY}{id}`] });
   t.match(message, /each call\. With --to, give the secret a header without cells\. With a service, put it into the/);
   t.match(inPageWords(sentences).lines[0], /each call\. Put it into the upstream's headers$/);
-  const { remedy } = notSentWords.held;
+  const { remedy } = notSentWords['shown-held'];
   t.equal(String(remedy), 'Check that at the API, and then add --held-done or --retry-held');
   t.same(inPageWords([remedy]).lines, [
     'Check that at the API, and then use "sluice run --held-done" or "sluice run --retry-held"',

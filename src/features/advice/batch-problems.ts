@@ -154,7 +154,7 @@ function findOtherHeld(batch: Batch): Problem | undefined {
     ? blockingBatch !== batchId
     : jobs.held === 0 && heads.includes(undefined);
   if (!waitsForPerson || !(isOnlyCause || isBehindOther)) return undefined;
-  const where = blockingBatch ? pollOf(blockingBatch) : 'GET /v1/jobs?state=held';
+  const where = blockingBatch ? pollOf(blockingBatch) : 'the list of held jobs';
   const facts = { title: 'A held job of another batch is in the way', leads: isOnlyCause };
   return problem('behind_held', facts, words`That batch has the next step. See ${where} first.`);
 }

@@ -81,7 +81,7 @@ function proposeRule({ upstream, rule, rules_at, hasRule }: Suspects): Words {
   if (rules_at === null || hasRule)
     return say('A new judgement cannot change these jobs, so check their records at the API.');
   return say(
-    words`If these responses are errors, add ${ruleOf(rule)} ${rule.then === 'fail' || rule.then === 'hold' ? 'to' : 'first in'} the field ${rules_at.slice(1)} of ${upstream}. If harmless, add it with "then":"success".`,
+    words`If these responses are errors, add ${ruleOf(rule)} ${rule.then === 'fail' || rule.then === 'hold' ? 'to' : 'first in'} the field ${rules_at.slice(1)} of ${upstream}. If harmless, let that rule say success instead.`,
     keepRules,
     'Then poll: only a judgement changes these jobs.',
     `They${rule.then === 'hold' ? ', and later ones,' : ''} can then be held.`,

@@ -48,8 +48,10 @@ begin
            k.effect_position < b.effect or k.deleted_position < b.deleted as has_new_positions
       from of_checks b
      cross join lateral (select * from sluice.ordering_keys x where x.id = b.order_id offset 0) k
-     cross join lateral fn.next_step(
-       k, b.effect, array(select r from sluice.bulk_retries r where r.until > v_now), v_now) s),
+      left join lateral (
+        select n.* from fn.next_step(
+          k, b.effect, array(select r from sluice.bulk_retries r where r.until > v_now), v_now) n
+         where (select u.is_in_use from fn.use_of(k) u) offset 0) s on true),
   postponed as (
     insert into sluice.order_checks (order_id, due_at)
     select s.id, s.check_at from step s where s.check_at is not null),
@@ -146,6 +148,12 @@ begin
     (select o.job_id from fn.ordered_job(k.head) o where o.is_open or o.called_by is not null and fn.is_calling(o)),
     (select o.job_id from sluice.ordered_jobs o where o.order_id = k.id and o.is_open order by o.position limit 1));
 end $$;
+
+-- A quick test for many keys. If a key is not in use, fn.next_head finds no job.
+create function fn.use_of(k sluice.ordering_keys) returns table (is_in_use boolean) language sql stable as $$
+  select coalesce((select true from sluice.ordered_jobs o where o.order_id = k.id and o.is_open order by o.position limit 1),
+                  (select o.called_by is not null from fn.ordered_job(k.head) o), false)
+$$;
 
 -- Creates the missing keys, and locks all in one pass: `do update … where false` locks a row without writing it.
 create function fn.lock_orders(p_orders uuid[]) returns void language plpgsql as $$

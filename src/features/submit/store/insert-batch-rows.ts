@@ -1,10 +1,11 @@
 /**
  * Stores batches with one statement. Each accepted item becomes a job, which is ready in its lane. A job is parked instead if its
- * `run_at` is in the future, or if it has an ordering key (order-jobs.ts). The caller has locked the lanes FOR KEY SHARE.
+ * `run_at` is in the future, or if it shares an ordering key (order-jobs.ts). The caller has locked the lanes FOR KEY SHARE.
  *
  * An accepted item of a JSON batch needs no row of its own, because its job has all its data (the view `batch_items`).
  */
 
+import { column } from '../../../db/column.ts';
 import { fn } from '../../../db/functions.ts';
 import type { SentRows } from '../../../db/row-source.ts';
 import type { TransactionClient } from '../../../db/transaction.ts';
@@ -44,6 +45,8 @@ export interface RowsToInsert extends EncodedRows {
   /** Of each row. null: its item is not accepted. */
   readonly laneIds: ReadonlyArray<number | null>;
   readonly opensLanes: boolean;
+  /** The jobs that have their ordering keys to themselves. */
+  readonly aloneJobs: ReadonlySet<string>;
   /** The items to check for an expired key. */
   readonly sample: readonly SampledItem[];
 }
@@ -69,7 +72,7 @@ export function encodeRows(
 
 /** Inserts the rows in their order, and returns one row. The statement is sent when this returns; otherwise it throws. */
 export function insertBatchRows(client: TransactionClient, insert: RowsToInsert): Promise<InsertedRows[]> {
-  const { tenant, rows, items, heads, laneIds, opensLanes, sample } = insert;
+  const { tenant, rows, items, heads, laneIds, opensLanes, aloneJobs, sample } = insert;
   const lanes = laneSource.send(laneIds);
   const { text, name } = statementFor({
     varyingInItems: [...lanes.varying, ...items.varying],
@@ -78,7 +81,15 @@ export function insertBatchRows(client: TransactionClient, insert: RowsToInsert)
   });
   return client.query<InsertedRows>(
     text,
-    [tenant, opensLanes, ...toSampleValues(sample), ...lanes.values, ...items.values, ...(heads?.values ?? [])],
+    [
+      tenant,
+      opensLanes,
+      ...toSampleValues(sample),
+      column([...aloneJobs]),
+      ...lanes.values,
+      ...items.values,
+      ...(heads?.values ?? []),
+    ],
     name,
   );
 }
@@ -91,8 +102,8 @@ interface Shape {
   readonly storesItems: boolean;
 }
 
-const laneParameter = 5;
-const firstItemParameter = 6;
+const laneParameter = 6;
+const firstItemParameter = 7;
 
 /** `unnest` returns rows in the order of the arrays, so `job_seq` follows the order of the items. */
 function insertText({ varyingInItems, varyingInBatches, storesItems }: Shape): string {
@@ -103,6 +114,7 @@ function insertText({ varyingInItems, varyingInBatches, storesItems }: Shape): s
   const item = `batch b cross join (select ${laneSource.selectList(varyingInItems, laneParameter)},
                                             ${itemSource.selectList(varyingInItems, firstItemParameter)}) i`;
   const columns = [...laneSource.names, ...Object.keys(jobColumns)];
+  const isBlocked = 'ordering_key is not null and id not in (select unnest($5::uuid[]))';
   return `
   with ${batch},
   job as (
@@ -110,9 +122,9 @@ function insertText({ varyingInItems, varyingInBatches, storesItems }: Shape): s
     select i.job_id, $1::text, nextval('sluice.job_seq'), b.now, ${isStream ? '-1' : 'i.index'}, i.costs::jsonb,
            ${columns.map((name) => `i.${name}`).join(', ')}
       from ${item} where i.verdict = 'accepted'
-    returning id, run_at > created_at as later, run_at > created_at or ordering_key is not null as parks,
+    returning id, run_at > created_at as later, run_at > created_at or ${isBlocked} as parks,
               ${fn}.new_waiting_job(job_id => id, lane_id => lane_id, rank => rank, seq => seq, cost => cost,
-                                    is_blocked => ordering_key is not null,
+                                    is_blocked => ${isBlocked},
                                     expires_at => expires_at, eligible_at => greatest(run_at, created_at)) as waiting),
   ${storesItems ? `stored_item as (${insertItemsText(item)}),` : ''}
   written as (

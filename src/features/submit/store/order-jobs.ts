@@ -1,6 +1,7 @@
 /**
  * Items with an ordering key. The intake locks their keys before any job, stores their jobs as blocked, and then gives them their
- * positions (sql/actions/join-orders.sql). A batch without ordering keys and `replaces` sends none of these statements.
+ * positions (sql/actions/join-orders.sql). A job that has its key to itself is stored as ready. A batch without
+ * ordering keys and `replaces` sends none of these statements.
  */
 
 import { createHash } from 'node:crypto';
@@ -63,45 +64,55 @@ async function findLateStarts(client: Queryable, items: readonly SubmittedItem[]
   return new Set(timed.filter(({ job }) => Date.parse(job!.runAt!) > clock!.now.getTime()));
 }
 
-/** The id of each item's row in `ordering_keys`; null: the item needs none. */
-export type OrderIds = ReadonlyArray<string | null>;
+export interface LockedOrders {
+  /** The id of each item's row in `ordering_keys`; null: the item needs none. */
+  readonly ids: ReadonlyArray<string | null>;
+  /** For each item, whether its job has its key to itself. */
+  readonly alone: Promise<readonly boolean[]>;
+}
 
 /** Locks the ordering keys of the items, and of the jobs that they replace. null: no item has an ordering key. */
-export async function lockOrders(
+export function lockOrders(
   client: PipelinedClient,
   tenant: string,
   items: readonly SubmittedItem[],
-): Promise<OrderIds | null> {
+): LockedOrders | null {
   if (!items.some(({ job }) => job?.orderingKey)) return null;
   const ids = items.map(({ job, issues }) => (job?.orderingKey && issues.length === 0 ? orderId(tenant, job) : null));
-  client.assume(
-    client.query(
-      `select ${fn}.lock_orders($2::uuid[] || case when $3::text[] <> '{}' then ${fn}.orders_of(${fn}.jobs_with_keys($1, $3)) end)`,
-      [tenant, column(ids.filter((id) => id !== null)), replacedKeys(items)],
+  const replaced = replacedKeys(items);
+  const byId = Map.groupBy(ids, (id) => id);
+  const onlyOnce = ids.map((id) => (replaced.length === 0 && byId.get(id)!.length === 1 ? id : null));
+  const alone = client
+    .query<{ idle: boolean[] }>(
+      `select ${fn}.are_idle($4::uuid[]) as idle
+         from ${fn}.lock_orders($2::uuid[] || case when $3::text[] <> '{}' then ${fn}.orders_of(${fn}.jobs_with_keys($1, $3)) end)`,
+      [tenant, column(ids.filter((id) => id !== null)), replaced, column(onlyOnce)],
       'lock-orders',
-    ),
-  );
-  return ids;
+    )
+    .then(([keys]) => keys!.idle.map((isIdle, at) => isIdle && !items[at]!.job!.runAt));
+  client.assume(alone);
+  return { ids, alone };
 }
 
 /** The last step of the intake. It also opens the lanes of all rows. */
 export function joinOrders(
   client: TransactionClient,
   tenant: string,
-  ids: OrderIds,
+  { ids }: LockedOrders,
   rows: readonly BatchRow[],
   laneIds: ReadonlyArray<number | null>,
+  aloneJobs: ReadonlySet<string>,
 ): Promise<unknown> {
   const joining = rows.flatMap(({ verdict, jobId, behind }, at) =>
     verdict === 'accepted' && behind?.kind === 'new' && ids[at]
-      ? [{ jobId, orderId: ids[at], replaces: behind.job.replaces }]
+      ? [{ jobId, orderId: ids[at], replaces: behind.job.replaces, isReady: aloneJobs.has(jobId!) }]
       : [],
   );
   const all = (field: keyof (typeof joining)[number]) => column(joining.map((job) => job[field]));
   const lanes = new Set(laneIds.filter((id) => id !== null));
   return client.query(
-    `select ${fn}.join_orders($1, $2::uuid[], $3::uuid[], $4::text[], $5::bigint[])`,
-    [tenant, all('jobId'), all('orderId'), all('replaces'), [...lanes]],
+    `select ${fn}.join_orders($1, $2::uuid[], $3::uuid[], $4::text[], $5::boolean[], $6::bigint[])`,
+    [tenant, all('jobId'), all('orderId'), all('replaces'), all('isReady'), [...lanes]],
     'join-orders',
   );
 }

@@ -69,7 +69,7 @@ export async function storeItems(
   const checked = await checkAgainstDefinitions(intake, toStore, indexes);
 
   // Exceptions: items with `ordering_key` or `replaces`. An item that cannot replace its job gets an error.
-  const orders = await lockOrders(client, tenant, checked.items);
+  const orders = lockOrders(client, tenant, checked.items);
   const replacing = await lockReplaced(client, tenant, checked.items, indexes);
   const { items, replaces } = replacing;
 
@@ -97,12 +97,13 @@ export async function storeItems(
   if (growStream !== undefined) client.assume(growStream(summaries[0]!)); // Exception: the batch of a stream exists.
   const opensLanes = !replaces && orders === null; // Otherwise `replaceJobs` or `joinOrders` opens them.
   const sample = splitByBatch(batches, rows).flatMap(sampleAccepted);
-  const inserting = insertBatchRows(client, { ...encoded, tenant, laneIds, opensLanes, sample });
+  const aloneJobs = new Set(orders && (await orders.alone).flatMap((isAlone, at) => (isAlone ? jobIds[at]! : [])));
+  const inserting = insertBatchRows(client, { ...encoded, tenant, laneIds, opensLanes, aloneJobs, sample });
 
   // Exceptions: callbacks, `replaces`, `ordering_key`, and items that name an erased job.
   const sent = insertCallbacks(client, batches);
   const held = replaces ? await replaceJobs(client, replacing, rows, laneIds) : noJobs;
-  if (orders !== null) sent.push(joinOrders(client, tenant, orders, rows, laneIds));
+  if (orders !== null) sent.push(joinOrders(client, tenant, orders, rows, laneIds, aloneJobs));
   sent.push(eraseLateTexts(client, toStore, rows));
 
   // Exception: known keys. This is the last write. Otherwise, two streams that renew each other's batch could deadlock

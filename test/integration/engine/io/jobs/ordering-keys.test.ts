@@ -86,6 +86,32 @@ t.test('a job that a new judgement holds blocks its key until it is dismissed', 
   t.strictSame(await work(), ['a2']);
 });
 
+t.test('a job that has its key to itself is never parked, and is the head of the key', async (t) => {
+  const { add, work, claim, act, database } = await useOrderedJobs(t);
+  await add(update('a1'), update('b1'));
+  await work(refused);
+  await database.query('alter table sluice.parked_jobs add constraint stays_empty check (false) not valid');
+  await add(update('a2'), update('c1'));
+  await database.query('alter table sluice.parked_jobs drop constraint stays_empty');
+  t.equal(await act('a1', 'retry'), 'ok');
+  t.strictSame(await claim(), ['a1', 'c1']);
+});
+
+t.test('the only job of a key waits for a bulk retry, and inherits the limit for packs', async (t) => {
+  const { add, work, claim, database, ids } = await useOrderedJobs(t);
+  await add(update('a1'), update('b1'));
+  await work(refused);
+  await database.query('update sluice.jobs set pack_cap = 2 where id = $1', [ids.get('a1')]);
+  await add(update('a2'));
+  t.strictSame(await database.query('select pack_cap from sluice.jobs where id = $1', [ids.get('a2')]), [
+    { pack_cap: 2 },
+  ]);
+  await database.query(`insert into sluice.bulk_retries (id, tenant, began_at, until)
+                        select gen_random_uuid(), max(tenant), 'infinity', 'infinity' from sluice.jobs`);
+  await add(update('b2'));
+  t.strictSame(await claim(), ['a2']);
+});
+
 t.test('no settle or claim waits for a locked key', async (t) => {
   const { add, work, database, ids } = await useOrderedJobs(t);
   await add(update('a1'), update('a2'), update('b1'), update('b2'));

@@ -53,13 +53,17 @@ begin
   obstacles := (known -> key) || of_jobs;
   can_move := sample.has_free_job
               and not obstacles @? '$[*] ? (@.is == "restored" || @.is == "paused" || @.is == "stop")';
+  obstacles := fn.mark_behind_held(obstacles, p_batch, sample.lanes);
   if batch.total <= sample_size then return; end if;
 
   -- The batch is larger than the sample, so add the stopped lanes that the sample has missed.
   stopped := fn.stopped_lanes_of_batch(p_batch, p_is_brief, p_has_stop => obstacles @> '[{"is": "stop"}]');
   missed := array(
     select m from unnest(stopped.lanes) m where not exists (select from unnest(sample.lanes) l where l.id = m.id));
-  if missed <> '{}' then obstacles := fn.obstacles(sample.lanes || missed, batch.tenant, p_now) || of_jobs; end if;
+  if missed <> '{}' then
+    obstacles := fn.obstacles(sample.lanes || missed, batch.tenant, p_now) || of_jobs;
+    obstacles := fn.mark_behind_held(obstacles, p_batch, sample.lanes);
+  end if;
   obstacles := fn.mark_sampled(obstacles, stopped.has_all);
 end $$;
 
@@ -99,6 +103,22 @@ begin
   has_all := true;
   lanes := fn.lane_refs(array(
     select s.lane_id from fn.batch_stops(p_batch) s group by s.lane_id order by max(s.at) desc limit k_max_lanes));
+end $$;
+
+-- Marks the obstacle of a FIFO queue if jobs of the batch wait there behind a held job of another batch.
+create function fn.mark_behind_held(p_obstacles jsonb, p_batch uuid, p_lanes fn.lane_ref[]) returns jsonb
+language plpgsql stable as $$
+begin
+  if not p_obstacles @> '[{"is": "order"}]' then return p_obstacles; end if;
+  return to_jsonb(array(
+    select case when o ->> 'is' <> 'order' or o ? 'head' then o else o || jsonb_build_object('is_behind_held', exists (
+             select from unnest(p_lanes) l
+              cross join lateral (select p.job_id from sluice.parked_jobs p
+                                   where p.lane_id = l.id and p.state = 'held'
+                                     and p.seq < (select j.seq from sluice.jobs j where j.id = l.job_id)
+                                   order by p.seq limit 1) held
+              where l.queue = o ->> 'name' and not fn.is_in_batch(held.job_id, p_batch))) end
+      from jsonb_array_elements(p_obstacles) o));
 end $$;
 
 -- An obstacle from a sample may concern more accounts than it lists.

@@ -4,7 +4,7 @@
 -- job and that pause, or the batch would seem to wait for no reason.
 
 create type fn.key_head as (
-  job_id uuid, batch_id uuid, tenant text, queue text, partition_key text, lane_id bigint,
+  job_id uuid, tenant text, queue text, partition_key text, lane_id bigint,
   state text,            -- ready, running, scheduled, held, or `ended`: it has an outcome, but its call still runs
   parked_at timestamptz, due_at timestamptz,
   is_following boolean,  -- the API has accepted its work, and due_at is only the next poll
@@ -29,7 +29,7 @@ end $$;
 create function fn.heads_of_keys(p_jobs uuid[]) returns setof fn.key_head language plpgsql stable as $$
 begin
   return query
-    select j.id as job_id, j.batch_id, j.tenant::text, j.queue::text, j.partition_key::text, j.lane_id,
+    select j.id as job_id, j.tenant::text, j.queue::text, j.partition_key::text, j.lane_id,
            case when (select true from sluice.done_jobs d where d.job_id = j.id) then 'ended'
                 when (select true from sluice.running_jobs r where r.job_id = j.id) then 'running'
                 else coalesce(p.state, 'ready') end as state,
@@ -43,12 +43,13 @@ begin
       left join lateral (select * from sluice.parked_jobs x where x.job_id = j.id offset 0) p on true;
 end $$;
 
--- Case 1: the oldest blocker that waits for a person. The status already counts the batch's own held jobs.
+-- Case 1: the oldest blocker that waits for a person. The status already counts the held jobs of the batch and of its
+-- duplicates.
 create function fn.held_blocker(p_blockers fn.key_head[], p_batch uuid) returns jsonb[] language plpgsql stable as $$
 begin
   return array(
     select fn.order_obstacle(b, 'held', '[]') from unnest(p_blockers) b
-     where b.state = 'held' and b.batch_id <> p_batch order by b.job_id limit 1);
+     where b.state = 'held' and not fn.is_in_batch(b.job_id, p_batch) order by b.job_id limit 1);
 end $$;
 
 -- Case 2: one blocker of each lane that has obstacles, such as a pause. The caller reports the lanes of p_jobs, so this

@@ -146,13 +146,9 @@ function findPauses(batch: Batch): Problem[] {
 
 /** `waiting-jobs.ts` counts its jobs. */
 function findOtherHeld(batch: Batch): Problem | undefined {
-  const { batchId, jobs, obstacles, waitsForPerson, blockingBatch } = batch;
+  const { jobs, obstacles, waitsForPerson, blockingBatch } = batch;
   const isOnlyCause = jobs.held === 0 && !waitsAs('paused', batch) && !waitsAs('stopped', batch);
-  // An obstacle without a head is an earlier job of a FIFO lane.
-  const heads = obstacles.flatMap((each) => (each.is === 'order' ? [each.head] : []));
-  const isBehindOther = heads.includes('held')
-    ? blockingBatch !== batchId
-    : jobs.held === 0 && heads.includes(undefined);
+  const isBehindOther = obstacles.some((each) => each.is === 'order' && (each.head === 'held' || each.is_behind_held));
   if (!waitsForPerson || !(isOnlyCause || isBehindOther)) return undefined;
   const where = blockingBatch ? pollOf(blockingBatch) : 'the list of held jobs';
   const facts = { title: 'A held job of another batch is in the way', leads: isOnlyCause };

@@ -129,7 +129,7 @@ function hasOnlyMovedOn(before: BatchProgress, after: BatchProgress): boolean {
     status,
     suspects,
   ];
-  // The obstacle of a FIFO lane does not say whether the job ahead is held.
+  // The obstacle of a FIFO lane does not name the job ahead, which may be held.
   const waitsInOrder = before.obstacles.some(({ is }) => is === 'order');
   const hasBlockers = before.jobs.held > 0 || before.obstacles.some(({ is }) => is === 'failing');
   const needsNoPerson =

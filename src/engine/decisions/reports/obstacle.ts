@@ -201,6 +201,8 @@ interface Details {
      */
     readonly head?: 'held' | 'obstructed' | 'scheduled' | 'following' | 'ended';
     readonly obstacles?: readonly Obstacle[];
+    /** Only for the FIFO lanes of a batch: the earlier job is held, and belongs to another batch. */
+    readonly is_behind_held?: boolean;
   };
   /** Jobs whose calls keep failing (sql/reports/failing-jobs.sql). The details are of the oldest, and of its last failed call. */
   failing: Reach & {

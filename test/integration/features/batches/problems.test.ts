@@ -21,6 +21,7 @@ async function setup(t: Test, upstream = {}) {
     ...store,
     problems,
     titles: async (name: string) => (await problems(name)).map(({ title }) => title),
+    counts: async (name: string) => (await problems(name)).map(({ kind, jobs }) => `${kind} ${jobs}`),
     /** The actions of each entry, such as `retry cancel`. */
     actions: async (name: string) =>
       (await problems(name)).map(({ advised_requests }) =>
@@ -108,6 +109,32 @@ for (const [name, fields] of Object.entries({ key: { ordering_key: 'k' }, fifo: 
       { kind: 'failed', jobs: 3 },
     ]);
     t.hasStrict(await s.problems('other-0'), [{ kind: 'order_blocked', jobs: 2, needs_action: true }]);
+  });
+
+  t.test(`${name}: a pause behind a job that is not held names no held job`, async (t) => {
+    const s = await setupOrder(t, { retry: {} });
+    await s.add(...many('a', 3, { ...fields, method: 'PUT' }));
+    await s.respond({ a: response(503) });
+    await s.define({ paused: true });
+    t.strictSame(await s.counts('a-0'), ['paused 3']);
+  });
+
+  t.test(`${name}: a held job of its own does not hide that of another batch`, async (t) => {
+    const s = await setupOrder(t);
+    await s.add(order('lost-0', fields));
+    await s.add(order('lost-1', { ordering_key: 'z' }), ...many('next', 50, fields));
+    await s.respond({ lost });
+    t.strictSame(await s.counts('lost-1'), ['order_blocked 50', 'held 1']);
+  });
+
+  t.test(`${name}: the held job of a duplicate is not listed as another batch's too`, async (t) => {
+    const s = await setupOrder(t);
+    const items = [order('lost-0', fields), ...many('next', 3, fields)];
+    await s.add(...items);
+    await s.respond({ lost });
+    const { batch_id } = await s.send('/v1/batches', { defaults: { upstream: 'api' }, items });
+    const { conclusion, problems } = (await s.get(`/v1/batches/${batch_id}`)).body;
+    t.strictSame([conclusion, problems.map(({ kind, jobs }) => `${kind} ${jobs}`)], ['action_required', ['held 4']]);
   });
 
   t.test(`${name}: a later failure waits for the earlier one, and names it`, async (t) => {

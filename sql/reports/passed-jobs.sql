@@ -80,6 +80,24 @@ begin
   end loop;
 end $$;
 
+-- Whether a later job of its FIFO lane has succeeded, among the next 200 of the same tenant, queue and upstream.
+create function fn.has_later_success(p_job uuid) returns boolean language plpgsql stable
+set sluice.plan = 'lookups generic no_bitmaps' as $$
+declare
+  k_max_later constant int := 200;
+  job record;
+begin
+  select fn.jobs_kind(j.tenant, j.queue, j.upstream) as kind, j.partition_key, j.seq into job
+    from sluice.jobs j where j.id = p_job;
+  return exists (
+    select from (select j.id, j.partition_key, j.seq from sluice.jobs j
+                  where (fn.jobs_kind(j.tenant, j.queue, j.upstream), j.id) > (job.kind, p_job)
+                    and fn.jobs_kind(j.tenant, j.queue, j.upstream) <= job.kind
+                  order by fn.jobs_kind(j.tenant, j.queue, j.upstream), j.id limit k_max_later) later
+     where later.partition_key = job.partition_key and later.seq > job.seq
+       and (select d.state from sluice.done_jobs d where d.job_id = later.id) = 'succeeded');
+end $$;
+
 -- The expression of the index jobs_newest. src/db/jobs-kind.ts says why a query orders by it.
 create function fn.jobs_kind(p_tenant text, p_queue text, p_upstream text) returns bigint language sql immutable as $$
   select hashtextextended(p_tenant, hashtextextended(p_queue, hashtextextended(p_upstream, 0)))

@@ -103,20 +103,26 @@ begin
 end $$;
 
 -- One of p_failures that later jobs would overtake after a cancel of p_job, or, if that is null, after a resume of the
--- batch. null: none.
+-- batch. null: none. A resume need not wait for a FIFO lane in which a success has already passed these failures.
 create function fn.failure_in_the_way(p_batch uuid, p_failures uuid[], p_job uuid) returns uuid
 language plpgsql stable set sluice.plan = 'lookups no_bitmaps' as $$
 begin
   return (
     with stop as materialized (select s.lane_id, s.job_id from fn.batch_stops(p_batch) s where p_job is null),
     released as materialized (
-      select o.* from (select p_job union select s.job_id from stop s) x (id), lateral fn.order_of_job(x.id) o)
-    select u.id from unnest(p_failures) u (id) cross join lateral fn.order_of_job(u.id) o
-     where o.position < (select max(r.position) from released r where r.order_id = o.order_id)
-        -- A stopped lane has the jobs of many ordering keys.
-        or p_job is null
-           and (select (select j.lane_id from sluice.jobs j where j.id = x.job_id) from sluice.ordered_jobs x
-                 where x.order_id = o.order_id and x.is_open and x.position > o.position
-                 order by x.position limit 1) in (select s.lane_id from stop s)
+      select o.* from (select p_job union select s.job_id from stop s) x (id), lateral fn.order_of_job(x.id) o),
+    ahead as materialized (
+      select u.*, o.* from unnest(p_failures) with ordinality u (id, nth) cross join lateral fn.order_of_job(u.id) o
+       where o.position < (select max(r.position) from released r where r.order_id = o.order_id)
+          -- A stopped lane has the jobs of many ordering keys.
+          or p_job is null
+             and (select (select j.lane_id from sluice.jobs j where j.id = x.job_id) from sluice.ordered_jobs x
+                   where x.order_id = o.order_id and x.is_open and x.position > o.position
+                   order by x.position limit 1) in (select s.lane_id from stop s))
+    select o.first_id
+      from (select (array_agg(a.id order by a.nth))[1] as first_id, a.is_fifo,
+                   (array_agg(a.id order by a.position desc))[1] as last_id
+              from ahead a group by a.order_id, a.is_fifo order by min(a.nth) offset 0) o
+     where case when p_job is null and o.is_fifo then not fn.has_later_success(o.last_id) else true end
      limit 1);
 end $$;

@@ -172,6 +172,20 @@ for (const [name, fields] of Object.entries({ key: { ordering_key: 'k' }, fifo: 
   });
 }
 
+t.test('a resume does not wait for a failure that a succeeded job has passed', async (t) => {
+  const s = await setup(t, { retry: {} });
+  await s.putQueue('fifo', { ordering: 'fifo' });
+  await s.add(...['bad-0', 'ok-0', 'next-0', 'next-1', 'next-2'].map((name) => order(name, { queue: 'fifo' })));
+  await s.work(postcode);
+  await s.work(created);
+  await s.act('bad-0', 'retry');
+  for (let round = 0; round < 4; round++) {
+    await s.respond({ bad: postcode, next: refusal('Invalid key', 401) });
+    await s.later();
+  }
+  t.equal((await s.advised('bad-0'))![0], 'cause_fixed: resume all');
+});
+
 t.test('a resume does not wait for a failure of another order', async (t) => {
   const s = await setup(t);
   await s.add(order('bad-0', { ordering_key: 'a' }), ...many('next', 4, { ordering_key: 'b' }));

@@ -63,8 +63,12 @@ export interface AdviceFacts {
 export type Example = Pick<FailingFacts, 'key' | 'upstream' | 'message'> & {
   readonly id: string;
   readonly status: number | null;
-  /** The unfinished jobs of the batch whose last calls have failed alike. */
+  /** Opaque, and the same for all calls that have failed alike. */
+  readonly cause: string;
+  /** The jobs of the batch with this cause that keep failing, or have failed as often as this one. */
   readonly jobs: number;
+  /** Those among them whose repeats may each store another record. */
+  readonly risky: number;
   readonly hasMore: boolean;
 };
 

@@ -202,7 +202,7 @@ function findRefusal(batch: Batch): Problem | undefined {
   const { jobId, status, error, keepsAll } = batch.refusal;
   const title = `The API refuses a lookup or poll for ${JSON.stringify(keyOf(batch, jobId))} (${error ?? status})`;
   const correct = `Sluice keeps trying. Correct ${status === 401 ? 'the credentials' : 'the cause'}`;
-  const facts = { ...ofJob(batch, jobId), title, status, message: error, jobs: null };
+  const facts = { ...ofJob(batch, jobId), title, cause: `refused:${status}`, status, message: error, jobs: null };
   // The advice for a stopped lane has the same request.
   if (!keepsAll || waitsAs('stopped', batch)) return problem('question_refused', facts, `${correct}.`);
   const resume = post(`/v1/batches/${batch.batchId}/resume`, 'cause_fixed');
@@ -244,7 +244,7 @@ function warnOfTries(batch: Batch): Problem[] {
     );
   const ofQuestion = (question: string, jobId: string, status: number) => {
     const title = `The ${question} for ${JSON.stringify(keyOf(batch, jobId))} has got a ${status}`;
-    return { title, status, message: null, jobs: null };
+    return { title, cause: `${question.split(' ')[0]}:${status}`, status, message: null, jobs: null };
   };
   if (failingJob && !onlyFailing)
     warn(failingJob.jobId, say(describeFailing(failingJob), !doubles && offerCorrection(failingJob)));
@@ -280,12 +280,26 @@ function warnOfTries(batch: Batch): Problem[] {
 function ofJob(batch: Batch, jobId: string): Facts {
   const lookup = batch.onlyFailing?.isLookup && batch.onlyFailing.jobId === jobId ? batch.onlyFailing : null;
   const { upstream = null, hasMore, ...example } = batch.examples.get(jobId) ?? {};
-  const { status = null, message = null, jobs = 0 }: Partial<Facts> = lookup ? { status: lookup.status } : example;
+  const facts: Partial<Facts> = lookup
+    ? { status: lookup.status, cause: 'lookups' }
+    : { ...example, ...shareOf(batch, jobId) };
+  const { status = null, message = null, jobs = 0 } = facts;
   const key = JSON.stringify(keyOf(batch, jobId));
   const subject = jobs! > 1 ? `${hasMore ? 'at least ' : ''}${numberOfJobs(jobs!)}, such as ${key},` : key;
   const cause = `${batch.upstreams.length > 1 ? `at ${upstream} ` : ''}${status === null ? 'without a response' : `with ${status}`}`;
   const title = `The ${lookup ? 'lookups' : 'calls'} for ${subject} keep failing ${cause}${quote(message)}`;
-  return { title, cause: jobId, job_id: jobId, jobs: jobs || null, upstream, status, message, leads: true };
+  return { title, cause: facts.cause, job_id: jobId, jobs: jobs || null, upstream, status, message, leads: true };
+}
+
+/** Divides the jobs of one cause among its entries, so that no job counts twice and no two entries have one id. */
+function shareOf(batch: Batch, jobId: string): Pick<Facts, 'cause' | 'jobs'> {
+  const { examples, onlyFailing, failingJob, doubles, throttledAlone, possiblyBadJob } = batch;
+  const { cause, jobs = 0, risky = 0 } = examples.get(jobId) ?? {};
+  const named = [(onlyFailing ?? failingJob)?.jobId, doubles?.jobId, throttledAlone, possiblyBadJob];
+  const alike = named.filter((id) => id && examples.get(id)?.cause === cause);
+  if (jobId === doubles?.jobId) return { cause: `${cause}:risky`, jobs: jobId === alike[0] ? jobs : risky };
+  if (jobId !== alike[0]) return { cause: jobId, jobs: 0 };
+  return { cause, jobs: doubles && alike.includes(doubles.jobId) ? jobs - risky : jobs };
 }
 
 function keyOf({ examples }: Batch, jobId: string): string {
@@ -297,6 +311,7 @@ function oneForEachJob(problems: readonly Problem[]): Problem[] {
   return [...Map.groupBy(problems, ({ job_id }) => job_id).values()].map((same) => {
     const step = say(...same.map((each) => each.step));
     const requests = step.requests.toSorted((a, b) => Number(isCancel(a)) - Number(isCancel(b)));
-    return { ...same[0]!, step: { ...step, requests } };
+    // The id stays when the same cause becomes graver.
+    return { ...same[0]!, id: problem('failing', same[0]!, step).id, step: { ...step, requests } };
   });
 }

@@ -110,12 +110,19 @@ async function readExamples(
   if (ids.length === 0) return new Map();
   const rows = await database.query<Example>(
     `with called as materialized (
-       select ${fn}.cause(u.id, null, a.status, coalesce(a.message, a.error))
-         from unnest(${fn}.called_jobs_of($2, $3)) u (id) left join lateral ${fn}.last_failed_call(u.id, true) a on true)
-     select j.id, j.idempotency_key as key, j.upstream, a.status, m.message, (select count(*) = $3 from called) as "hasMore",
-            (select count(*)::int from called c where c.cause = ${fn}.cause(j.id, null, a.status, m.message)) as jobs
+       select a.number, ${fn}.cause(j.id, null, a.status, coalesce(a.message, a.error)),
+              ${fn}.keeps_failing(s.since, s.calls, ${fn}.at_us(${fn}.clock_us())),
+              ${fn}.risky_status(j, a.status) is not null as is_risky
+         from unnest(${fn}.called_jobs_of($2, $3)) u (id)
+        cross join lateral (select * from sluice.jobs x where x.id = u.id offset 0) j
+         left join lateral ${fn}.failing_state(j.id, j.lane_id, j.rank, j.seq) s on true
+         left join lateral ${fn}.last_failed_call(j.id, true) a on true)
+     select j.id, j.idempotency_key as key, j.upstream, a.status, m.message, to_hex(own.cause) as cause, alike.*,
+            (select count(*) = $3 from called) as "hasMore"
        from sluice.jobs j left join lateral ${fn}.last_failed_call(j.id, true) a on true,
-            coalesce(a.message, a.error) m (message)
+            coalesce(a.message, a.error) m (message), ${fn}.cause(j.id, null, a.status, m.message) own (cause),
+            lateral (select count(*)::int as jobs, count(*) filter (where c.is_risky)::int as risky from called c
+                      where c.cause = own.cause and (c.keeps_failing or c.is_risky or c.number >= a.number)) alike
       where j.id = any ($1::uuid[])`,
     [ids, batchId, maxCounted],
   );

@@ -319,6 +319,26 @@ t.test('jobs that keep failing alike get one entry with their count, and its tit
   }
 });
 
+t.test('jobs that have failed once do not count as failing, and a cancel of the example keeps the id', async (t) => {
+  const s = await setup(t, { retry: {} });
+  const run_at = new Date(Date.now() + 3_600_000).toISOString();
+  await s.add(...many('bad', 2, { method: 'PUT' }), ...many('once', 20, { method: 'PUT', run_at }));
+  for (let call = 0; call < 5; call++) await s.after(60, response(500));
+  await s.after(3_600, response(500), 200);
+  const [before] = await s.problems('bad-0');
+  await s.inject('POST', `/v1/jobs/${before!.job_id}/cancel`, {});
+  const after = (await s.problems('bad-0')).find(({ kind }) => kind === 'failing');
+  t.strictSame([before!.jobs, after!.jobs, after!.id], [2, 1, before!.id]);
+});
+
+t.test('two entries of jobs that fail alike count each job once', async (t) => {
+  const s = await setup(t, { retry: {}, idempotency_header: 'Idempotency-Key' });
+  await s.add(order('put-0', { method: 'PUT' }), ...many('post', 2), order('last', later));
+  for (let call = 0; call < 6; call++) await s.after(300, response(500));
+  t.strictSame(await s.counts('put-0'), ['failing 2', 'failing 1']);
+  t.equal(new Set((await s.problems('put-0')).map(({ id }) => id)).size, 2);
+});
+
 t.test('with twelve causes, the step of the poll is that of a listed entry, and not a retry of all', async (t) => {
   const s = await setup(t);
   const names = words.split(' ').slice(0, 12);

@@ -44,7 +44,7 @@ const rows = {
   missed_permits:     { poll: ['service', 'is_asked'], overview: ['not_starting', 'is_alerted'], step: 'A permit lasts at most half the period of a rate limit. Give the limit a longer period if the API allows it, or move the workers closer to PostgreSQL.' },
   not_starting:       { overview: ['not_starting', 'is_alerted'], step: 'Worker slots are free: read the log of the workers.' },
   failover:           { overview: ['failover', 'reads'], step: 'Batches that were accepted just before may be lost, and calls may be repeated. Submit those batches again.' },
-  closed_by_failover: { poll: ['cooling', 'is_asked'], overview: ['cooling', 'is_alerted'] },
+  closed_by_failover: { poll: ['cooling', 'is_asked'], overview: ['cooling', 'is_alerted'], step: 'Jobs wait because the database may have forgotten calls in a failover. The overview shows how to send them sooner.' },
   config_differs:     { overview: ['config_differs', 'reads'] },
   restored:           { poll: ['paused', 'acts'], overview: ['paused', 'is_alerted'], step: 'Check which calls would be repeated, then resume.' },
   paused:             { poll: ['paused', 'acts'], overview: ['paused', 'reads'] },

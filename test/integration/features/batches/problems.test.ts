@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import t, { type Test } from 'tap';
 import type { BatchProblem } from '../../../../src/clients/library/generated/api-types.ts';
+import { fn } from '../../../../src/db/functions.ts';
 import { useAdvisedJobs } from '../../../support/advised-jobs.ts';
 import { passTime } from '../../../support/counted-clock.ts';
 import { created, order } from '../../../support/looked-up-jobs.ts';
@@ -383,6 +384,14 @@ for (const fields of [{ ordering_key: 'k' }, { queue: 'fifo' }]) {
     );
   });
 }
+
+t.test('a poll has no request of an operator for a limit that a failover has closed', async (t) => {
+  const s = await setup(t);
+  await s.putLimit('daily', { limit: 10_000, per: 86_400, upstreams: ['api'] });
+  await s.add(order('a-0'));
+  await s.database.query(`select ${fn}.close_all_limits(${fn}.clock_us())`);
+  t.match(await s.problems('a-0'), strictly([{ kind: 'cooling', advice: /^This concerns an administrator\.[^/]*$/ }]));
+});
 
 t.test('a poll lists an untrusted certificate and the lack of a worker, and goes on', async (t) => {
   const s = await setup(t, { retry: {} });

@@ -52,6 +52,10 @@ async function keepOrder(
   if (release === undefined || ids.length === 0) return found;
   const id = await findFailureInTheWay(database, batchId, ids, isCancel(release) ? release.path.split('/')[3]! : null);
   const first = failures.find(({ orderedIds }) => orderedIds?.includes(id));
-  const step = say('Retry, replace or dismiss it, or later jobs of its order overtake it. After that:', found.step);
+  const why = isCancel(release) ? 'A cancel' : 'A resume covers the whole batch, so it';
+  const step = say(
+    `Retry, replace or dismiss it. ${why} would let later jobs overtake that failure. After that:`,
+    found.step,
+  );
   return first === undefined ? found : waitFor(found, first, step);
 }

@@ -187,6 +187,18 @@ t.test('a resume does not wait for a failure that a succeeded job has passed', a
   t.equal((await s.advised('bad-0'))![0], 'cause_fixed: resume all');
 });
 
+t.test('a stop that waits for a failure at another upstream says why', async (t) => {
+  const s = await setup(t);
+  await s.putUpstream('crm', { base_url: 'https://crm.example.test' });
+  const fields = { ordering_key: 'k' };
+  await s.add(order('bad-0', fields), ...many('next', 3, fields), ...many('next-crm', 5, { upstream: 'crm' }));
+  for (let round = 0; round < 4; round++) {
+    await s.respond({ bad: postcode, next: refusal('Invalid key', 401) });
+    await s.later();
+  }
+  t.match((await s.problems('bad-0')).find(({ upstream }) => upstream === 'crm')!.advice, /covers the whole batch/);
+});
+
 t.test('a resume does not wait for a failure of another order', async (t) => {
   const s = await setup(t);
   await s.add(order('bad-0', { ordering_key: 'a' }), ...many('next', 4, { ordering_key: 'b' }));

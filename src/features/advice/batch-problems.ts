@@ -44,7 +44,8 @@ export function findProblems(batch: Batch): Findings | null {
     ...failing.filter(({ is }) => is === 'questions_refused'),
     ...(jobAdvice?.problems ?? []).map((each) => (offersJobs ? each : { ...each, leads: false })),
     ...[...(suspectAdvice?.problems ?? []), ...batch.refusedItems, findSentElsewhere(batch), ...ofObstacles],
-    ...failing.filter(({ is }) => is !== 'questions_refused'),
+    ...failing.filter(({ is }) => is !== 'questions_refused' && is !== 'only_failing'),
+    failing.find(({ is }) => is === 'only_failing'),
   ].filter((each) => each != null);
   const ofDuplicates = duplicates && (ownerMustAct(duplicates) ? 'open_step' : 'goes_on');
   // The other batch has the steps for the jobs of these duplicates.

@@ -15,7 +15,8 @@ import {
   sampleFailures,
 } from './read-facts.ts';
 import { followReplacements } from './replacements.ts';
-import { pollOf, words } from './say.ts';
+import { item, pollOf, say, words } from './say.ts';
+import type { AdvisedRequest } from './schemas.ts';
 import { describeEnd, were } from './titles.ts';
 
 interface Batch {
@@ -99,7 +100,11 @@ async function adviseOnFailures(database: Database, batch: Batch): Promise<(Find
   const suitsRetryOfAll = groups.length > 1 && !batch.mayFailMore && advice.every((each) => each?.suitsRetryOfAll);
   const open = causes.filter(({ advice }) => advice.step.is !== 'none' || advice.requests.length > 0);
   const [first] = open.toSorted((a, b) => effortOf(a.advice) - effortOf(b.advice));
-  const ordered = causes.map((cause) => ({ ...inOrder(cause, causes), leads: cause === first, suitsRetryOfAll }));
+  const ordered = causes.map((cause) => ({
+    ...inOrder(cause, causes, first),
+    leads: cause === first,
+    suitsRetryOfAll,
+  }));
   const outlook = suitsRetryOfAll ? 'open_step' : combineOutlooks(advice.map((each) => each?.outlook ?? 'goes_on'));
   return { problems: mergeEnded(ordered), outlook, isOpen: first !== undefined };
 }
@@ -141,14 +146,24 @@ function ownerOfStep(cause: Cause, all: readonly Cause[]): Cause {
  * A cause whose step is for another one's job waits for that one. Two causes can wait for each other in two ordering keys.
  * So a waiting cause takes the step that another one has for its own job, which is the first of its order.
  * So does a cause that would need no action, such as a cancelled job: its own step might never let the other one go on.
+ * If the `first` cause waits, its offer to dismiss the job in its way moves to the cause of that job.
  */
-function inOrder(cause: Cause, all: readonly Cause[]): Problem {
+function inOrder(cause: Cause, all: readonly Cause[], first: Cause | undefined): Problem {
   const owner = ownerOfStep(cause, all);
   const waiting = all.filter((other) => other !== cause && ownerOfStep(other, all) === cause);
   const awaiting = owner === cause && (cause.needsStep || waiting.length === 0) ? cause : waiting[0];
   if (awaiting === undefined) return waitFor(cause, owner, 'A retry of these jobs would overtake it.');
   const needsStep = [cause, ...waiting].some((each) => each.needsStep);
-  return { ...cause, step: awaiting.step, needsStep };
+  const dismiss = waiting.find((each) => each === first)?.step.requests.find(isGivingUp);
+  const offer =
+    dismiss &&
+    !awaiting.step.requests.some(isGivingUp) &&
+    say(words`If you no longer want the call for ${item(dismiss.idempotency_key!)}, dismiss it.`, dismiss);
+  return { ...cause, step: say(awaiting.step, offer), needsStep };
+}
+
+function isGivingUp({ when, path }: AdvisedRequest): boolean {
+  return when === 'not_wanted' && path.endsWith('/dismiss');
 }
 
 function sum(counts: readonly number[] = []): number {

@@ -503,6 +503,21 @@ t.test('a cancel waits for the earlier failure of its order', async (t) => {
   t.equal((await s.actions('bad-0'))[0], 'cancel');
 });
 
+t.test('the receipt for one job comes before the cancel of another', async (t) => {
+  const s = await setup(t, { retry: {}, idempotency_header: 'Idempotency-Key' });
+  await s.add(order('put-0', { method: 'PUT' }), order('post-0'));
+  for (let call = 0; call < 9; call++) await s.after(1_000, response(500));
+  t.strictSame(await s.advised('put-0'), ['record_exists: receipts post-0', 'not_wanted: cancel put-0']);
+});
+
+t.test('a failure that another cause waits for can be dismissed', async (t) => {
+  const s = await setup(t);
+  const fields = { ordering_key: 'k' };
+  await s.add(order('gone-0'), order('bad-0', fields), order('gone-1', fields), order('last', later));
+  await s.respond({ bad: postcode, gone: refusal('No such customer', 404) });
+  t.strictSame(await s.advised('bad-0'), ['cause_fixed: retry bad-0', 'not_wanted: dismiss bad-0']);
+});
+
 t.test('a stop of few jobs is one entry, which also names the job that may be at fault', async (t) => {
   const s = await setup(t, { retry: {} });
   await s.add(...many('a', 2));

@@ -47,7 +47,7 @@ export async function readRefusedGroups(database: Database, { batchId, counts }:
     const repair = row.verdict === 'conflict' ? ofConflicts : adviseOnRejected(code, row.resubmitted);
     const isSettled = row.resubmitted === row.items && counts.rejected + counts.conflict <= max.items;
     const step = isSettled
-      ? words`Each of their keys has been submitted again and accepted, so they need no step here. The receipt of each key shows what became of it.`
+      ? words`Each of their keys has been submitted again and accepted, so they need no step here. The receipt of each key shows its outcome.`
       : words`${row.resubmitted > 0 ? 'This batch sent nothing' : 'Nothing was sent'} for these items. ${repair} ${list} lists them.`;
     return { ...row, code, field: pointer.replace(/^\/items\/\d+/, ''), message, step, ...showAdvice(step) };
   });

@@ -63,7 +63,10 @@ t.test('only a job with an unknown outcome is said to have taken effect', async 
   const { exitCode, text } = await run();
   t.equal(exitCode, 5);
   t.notMatch(text, /taken effect/);
-  t.match(await watch(await hold('c', heldUnknown)), /^1 job is held.*\n.*whether the call has taken effect/m);
+  t.match(
+    await watch(await hold('c', heldUnknown)),
+    /^1 job is held.*\n.*whether the call for "c".* has taken effect/m,
+  );
 });
 
 t.test('a retry first says that held calls may have taken effect, unless they were never sent', async (t) => {

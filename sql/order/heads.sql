@@ -151,8 +151,9 @@ end $$;
 
 -- A quick test for many keys. If a key is not in use, fn.next_head finds no job.
 create function fn.use_of(k sluice.ordering_keys) returns table (is_in_use boolean) language sql stable as $$
-  select coalesce((select true from sluice.ordered_jobs o where o.order_id = k.id and o.is_open order by o.position limit 1),
-                  (select o.called_by is not null from fn.ordered_job(k.head) o), false)
+  select coalesce(
+    (select true from sluice.ordered_jobs o where o.order_id = k.id and o.is_open order by o.position limit 1),
+    (select o.called_by is not null from fn.ordered_job(k.head) o), false)
 $$;
 
 -- Creates the missing keys, and locks all in one pass: `do update … where false` locks a row without writing it.

@@ -1,5 +1,5 @@
 /** The step that the service has chosen, in words for a page with buttons. Its longer advice is folded away. */
-import { type Advised, advisedRetry, needsNoSearch } from '../library/advice/advised-retry.ts';
+import { type Advised, advisedRetry, needsConsent, needsNoSearch } from '../library/advice/advised-retry.ts';
 import type { FailureGroup } from '../library/generated/api-types.ts';
 import { retryPollsNote } from '../library/held-jobs.ts';
 import { Advice } from './advice.tsx';
@@ -30,7 +30,7 @@ export const ifStillWanted =
 export function asksIfWanted({ advised_requests = [] }: Advised): boolean {
   // After a failed retry, only the way to give up is listed.
   if (advised_requests.length === 1 && advised_requests[0]?.when === 'not_wanted') return true;
-  return advised_requests.some(({ when }) => when?.endsWith('still_wanted'));
+  return advised_requests.some(needsConsent);
 }
 
 export function NextStep({ advised }: { readonly advised: Advised }) {

@@ -15,6 +15,7 @@ import {
   sampleFailures,
 } from './read-facts.ts';
 import { followReplacements } from './replacements.ts';
+import { asksIfWanted } from './requests.ts';
 import { item, pollOf, say, words } from './say.ts';
 import type { AdvisedRequest } from './schemas.ts';
 import { describeEnd, were } from './titles.ts';
@@ -199,7 +200,7 @@ async function adviseOnClosed(database: Database, kinds: readonly ClosedJobs[]) 
 /** What Sluice can decide comes first. A refused item may never succeed, nor a cancelled one be wanted, so these must hide no step. */
 function effortOf({ step, requests }: Advice): number {
   if (step.is === 'judge' || requests.some(({ when }) => when === null)) return 0;
-  if (step.is !== 'search' && requests.at(-1)?.when?.endsWith('still_wanted')) return 3;
+  if (step.is !== 'search' && asksIfWanted(requests.at(-1))) return 3;
   const hasFailedAgain = requests.some(({ when }) => when === 'record_absent_and_cause_fixed');
   const mayNeverEnd = step.is === 'correct' || step.is === 'look_only' || hasFailedAgain || requests.length === 0;
   return mayNeverEnd ? 2 : 1;

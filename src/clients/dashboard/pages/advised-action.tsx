@@ -1,5 +1,5 @@
 /** The buttons that send the requests that the service advises. A step that needs a search by hand has none. */
-import { type Advised, advisedRetry } from '../../library/advice/advised-retry.ts';
+import { type Advised, advisedRetry, needsConsent } from '../../library/advice/advised-retry.ts';
 import type { AdvisedRequest } from '../../library/generated/api-types.ts';
 import { may } from '../access.ts';
 import { Action } from '../action.tsx';
@@ -32,7 +32,7 @@ export function RequestButton(props: RequestProps) {
   const words = describeRequest(props);
   if (words === undefined || !may(path.startsWith('/admin/') ? 'admin' : 'submit')) return null;
   const { label, effect } = words;
-  const note = when?.endsWith('still_wanted') ? ifStillWanted : undefined;
+  const note = needsConsent(request) ? ifStillWanted : undefined;
   if (body.filter !== undefined)
     return (
       <GroupAction main={when === null} request={request} effect={effect} note={note}>

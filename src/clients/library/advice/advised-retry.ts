@@ -8,6 +8,11 @@ export function needsNoSearch({ when }: AdvisedRequest): boolean {
   return when === null || ['cause_fixed', 'still_wanted', 'cause_fixed_and_still_wanted'].includes(when);
 }
 
+/** Whether its condition asks if the call is still wanted. */
+export function needsConsent(request: AdvisedRequest | undefined): boolean {
+  return request?.when?.endsWith('still_wanted') === true;
+}
+
 /** Whether its condition asks about the API's records. */
 export function needsSearch({ when }: AdvisedRequest): boolean {
   return when?.startsWith('record_') === true;

@@ -10,7 +10,7 @@ import { signsOfEffect } from '../../../../system/effect-question.ts';
 import { storedPhrases } from '../../../../system/stored-phrases.ts';
 import { areHeldForPolls, areHeldOvertaken, needsOtherCommand } from '../../../commands/failure-lines.ts';
 import { errorAdvice, type FirstFailures, maxGroups } from '../../../in-process/index.ts';
-import { advisedRetry, allowsPlainRetry, retryOfAll } from '../../../library/advice/advised-retry.ts';
+import { advisedRetry, allowsPlainRetry, needsConsent, retryOfAll } from '../../../library/advice/advised-retry.ts';
 import type { BatchProgress, FailureGroup } from '../../../library/index.ts';
 import { hasRows } from '../../submission/submission.ts';
 import type { Outcome, Run } from './send-calls.ts';
@@ -105,8 +105,7 @@ export function nextSteps(
 function retryAdvice(groups: readonly FailureGroup[], batch: BatchProgress): string[] {
   const sent = groups.filter(({ state, overtaken }) => state !== 'held' && !overtaken);
   if (sent.length === 0 || !(sent.every(allowsPlainRetry) || retryOfAll(batch))) return [];
-  if (sent.every((group) => !advisedRetry(group)?.when?.endsWith('still_wanted')))
-    return ['To send the failed rows again, add --retry.'];
+  if (sent.every((group) => !needsConsent(advisedRetry(group)))) return ['To send the failed rows again, add --retry.'];
   return ['If you still want the unsuccessful rows, add --retry. They arrive after the rows that were sent since.'];
 }
 

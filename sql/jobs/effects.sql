@@ -75,11 +75,14 @@ begin
       or exists (select from sluice.attempts a where a.job_id = p_job and fn.may_have_acted(a));
 end $$;
 
--- Whether a call for this job alone (no bulk call) may have taken effect since this time.
+-- Whether a call for this job alone (no bulk call) may have taken effect since this time. A call that was only
+-- assumed after a restore counts until a person retries the job.
 create function fn.has_own_effect(p_job uuid, p_since timestamptz) returns boolean language plpgsql stable as $$
 begin
   return exists (select from sluice.attempts a
-                  where a.job_id = p_job and a.pack_id is null and a.ended_at >= p_since and fn.may_have_acted(a));
+                  where a.job_id = p_job and a.pack_id is null and a.ended_at >= p_since and fn.may_have_acted(a)
+                    and (a.code = 'restored'
+                         and a.ended_at < (select j.retried_at from sluice.jobs j where j.id = p_job)) is not true);
 end $$;
 
 -- The end of the job's last call that the API may have handled, and so may still be working on. A 409 does not count,

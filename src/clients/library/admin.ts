@@ -4,6 +4,7 @@ import type {
   ApiKey,
   ApiKeyRequestInput,
   CoolDownRateWindowPayload,
+  CreateResumePayload,
   DismissDeadLettersInput,
   Dismissed,
   FailureGroup,
@@ -156,9 +157,9 @@ export class AdminClient {
     return (await this.#call<{ items: Preset[] }>('GET', '/admin/presets', { ...options, query: { packs } })).items;
   }
 
-  /** Allows calls again after the database was restored from a backup. */
-  async resume(options: CallOptions = {}): Promise<void> {
-    await this.#call('POST', '/admin/resume', options);
+  /** Allows calls again after the database was restored from a backup. `unfinished` says what a job may have done since. */
+  async resume({ unfinished, signal }: CallOptions & NonNullable<CreateResumePayload> = {}): Promise<void> {
+    await this.#call('POST', '/admin/resume', { body: { unfinished }, signal });
   }
 
   stats(options: CallOptions = {}): Promise<Stats> {

@@ -46,7 +46,7 @@ const rows = {
   failover:           { overview: ['failover', 'reads'], step: 'Batches that were accepted just before may be lost, and calls may be repeated. Submit those batches again.' },
   closed_by_failover: { poll: ['cooling', 'is_asked'], overview: ['cooling', 'is_alerted'], step: 'Jobs wait because the database may have forgotten calls in a failover. The overview shows how to send them sooner.' },
   config_differs:     { overview: ['config_differs', 'reads'] },
-  restored:           { poll: ['paused', 'acts'], overview: ['paused', 'is_alerted'], step: 'Check which calls would be repeated, then resume.' },
+  restored:           { poll: ['paused', 'acts'], overview: ['paused', 'is_alerted'], step: 'Jobs may have been sent since the backup. Submit the lost batches again, and then resume with a check of the unfinished jobs. After a planned move, send them without a check.' },
   paused:             { poll: ['paused', 'acts'], overview: ['paused', 'reads'] },
 
   // An API

@@ -52,7 +52,7 @@ export function problemOf(obstacle: Obstacle, now: Date): Problem | null {
     case 'missed_permits':
       return problem(obstacle.is, { ...facts, queue: obstacle.queue, cure: seeWorkers });
     case 'restored':
-      return withResume(problem(obstacle.is, { ...facts, fix }));
+      return withResume(problem(obstacle.is, { ...facts, fix: { ...fix, body: { unfinished: 'check' } } }));
     case 'no_workers': {
       const found = problem(obstacle.is, facts);
       const last = since !== null && `The last one, on ${obstacle.host}, stopped at ${timeOfDay(since, now)}.`;

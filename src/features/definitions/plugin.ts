@@ -44,6 +44,7 @@ import {
   patchSchemas,
   pauseRequestSchema,
   putSchemas,
+  resumeServiceSchema,
   resumeUpstreamSchema,
   showPause,
   storedSchemas,
@@ -261,6 +262,8 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
         description:
           'After the database was restored from a backup, no calls are made until you send this request. Pauses of upstreams, queues and rate limits stay.',
         tags: ['fleet'],
+        body: resumeServiceSchema,
+        errors: ['conflict'],
         response: {
           200: z
             .object({ paused: z.literal(false).describe('Whether the service is paused'), warnings: warningsSchema })
@@ -268,8 +271,8 @@ function addControlRoutes(app: FastifyInstance, deps: DefinitionDependencies): v
         },
       },
     },
-    async ({ principal }) => {
-      await resumeService(deps);
+    async ({ principal, body }) => {
+      await resumeService(deps, body?.unfinished);
       return withWarnings({ paused: false as const }, pauseWarnings(principal.tenant));
     },
   );

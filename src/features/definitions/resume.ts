@@ -1,8 +1,21 @@
 /** Resumes stopped or paused calls at a person's request. */
 
-import { resumeRestored } from '../../engine/io/definitions/restored.ts';
+import { expireBusyWorkers } from '../../engine/io/claim/leases.ts';
+import {
+  assumeLostCalls,
+  countRiskyRepeats,
+  noticeRestore,
+  resumeRestored,
+} from '../../engine/io/definitions/restored.ts';
 import { resumeUpstreamNow } from '../../engine/io/jobs/stopped-lanes.ts';
+import { reap } from '../../engine/worker/maintenance.ts';
+import { counted } from '../../system/counted.ts';
+import { ProblemError } from '../../system/errors.ts';
 import { type DefinitionDependencies, getDefinition, setPaused } from './manage-definitions.ts';
+
+/** These bound the time and the length of the refusal to resume. */
+const maxCountedJobs = 10_000;
+const maxNamedUpstreams = 10;
 
 /**
  * Ends the pause, the cooldowns and the stops of an upstream, and sends one call at once. If only one partition is resumed, a
@@ -19,8 +32,37 @@ export async function resumeUpstream(deps: DefinitionDependencies, name: string,
   return stored;
 }
 
-/** Allows calls again after the database was restored from a backup. Other pauses stay. */
-export async function resumeService({ database, notifyWorkers }: DefinitionDependencies): Promise<void> {
+/**
+ * Allows calls again after the database was restored from a backup. Other pauses stay. The pause ends last, so an
+ * interrupted request can be repeated. Throws ProblemError `conflict` if it needs a choice.
+ * @param unfinished `check`: the unfinished jobs may have been sent since the backup. `send`: they were not
+ */
+export async function resumeService(
+  { database, clock, notifyWorkers }: DefinitionDependencies,
+  unfinished: 'check' | 'send' | undefined,
+  mayIgnoreKeys = false,
+): Promise<void> {
+  if (!(await noticeRestore(database, false))) return;
+  if (unfinished === undefined) requireNoRisk(await countRiskyRepeats(database, maxCountedJobs));
+  if (unfinished === 'check') {
+    // A job that a worker of the backup had not started yet would later return to its queue unchecked.
+    while ((await expireBusyWorkers(database)) > 0) await reap({ database, clock, mayIgnoreKeys });
+    await assumeLostCalls(database, !mayIgnoreKeys);
+  }
   await resumeRestored(database);
   notifyWorkers?.();
+}
+
+function requireNoRisk(jobsByUpstream: ReadonlyMap<string, number>): void {
+  const total = jobsByUpstream.values().reduce((sum, jobs) => sum + jobs, 0);
+  if (total === 0) return;
+  const named = [...jobsByUpstream].toSorted(([, a], [, b]) => b - a).map(([name, jobs]) => `${jobs} at "${name}"`);
+  const list = named.slice(0, maxNamedUpstreams).join(', ') + (named.length > maxNamedUpstreams ? ', …' : '');
+  throw new ProblemError(
+    'conflict',
+    `${total >= maxCountedJobs ? 'at least ' : ''}${counted(total, 'unfinished job')} may have been sent since the backup, ` +
+      `and could take effect twice: ${list}. If the original database went on after the backup, submit the lost ` +
+      'batches again, and resume with {"unfinished": "check"}: each job then goes under its idempotency key, makes ' +
+      'its lookup, or is held. If all processes were stopped before the copy, resume with {"unfinished": "send"}',
+  );
 }

@@ -162,6 +162,18 @@ export const added = {
   updated_at: z.iso.datetime().describe('When it was last changed'),
 };
 
+export const resumeServiceSchema = z
+  .strictObject({
+    unfinished: z
+      .enum(['check', 'send'])
+      .optional()
+      .describe(
+        'Required if an unfinished job could take effect twice. `check`: it may have been sent since the backup, so it goes under its idempotency key, makes its lookup, or is held. `send`: no call was made since the copy, as in a planned move',
+      ),
+  })
+  .nullish()
+  .meta({ examples: [{ unfinished: 'check' }] });
+
 /** The optional body for resuming an upstream. */
 export const resumeUpstreamSchema = z
   .strictObject({

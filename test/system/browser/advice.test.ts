@@ -1,5 +1,6 @@
 /** The buttons of the dashboard follow the step of the service, in Chromium. */
 import t from 'tap';
+import { noticeRestore } from '../../../src/engine/io/definitions/restored.ts';
 import { createTestDatabase } from '../../support/database.ts';
 import { eventually } from '../../support/eventually.ts';
 import { startService } from '../../support/service.ts';
@@ -85,5 +86,27 @@ t.test('the dashboard says that failures were replaced, and from when a search p
   await sees('2 unsuccessful jobs were replaced, and the replacements have succeeded.');
   await page.goto(`${url}/#/batches`);
   await sees('2 failed, and replaced');
+  t.same(errors, []);
+});
+
+t.test('after a restore, the overview offers both ways to resume', async (t) => {
+  const api = await useUpstream(t);
+  const { connectionString, database } = await createTestDatabase(t);
+  const { url, client } = await startService(t, { databaseUrl: connectionString });
+  await client.putUpstream('shop', api.url, { idempotency_header: null });
+  const { page, errors } = await openBrowser(t, { width: 1280, height: 800 });
+  for (const [name, state] of [
+    ['Check and resume', 'held'],
+    ['Send without a check', 'succeeded'],
+  ]) {
+    await noticeRestore(database, true);
+    const { items } = await client.submit('shop', [{ idempotency_key: state, body: {} }]);
+    await page.goto(`${url}/#/`);
+    await page.getByRole('button', { name: `${name}…` }).click();
+    await page.getByRole('dialog').getByRole('button', { name }).click();
+    await client.waitForJob(items[0].job_id, 60_000, (job) => job.state === state);
+    await eventually('the end of the pause', async () => !(await noticeRestore(database, false)));
+  }
+  t.equal(api.log.requests.length, 1);
   t.same(errors, []);
 });

@@ -120,7 +120,7 @@ t.test('a restored dump pauses calls', async (t) => {
   t.match(JSON.stringify(explained), /restored/, 'pg_repack does not end the pause');
   assertOneEffectEach(t, await upstream.log(), keys);
 
-  await client.call('POST', '/admin/resume');
+  await client.admin.resume({ unfinished: 'send' });
   await client.waitForBatch(batch_id);
   assertOneEffectEach(t, await upstream.log(), [...keys, 'after-0001']);
 });

@@ -170,6 +170,7 @@ function Request({ problem, condition, main }: FoundProps & { readonly main: boo
   if (fix === null) return null;
   const { method, path, body } = fix;
   const headers = { ...fix.headers } as Record<string, string>;
+  if (path === '/admin/resume') return <ResumeAfterRestore />;
   if (kind === 'failed')
     return (
       <GroupAction
@@ -193,6 +194,35 @@ function Request({ problem, condition, main }: FoundProps & { readonly main: boo
     >
       {fix.label}
     </Action>
+  );
+}
+
+function ResumeAfterRestore() {
+  const choice = (unfinished: 'check' | 'send', label: string, effect: string) => (
+    <Action
+      tenant={null}
+      main={unfinished === 'check'}
+      ask={async () => <p>{effect}</p>}
+      run={async () =>
+        withWarnings('Calls go on.', await call<Warned>('POST', '/admin/resume', { body: { unfinished } }))
+      }
+    >
+      {label}
+    </Action>
+  );
+  return (
+    <>
+      {choice(
+        'check',
+        'Check and resume',
+        'Choose this if the original database went on after the backup. Each unfinished job that could take effect twice goes under its idempotency key, makes its lookup, or is held for you. Submit the lost batches again first.',
+      )}
+      {choice(
+        'send',
+        'Send without a check',
+        'Choose this only if all processes were stopped before the copy, as in a planned move. A call that was made since the copy is made again, and can take effect twice.',
+      )}
+    </>
   );
 }
 

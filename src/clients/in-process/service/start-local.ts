@@ -8,11 +8,12 @@ import { setFlagsFromString } from 'node:v8';
 import { Agent } from 'undici';
 import { type Embedding, startService } from '../../../compose.ts';
 import { type Config, ConfigError, loadConfig } from '../../../config.ts';
-import { noticeRestore, resumeRestored } from '../../../engine/io/definitions/restored.ts';
+import { noticeRestore } from '../../../engine/io/definitions/restored.ts';
 import { readWindows, type StoredWindow } from '../../../engine/io/windows/read-rate-windows.ts';
 import type { Chores } from '../../../engine/worker/maintenance.ts';
 import { droppedOutcomes } from '../../../engine/worker/settler.ts';
 import type { DefinitionDependencies } from '../../../features/definitions/manage-definitions.ts';
+import { resumeService } from '../../../features/definitions/resume.ts';
 import { type Judged, judgeJobs } from '../../../features/failures/judge-jobs.ts';
 import { defaultTenant } from '../../../system/access.ts';
 import { systemClock } from '../../../system/clock.ts';
@@ -81,10 +82,6 @@ export async function startLocal(
       worker: { chores: noChores, mayIgnoreKeys: true, runSettings, jobCap },
       async prepare(given) {
         deps = given;
-        if (!onlyReads && (await noticeRestore(deps.database, false))) {
-          say('the database was restored from a backup; calls that were made after the backup are sent again');
-          await resumeRestored(deps.database);
-        }
         // Frees the jobs of killed runs. Then notes which secrets the last run had, before this run's plan replaces it.
         await takeOver(deps);
         secrets = await readEarlierSecrets(deps.database, plan);
@@ -94,6 +91,10 @@ export async function startLocal(
         }
         await secrets.store();
         await applyPlan(deps, plan);
+        if (await noticeRestore(deps.database, false)) {
+          say('the database was restored from a backup, so its unfinished calls count as if their responses were lost');
+          await resumeService(deps, 'check', true);
+        }
       },
     };
     const databaseUrl = database.connectionString;

@@ -6395,6 +6395,11 @@ export interface PauseQueueParams {
 
 export type PauseQueueData = Queue;
 
+export type CreateResumePayload = {
+  /** Required if an unfinished job could take effect twice. `check`: it may have been sent since the backup, so it goes under its idempotency key, makes its lookup, or is held. `send`: no call was made since the copy, as in a planned move */
+  unfinished?: "check" | "send";
+} | null;
+
 /** Calls are made again */
 export interface CreateResumeData {
   /** Whether the service is paused */

@@ -75,6 +75,7 @@ export interface Throttle {
  * - `of_gateway`: this 503 may come from a gateway whose server has failed, so the API may have handled the call.
  * - `still_running`: after a 5xx, a 409 may mean that the earlier call still runs, so the job waits for that call.
  * - `replayed`: the API has replayed an error that it stored for the idempotency key.
+ * - `restored`: stands for a call that a restored backup may lack (sql/actions/lost-calls.sql).
  */
 export type AttemptCode =
   | 'of_gateway'
@@ -87,7 +88,8 @@ export type AttemptCode =
   | 'not_applied'
   | 'unlisted'
   | 'listed'
-  | 'accepted';
+  | 'accepted'
+  | 'restored';
 
 export interface Settlement {
   readonly next: Next;

@@ -86,6 +86,17 @@ export async function deregisterWorker(database: Database, workerId: string): Pr
     .where(and(eq(workers.id, workerId), noJobRuns(database, eq(runningJobs.workerId, workers.id))));
 }
 
+/** After a restore, expires the leases of the workers that have jobs. Returns how many jobs are still leased. */
+export async function expireBusyWorkers(database: Database): Promise<number> {
+  const [row] = await database.query<{ jobs: number }>(
+    `with leased as (select worker_id from sluice.running_jobs where (select ${fn}.is_restored())),
+     expired as (update sluice.workers set lease_expires_at = clock_timestamp() - interval '1 second'
+                  where id in (table leased))
+     select count(*)::int as jobs from leased`,
+  );
+  return row!.jobs;
+}
+
 /** A job whose worker has lost its lease, with the facts that decide where it goes. */
 export type OrphanedJob = SettledJob &
   Pick<ClaimedJob, 'step' | 'jobId' | 'upstream'> & {

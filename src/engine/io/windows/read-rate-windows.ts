@@ -232,7 +232,8 @@ export function sentCalls(from: string, to: string, limit: string): string {
            null::int as question_cost,
            case when ${refunds} and ${fn}.is_api_throttle(outcome, code, null, null)
                 then pack_id is null or ${fn}.is_throttled_pack(pack_id, started_at) else false end as is_refunded
-      from sluice.attempts where ${admitted} and rides is null and (sent_at is not null or outcome = 'unknown')
+      from sluice.attempts where ${admitted} and rides is null
+       and (sent_at is not null or outcome = 'unknown' and code is distinct from 'restored')
     union all
     select job_id, started_at, sent_at, null, null, null, cost,
            ${refunds} and ${fn}.is_api_throttle(null, null, verdict, status)

@@ -55,7 +55,7 @@ t.test('the start and the resume raise every sequence, and only once', async (t)
   const copy = await useCopy(t);
   const before = await copy.sequences();
   const start = () => noticeRestore(copy.database, false);
-  const resume = () => copy.app.app.inject({ method: 'POST', url: '/admin/resume' });
+  const resume = () => copy.app.app.inject({ method: 'POST', url: '/admin/resume', payload: { unfinished: 'send' } });
   await start();
   t.same(await copy.sequences(), before, 'nothing changes if none is behind');
   for (const step of [start, resume]) {
@@ -93,7 +93,7 @@ t.test('a role that may not raise them stores nothing, and names the statement f
   const { app } = await createTestApp(t, database);
   const submit = (key: string) =>
     app.inject({ method: 'POST', url: '/v1/batches', payload: { defaults, items: [update(key)] } });
-  const resume = () => app.inject({ method: 'POST', url: '/admin/resume' });
+  const resume = () => app.inject({ method: 'POST', url: '/admin/resume', payload: { unfinished: 'send' } });
   await copy.loseSequences();
 
   t.equal(await noticeRestore(database, false), true, 'it starts');

@@ -34,7 +34,8 @@ t.test('a restored dump pauses all calls, in all processes, until POST /admin/re
   const waiting = await database.query(`select eligible_since from ${fn}.oldest_waiting(clock_timestamp())`);
   t.same(waiting, [{ eligible_since: null }], 'no job could start');
 
-  t.match(await app.inject({ method: 'POST', url: '/admin/resume' }), strictly({ statusCode: 200 }));
+  const resume = () => app.inject({ method: 'POST', url: '/admin/resume', payload: { unfinished: 'send' } });
+  t.match(await resume(), strictly({ statusCode: 200 }));
   t.equal((await store.claim(1)).jobs.length, 1);
   t.equal(await noticeRestore(database, false), false, 'nor at the next start');
 
@@ -47,7 +48,7 @@ t.test('a restored dump pauses all calls, in all processes, until POST /admin/re
     }),
   );
   t.same((await store.claim(1)).jobs, []);
-  await app.inject({ method: 'POST', url: '/admin/resume' });
+  await resume();
   t.equal((await store.claim(9)).jobs.length, 4);
 });
 

@@ -1,0 +1,159 @@
+/** A resume after a restore asks before it repeats a call that could take effect twice. */
+import t, { type Test } from 'tap';
+import { noticeRestore } from '../../../../../src/engine/io/definitions/restored.ts';
+import { passTime } from '../../../../support/counted-clock.ts';
+import { assertInvariants } from '../../../../support/invariants.ts';
+import { created, listing, order, useLookedUpJobs } from '../../../../support/looked-up-jobs.ts';
+import { accepting, elements, lost } from '../../../../support/packed-jobs.ts';
+import { strictly } from '../../../../support/patterns.ts';
+import { withKeys } from '../../../../support/with-keys.ts';
+
+const orders = (refs: string, fields = {}) => [...refs].map((ref) => order(ref, fields));
+const noLookups = { lookups: undefined };
+
+async function setup(t: Test, upstream = {}) {
+  const store = await useLookedUpJobs(t, upstream);
+  return {
+    ...store,
+    restore: () => noticeRestore(store.database, true),
+    resume: (unfinished?: string) => store.request('POST', '/admin/resume', unfinished && { unfinished }),
+    async check() {
+      await noticeRestore(store.database, true);
+      t.equal((await store.request('POST', '/admin/resume', { unfinished: 'check' })).status, 200);
+      await assertInvariants(store.connectionString);
+    },
+    retryHeld: () => store.send('/v1/jobs/retry', { filter: { state: 'held' } }),
+  };
+}
+
+t.test('a resume needs a choice if a job could take effect twice, and `send` repeats as it is', async (t) => {
+  const s = await setup(t);
+  await s.putUpstream('careful', { base_url: 'https://careful.example.test', on_unknown: 'hold' });
+  await s.add(...orders('ab'), { idempotency_key: 'c', upstream: 'careful', method: 'GET' });
+  t.equal((await s.resume()).status, 200, 'without a pause, there is nothing to choose');
+  await s.restore();
+  const { status, body } = await s.resume();
+  t.equal(status, 409);
+  t.match(body.detail, /^3 unfinished jobs .* 2 at "api", 1 at "careful".*"check".*"send"/);
+  t.same(await s.names(created), [], 'the pause stays');
+  t.equal((await s.resume('send')).status, 200);
+  t.same((await s.names(created)).sort(), ['a', 'b', 'c']);
+  t.equal(await s.count('attempts'), 3);
+});
+
+t.test('jobs that are safe to repeat, or not due, need no choice and get no check', async (t) => {
+  const s = await setup(t, { resend_paths: ['/search'] });
+  await s.add(
+    { idempotency_key: 'a', method: 'GET' },
+    { idempotency_key: 'b', method: 'PUT', body: {} },
+    { idempotency_key: 'c', path: '/search', body: {} },
+    order('d', { run_at: new Date(Date.now() + 86_400_000).toISOString() }),
+  );
+  await s.restore();
+  t.equal((await s.resume()).status, 200);
+  await s.check();
+  t.equal(await s.count('attempts'), 0);
+});
+
+t.test('a check finds the records that exist, also of jobs from the pause, and sends only the others', async (t) => {
+  const s = await setup(t);
+  await s.add(...orders('ab', { ordering_key: 'one' }));
+  await s.restore();
+  await s.add(...orders('cd', { ordering_key: 'one' }));
+  await s.check();
+  const atApi = ['a', 'c'];
+  const requests = await s.repeat(8, ({ names, method }) =>
+    method === 'POST' ? created : listing(...atApi.filter((ref) => ref === names)),
+  );
+  t.same(
+    requests.map((request) => request.replace('/orders', '')),
+    ['GET ?ref=a', 'GET ?ref=b', 'POST ', 'GET ?ref=c', 'GET ?ref=d', 'POST '],
+  );
+  t.same(await s.states(), { succeeded: 'abcd' });
+});
+
+t.test('an absence proves nothing until `absent_after_s` have passed since the resume', async (t) => {
+  const s = await setup(t);
+  await s.add(order('a'));
+  await passTime(s, 3_600_000);
+  await s.check();
+  t.same(await s.after(0, listing()), ['GET /orders?ref=a']);
+  t.same(await s.after(30, listing()), ['GET /orders?ref=a']);
+});
+
+t.test('without a lookup, each job is held at once, and one retry sends them in order', async (t) => {
+  const s = await setup(t, noLookups);
+  await s.add(...orders('abc', { ordering_key: 'one' }));
+  await s.check();
+  t.same(await s.states(), { held: 'abc' });
+  t.match(await s.job('b'), strictly({ reason: 'outcome_unknown', in_doubt: true }));
+  t.same(await s.names(created), []);
+  t.equal((await s.retryHeld()).changed, 3);
+  t.same(await s.names(lost), ['a']);
+  t.equal((await s.act('a', 'retry')).state, 'ready', 'the jobs behind it have not overtaken it');
+  t.same(await s.drain(created), ['a', 'b', 'c']);
+});
+
+t.test('a FIFO queue keeps its order through lookups', async (t) => {
+  const s = await setup(t);
+  await s.putQueue('line', { ordering: 'fifo' });
+  await s.add(...orders('abcd', { queue: 'line' }));
+  await s.check();
+  const posted = [];
+  await s.repeat(12, ({ names, method }) => {
+    if (method === 'POST') posted.push(names);
+    return method === 'POST' ? created : listing(...(names === 'a' ? ['a'] : []));
+  });
+  t.same(posted, ['b', 'c', 'd']);
+});
+
+t.test('a key lets a job go only while the API remembers the keys of the backup’s time', async (t) => {
+  const s = await setup(t, { ...withKeys, ...noLookups });
+  await passTime(s, 2 * 86_400_000);
+  await s.add(order('a'));
+  await s.work(created);
+  await passTime(s, 86_000_000);
+  await s.add(order('b'));
+  await s.check();
+  t.same(await s.states(), { succeeded: 'a', ready: 'b' });
+  await passTime(s, 1_000_000);
+  await s.add(order('c'));
+  await s.check();
+  t.same(await s.states(), { succeeded: 'a', held: 'bc' });
+});
+
+t.test('a key does not cover a pack, and one retry sends the held jobs in packs', async (t) => {
+  const s = await setup(t, { ...withKeys, ...noLookups });
+  await s.add(...elements('ab'));
+  await s.work(lost);
+  await s.add(...elements('cd'));
+  await s.check();
+  t.same(await s.states(), { held: 'abcd' });
+  await s.retryHeld();
+  t.same(await s.drain(accepting), ['abcd']);
+});
+
+t.test('a job that a worker of the backup had claimed, but not started, is checked too', async (t) => {
+  const s = await setup(t, noLookups);
+  await s.add(...orders('ab'));
+  await s.claim();
+  await s.database.query('insert into sluice.claims_ahead (id, worker_id) values ($1, $1)', [s.workerId]);
+  await s.database.query('update sluice.running_jobs set claim_ahead = worker_id');
+  await s.restore();
+  t.equal((await s.resume()).status, 409);
+  await s.check();
+  t.same(await s.states(), { held: 'ab' });
+});
+
+t.test('a check goes through many steps, can be repeated, and counts in no audit', async (t) => {
+  const s = await setup(t, { ...withKeys, ...noLookups });
+  await s.putLimit('quota', { limit: 10, per: 60, upstreams: ['api'] });
+  for (const batch of 'abc') {
+    await s.submit(Array.from({ length: 700 }, (_, at) => order(batch + at, batch > 'a' && { ordering_key: 'one' })));
+  }
+  await s.check();
+  await s.check();
+  t.equal(await s.count('attempts'), 2_100);
+  t.equal(await s.count('ready_jobs'), 701);
+  t.equal((await s.get('/admin/rate-windows/quota/audit')).body.max_starts, 0);
+});

@@ -202,8 +202,11 @@ function attempt(
   { job, upstream, result, reading, isOfGateway }: AnsweredCall,
   outcome: OutcomeClass,
 ): Omit<Settlement, 'next'> {
-  const { meaning, rule, retryAfter, status, unmet } = reading;
-  const { retryAfterMs, retryAfterCapped } = waitAsked(retryAfter);
+  const { meaning, rule, retryAfter, status, unmet, isResetOnly } = reading;
+  // A recorded wait makes the reports propose a throttle rule. A callback has no rules, and waits as its record says.
+  const { retryAfterMs, retryAfterCapped } = waitAsked(
+    isResetOnly && !isCallback(job) ? { kind: 'absent' } : retryAfter,
+  );
   return {
     ...withoutAnswer(job, outcome, result.bodyError ?? null),
     answeredWithoutThrottle: true,

@@ -13,6 +13,7 @@ import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 import { findSpentQuota, saysRateLimit } from './errors/says-rate-limit.ts';
 import { unmetExpectation } from './expectation.ts';
 import { isFailurePage } from './outages/gateway-failure.ts';
+import { repeatsReset } from './quotas/rate-headers.ts';
 import { parseRetryAfter, type RetryAfter, waitsInHeaders } from './retry-after.ts';
 import { findRuling } from './rules.ts';
 
@@ -21,6 +22,8 @@ export interface Reading {
   /** The rule of the upstream that decided, by its index in the list; null: none did. */
   readonly rule: number | null;
   readonly retryAfter: RetryAfter;
+  /** A 4xx whose Retry-After is no sign of a throttle, because it only repeats the reset of a quota with calls left. */
+  readonly isResetOnly?: boolean;
   /** The status that the response counts as. */
   readonly status: number;
   /** The upstream's definition names this response, by a rule or in `retry_statuses`. */
@@ -47,10 +50,13 @@ function readByDefinition(answer: UpstreamAnswer, upstream: Upstream, nowWallMs:
     return { meaning: 'success', rule: null, retryAfter: absent, status, declared: false };
   }
   const retryAfter = readRetryAfter(answer, upstream, nowWallMs, ruling?.waits);
+  const isResetOnly = status >= 400 && status <= 499 && repeatsReset(answer.headers, nowWallMs);
   return {
-    meaning: ruling?.meaning ?? usualMeaning(status, answer, upstream, retryAfter),
+    meaning:
+      ruling?.meaning ?? usualMeaning(status, answer, upstream, status === 403 && isResetOnly ? absent : retryAfter),
     rule: ruling?.rule ?? null,
     retryAfter,
+    ...(isResetOnly && { isResetOnly }),
     status,
     declared: ruling !== null || upstream.retry_statuses?.includes(status) === true,
   };

@@ -9,7 +9,7 @@
 
 import type { RateHeaderForm } from '../../../model/definitions/definitions.ts';
 import type { ClaimedJob } from '../../../model/jobs/job.ts';
-import { parseHttpDate } from '../retry-after.ts';
+import { parseHttpDate, parseRetryAfter, waitsInHeaders } from '../retry-after.ts';
 import { type CostUnit, type Headers, listOf, mentionsQuota, type Reset, readers } from './rate-header-forms.ts';
 
 /** The part of a quota that is left, by one response. */
@@ -104,4 +104,17 @@ export function readQuota(form: RateHeaderForm, headers: Headers, context: Conte
   const lasting = others.filter((other) => other.resetMs > resetMs).map((other) => other.calls);
   const size = tightest.size === null ? null : Math.min(tightest.size, ...lasting);
   return { ...(resetMs > capMs ? { calls, resetMs: capMs, header } : tightest), size, ...amounts };
+}
+
+/**
+ * Whether Retry-After only repeats the reset of a quota with calls left, as Flask-Limiter does on every response. Both
+ * headers are rounded to seconds, and a server may also send a Date that is a second old. The result does not
+ * depend on `rate_headers`, which is off by default.
+ */
+export function repeatsReset(headers: Headers, nowMs: number): boolean {
+  const wait = parseRetryAfter(waitsInHeaders(headers), { responseDate: headers.date, nowMs, capMs: Infinity });
+  if (wait.kind !== 'delay') return false;
+  const quotas = readers.auto(headers, parseHttpDate(listOf(headers, 'date'), nowMs) ?? nowMs);
+  if (quotas.some(({ remaining }) => (remaining ?? 0) < 1)) return false;
+  return quotas.some(({ reset }) => reset && reset.resetMs >= wait.ms - 1_000 && reset.resetMs <= wait.ms + 2_000);
 }

@@ -8,6 +8,7 @@
  */
 import type { Clock } from '../../system/clock.ts';
 import { judgeTiming, type Successes, withSuccess } from '../decisions/outcome/outages/call-timing.ts';
+import { namesLogin } from '../decisions/outcome/redirect.ts';
 import type { SettleRow } from '../decisions/outcome/settle-row.ts';
 import type { ClaimedJob } from '../model/jobs/job.ts';
 
@@ -27,6 +28,7 @@ export class SeenResponses {
   readonly #clock: Clock;
   readonly #acceptedAtMs = new Map<string, number>();
   readonly #successes = new Map<string, Successes>();
+  readonly #redirectPaths = new Map<string, string>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -34,7 +36,7 @@ export class SeenResponses {
 
   /** Remembers the time of a success, or adds the age of the last success to a failure. Returns the row to write. */
   note(target: string, ended: SettleRow): SettleRow {
-    const row = this.#withJudgedTiming(target, ended);
+    const row = this.#withJudgedRedirect(target, this.#withJudgedTiming(target, ended));
     if (row.outcome === 'success') {
       if (this.#acceptedAtMs.size >= maxTargets) this.#acceptedAtMs.clear();
       this.#acceptedAtMs.set(target, this.#clock.monotonicMs());
@@ -45,6 +47,21 @@ export class SeenResponses {
     const hasFailed = row.ifRefused !== null || row.outage !== null || isRefused;
     const acceptedAtMs = hasFailed ? this.#acceptedAtMs.get(target) : undefined;
     return acceptedAtMs === undefined ? row : { ...row, acceptedAgoMs: this.#clock.monotonicMs() - acceptedAtMs };
+  }
+
+  /**
+   * An expired login redirects each POST to `/login`, and each job is held. So a path that repeats counts towards an
+   * outage. But an API can also redirect each good call to `/thanks`. Without a rule, none of its calls succeeds, so
+   * the path counts only after a success, or if it names a login.
+   */
+  #withJudgedRedirect(target: string, row: SettleRow): SettleRow {
+    if (row.heldRedirect === undefined) return row;
+    const { path, outage } = row.heldRedirect;
+    const mayBeLogin = this.#acceptedAtMs.has(target) || namesLogin(path);
+    if (mayBeLogin && this.#redirectPaths.get(target) === path) return { ...row, outage };
+    if (this.#redirectPaths.size >= maxTargets) this.#redirectPaths.clear();
+    this.#redirectPaths.set(target, path);
+    return row;
   }
 
   #withJudgedTiming(target: string, row: SettleRow): SettleRow {

@@ -6,7 +6,7 @@
  */
 
 import type { Proof } from '../../engine/decisions/outcome/doubts/repeat-proof.ts';
-import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
+import { mayFollowEffect, redirectAdvice } from '../../engine/decisions/outcome/redirect.ts';
 import { isRouterPage } from '../../engine/decisions/reports/stated-limit.ts';
 import { adviceOnUnsent } from '../../engine/model/jobs/connection-failure.ts';
 import { isSlowUpload, slowUploadAdvice } from '../../engine/model/jobs/slow-upload.ts';
@@ -16,7 +16,7 @@ import type { Send, Step } from './next-step.ts';
 import { askAboutCalls } from './question.ts';
 import { adviceOnRefusal } from './refusal.ts';
 import { asksIfWanted, type Requests, requestsOf, type Scope, wasRetriedInVain } from './requests.ts';
-import { item, type Part, piece, pollOf, rule, say, type Words, words } from './say.ts';
+import { item, type Part, piece, pollOf, say, type Words, words } from './say.ts';
 import { describeEnd, quoted } from './titles.ts';
 
 const closings: Readonly<Record<Exclude<Closed, 'overtaken'>, string>> = {
@@ -173,7 +173,7 @@ function describeSearch(
     job.hasStoredError && 'The API replays a stored error for its key.',
     job.state === 'held' && status !== null && status < 300 && `Its ${status} does not prove that nothing was stored.`,
     mayCorrect && words`If the item itself is wrong and has had no effect, ${newItem(job, 'a corrected one')}`,
-    isRedirect && words`The rule ${rule({ status, then: 'success' })} declares a success.`,
+    isRedirect && `${redirectAdvice}.`,
     inDoubt > 1 && `Decide one job at a time${job.lacksLookups ? `, or give ${job.upstream} "lookups"` : ''}.`,
   );
 }

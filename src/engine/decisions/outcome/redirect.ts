@@ -3,7 +3,7 @@
  * /v2/orders; redirects are not followed".
  *
  * A 302 or 303 gets another text, because many servers send one after they have stored a POST. That text says that the
- * call may have taken effect, and shows the rules that would decide such a response.
+ * call may have taken effect. It proposes no rule, because an expired login gets the same status.
  */
 import type { UpstreamAnswer } from '../../model/jobs/outcome.ts';
 
@@ -17,20 +17,24 @@ export function mayFollowEffect(status: number): boolean {
   return status === 302 || status === 303;
 }
 
+/** A guess from the words of a location, such as `/users/sign_in` or `/wp-login.php`. */
+export function namesLogin(location: string): boolean {
+  return /(?:log|sign)[-_]?[io]n\b|\b(?:o?auth\d?|authorize|sso|saml\d?|sessions?\/new)\b/i.test(location);
+}
+
 /** null: the response is no redirect, or names no target. */
 export function locationOf({ status, headers: { location } }: Head): string | null {
   if (status < 300 || status > 399 || location === undefined) return null;
   return [location].flat().join(', ').slice(0, longestLocation);
 }
 
+export const redirectAdvice: string =
+  'An expired login redirects too, so declare each location: docs/reference/responses.md#redirects';
+
 /** For a redirect that leaves the outcome of its call unknown. */
 export function unknownRedirectMessage(answer: Head): string {
   const location = locationOf(answer);
-  const rule = (then: string) => JSON.stringify({ status: answer.status, then });
-  return (
-    `Redirected${location === null ? '' : ` to ${location}`}, so the call may have taken effect. ` +
-    `The rule ${rule('success')} declares this response a success, and ${rule('fail')} a failure`
-  );
+  return `Redirected${location === null ? '' : ` to ${location}`}, so the call may have taken effect. ${redirectAdvice}`;
 }
 
 /** Names the target of a redirect. */

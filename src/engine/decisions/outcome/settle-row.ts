@@ -91,6 +91,8 @@ interface EndedLease extends Settlement {
   readonly response: ResponseToStore | null;
   /** The upstream's definition of an outage, if the call failed as calls do in an outage. */
   readonly outage: Upstream['outage'];
+  /** Only if a redirect holds the job. `worker/seen-responses.ts` decides whether it counts towards an outage. */
+  readonly heldRedirect?: { readonly path: string; readonly outage: Upstream['outage'] };
   /** Only for a 503 that may come from a rate limiter: what becomes of the job if it does. Otherwise null. */
   readonly ifRefused: IfRefused | null;
   /** Only after a failure or a refusal: how long ago the API last accepted a call of this worker. */

@@ -14,7 +14,7 @@ import { excerptBytes, upToCharacter } from '../../decisions/outcome/answers/exc
 import { messageOfAnswer } from '../../decisions/outcome/errors/upstream-message.ts';
 import { isBoundByAttempts } from '../../decisions/outcome/give-up.ts';
 import { timingOf } from '../../decisions/outcome/outages/call-timing.ts';
-import { failedAsInOutage, gaveUpEarly } from '../../decisions/outcome/outages/outage.ts';
+import { failedAsInOutage, gaveUpEarly, heldRedirectPath } from '../../decisions/outcome/outages/outage.ts';
 import { ifRefused } from '../../decisions/outcome/quotas/refusal.ts';
 import type { ResponseToStore, SettleRow } from '../../decisions/outcome/settle-row.ts';
 import type { Settlement } from '../../decisions/outcome/settlement.ts';
@@ -87,9 +87,11 @@ export function toRow<S extends Step>(
   };
   // A plain success needs no more. The rarer outcomes get all fields of `settlement`.
   if (outcome === 'success' && settlement.operation === undefined) return row;
+  const path = answer && heldRedirectPath(answer, settlement, job.step);
   return {
     ...settlement,
     ...row,
+    ...(path !== null && { heldRedirect: { path, outage: upstream.outage } }),
     isBoundByAttempts: isBoundByAttempts(job, upstream),
     // Only the upstreams of `sluice run` without a service have this field.
     ...('mayIgnoreKeys' in upstream && { isOfRun: true }),

@@ -5,7 +5,8 @@
  * src/engine/decisions/targets/outages/outage.ts decides from the signs of all replicas whether there is an outage.
  */
 import type { Step } from '../../../model/jobs/job.ts';
-import { cancelledCode, missingSecretCode, unfitBodyCode } from '../../../model/jobs/outcome.ts';
+import { cancelledCode, missingSecretCode, type UpstreamAnswer, unfitBodyCode } from '../../../model/jobs/outcome.ts';
+import { locationOf, mayFollowEffect } from '../redirect.ts';
 import type { SettledCall, Settlement } from '../settlement.ts';
 
 /** Codes of calls that were not sent for Sluice's own reasons: a shutdown, or an error in the definition or the job. */
@@ -35,6 +36,20 @@ export function failedAsInOutage(
   // These GETs ask about an earlier call, and have a verdict instead of an outcome.
   if (step === 'lookup' || step === 'poll') return verdict === 'unclear' && result.answer.status >= 500;
   return outcome === 'timeout' || (serverError === true && (outcome === 'error' || outcome === 'unknown'));
+}
+
+/**
+ * The path to which a redirect leads, if that redirect holds its job. null: the call has ended otherwise. A login page
+ * often has the requested address in its query, or a session after a semicolon, so both are left out.
+ */
+export function heldRedirectPath(
+  answer: UpstreamAnswer,
+  { next, outcome, rule }: Settlement,
+  step: Step,
+): string | null {
+  // The application that makes a live call gets the redirect itself.
+  const isHeld = next.kind === 'held' && outcome === 'unknown' && rule === null && step !== 'live';
+  return isHeld && mayFollowEffect(answer.status) ? (locationOf(answer)?.replace(/[?#;].*/, '') ?? null) : null;
 }
 
 /** Whether the API or the network has left a call without a response. */

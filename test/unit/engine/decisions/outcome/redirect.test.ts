@@ -1,5 +1,6 @@
 import t from 'tap';
 import { messageOfAnswer } from '../../../../../src/engine/decisions/outcome/errors/upstream-message.ts';
+import { namesLogin } from '../../../../../src/engine/decisions/outcome/redirect.ts';
 import { decideSettlement } from '../../../../../src/engine/decisions/outcome/settle.ts';
 import type { Method } from '../../../../../src/engine/model/jobs/job.ts';
 import { claimedJob, upstream } from '../../../../support/claimed-job.ts';
@@ -38,15 +39,12 @@ t.test('every other redirect fails', async (t) => {
   t.equal(settle(302, 'POST', { idempotency_header: 'Key' }).state, 'failed');
 });
 
-t.test('the message of a held redirect names the location, and the rules that decide it', async (t) => {
+t.test('the message of a held redirect names the location, and proposes no rule', async (t) => {
   const { message, error } = settle(303, 'POST');
   t.match(message, /^Redirected to \/orders\/17\b.*may have taken effect/);
   t.equal(error, message, 'also if no answer is kept');
-  const rules = (message?.match(/\{.*?\}/g) ?? []).map((rule) => JSON.parse(rule));
-  t.same(
-    rules.map((rule) => settle(303, 'POST', { rules: [rule] }).state),
-    ['succeeded', 'failed'],
-  );
+  t.notMatch(message, /success/);
+  t.match(message, /responses\.md#redirects$/);
   t.equal(settle(303, 'GET').message, 'Redirected to /orders/17');
 });
 
@@ -56,4 +54,9 @@ t.test('a definition that names the status decides, and a lookup asks the API', 
   t.same([retried.state, retried.outcomeUnknown], ['scheduled', false]);
   const asking = settle(302, 'POST', { lookups: [{ method: 'POST', path: '/orders', key: '/ref', get: '/{key}' }] });
   t.same([asking.state, asking.outcomeUnknown], ['scheduled', true]);
+});
+
+t.test('only whole words name a login', async (t) => {
+  const logins = ['/login', '/wp-login.php', '/users/sign_in', '/Account/LogOn', '/oauth2/start', '/session/new'];
+  t.same([...logins, '/thanks', '/authors', '/blog-index', '/lessons', '/sessions'].filter(namesLogin), logins);
 });

@@ -11,6 +11,7 @@ export function encodeForm(json: string): string {
   if (reader.peek() === '"') return wellFormed(reader.string());
   if (reader.peek() !== '{') throw new BodyError('must be an object or a string to be sent as a form');
   const count = lengthGuard(json);
+  const joined: string[] = [];
   const fields: string[] = [];
   const add = (name: string): void => {
     const first = reader.peek();
@@ -19,11 +20,12 @@ export function encodeForm(json: string): string {
     else {
       const field = `${name}=${escaped(fieldValue(reader))}`;
       count(field.length + 1);
-      fields.push(field);
+      // Millions of separate fields would take many times the memory of their text.
+      if (fields.push(field) === 4_096) joined.push(fields.splice(0).join('&'));
     }
   };
   reader.eachMember((name) => add(escaped(name)));
-  return fields.join('&');
+  return [...joined, ...fields].join('&');
 }
 
 /** Reads the next value as text: a string without its quotes, nothing for `null`, and otherwise its JSON. */

@@ -22,11 +22,14 @@ export function encodeMultipart(json: string): { readonly contentType: string; r
   const boundary = `sluice-${sha256(json).slice(0, 40)}`;
   const count = lengthGuard(json);
   const pieces: Buffer[] = [];
-  // The text since the last file.
+  // The text since the last piece. It is kept short, because a string of many parts takes many times their memory.
   let text = '';
   const add = (more: string) => {
     count(more.length);
     text += more;
+    if (text.length < 65_536) return;
+    pieces.push(Buffer.from(text));
+    text = '';
   };
   reader.eachMember((name) => {
     const head = `--${boundary}\r\nContent-Disposition: form-data; name="${escaped(name)}"`;

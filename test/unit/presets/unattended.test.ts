@@ -51,6 +51,7 @@ t.test('a stop ends by itself, unless the provider has banned the account', asyn
       'anthropic: a disabled organization',
       'anthropic: an organization on hold',
       'gemini: a suspended project',
+      'gemini: an account that has broken the use policy',
       'github: a suspended account',
       'notion: a blocked connection',
       'openai: a deactivated account',

@@ -8,7 +8,6 @@
  * - The content type alone selects the format. If a form were taken for JSON, the secret could end up inside one of
  *   the form's values, and the API could publish it.
  */
-import querystring from 'node:querystring';
 import { JsonReader } from '../../../system/json/json-reader.ts';
 import { Scanner } from '../../../system/json/json-scanner.ts';
 import { encodeParameter } from './secret-forms.ts';
@@ -24,6 +23,12 @@ const headersOfBytes = ['content-encoding', 'content-md5', 'content-digest', 're
 /** One type, such as `application/vnd.api+json`. Of a list of types, an API may take another. */
 const jsonType = /^[^\s,]*\bjson\b[^\s,]*$/;
 
+/** Each repeat of a name gets the whole value, so a body that repeats `token&` could otherwise grow to gigabytes. */
+const maxRepeats = 100;
+const tooManyRepeats = {
+  unfit: `repeats the fields of its credentials more than ${maxRepeats} times. Submit it without these fields`,
+};
+
 const unfitAdvice =
   'but credentials of the type "body" cannot go into such a body. Send it as a URL-encoded form or a plain JSON object, or else through an upstream with other credentials';
 
@@ -36,43 +41,55 @@ export function setFields(body: string | Buffer, headers: Texts, fields: Texts):
   if (body.length === 0 && !isForm) return { body };
   const header = headersOfBytes.find((name) => headers[name] && headers[name].toLowerCase() !== 'identity');
   if (header !== undefined) return unfit(`has the header ${header}`);
-  if (isForm) return { body: Buffer.from(setInForm(Buffer.from(body).toString('latin1'), fields), 'latin1') };
+  if (isForm) return setInForm(Buffer.from(body).toString('latin1'), fields);
   if (!jsonType.test(type)) return unfit(type.startsWith('multipart/') ? 'is multipart' : 'has another content type');
   const json = body.toString();
   const isUtf8 = typeof body === 'string' || body.equals(Buffer.from(json));
   const isObject = isUtf8 && /^\s*\{/.test(json) && new Scanner(json).document() !== null;
-  return isObject ? { body: setInObject(json, fields) } : unfit('is no JSON object in UTF-8');
+  return isObject ? setInObject(json, fields) : unfit('is no JSON object in UTF-8');
 }
 
 /** New fields come last, where MediaWiki wants its token. @param form has one character for each byte */
-function setInForm(form: string, fields: Texts): string {
-  const missing = new Map(Object.entries(fields));
-  const replaced = form.replace(/(?=[^&])([^&=]*)[^&]*/g, (pair, written: string) => {
-    const name = querystring.unescape(Buffer.from(written.replaceAll('+', ' '), 'latin1').toString());
-    if (!Object.hasOwn(fields, name)) return pair;
-    missing.delete(name);
-    return `${written}=${encodeParameter(fields[name]!)}`;
-  });
-  const added = [...missing].map((field) => field.map(encodeParameter).join('='));
-  return (form === '' ? added : [replaced, ...added]).join('&');
+function setInForm(form: string, fields: Texts): Filled {
+  let filled = form;
+  let repeats = 0;
+  for (const [name, value] of Object.entries(fields)) {
+    // The pattern matches only this field, so millions of other fields cost no memory.
+    const pattern = new RegExp(`(?<=^|&)(${Array.from(Buffer.from(name), bytePattern).join('')})(?![^&=])[^&]*`, 'g');
+    const found = [...filled.matchAll(pattern).take(maxRepeats + 2)];
+    repeats += found.slice(1).length;
+    if (repeats > maxRepeats) return tooManyRepeats;
+    if (found.length > 0) filled = filled.replace(pattern, `$1=${encodeParameter(value)}`);
+    else filled += `${filled && '&'}${encodeParameter(name)}=${encodeParameter(value)}`;
+  }
+  return { body: Buffer.from(filled, 'latin1') };
 }
 
-function setInObject(json: string, fields: Texts): string {
+/** Matches each way in which a form can write one byte of a name, such as `a` or `%61`. */
+function bytePattern(byte: number): string {
+  const [character, hex] = [String.fromCharCode(byte), byte.toString(16).padStart(2, '0')];
+  if ('+&='.includes(character)) return `(?i:%${hex})`;
+  return character === ' ' ? '(?:%20|[ +])' : `(?:(?i:%${hex})|\\x${hex})`;
+}
+
+function setInObject(json: string, fields: Texts): Filled {
   const missing = new Map(Object.entries(fields));
   const reader = new JsonReader(json);
   let replaced = '';
   let copiedUntil = 0;
+  let repeats = 0;
   reader.eachMember((name) => {
     reader.peek();
     const start = reader.position;
     reader.written();
     if (!Object.hasOwn(fields, name)) return;
-    missing.delete(name);
+    if (!missing.delete(name) && ++repeats > maxRepeats) return;
     replaced += json.slice(copiedUntil, start) + JSON.stringify(fields[name]);
     copiedUntil = reader.position;
   });
+  if (repeats > maxRepeats) return tooManyRepeats;
   const closingBrace = reader.position - 1;
   const added = JSON.stringify(Object.fromEntries(missing)).slice(1, -1);
   const comma = added === '' || /^\s*\{\s*\}/.test(json) ? '' : ',';
-  return replaced + json.slice(copiedUntil, closingBrace) + comma + added + json.slice(closingBrace);
+  return { body: replaced + json.slice(copiedUntil, closingBrace) + comma + added + json.slice(closingBrace) };
 }

@@ -56,3 +56,19 @@ t.test('the refusal of a multipart body first suggests a body that fits', async 
   const refused = setFields('--a--', { 'content-type': 'multipart/form-data; boundary=a' }, { key: 'a' });
   t.match(JSON.stringify(refused), /is multipart, but [^.]+\. Send it as a URL-encoded form or a plain JSON object/);
 });
+
+t.test('a form field counts only if its whole name decodes to the name', async (t) => {
+  const others = 'a+é.=1&a%2BéX&xa%2Bé.&a%2Bé.x=1&A%2Bé.&b=a%2Bé.';
+  t.strictSame(setFields(`${others}&a%2bé.&%61%2B%c3%A9%2e=`, form, { 'a+é.': '$1' }), {
+    body: Buffer.from(`${others}&a%2bé.=%241&%61%2B%c3%A9%2e=%241`),
+  });
+  t.strictSame(setFields('b', form, { a: '1', b: '2', c: '3' }), { body: Buffer.from('b=2&a=1&c=3') });
+});
+
+t.test('a body may repeat a field 100 times, and no more', async (t) => {
+  for (const count of [100, 101]) {
+    const asJson = `{${Array(1 + count).fill('"key":0')}}`;
+    t.equal('unfit' in setFields('key&'.repeat(1 + count), form, { key: 'a' }), count > 100);
+    t.equal('unfit' in setFields(asJson, json, { key: 'a' }), count > 100);
+  }
+});

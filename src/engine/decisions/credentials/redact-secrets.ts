@@ -3,7 +3,8 @@
  * `Invalid key abc+1234`, and may write the `+` as `%2B`, `\u002B` or `&#43;`. So this file finds a secret also where
  * JSON, a URL or HTML has escaped it, and in UTF-16.
  *
- * Values under 8 characters stay: redacting short common text would garble every answer.
+ * Texts under 8 characters stay: redacting short common text would garble every answer. A caller can list a short
+ * secret with its name instead, as in `"password":"abc"`.
  */
 import { withoutInvisibleEnds } from '../../../system/request/header-secret.ts';
 
@@ -15,6 +16,8 @@ const asterisk = 0x2a;
 const backslash = 0x5c;
 /** The most bytes that a body needs for one byte of a secret: an escape of JSON within JSON, such as `\\u002B`, in UTF-16. */
 export const longestEscape = 14;
+/** A secret with its name, as in `"password": "abc"`. Only the value is replaced, so that JSON stays JSON. */
+export const namedSecret = /^((\\?["'])[^"']*(?:pass|secret|token|key)[^"']*\2 ?: ?\2).+(\2)$/is;
 
 /**
  * The texts to look for, longest first: one may be part of another, and must not break it up before it is found. A secret is
@@ -59,13 +62,22 @@ function isPlain(text: string): boolean {
 /** @param secrets the result of `longEnough` */
 export function redactText(text: string, secrets: readonly string[]): string {
   let blotted = text;
-  for (const secret of secrets) blotted = blotted.replaceAll(secret, blot);
+  for (const secret of secrets) blotted = blotted.replaceAll(secret, (found) => blotOut(found));
   if (secrets.length === 0 || !mayHaveEscapes(blotted, secrets)) return blotted;
   for (const secret of secrets) {
     for (const [start, end] of findEscaped(blotted, secret).reverse())
-      blotted = `${blotted.slice(0, start)}${blot}${blotted.slice(end)}`;
+      blotted = `${blotted.slice(0, start)}${blotOut(blotted.slice(start, end))}${blotted.slice(end)}`;
   }
   return blotted;
+}
+
+function blotOut(found: string, keepsLength = false): string {
+  const [, before = '', , after = ''] = namedSecret.exec(found) ?? [];
+  return (keepsLength ? before.padEnd(found.length - after.length, '*') : before + blot) + after;
+}
+
+function blotOutBytes(bytes: Buffer, start: number, end: number): void {
+  bytes.write(blotOut(bytes.toString('latin1', start, end), true), start, 'latin1');
 }
 
 /**
@@ -93,7 +105,7 @@ function redactEach(bytes: Buffer, secret: string, encoding: BufferEncoding, unt
   const length = Buffer.byteLength(secret, encoding);
   let at = bytes.indexOf(secret, 0, encoding);
   for (; at !== -1 && at < until; at = bytes.indexOf(secret, at + length, encoding)) {
-    bytes.fill(asterisk, at, at + length);
+    blotOutBytes(bytes, at, at + length);
   }
 }
 
@@ -116,7 +128,7 @@ function redactEscaped(bytes: Buffer, secrets: readonly string[], until: number)
   const text = bytes.toString('latin1');
   if (!mayHaveEscapes(text, secrets)) return;
   for (const [start, end] of secrets.flatMap((secret) => findEscaped(text, secret))) {
-    if (start < until) bytes.fill(asterisk, start, end);
+    if (start < until) blotOutBytes(bytes, start, end);
   }
 }
 

@@ -3,7 +3,7 @@
  * the header `Bearer abcd1234`, that is the bare token `abcd1234`. For Basic authentication, it is the base64 text and
  * the decoded password. `redact-secrets.ts` adds the escaped spellings of each text.
  */
-import { shortestSecret } from './redact-secrets.ts';
+import { namedSecret, shortestSecret } from './redact-secrets.ts';
 
 /** The texts for a header's value, such as `Bearer abc`, `Token token="abc"`, `session=abc; user=def` or `id:abc`. */
 export function valueForms(value: string): string[] {
@@ -24,8 +24,29 @@ export function basicForms(pair: string): string[] {
   const at = pair.indexOf(':');
   const password = pair.slice(at + 1);
   const base64 = Buffer.from(pair).toString('base64');
-  const isPlaceholder = password.length < shortestSecret || password === 'api_token' || password === 'x-oauth-basic';
-  return [base64, base64.replace(/=+$/, ''), password, ...(isPlaceholder ? [pair, pair.slice(0, at)] : [])];
+  return [base64, base64.replace(/=+$/, ''), password, ...(isPlaceholder(password) ? [pair, pair.slice(0, at)] : [])];
+}
+
+function isPlaceholder(password: string): boolean {
+  return password.length < shortestSecret || password === 'api_token' || password === 'x-oauth-basic';
+}
+
+/** The texts for the fields of a JSON object or a form. A user name beside a password stays, as in `basicForms`. */
+export function fieldForms(fields: readonly [name: string, value: string][]): string[] {
+  const hasPassword = fields.some(([name, value]) => /^password$/i.test(name) && !isPlaceholder(value));
+  return fields.flatMap(([name, value]) => {
+    if (hasPassword && /^(?:username|email)$/i.test(name)) return [];
+    // An API may repeat the whole body as a string, and so escape the JSON spelling a second time.
+    const inJson = JSON.stringify(value).slice(1, -1);
+    const named = value.length < shortestSecret ? [value, inJson].flatMap((text) => memberForms(name, text)) : [];
+    return [inJson, ...named, ...parameterForms(name, value)];
+  });
+}
+
+/** A member as JSON encoders and Python print it. Empty unless its name suggests a secret. */
+function memberForms(name: string, value: string): string[] {
+  const inJson = [':', ': ', ' : '].map((colon) => `"${name}"${colon}"${value}"`);
+  return [...inJson, `'${name}': '${value}'`].filter((member) => namedSecret.test(member));
 }
 
 /**

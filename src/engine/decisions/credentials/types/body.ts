@@ -5,7 +5,7 @@
 import { z } from 'zod';
 import { unfitBodyCode } from '../../../model/jobs/outcome.ts';
 import { credentialType, filled, headerName } from '../credential-type.ts';
-import { parameterForms, valueForms } from '../secret-forms.ts';
+import { fieldForms, valueForms } from '../secret-forms.ts';
 import { setFields } from '../set-fields.ts';
 
 /** Each value is searched for in each response. */
@@ -36,13 +36,10 @@ export const body = credentialType({
   apply({ fields, headers = {} }, call) {
     const sent = call.body === null ? null : setFields(call.body, call.headers, fields);
     if (sent && 'unfit' in sent) return { kind: 'not_sent', code: unfitBodyCode, error: `the body ${sent.unfit}` };
-    // An API may repeat the whole body as a string, and so escape the JSON spelling a second time.
-    const inJson = Object.values(fields).map((value) => JSON.stringify(value).slice(1, -1));
-    const inForms = Object.entries(fields).flatMap(([name, value]) => parameterForms(name, value));
     return {
       body: sent?.body,
       headers: Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value])),
-      secrets: [...inJson, ...inForms, ...Object.values(headers).flatMap(valueForms)],
+      secrets: [...fieldForms(Object.entries(fields)), ...Object.values(headers).flatMap(valueForms)],
     };
   },
 });

@@ -1,7 +1,8 @@
 /** The requests that credentials of the type `body` build, and their check in a config file. */
 import { createHmac, randomBytes } from 'node:crypto';
 import t from 'tap';
-import { longEnough, redactBytes } from '../../../../../src/engine/decisions/credentials/redact-secrets.ts';
+import { PieceRedactor } from '../../../../../src/engine/decisions/credentials/redact-pieces.ts';
+import { longEnough, redactBytes, redactText } from '../../../../../src/engine/decisions/credentials/redact-secrets.ts';
 import { Vault } from '../../../../../src/engine/decisions/credentials/vault.ts';
 import { checkConfigFile } from '../../../../../src/engine/decisions/definitions/check-config-file.ts';
 import { buildOutboundRequest } from '../../../../../src/engine/decisions/requests/build-request.ts';
@@ -36,6 +37,59 @@ t.test('each spelling of an echo is redacted, and JSON stays JSON', async (t) =>
     const bytes = Buffer.from(text);
     redactBytes(bytes, longEnough(secrets));
     t.notMatch(JSON.stringify(JSON.parse(String(bytes))), /hidden/);
+  }
+});
+
+/** The texts that are redacted in the response to a call with these fields. */
+function secretsOf(fields: object): readonly string[] {
+  const own = vault.seal(JSON.stringify({ type: 'body', fields }), {
+    upstream: claimedJob().upstream,
+    partitionKey: '',
+  });
+  return longEnough(build({ body: '{}', holder: { ...holder, credentials: own.toString('base64') } }).secrets);
+}
+
+t.test('a user name stays only beside a password that is no placeholder', async (t) => {
+  const [name, password] = ['acme-shop', 'hidden-password'];
+  const redacted = (fields: object) => redactText(`${name}-1001 ${password}`, secretsOf(fields));
+  for (const fields of [
+    { username: name, password },
+    { email: name, password },
+    { userName: name, Password: password },
+  ]) {
+    t.equal(redacted(fields), 'acme-shop-1001 ********');
+  }
+  for (const fields of [
+    { username: name },
+    { username: name, token: password },
+    { username: name, password: 'x' },
+    { username: name, password: 'api_token' },
+    { username: name, password: name },
+    { username_key: name, password },
+  ]) {
+    t.match(redacted(fields), /^\*{8}-1001/, JSON.stringify(fields));
+  }
+});
+
+t.test('a short password is hidden after its name, and all other text stays', async (t) => {
+  const secrets = secretsOf({ password: 'ab+/"12', key: '7', lang: 'en' });
+  const others = '"lang":"en","key":"77","id":"7"';
+  for (const [echo, hidden] of [
+    [`{"password":"ab+/\\"12","key":"7",${others}}`, `{"password":"*","key":"*",${others}}`],
+    ['{"password": "ab\\u002B\\/\\u002212", "key" : "7"}', '{"password": "*", "key" : "*"}'],
+    [JSON.stringify({ raw: '{"password":"ab+/\\"12"}' }), JSON.stringify({ raw: '{"password":"*"}' })],
+    [`{"error":"bad {'key': '7'}"}`, `{"error":"bad {'key': '*'}"}`],
+    ['<p>{&quot;key&quot;:&quot;7&quot;}</p>', '<p>{*}</p>'],
+  ] as const) {
+    const shortened = (text: string) => text.replace(/\*+/g, '*');
+    t.equal(shortened(redactText(echo, secrets)), hidden);
+    for (const size of [1, 5, echo.length]) {
+      const redactor = new PieceRedactor(secrets);
+      let passed = '';
+      for (let at = 0; at < echo.length; at += size) passed += redactor.add(Buffer.from(echo.slice(at, at + size)));
+      passed += redactor.end(true);
+      t.strictSame([shortened(passed), passed.length], [hidden, echo.length], `in pieces of ${size}`);
+    }
   }
 });
 

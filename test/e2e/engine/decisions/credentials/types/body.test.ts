@@ -110,6 +110,49 @@ t.test('an item with another kind of body is rejected, and such a job that waits
   t.hasStrict(ofAccount, { errors: [{ code: 'unfit_body' }] });
 });
 
+t.test('a job that repeats a field too often is held, and a form of four million fields is sent', async (t) => {
+  const { server, api } = await setup(t);
+  await api.putApi({ headers: form, ...inBody('hidden-token') });
+  const repeating = await api.add([null], { body_text: 'token&'.repeat(150_000) });
+  const long = await api.add([null], { body_text: 'a&'.repeat(4_000_000) });
+  await api.work();
+  await api.reach('succeeded', long);
+  await api.reach('held', repeating);
+  t.match(
+    JSON.stringify(await api.job(repeating[0]!)),
+    /the body repeats the fields of its credentials more than 100 times/,
+  );
+  t.equal(server.calls.length, 1);
+});
+
+t.test('a lookup finds a record whose id contains the user name', async (t) => {
+  const record = { ref: 'acme-shop-1001' };
+  const { server, api } = await setup(t, ({ method }) => (method === 'GET' ? { body: [record] } : { status: 502 }));
+  const lookups = [
+    { method: 'POST', path: '/orders', key: '/ref', get: '/orders?ref={key}', list: '', record_key: '/ref' },
+  ];
+  const fields = { username: 'acme-shop', password: 'hidden-password' };
+  await api.putApi({ idempotency_header: null, lookups, credentials: { type: 'body', fields, headers: {} } });
+  const ids = await api.add([null], { path: '/orders', body: record });
+  await api.work();
+  await api.reach('succeeded', ids);
+  t.strictSame(
+    server.calls.map(({ method }) => method),
+    ['POST', 'GET'],
+  );
+});
+
+t.test('a short password that a 422 repeats is not stored', async (t) => {
+  const { api } = await setup(t, ({ body }) => ({ status: 422, body: { message: body, input: JSON.parse(body) } }));
+  await api.putApi({ credentials: { type: 'body', fields: { password: 'hidden7' } } });
+  const ids = await api.add([null], { body: { a: 1 } });
+  await api.work();
+  await api.reach('failed', ids);
+  const input = { a: 1, password: '*******' };
+  t.strictSame((await api.get(`/v1/jobs/${ids[0]}/answer`)).body, { message: JSON.stringify(input), input });
+  t.notMatch(JSON.stringify(await api.job(ids[0]!)), /hidden/);
+});
+
 t.test('lookups and a follow rule need stated headers, whichever side changes', async (t) => {
   const { api, patch } = await setup(t);
   const lookups = [
@@ -236,3 +279,17 @@ t.test('with the example of the manual, an error fails its edit, and a dead toke
   await api.reach('failed', locked);
   t.hasStrict(await api.job(locked[0]!), { reason: 'rejected_by_upstream' });
 });
+
+for (const code of ['ratelimited', 'maxlag']) {
+  t.test(`with the example of the manual, an edit that gets the error ${code} is repeated`, async (t) => {
+    const { server, api } = await setup(t, () =>
+      server.calls.length === 1 ? { headers: { 'retry-after': '0' }, body: { error: { code } } } : {},
+    );
+    const [example] = fences(section(readDocument('docs/reference/credentials.md'), '## A token in the body'));
+    await api.putApi({ ...JSON.parse(example!.text.replace(/\$\{\w+\}/g, 'wiki-token')), idempotency_header: null });
+    const ids = await api.add([null], { body: { title: 'Open' } });
+    await api.work();
+    await api.reach('succeeded', ids);
+    t.equal(server.calls.length, 2);
+  });
+}

@@ -21,7 +21,8 @@ begin
   perform from sluice.origin for update;  -- the pause cannot end during this step
   if not fn.is_restored() then return; end if;
   perform fn.share_definitions();
-  locked := array(select j.id from fn.risky_repeats(p_jobs) j where (fn.lock_job(j.id)).state in ('ready', 'scheduled'));
+  locked := array(select j.id from fn.risky_repeats(p_jobs) j
+                   where (fn.lock_job(j.id)).state in ('ready', 'scheduled'));
   parked := fn.take_parked(locked);
   taken := parked || fn.take_ready(locked);
   for nth in 1 .. cardinality(taken) loop
@@ -30,9 +31,15 @@ begin
     perform from sluice.attempts a
      where a.job_id = job.job_id and a.number = job.calls and a.epoch = job.epoch and a.code = 'restored';
     if not found then job.calls := job.calls + 1; end if;
+    -- A lookup asks only about calls that are not older than their upstream.
     insert into sluice.attempts (job_id, number, epoch, worker_id, outcome, charged, started_at, ended_at, error, code)
-    values (job.job_id, job.calls, job.epoch, gen_random_uuid(), 'unknown', 'none', p_began, v_now, k_error, 'restored')
+    select job.job_id, job.calls, job.epoch, gen_random_uuid(), 'unknown', 'none', greatest(p_began, u.created_at),
+           v_now, k_error, 'restored'
+      from sluice.upstreams u where u.name = v_job.upstream collate "C"
         on conflict (job_id, number) do update set ended_at = v_now;
+    if v_job.key_age_from > p_began then  -- a person's retry has restarted the age of the key
+      update sluice.jobs j set key_age_from = p_began where j.id = job.job_id returning * into v_job;
+    end if;
     job.first_sent_at := coalesce(job.first_sent_at, p_began);
     job.outcome_unknown := true;
     job.is_blocked := nth <= cardinality(parked) and job.eligible_at is null;
@@ -87,6 +94,8 @@ create function fn.time_of_backup() returns timestamptz language sql stable as $
   select coalesce(
     (select max(a.started_at) from sluice.attempts a
       -- Any call will do as a bound, which lets the index skip the older ones.
-      where a.started_at >= (select x.started_at from sluice.attempts x order by x.job_id desc limit 1)),
+      where a.code is distinct from 'restored' and a.started_at >= (
+        select x.started_at from sluice.attempts x where x.code is distinct from 'restored'
+         order by x.job_id desc limit 1)),
     least((select min(u.created_at) from sluice.upstreams u), (select min(q.updated_at) from sluice.queues q)))
 $$;

@@ -47,7 +47,7 @@ begin
   if unsent = '{}' then return unsent; end if;
   perform fn.end_jobs(unsent, 'cancelled', 'cancelled', v_now);
   update sluice.done_jobs d set dismissed_at = v_now, replaced_by = p_new[array_position(p_old, d.job_id)]
-   where d.job_id = any (array(select w.job_id from unnest(unsent) w where w.calls = 0 and not w.outcome_unknown));
+   where d.job_id = any (array(select w.job_id from unnest(unsent) w where w.calls = 0)) and not d.outcome_unknown;
   return unsent;
 end $$;
 

@@ -75,6 +75,17 @@ begin
       or exists (select from sluice.attempts a where a.job_id = p_job and fn.may_have_acted(a));
 end $$;
 
+-- Whether an ordered job may have taken effect after the earlier jobs of its key. A call that was only assumed after a
+-- restore counts only for the key's head: a job behind the head was called only if the head was too.
+create function fn.overtakes(p_job uuid, p_order uuid) returns boolean language plpgsql stable as $$
+begin
+  return (select d.state = 'succeeded' from sluice.done_jobs d where d.job_id = p_job) is true or exists (
+    select from sluice.attempts a
+     where a.job_id = p_job and fn.may_have_acted(a)
+       and (a.code is distinct from 'restored'
+            or p_job = (select k.head from sluice.ordering_keys k where k.id = p_order)));
+end $$;
+
 -- Whether a call for this job alone (no bulk call) may have taken effect since this time. A call that was only
 -- assumed after a restore counts until a person retries the job.
 create function fn.has_own_effect(p_job uuid, p_since timestamptz) returns boolean language plpgsql stable as $$

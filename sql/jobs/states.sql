@@ -106,7 +106,7 @@ begin
   -- `effect_position` is the last of these jobs that may have taken effect. An earlier job of its key must not be sent
   -- again, because it would arrive out of order (sql/order/overtaken.sql).
   insert into sluice.order_checks (order_id, id, effect_position, due_at)
-  select c.order_id, fn.ascending_id(), max(c.position) filter (where fn.may_have_effect(c.job_id)), v_now
+  select c.order_id, fn.ascending_id(), max(c.position) filter (where fn.overtakes(c.job_id, c.order_id)), v_now
     from closed c group by c.order_id;
 end $$;
 

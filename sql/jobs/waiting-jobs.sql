@@ -98,10 +98,13 @@ end $$;
 create function fn.end_jobs(p_jobs fn.waiting_job[], p_state text, p_reason text, p_now timestamptz) returns uuid[] language plpgsql as $$
 declare
   ids uuid[] := array(select j.job_id from unnest(p_jobs) j where j.rank <> fn.ticket_rank());
+  -- During the pause after a restore, a waiting job may have been sent since the backup (sql/actions/lost-calls.sql).
+  is_restored boolean := ids <> '{}' and exists (select from sluice.origin o where o.written_by is null);
 begin
   perform fn.end_jobs(array_agg(fn.new_done_job(job_id => j.job_id, state => p_state, reason => p_reason, epoch => j.epoch + 1,
       calls => j.calls, attempts_used => j.attempts_used, throttles => j.throttles, first_sent_at => j.first_sent_at,
-      outcome_unknown => j.outcome_unknown)), p_now)
+      outcome_unknown => j.outcome_unknown
+                         or is_restored and not fn.is_safe_under_new_key(j.job_id, 'unknown'))), p_now)
     from unnest(p_jobs) j where j.rank <> fn.ticket_rank();
   perform fn.tell_ended(p_state, p_reason, ids);
   return ids;

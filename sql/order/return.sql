@@ -20,11 +20,8 @@ begin
    cross join lateral fn.lock_job(x.id) l
    where l.state in ('ready', 'scheduled', 'held');
   if v_jobs is null then return; end if;
-  -- Records the effects of the former heads. A job that a restore has held behind its head overtakes nothing.
-  perform fn.leave_order(array(
-    select o.job_id from unnest(v_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
-     where (select k.head from sluice.ordering_keys k where k.id = o.order_id) = o.job_id));
-  perform fn.ask_for_checks(fn.orders_of(v_jobs));
+  -- Records the effects of the former heads, and asks the next claim to advance the keys.
+  perform fn.leave_order(v_jobs);
   update sluice.ordered_jobs o set is_open = true, not_before = null where o.job_id = any (v_jobs);
   update sluice.ordering_keys k set head = null from unnest(v_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
    where k.id = any (array[o.order_id]) and k.head = o.job_id;

@@ -336,7 +336,7 @@ function detailOf(obstacle: Obstacle, facts: WaitFacts): string {
 
 function notesOf(obstacle: Obstacle, facts: WaitFacts): string[] {
   const { count } = facts.ahead;
-  if (obstacle.is === 'restored') return ['Resume them with POST /admin/resume.'];
+  if (obstacle.is === 'restored') return ['Resume them with POST /admin/resume, which asks whether to check them.'];
   if (obstacle.is === 'paused' && !obstacle.is_zero) return ['Resume it.'];
   if (obstacle.is === 'pace' && count > 0) return [`It waits behind ${numberOfJobs(count)} of its lane.`];
   if (obstacle.is === 'checking') return [refusalOf(obstacle)];

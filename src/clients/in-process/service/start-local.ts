@@ -92,7 +92,7 @@ export async function startLocal(
         await secrets.store();
         await applyPlan(deps, plan);
         if (await noticeRestore(deps.database, false)) {
-          say('the database was restored from a backup, so its unfinished calls count as if their responses were lost');
+          say('the database was restored from a backup, so its unfinished calls count as lost; rows that it lacks are sent again');
           await resumeService(deps, 'check', true);
         }
       },

@@ -3,8 +3,8 @@ import t, { type Test } from 'tap';
 import { noticeRestore } from '../../../../../src/engine/io/definitions/restored.ts';
 import { passTime } from '../../../../support/counted-clock.ts';
 import { assertInvariants } from '../../../../support/invariants.ts';
-import { created, listing, order, useLookedUpJobs } from '../../../../support/looked-up-jobs.ts';
-import { accepting, elements, lost } from '../../../../support/packed-jobs.ts';
+import { created, listing, lookup, order, useLookedUpJobs } from '../../../../support/looked-up-jobs.ts';
+import { accepting, elements, lost, response } from '../../../../support/packed-jobs.ts';
 import { strictly } from '../../../../support/patterns.ts';
 import { withKeys } from '../../../../support/with-keys.ts';
 
@@ -92,6 +92,51 @@ t.test('without a lookup, each job is held at once, and one retry sends them in 
   t.same(await s.names(lost), ['a']);
   t.equal((await s.act('a', 'retry')).state, 'ready', 'the jobs behind it have not overtaken it');
   t.same(await s.drain(created), ['a', 'b', 'c']);
+});
+
+t.test('a later job that is cancelled after the check has overtaken nothing', async (t) => {
+  const s = await setup(t, noLookups);
+  await s.add(...orders('abc', { ordering_key: 'one' }));
+  await s.check();
+  await s.act('c', 'cancel');
+  await s.retryHeld();
+  t.same(await s.drain(created), ['a', 'b']);
+});
+
+t.test('a job that is cancelled or replaced during the pause is in doubt', async (t) => {
+  const s = await setup(t);
+  await s.add(...orders('ab'));
+  await s.restore();
+  await s.act('a', 'cancel');
+  await s.add(order('c', { replaces: 'b' }));
+  await s.check();
+  t.equal((await s.job('a')).in_doubt, true);
+  t.same(await s.states(), { cancelled: 'ab', held: 'c' });
+});
+
+t.test('a lookup can be added later, also to an upstream that is newer than each call', async (t) => {
+  const s = await setup(t);
+  await s.add(order('a'));
+  await s.work(created);
+  await passTime(s, 1_000);
+  const other = { base_url: 'https://other.example.test', idempotency_header: null };
+  await s.putUpstream('other', other);
+  await s.add(order('b', { upstream: 'other' }));
+  await s.check();
+  await s.putUpstream('other', { ...other, lookups: [lookup] });
+  await s.send('/v1/jobs/retry', { filter: { state: 'held' }, look_only: true });
+  t.same(await s.after(100, listing('b')), ['GET /orders?ref=b']);
+});
+
+t.test('a retry during the pause does not make an old key young', async (t) => {
+  const s = await setup(t, { ...withKeys, ...noLookups });
+  await s.add(order('a'));
+  await s.work(response(422));
+  await passTime(s, 3 * 86_400_000);
+  await s.restore();
+  await s.act('a', 'retry');
+  await s.check();
+  t.same(await s.states(), { held: 'a' });
 });
 
 t.test('a FIFO queue keeps its order through lookups', async (t) => {

@@ -14,6 +14,7 @@ t.test('each held create is decided, and the application gets the new ids', asyn
   const confirm = async (opener: ReturnType<typeof button>, promise: string, result: string) => {
     await opener.click();
     await page.getByRole('dialog').getByText(promise).waitFor();
+    for (const box of await page.getByRole('dialog').getByRole('checkbox').all()) await box.check();
     await page.getByRole('dialog').locator('button.main').click();
     await page.getByRole('status').getByText(result).waitFor();
   };
@@ -44,21 +45,26 @@ t.test('each held create is decided, and the application gets the new ids', asyn
   await sees('120 calls: 0 with an answer, 0 without, 120 undecided.');
   await page.getByLabel('Header row').fill('1');
   await button('Read again').click();
-  await sees('Read 1 record. No column has');
+  await sees('Read 1 record.');
   await button('Start again').click();
   const western = { name: 'export.csv', mimeType: 'text/csv', buffer: Buffer.from('id,name\nx,Zoë\n', 'latin1') };
   await page.getByLabel('Or choose a file').setInputFiles(western);
   await sees('Line 2 is not UTF-8');
   await page.getByLabel('Encoding').selectOption('windows-1252');
   await button('Read again').click();
-  await sees('Read 1 record. No column has');
+  await sees('Read 1 record.');
   await button('Start again').click();
   await paste((await (await fetch(`${api.url}/orders.csv`)).text()).replace('reference', 'number'));
-  await sees('The page cannot tell which column');
-  await page.getByLabel('Matched by').selectOption({ index: 1 });
+  const matchBy = async (column: string) => {
+    await page.getByLabel('Field of the calls').selectOption('metadata.reference, for POST /orders at shops');
+    await page.getByLabel('Column of the file').selectOption(column);
+  };
+  await matchBy('number');
+  await sees('80 of 120 calls match. The column has another name than the field.');
   await page.getByLabel(/^The export is complete/).check();
   await button('Start again').click();
   await paste(await (await fetch(`${api.url}/orders`)).text());
+  await matchBy('reference');
   await sees('120 calls: 80 with an answer, 0 without, 40 undecided.');
   await page.getByLabel(/^The export is complete/).check();
   await sees('120 calls: 80 with an answer, 40 without.');

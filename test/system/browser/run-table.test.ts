@@ -491,19 +491,32 @@ t.test('a person without a terminal runs a table', async (t) => {
     const shows = (text: string | RegExp) => other.getByText(text).first().waitFor();
     const confirm = async (button: string, result: string) => {
       await click(button);
+      await other.getByRole('dialog').waitFor();
+      for (const box of await other.getByRole('dialog').getByRole('checkbox').all()) await box.check();
       await other.getByRole('dialog').locator('button.main').click();
       await shows(result);
     };
-    const give = async (text: string, result: string) => {
+    const matchBy = async (name: string) => {
+      await other.getByLabel('Field of the calls').selectOption(`body.${name}, for POST ${path} at ${path.slice(1)}`);
+      await other.getByLabel('Column of the file').selectOption(name);
+    };
+    const give = async (text: string, result: string, by?: string) => {
       await other.getByLabel(/^Paste/).fill(text);
       await click('Fill in the answers');
+      await other.getByRole('button', { name: 'Fill in the answers', disabled: false }).waitFor();
+      if (by) await matchBy(by);
       await shows(result);
     };
-    return { other, click, sendAndHold, shows, confirm, give };
+    return { other, click, sendAndHold, shows, confirm, give, matchBy };
   };
 
   await t.test('neither the download nor the table that was sent decides a held row', async (t) => {
-    const { other, sendAndHold, give } = await previewSales(t, '/bills', 'ref', '{"ref":"{ref}","to":"{name}"}');
+    const { other, click, sendAndHold, give, matchBy } = await previewSales(
+      t,
+      '/bills',
+      'ref',
+      '{"ref":"{ref}","to":"{name}"}',
+    );
     const id = await sendAndHold();
     await other.goto(`${url}/#/batches/${id}`);
     const result = (await download(other)).bytes.toString();
@@ -517,7 +530,19 @@ t.test('a person without a terminal runs a table', async (t) => {
       await give(change(sales), 'This looks like the file that was sent');
     }
     t.equal(await other.getByText(/^Record that/).count(), 0);
-    await give(sales.replaceAll(/$/gm, ',paid').replace('paid', 'status'), '3 calls: 3 with an answer');
+    const withStatus = sales.replaceAll(/$/gm, ',paid').replace('paid', 'status');
+    for (const edited of [sales.split('\n', 3).join('\n'), 'ref,status\nSALE-2027-01,502', withStatus]) {
+      await give(edited, 'Choose a field');
+      t.equal(await other.getByText(/^Record that/).count(), 0, 'the page chooses no matching');
+      if (edited !== withStatus) await click('Start again');
+    }
+    await matchBy('ref');
+    await click('Record that 3 calls went through…');
+    const dialog = other.getByRole('dialog');
+    await dialog.getByText('Has the API produced your file?').waitFor();
+    t.match(await dialog.innerText(), /cannot be undone/);
+    t.ok(await dialog.locator('button.main').isDisabled());
+    await dialog.getByText('Keep as it is').click();
 
     await other.setViewportSize({ width: 360, height: 780 });
     const hash = other.getByText(/^row-[\da-f#]+$/).first();
@@ -532,14 +557,14 @@ t.test('a person without a terminal runs a table', async (t) => {
     const { other, click, sendAndHold, shows, confirm, give } = await previewSales(t, '/sales', 'ref');
     const id = await sendAndHold();
     const records = 'id,ref,name\nold,SALE-2027-99,Alan\nsale_a,SALE-2027-01,Ada\nsale_b,SALE-2027-03,Grace\n';
-    await give(`${records}x,sale 2027/02,Ada`, 'because a value is similar. Look it up.');
+    await give(`${records}x,sale 2027/02,Ada`, 'because a value is similar', 'ref');
     await click('Start again');
     await shows('Retry 3 calls without an answer…');
-    await give(records, '3 calls: 2 with an answer, 0 without, 1 undecided.');
+    await give(records, '3 calls: 2 with an answer, 0 without, 1 undecided.', 'ref');
     await other.getByLabel(/^The export is complete/).check();
     await confirm('Retry 1 call without an answer…', 'Retried 1 of 1 job.');
     await shows('The export is older than this call.');
-    await give(`${records}sale_c,SALE-2027-02,Ada`, '3 calls: 3 with an answer, 0 without.');
+    await give(`${records}sale_c,SALE-2027-02,Ada`, '3 calls: 3 with an answer, 0 without.', 'ref');
     await confirm('Record that 3 calls went through…', 'Recorded 3 of 3 jobs.');
     await client.waitForEnd(id);
     t.strictSame(
@@ -547,6 +572,23 @@ t.test('a person without a terminal runs a table', async (t) => {
       ['sale_a', 'sale_c', 'sale_b'],
     );
     t.equal(upstream.log.requests.filter(({ path }) => path === '/sales').length, 4);
+  });
+
+  await t.test('without a key column, any sent column can match, unless another row has the value', async (t) => {
+    const { other, sendAndHold, shows, confirm, give, matchBy } = await previewSales(t, '/tips', '');
+    const id = await sendAndHold();
+    const [first] = await all(client.batchItems(id));
+    await client.call('PUT', `/v1/receipts?key=${encodeURIComponent(first.idempotency_key)}`, { body: {} });
+    await shows('2 calls: 0 with an answer');
+    await give('id,name,amount\ntip_a,Ada,10.50\ntip_c,Grace,30', '1 of 2 calls match.', 'name');
+    await shows('Grace → {"id":"tip_c"');
+    await shows('2 calls: 1 with an answer, 0 without, 1 undecided.');
+    t.equal(await other.getByLabel(/^The export is complete/).count(), 0, 'the second Ada is not absent either');
+    await matchBy('amount');
+    await other.getByLabel(/^The export is complete/).check();
+    await shows('2 calls: 1 with an answer, 1 without.');
+    await confirm('Record that 1 call went through…', 'Recorded 1 of 1 job.');
+    t.equal((await client.getBatch(id)).jobs.held, 1);
   });
 
   await t.test('an edited held row leads to the decision in the page, and is then not sent twice', async (t) => {

@@ -14,6 +14,11 @@ export function listReferences(job: HeldJob): Map<string, string> {
   return new Map(fields.map(([name, value]) => [name, toText(value)]));
 }
 
+/** All that a person can match by: the references, and each cell that a row has sent. */
+export function listValues(job: HeldJob): Map<string, string> {
+  return new Map([...(job.cells ?? []), ...listReferences(job)]);
+}
+
 function toText(value: unknown): string {
   if (value == null) return '';
   return typeof value === 'string' ? value.trim() : JSON.stringify(value);
@@ -49,13 +54,6 @@ export function latestOfEachKind(jobs: readonly JobSummary[]): JobSummary[] {
     if (!latest.has(kind)) latest.set(kind, job);
   }
   return [...latest.values()];
-}
-
-const verbOfChange = /^(update|upsert|edit|modify|patch|set|save|merge|cancel|close|void|archive|delete|remove)$/i;
-
-/** Many APIs change a record with a POST that has its id in the body, such as `/contacts/batch/update`. */
-export function namesChange(path: string): boolean {
-  return path.split(/[^A-Za-z]+|(?<=[a-z])(?=[A-Z])/).some((word) => verbOfChange.test(word));
 }
 
 /** The decoded segments, without the query and without `.json`. */

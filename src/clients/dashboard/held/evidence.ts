@@ -4,11 +4,11 @@
  */
 import type { JobSummary, RunRecord } from '../../library/generated/api-types.ts';
 import { type Answers, undecided } from './answer.ts';
-import { chooseUnasked, findMatchings, type Matching } from './matchings.ts';
+import { listFields, type Matching, match } from './matchings.ts';
 import { readOwnList } from './own-list.ts';
 import { findAbsent } from './pair.ts';
 import type { ApiRecord } from './read-export.ts';
-import { doubtIfLikeSentFile, isSentFile } from './sent-file.ts';
+import { isSentFile } from './sent-file.ts';
 import type { HeldJob } from './table-row.ts';
 
 export interface Evidence {
@@ -18,7 +18,11 @@ export interface Evidence {
   readonly lateIds: ReadonlySet<string>;
   /** Of all exports so far. Empty for the page's own list. */
   readonly records: readonly ApiRecord[];
-  readonly matchings: readonly Matching[];
+  /** The other jobs of their batches. */
+  readonly others: readonly HeldJob[];
+  /** As the person has chosen them. Empty: not yet. */
+  readonly field: string;
+  readonly column: string;
   readonly chosen: Matching | undefined;
   /** Empty for a call that the files lack. */
   readonly answers: Answers;
@@ -29,7 +33,9 @@ export const noEvidence: Evidence = {
   jobs: new Map(),
   lateIds: new Set(),
   records: [],
-  matchings: [],
+  others: [],
+  field: '',
+  column: '',
   chosen: undefined,
   answers: {},
   isComplete: false,
@@ -41,11 +47,12 @@ export function addFile(
   held: readonly HeldJob[],
   added: readonly ApiRecord[],
   runs: readonly RunRecord[] = [],
+  ofBatches: readonly HeldJob[] = [],
 ): Evidence {
   const current = new Map(held.map((job) => [job.job_id, job]));
   const answers = readOwnList(held, added);
   if (answers !== undefined) return { ...noEvidence, jobs: current, answers };
-  if (findMatchings(held, added).some((matching) => isSentFile(matching, runs))) {
+  if (isSentFile(held, added, runs)) {
     throw new Error(
       'This looks like the file that was sent: it has each call, and nothing from the API. Export the API’s records with their ids. If the API has none, look each call up, and write {} as its answer.',
     );
@@ -61,10 +68,9 @@ export function addFile(
   const lateIds = new Set(isFirst ? [] : [...earlier.lateIds, ...unseen]);
   // Pages can overlap.
   const records = [...new Map([...earlier.records, ...added].map((record) => [record.json, record])).values()];
-  const matchings = findMatchings([...jobs.values()], records)
-    .filter(({ kind }) => earlier.chosen === undefined || kind === earlier.chosen.kind)
-    .map(doubtIfLikeSentFile);
-  return choose({ ...noEvidence, jobs, lateIds, records, matchings }, chooseUnasked(matchings));
+  const others = ofBatches.filter(({ job_id }) => !jobs.has(job_id));
+  // A choice stays only for a further page, because another file can have another meaning.
+  return choose({ ...noEvidence, jobs, lateIds, records, others }, isFirst ? noEvidence : earlier);
 }
 
 /** Whether no record has a member that all the others have. A nested object may be null on a whole page. */
@@ -77,13 +83,15 @@ function lacksColumn(records: readonly ApiRecord[], others: readonly ApiRecord[]
   );
 }
 
-export function choose(evidence: Evidence, chosen: Matching | undefined): Evidence {
+export function choose(evidence: Evidence, { field, column }: Pick<Evidence, 'field' | 'column'>): Evidence {
+  const calls = column === '' ? undefined : listFields([...evidence.jobs.values()]).get(field);
+  const chosen = calls && match(calls, evidence.others, evidence.records, column);
   const answers: Record<string, string> = {};
   if (chosen !== undefined) {
     for (const [{ job }, record] of chosen.pairs) answers[job.job_id] = record.json;
     for (const { job } of findAbsent(chosen, chosen.pairs)) answers[job.job_id] = '';
   }
-  return { ...evidence, chosen, answers, isComplete: false };
+  return { ...evidence, field, column, chosen, answers, isComplete: false };
 }
 
 export function answerFor(evidence: Evidence, job: JobSummary): string {
@@ -98,7 +106,7 @@ export function whyUndecided(evidence: Evidence, job: JobSummary): string | unde
   if (chosen === undefined || answerFor({ ...evidence, isComplete: true }, job) !== undecided) return undefined;
   if (!hasSeen(evidence, job)) return 'The export is older than this call. Give a newer one.';
   if (job.job_id in answers) return 'A page of the export is older than this call. Start again with a newer export.';
-  return 'The export neither shows its record nor rules one out, for example because a value is similar. Look it up.';
+  return 'The export neither shows its record nor rules one out, for example because a value is similar, or another row has it too. Look it up.';
 }
 
 function hasSeen({ jobs }: Evidence, job: JobSummary): boolean {

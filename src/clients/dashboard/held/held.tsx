@@ -29,7 +29,7 @@ import { type Evidence, whyUndecided } from './evidence.ts';
 import { listAsCsv } from './own-list.ts';
 import { RecordsForm } from './records-form.tsx';
 import { SearchTime } from './search-time.tsx';
-import { SentCells, withCells } from './sent-cells.tsx';
+import { readCells, SentCells } from './sent-cells.tsx';
 import { isRow } from './table-row.ts';
 import { type Fill, useAnswers } from './use-answers.ts';
 
@@ -119,7 +119,7 @@ function Calls({ jobs, answers: { evidence, hasFiles, change, dropFiles, fill, t
   const polled = jobs.filter(({ retry_polls }) => retry_polls).length;
   const download = async () => {
     const answers = Object.fromEntries(rows.map(({ job, text }) => [job.job_id, text]));
-    save(new Blob([listAsCsv(await withCells(jobs), answers)], { type: 'text/csv' }), 'held-calls.csv');
+    save(new Blob([listAsCsv((await readCells(jobs)).held, answers)], { type: 'text/csv' }), 'held-calls.csv');
     return `Downloaded the list of ${counted(jobs.length, 'call')}.`;
   };
   return (
@@ -142,7 +142,7 @@ function Calls({ jobs, answers: { evidence, hasFiles, change, dropFiles, fill, t
         </div>
         <p class="soft">
           Export the API’s records from before <At time={jobs.map(firstCallAt).sort()[0]!} /> until now, and give each
-          page here. Each create gets its record as the answer. Or write the new ids into the column “answer” of the
+          page here. You then say which column matches the calls. Or write the new ids into the column “answer” of the
           list, here or in a spreadsheet.
         </p>
         <SearchTime jobs={jobs} />
@@ -151,7 +151,7 @@ function Calls({ jobs, answers: { evidence, hasFiles, change, dropFiles, fill, t
       <section class="held">
         <h2>2. Check the list, and decide</h2>
         <p class="soft">{signsOfEffect()}</p>
-        <Decisions rows={rows} fill={fill} />
+        <Decisions rows={rows} fill={fill} hasExport={evidence.chosen !== undefined} />
         <Table
           caption="Calls in doubt, oldest first"
           columns={columnsFor(fill, evidence)}
@@ -183,7 +183,9 @@ function PackNote({ id, upstream }: { readonly id: string; readonly upstream: st
   );
 }
 
-function Decisions({ rows, fill }: { readonly rows: readonly Row[]; readonly fill: Fill }) {
+type Decided = { readonly rows: readonly Row[]; readonly hasExport: boolean };
+
+function Decisions({ rows, fill, hasExport }: Decided & { readonly fill: Fill }) {
   const given = rows.filter(({ answer }) => answer.is === 'given');
   const empty = rows.filter(({ answer }) => answer.is === 'empty').map(({ job }) => job);
   const [toRetry, overtaken] = [empty.filter(canRetry), empty.filter((job) => !canRetry(job))];
@@ -199,7 +201,7 @@ function Decisions({ rows, fill }: { readonly rows: readonly Row[]; readonly fil
         call did not go through.
       </p>
       <div class="buttons">
-        {given.length > 0 && mayPutReceipts() && <RecordAll rows={given} />}
+        {given.length > 0 && mayPutReceipts() && <RecordAll rows={given} hasExport={hasExport} />}
         {toRetry.length > 0 && may('submit') && (
           <JobsAction verb="retry" read={async () => toRetry} after={forget}>
             {`Retry ${counted(toRetry.length, 'call')} without an answer`}
@@ -216,7 +218,7 @@ function Decisions({ rows, fill }: { readonly rows: readonly Row[]; readonly fil
   );
 }
 
-function RecordAll({ rows }: { readonly rows: readonly Row[] }) {
+function RecordAll({ rows, hasExport }: Decided) {
   const planned = useRef(new Map<JobSummary, string>());
   const ask = async () => {
     planned.current = new Map(rows.flatMap(({ job, answer }) => (answer.is === 'given' ? [[job, answer.body]] : [])));
@@ -229,6 +231,7 @@ function RecordAll({ rows }: { readonly rows: readonly Row[] }) {
           application gets each answer with the status 200. For {job.label ?? job.ordering_key ?? callOf(job)}, it gets:
         </p>
         <code class="rule">{body.slice(0, 300)}</code>
+        {hasExport && <p>Has the API produced your file? Your own table matches calls that have never arrived.</p>}
         {repeats > 0 && (
           <p>
             <strong>{counted(repeats, 'call')} would get the same answer as another call.</strong>
@@ -243,7 +246,12 @@ function RecordAll({ rows }: { readonly rows: readonly Row[] }) {
     await putReceipt(job, planned.current.get(job));
   };
   return (
-    <Action main ask={ask} run={() => applyToEach('Recorded', [...planned.current.keys()], record)}>
+    <Action
+      main
+      ask={ask}
+      confirmation={hasExport ? 'The API has produced this file' : undefined}
+      run={() => applyToEach('Recorded', [...planned.current.keys()], record)}
+    >
       {`Record that ${counted(rows.length, 'call')} went through`}
     </Action>
   );
@@ -257,7 +265,7 @@ function columnsFor(fill: Fill, evidence: Evidence): Column<Row>[] {
         <>
           <a href={link('jobs', job.job_id)}>{job.label?.trim() || callOf(job)}</a>
           {job.label?.trim() && <span class="under clipped">{callOf(job)}</span>}
-          <SentCells job={job} />
+          {isRow(job) && <SentCells job={job} />}
           <span class={isRow(job) ? 'under hash' : 'under'}>{job.idempotency_key}</span>
           {job.metadata !== null && <span class="under clipped">{JSON.stringify(job.metadata)}</span>}
         </>

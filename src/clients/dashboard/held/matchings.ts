@@ -1,61 +1,49 @@
 /**
- * The ways in which an export can belong to the held calls, and which of them the page may use unasked. Pure.
- * Equal values alone prove nothing: ids fit row numbers, and a customer fits each of that customer's invoices.
+ * Compares one field of the held calls with one column of an export, and warns of a weak match. A person chooses both,
+ * because equal values alone prove nothing: ids fit row numbers, and a copy of the sent table fits each call. Pure.
  */
 
 import type { JobSummary } from '../../library/generated/api-types.ts';
-import { firstCallAt, kindOfCreate, listReferences, namesChange } from './calls.ts';
+import { firstCallAt, kindOfCreate, listValues } from './calls.ts';
 import { simplify } from './near-match.ts';
-import { type Comparison, groupRecords, type Pairs, pairCalls } from './pair.ts';
+import { type Call, type Comparison, groupRecords, type Pairs, pairCalls, withoutShared } from './pair.ts';
 import type { ApiRecord } from './read-export.ts';
 import type { HeldJob } from './table-row.ts';
 
 export interface Matching extends Comparison {
-  /** Such as `reference = metadata.reference, for POST /orders at shop`. */
-  readonly name: string;
-  readonly kind: string;
   readonly pairs: Pairs;
-  /** Why a person must choose it. null: nothing speaks against it. */
+  /** null: nothing speaks against it. */
   readonly doubt: string | null;
 }
 
 /** An export may give a date without its time or its time zone. */
 const dateSlackMs = 2 * 86_400_000;
 
-/** Those without a doubt come first, and then those with more pairs. */
-export function findMatchings(jobs: readonly HeldJob[], records: readonly ApiRecord[]): Matching[] {
-  const kinds = Map.groupBy(jobs, kindOfCreate);
-  kinds.delete(null);
-  const columns = collectColumns(records);
-  const accountColumn = findAccountColumn(jobs, records, [...columns.keys()]);
-  const andAccount = accountColumn === undefined ? '' : `, and ${accountColumn} = account`;
-  const matchings: Matching[] = [];
-  for (const [kind, creates] of kinds as Map<string, HeldJob[]>) {
-    const references = creates
-      .flatMap((job) => [...listReferences(job)].map(([field, value]) => ({ job, field, value })))
-      .filter(({ value }) => value !== '');
-    const mayBeOther = kinds.size > 1 || kind.includes('*') || namesChange(creates[0]!.path);
-    const kindDoubt = mayBeOther ? `Check that ${kind} creates these records.` : null;
-    for (const [field, calls] of Map.groupBy(references, (each) => each.field)) {
-      for (const [column, cells] of columns) {
-        const fits = hasSameName(field, column) || calls.some(({ value }) => cells.has(value.normalize()));
-        if (!fits || column === accountColumn) continue;
-        const comparison = { calls, records, field, column, accountColumn };
-        const pairs = pairCalls(comparison);
-        const name = `${column} = ${field}${andAccount}, for ${kind}`;
-        matchings.push({ ...comparison, name, kind, pairs, doubt: findDoubt(comparison, pairs) ?? kindDoubt });
-      }
-    }
-  }
-  return matchings.sort((a, b) => Number(a.doubt !== null) - Number(b.doubt !== null) || b.pairs.size - a.pairs.size);
+/** The creates that have each field, under a name such as `body.email, for POST /contacts at shop`. */
+export function listFields(jobs: readonly HeldJob[]): Map<string, Call[]> {
+  const calls = jobs.flatMap((job) => {
+    const kind = kindOfCreate(job);
+    return kind === null ? [] : [...listValues(job)].map(([field, value]) => ({ job, kind, field, value }));
+  });
+  return Map.groupBy(
+    calls.filter(({ value }) => value !== ''),
+    ({ field, kind }) => `${field}, for ${kind}`,
+  );
 }
 
-/** undefined: each has a doubt, or those without one disagree. */
-export function chooseUnasked(matchings: readonly Matching[]): Matching | undefined {
-  const [first, ...others] = matchings.filter(({ doubt }) => doubt === null);
-  const recordsByJob = new Map([...(first?.pairs ?? [])].map(([{ job }, record]) => [job, record]));
-  const agrees = ({ calls, pairs }: Matching) => calls.every((call) => pairs.get(call) === recordsByJob.get(call.job));
-  return others.every(agrees) ? first : undefined;
+/** @param others the other rows of the calls' batches */
+export function match(
+  all: readonly Call[],
+  others: readonly HeldJob[],
+  records: readonly ApiRecord[],
+  column: string,
+): Matching {
+  const { field } = all[0]!;
+  const accountColumn = findAccountColumn(all, records, column);
+  const rivals = others.map((other) => ({ job: other, field, value: listValues(other).get(field) ?? '' }));
+  const comparison = { calls: withoutShared(all, rivals, accountColumn), records, field, column, accountColumn };
+  const pairs = pairCalls(comparison);
+  return { ...comparison, pairs, doubt: findDoubt(comparison, pairs) };
 }
 
 function findDoubt(comparison: Comparison, pairs: Pairs): string | null {
@@ -81,7 +69,7 @@ function findDoubt(comparison: Comparison, pairs: Pairs): string | null {
 
 /** An export may lack the objects around a member of the body, as `order` in `body.order.ref`. */
 function hasSameName(field: string, column: string): boolean {
-  const names = [field, field.replace(/^(metadata|body)\./, ''), field.replace(/^body\.(.*\.)?/, '')];
+  const names = [field, field.replace(/^(metadata|body|query)\./, ''), field.replace(/^body\.(.*\.)?/, '')];
   return names.map(simplify).includes(simplify(column));
 }
 
@@ -93,25 +81,14 @@ function isOlder({ cells }: ApiRecord, job: JobSummary): boolean {
   });
 }
 
-/** The values of each column that has any. */
-function collectColumns(records: readonly ApiRecord[]): Map<string, Set<string>> {
-  const columns = new Map<string, Set<string>>();
-  for (const { cells } of records) {
-    for (const [column, cell] of cells) {
-      if (cell !== '') columns.set(column, (columns.get(column) ?? new Set<string>()).add(cell.normalize()));
-    }
-  }
-  return columns;
+export function listColumns(records: readonly ApiRecord[]): string[] {
+  return [...new Set(records.flatMap(({ cells }) => [...cells.keys()]))];
 }
 
-function findAccountColumn(
-  jobs: readonly JobSummary[],
-  records: readonly ApiRecord[],
-  columns: readonly string[],
-): string | undefined {
-  const accounts = new Set<string | undefined>(jobs.flatMap((job) => job.partition_key || []));
-  return columns
+function findAccountColumn(calls: readonly Call[], records: readonly ApiRecord[], matched: string): string | undefined {
+  const accounts = new Set<string | undefined>(calls.flatMap(({ job }) => job.partition_key || []));
+  return listColumns(records)
     .map((column) => ({ column, hits: records.filter(({ cells }) => accounts.has(cells.get(column))).length }))
-    .filter(({ hits }) => hits > 0)
+    .filter(({ column, hits }) => hits > 0 && column !== matched)
     .sort((a, b) => b.hits - a.hits)[0]?.column;
 }

@@ -19,7 +19,7 @@ export function listAsCsv(jobs: readonly HeldJob[], answers: Answers): string {
       call: `${job.method} ${job.path}`,
       time: firstCallAt(job),
       ...Object.fromEntries(listReferences(job)),
-      ...Object.fromEntries([...(job.cells ?? [])].map(([name, cell]) => [`body.${name}`, cell])),
+      ...Object.fromEntries(job.cells ?? []),
       answer: answers[job.job_id],
     }),
   );

@@ -10,6 +10,7 @@ import type { ApiRecord } from './read-export.ts';
 
 export interface Call {
   readonly job: JobSummary;
+  readonly field: string;
   /** Not empty. */
   readonly value: string;
 }
@@ -26,6 +27,15 @@ export interface Comparison {
 
 export type Pairs = ReadonlyMap<Call, ApiRecord>;
 
+/** Leaves out each call whose value another call has too, because the record with that value may be the other's. */
+export function withoutShared(calls: readonly Call[], rivals: readonly Call[], accountColumn?: string): Call[] {
+  const keyOf = (job: JobSummary, value: string) => toKey(value, accountColumn && (job.partition_key ?? ''));
+  const taken = new Set(rivals.map(({ job, value }) => keyOf(job, simplify(value))));
+  return [...Map.groupBy(calls, ({ job, value }) => keyOf(job, value)).values()]
+    .flatMap((same) => (same.length === 1 ? same : []))
+    .filter(({ job, value }) => !taken.has(keyOf(job, simplify(value))));
+}
+
 export function pairCalls(comparison: Comparison): Pairs {
   const { calls, accountColumn } = comparison;
   const records = groupRecords(comparison);
@@ -34,8 +44,7 @@ export function pairCalls(comparison: Comparison): Pairs {
   const pairs = new Map<Call, ApiRecord>();
   for (const alike of Map.groupBy(calls, (call) => keyFor(call, simplify(call.value))).values()) {
     // The record `7` may belong to the call `007`, unless that call has a record too.
-    const values = new Set(alike.map(({ value }) => value.normalize()));
-    if (values.size < alike.length || alike.some((call) => recordsOf(call).length !== 1)) continue;
+    if (alike.some((call) => recordsOf(call).length !== 1)) continue;
     for (const call of alike) {
       const record = recordsOf(call)[0]!;
       // A record that the path names has existed before the call, as in `POST /orders/7/cancel`.

@@ -1,9 +1,9 @@
 /** Takes files or pasted text, and asks what only a person knows: which column counts, and whether records are missing. */
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import { FileError } from '../../../system/text-file/file-error.ts';
 import type { JobSummary, ListRunsData } from '../../library/generated/api-types.ts';
 import { call } from '../api.ts';
-import { counted } from '../format.ts';
+import { count, counted } from '../format.ts';
 import { Failure, problemText } from '../notice.tsx';
 import { encodings } from '../run/encodings.ts';
 import { inWorker } from '../run/in-worker.ts';
@@ -12,7 +12,8 @@ import type { TableSettings } from '../run/tasks.ts';
 import { At } from '../time.tsx';
 import { firstCallAt } from './calls.ts';
 import { addFile, answerFor, choose, type Evidence } from './evidence.ts';
-import { withCells } from './sent-cells.tsx';
+import { listColumns, listFields } from './matchings.ts';
+import { readCells } from './sent-cells.tsx';
 
 interface Props {
   readonly jobs: readonly JobSummary[];
@@ -28,6 +29,9 @@ interface Refusal {
   readonly shown: ReadonlyArray<keyof TableSettings>;
 }
 
+type Options = ReadonlyArray<readonly [value: string, text: string]>;
+
+const pairsShown = 3;
 const detected: TableSettings = { sheet: '', delimiter: '', encoding: '', headerRow: '' };
 const settingNames = Object.keys(detected) as Array<keyof TableSettings>;
 
@@ -47,7 +51,8 @@ export function RecordsForm({ jobs, evidence, change, dropFiles }: FormProps) {
     try {
       const records = await inWorker('records', { file, settings }, () => {});
       const { runs } = await call<ListRunsData>('GET', '/v1/runs');
-      change(addFile(evidence, await withCells(jobs), records, runs));
+      const { held, others } = await readCells(jobs);
+      change(addFile(evidence, held, records, runs, others));
       setRefusal(undefined);
     } catch (error) {
       const { lines, controls } = inPageWords(
@@ -58,12 +63,8 @@ export function RecordsForm({ jobs, evidence, change, dropFiles }: FormProps) {
     }
     setReading(false);
   };
-  const bound = (refused: Refusal, name: keyof TableSettings) => ({
-    id: `export-${name}`,
-    value: refused.settings[name],
-    onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
-      setRefusal({ ...refused, settings: { ...refused.settings, [name]: currentTarget.value } }),
-  });
+  const set = (name: keyof TableSettings) => (value: string) =>
+    setRefusal(refusal && { ...refusal, settings: { ...refusal.settings, [name]: value } });
   const startAgain = () => {
     setRefusal(undefined);
     dropFiles?.();
@@ -100,22 +101,9 @@ export function RecordsForm({ jobs, evidence, change, dropFiles }: FormProps) {
       <div role="alert">{refusal && <Failure>{refusal.message}</Failure>}</div>
       {refusal && refusal.shown.length > 0 && (
         <div class="fields">
-          {refusal.shown.map((name) => (
-            <label key={name} for={`export-${name}`}>
-              {labels[name]}
-              {name === 'encoding' ? (
-                <select {...bound(refusal, name)}>
-                  {encodings.map(([value, text]) => (
-                    <option key={value} value={value}>
-                      {text}
-                    </option>
-                  ))}
-                </select>
-              ) : (
-                <input {...bound(refusal, name)} />
-              )}
-            </label>
-          ))}
+          {refusal.shown.map((name) =>
+            control(name, labels[name], refusal.settings[name], set(name), name === 'encoding' ? encodings : undefined),
+          )}
           <button type="button" disabled={isReading} onClick={() => read(refusal.file, refusal.settings)}>
             Read again
           </button>
@@ -127,41 +115,56 @@ export function RecordsForm({ jobs, evidence, change, dropFiles }: FormProps) {
   );
 }
 
+function control(name: string, label: string, value: string, set: (value: string) => void, among?: Options) {
+  const Tag = (among ? 'select' : 'input') as 'select';
+  return (
+    <label key={name} for={`export-${name}`}>
+      {label}
+      <Tag id={`export-${name}`} value={value} onInput={({ currentTarget }) => set(currentTarget.value)}>
+        {among?.map(([each, text]) => (
+          <option key={each} value={each}>
+            {text}
+          </option>
+        ))}
+      </Tag>
+    </label>
+  );
+}
+
 function MatchedBy({ evidence, change }: Omit<Props, 'jobs'>) {
-  const { records, matchings, chosen } = evidence;
-  const read = `Read ${counted(records.length, 'record')}.`;
+  const { jobs, records, chosen } = evidence;
+  const fields = useMemo(() => [...listFields([...jobs.values()]).keys()], [jobs]);
   const blanks = chosen === undefined ? 0 : records.filter(({ cells }) => !cells.get(chosen.column)).length;
-  if (matchings.length === 0) {
-    return (
-      <p aria-live="polite">
-        {read} No column has the key, request id, label or metadata of a held create, or its cell of a table’s key
-        column. A record does not show whether an update has arrived, and an ordering key fits older records too. Look
-        each call up by itself.
-      </p>
+  const select = (label: string, name: 'field' | 'column', among: readonly string[]) => {
+    const options = ['', ...among].map((each) => [each, each || 'Choose…'] as const);
+    return control(
+      name,
+      label,
+      evidence[name],
+      (value) => change(choose(evidence, { ...evidence, [name]: value })),
+      options,
     );
-  }
+  };
+  if (fields.length === 0)
+    return <p>A record does not show whether an update has arrived. Look each call up by itself.</p>;
   return (
     <>
-      <label>
-        Matched by
-        <select
-          value={chosen?.name ?? ''}
-          onChange={({ currentTarget }) => change(choose(evidence, matchings[currentTarget.selectedIndex - 1]))}
-        >
-          <option value="">Choose a column</option>
-          {matchings.map(({ name, pairs }) => (
-            <option key={name} value={name}>
-              {counted(pairs.size, 'answer')}: {name}
-            </option>
-          ))}
-        </select>
-      </label>
+      <div class="fields">
+        {select('Field of the calls', 'field', fields)}
+        {select('Column of the file', 'column', listColumns(records))}
+      </div>
       <p class="soft" aria-live="polite">
-        {read} A column is right only if each call has written its own, unique value into it.{' '}
-        <strong>{chosen === undefined ? 'The page cannot tell which column that is.' : chosen.doubt}</strong>
+        Read {counted(records.length, 'record')}. Choose a field in which each call has its own, unique value, and the
+        column in which the API has stored it. A call that only changes a record cannot be matched.{' '}
+        <strong>
+          {chosen && `${count(chosen.pairs.size)} of ${counted(jobs.size, 'call')} match.`} {chosen?.doubt}
+        </strong>
         {blanks > 0 &&
           ` The column is empty in ${counted(blanks, 'record')}, so calls that have no record can stay undecided. If no held call has made such a record, start again with an export that leaves them out.`}
       </p>
+      {[...(chosen?.pairs ?? [])].slice(0, pairsShown).map(([{ job, value }, { json }]) => (
+        <code key={job.job_id} class="rule">{`${value} → ${json.slice(0, 200)}`}</code>
+      ))}
     </>
   );
 }

@@ -1,24 +1,18 @@
-/** Reads and shows the cells that the rows of a table have sent. A list of jobs has no bodies, so each row costs one request. */
+/** Reads and shows the cells that the rows of a table have sent. A list of jobs has no bodies. */
 import { useEffect, useState } from 'preact/hooks';
-import type { Job, JobSummary } from '../../library/generated/api-types.ts';
+import type { Job, JobSummary, ListedCall } from '../../library/generated/api-types.ts';
 import { call } from '../api.ts';
-import { type Cells, type HeldJob, isRow, listCells } from './table-row.ts';
-
-/** By job id. The body of a job never changes. */
-const known = new Map<string, Cells>();
-const maxKnown = 20_000;
-/** The time limit of a request also runs while it waits for one of the browser's connections. */
-const requestsAtOnce = 20;
+import { readAll } from '../read-page.ts';
+import { type HeldJob, isRow, listCells, shortName } from './table-row.ts';
 
 export function SentCells({ job }: { readonly job: JobSummary }) {
   const [text, setText] = useState('');
   useEffect(() => {
-    readCells(job).then(
-      ({ cells }) => setText([...(cells ?? [])].map(([name, cell]) => `${name}: ${cell}`).join(', ')),
+    call<Job>('GET', `/v1/jobs/${job.job_id}`).then(
+      ({ body }) => setText([...listCells(body)].map(([name, cell]) => `${shortName(name)}: ${cell}`).join(', ')),
       () => setText('The cells of this row could not be read. The page of its job has them.'),
     );
   }, [job.job_id]);
-  if (text === '') return null;
   return (
     <span class="under clipped" title={text}>
       {text}
@@ -26,19 +20,25 @@ export function SentCells({ job }: { readonly job: JobSummary }) {
   );
 }
 
-/** Reads all rows or throws, because a call without its cells would seem to have no record. */
-export async function withCells(jobs: readonly JobSummary[]): Promise<HeldJob[]> {
-  const read: HeldJob[] = [];
-  for (let from = 0; from < jobs.length; from += requestsAtOnce) {
-    read.push(...(await Promise.all(jobs.slice(from, from + requestsAtOnce).map(readCells))));
+/** Adds the cells to these jobs, and reads the other jobs of their batches, whose values an export can have too. */
+export async function readCells(jobs: readonly JobSummary[]): Promise<{ held: HeldJob[]; others: HeldJob[] }> {
+  const byId = new Map<string, HeldJob>();
+  for (const [batch_id, its] of Map.groupBy(jobs, (job) => job.batch_id)) {
+    const rows = its.filter(isRow);
+    const [list, filter] = rows.length > 0 ? [`/v1/batches/${batch_id}/items`, {}] : ['/v1/jobs', { batch_id }];
+    const listed = (await Array.fromAsync(readAll<HeldJob>(list, filter))).filter(({ job_id }) => job_id !== null);
+    for (const job of listed) byId.set(job.job_id, { ...job, ...byId.get(job.job_id) });
+    // A duplicate has the job of an earlier batch. An id begins with its time, and no key begins with `~`.
+    const [oldest] = listed.map(({ job_id }) => job_id.replace('-', '').slice(0, 12)).sort();
+    const since = { key_prefix: '~', others_since: new Date(Number(`0x${oldest}`)).toISOString() };
+    for (const { upstream, partition_key } of new Map(rows.map((row) => [row.partition_key, row])).values()) {
+      const query = { ...since, upstream, partition_key: partition_key ?? undefined };
+      for await (const { job_id, path, body_json } of readAll<ListedCall>('/v1/calls', query)) {
+        const job = byId.get(job_id);
+        if (job) byId.set(job_id, { ...job, partition_key, cells: listCells(JSON.parse(body_json ?? '{}'), path) });
+      }
+    }
   }
-  return read;
-}
-
-async function readCells(job: JobSummary): Promise<HeldJob> {
-  if (!isRow(job)) return job;
-  const cells = known.get(job.job_id) ?? listCells((await call<Job>('GET', `/v1/jobs/${job.job_id}`)).body);
-  if (known.size === maxKnown) known.clear();
-  known.set(job.job_id, cells);
-  return { ...job, cells };
+  const held = jobs.map((job) => ({ ...byId.get(job.job_id), ...job }));
+  return { held, others: [...byId.values()] };
 }

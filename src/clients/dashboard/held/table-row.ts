@@ -9,7 +9,7 @@ import type { JobSummary } from '../../library/generated/api-types.ts';
 import { looksSecret } from '../../spreadsheet/calls/row-label.ts';
 import { keyCellHash, rowKeyOf } from '../../spreadsheet/submission/item-keys.ts';
 
-/** The values of a body. A nested member has a name like `customer.id`. */
+/** The values of a request, under names like `body.customer.id` and `query.email`. */
 export type Cells = ReadonlyMap<string, string>;
 
 export interface HeldJob extends JobSummary {
@@ -22,8 +22,13 @@ export function isRow(job: JobSummary): boolean {
 }
 
 /** Leaves out empty values, and those that look like a secret. */
-export function listCells(body: unknown): Cells {
-  return new Map(flatten(body, []).filter(([name, text]) => text !== '' && !looksSecret(name, text)));
+export function listCells(body: unknown, path?: string | null): Cells {
+  const query = Object.fromEntries(new URLSearchParams(/\?.*/.exec(path ?? '')?.[0]));
+  return new Map(flatten({ body, query }, []).filter(([name, text]) => text !== '' && !looksSecret(name, text)));
+}
+
+export function shortName(field: string): string {
+  return field.replace(/^body\./, '');
 }
 
 function flatten(value: unknown, path: readonly string[]): Array<[name: string, text: string]> {
@@ -42,7 +47,7 @@ export function listKeyCells({ idempotency_key, label, cells }: HeldJob): Array<
   const hash = rowKeyOf(idempotency_key)?.keyCell;
   if (!hash) return [];
   const members = [...(cells ?? [])].filter(([, text]) => keyCellHash(text) === hash);
-  if (members.length > 0) return members.map(([name, text]) => [`body.${name}`, text]);
+  if (members.length > 0) return members;
   const inLabel = label?.replace(/^.*?: /, '') ?? '';
   return keyCellHash(inLabel) === hash ? [['key column', inLabel]] : [];
 }

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { readAnswer } from '../../../../../src/clients/dashboard/held/answer.ts';
 import { addFile, answerFor, choose, noEvidence } from '../../../../../src/clients/dashboard/held/evidence.ts';
+import { listFields } from '../../../../../src/clients/dashboard/held/matchings.ts';
 import { listAsCsv } from '../../../../../src/clients/dashboard/held/own-list.ts';
 import { readExport } from '../../../../../src/clients/dashboard/held/read-export.ts';
 import { listCells } from '../../../../../src/clients/dashboard/held/table-row.ts';
@@ -20,17 +21,28 @@ const job = (job_id, ref, more = {}) => ({
 const of = (partition_key) => ({ partition_key });
 const read = (file, options?) => readExport(new Blob([file]), options);
 
-/** The answers, after a person has given the files, chosen the matching `by`, and called the files complete. */
-async function decide(jobs, files, { by, isComplete = true } = {}) {
+/** @param by `column = field`. The person chooses the first field that begins or ends so */
+function chooseBy(evidence, by = 'ref = .ref,') {
+  const [column, name] = by.split(' = ');
+  return choose(evidence, {
+    column,
+    field: [...listFields([...evidence.jobs.values()]).keys()].find((each) => each.includes(name)),
+  });
+}
+
+async function give(jobs, files, others = []) {
   let evidence = noEvidence;
-  for (const file of [files].flat()) evidence = addFile(evidence, jobs, await read(file));
-  if (by)
-    evidence = choose(
-      evidence,
-      evidence.matchings.find(({ name }) => name.startsWith(by)),
-    );
+  for (const file of [files].flat()) evidence = addFile(evidence, jobs, await read(file), [], others);
+  return evidence;
+}
+
+/** The answers, after a person has given the files, chosen the matching `by`, and called the files complete. */
+async function decide(jobs, files, { by, isComplete = true, others } = {}) {
+  const given = await give(jobs, files, others);
+  const evidence = given.records.length > 0 && by !== null ? chooseBy(given, by) : given;
   return jobs.map((each) => answerFor({ ...evidence, isComplete }, each));
 }
+const doubtOf = async (jobs, file, by?) => chooseBy(await give(jobs, file), by).chosen.doubt;
 const byRef = { by: 'ref = metadata.ref' };
 const two = [job('a', 'R7'), job('b', 'R8')];
 const record = '{"id":"x","ref":"R7"}';
@@ -50,7 +62,7 @@ t.test('a call that a file lacks is undecided until the file is called complete'
   t.strictSame(await decide(two, 'id,ref\nx,R7', { isComplete: false }), [record, '?']);
   t.strictSame(await decide(two, 'id,ref\nx,R7'), [record, '']);
   t.strictSame(await decide(two, 'job_id,answer\na,x\nb,#N/A', { isComplete: false }), ['x', '?']);
-  t.strictSame(await decide(two, 'id,ref\nx,R1'), ['?', '?']);
+  t.strictSame(await decide(two, 'id,ref\nx,R7', { by: null }), ['?', '?'], 'until a matching is chosen');
   t.strictSame(await decide(two, 'id,ref\nx,R1', byRef), ['', '']);
 });
 
@@ -59,7 +71,7 @@ async function rowsOf(table: string, options: object) {
   const { calls } = await plan(table, { path: '/orders', ...options });
   return (await Array.fromAsync(calls.labelledItems())).map((text) => {
     const item = JSON.parse(text);
-    return job(item.idempotency_key, null, { ...item, cells: listCells(item.body) });
+    return job(item.idempotency_key, null, { ...item, cells: listCells(item.body, item.path) });
   });
 }
 
@@ -73,17 +85,18 @@ t.test('an export decides the rows of a table by their key column', async (t) =>
   t.equal(JSON.parse(answer).id, 'x', 'a key that the label cuts');
 });
 
-t.test('another column, or another cell than the key, decides no row unasked', async (t) => {
-  const table = 'ref,name\nR7,Ada\nR8,Grace\n';
-  const keyed = await rowsOf(table, { keyColumn: 'ref' });
-  t.strictSame(await decide(keyed, 'id,parent\nx,R7'), ['?', '?']);
-  t.strictSame(await decide(keyed, 'id,name\nx,Ada'), ['?', '?']);
-  t.strictSame(await decide(await rowsOf(table, {}), 'id,name\nx,Ada'), ['?', '?']);
-  const inText = await rowsOf(table, { keyColumn: 'ref', body: '{"note":"Order {ref}"}' });
-  t.strictSame(await decide(inText, 'id,ref\nx,R7'), ['?', '?']);
+t.test('a person can match by any cell that a row has sent, if no other row has its value', async (t) => {
+  const table = 'ref,name\nR7,Ada\nR8,Grace\nR9,Grace\nR5,Alan\nR4,ALAN\n';
+  const rows = await rowsOf(table, {});
+  const [held, others] = [rows.slice(0, 4), rows];
+  const file = 'id,name\nx,Ada\ny,Grace\nz,Alan';
+  const ada = '{"id":"x","name":"Ada"}';
+  t.strictSame(await decide(held, file, { by: 'name = body.name', others }), [ada, '?', '?', '?']);
+  t.strictSame(await decide(held, 'id,name\nx,Bo', { by: 'name = body.name', others }), ['', '?', '?', '?']);
+  const inText = await rowsOf('ref\nR7\nR8\n', { keyColumn: 'ref', body: '{"note":"Order {ref}"}' });
   t.strictSame(await decide(inText, 'id,ref\nx,R7', { by: 'ref = key column' }), [record, '']);
-  const byName = await rowsOf('ref,name\nR9,Alan\n', { keyColumn: 'name' });
-  t.strictSame(await decide([...keyed, ...byName], 'id,ref\nx,R7'), [record, '', '?'], 'a run with another key');
+  const inQuery = await rowsOf('ref\nR7\nR8\n', { path: '/orders?ref={ref}' });
+  t.strictSame(await decide(inQuery, 'id,ref\nx,R7', { by: 'ref = query.ref' }), [record, '']);
 });
 
 t.test('the file that was sent is no export, unless it lacks a call or has something new', async (t) => {
@@ -94,6 +107,7 @@ t.test('the file that was sent is no export, unless it lacks a call or has somet
     await t.rejects(decide(rows, file), /file that was sent/, String(file));
   }
   await t.rejects(decide([...rows, { ...rows[0], ...job('c', ''), batch_id: 'other' }], table), /file that was sent/);
+  await t.rejects(decide(await rowsOf(table, {}), table), /file that was sent/, 'without a key column');
   const renamed = await rowsOf(table, { keyColumn: 'ref', body: '{"no":"{ref}","on":"{due}"}' });
   await t.rejects(decide(renamed, table), /file that was sent/);
   const item = '{"idempotency_key":"key-a","path":"/orders","body":{"n":1},"metadata":{"ref":"R7"}}';
@@ -101,22 +115,10 @@ t.test('the file that was sent is no export, unless it lacks a call or has somet
 
   t.strictSame(await decide(rows, 'ref,due\nR7,2027-01-31'), ['{"ref":"R7","due":"2027-01-31"}', '']);
   t.strictSame(await decide([rows[0]], 'ref,status\nR7,200'), ['{"ref":"R7","status":"200"}']);
-  t.strictSame(await decide([two[0]], 'idempotency_key\nkey-a'), ['{"idempotency_key":"key-a"}']);
+  t.strictSame(await decide([two[0]], 'idempotency_key\nkey-a', { by: 'idempotency_key = idempotency_key' }), [
+    '{"idempotency_key":"key-a"}',
+  ]);
   t.match((await decide([rows[0]], 'ref,state,status,message\nR7,succeeded,paid,Thanks'))[0], /paid/);
-});
-
-t.test('the sent table with a further column decides no row unasked', async (t) => {
-  const table = 'ref,name,note\nR7,Ada,new\nR8,Grace,old\n';
-  const rows = await rowsOf(table, { keyColumn: 'ref', body: '{"ref":"{ref}","name":"{name}"}' });
-  t.strictSame(await decide(rows, table), ['?', '?'], 'a column that was not sent');
-  t.strictSame(await decide(rows, 'ref,name,paid\nR7,Ada,x\nR8,Grace,'), ['?', '?'], 'a column that a person added');
-  const names = async (file, options?) =>
-    (await decide(rows, file, options)).map((answer) => answer && JSON.parse(answer).name);
-  t.strictSame(await names(table, { by: 'ref = body.ref' }), ['Ada', 'Grace'], 'a person can choose it');
-  for (const id of ['id', 'Customer ID', 'customerId', 'uuid', 'status']) {
-    t.strictSame(await names(`${id},ref,name\nx,R7,Ada\ny,R8,Grace`), ['Ada', 'Grace'], id);
-  }
-  t.strictSame(await names('ref,name,note\nR7,Ada,new'), ['Ada', ''], 'it lacks a call');
 });
 
 t.test('a reference is not near another one with the same beginning', async (t) => {
@@ -142,53 +144,32 @@ t.test('a record says nothing about an update', async (t) => {
   t.strictSame(await decide([two[0], job('b', 'R8', { method: 'PATCH' })], 'id,ref\nx,R7'), [record, '?']);
 });
 
-t.test('a POST whose path names a change gets no record unasked', async (t) => {
-  for (const path of ['/orders/batch/upsert', '/orders?operation=update', '/orders.cancel', '/updateOrder']) {
-    t.strictSame(await decide([job('a', 'R7', { path })], 'id,ref\nx,R7'), ['?'], path);
-  }
-  t.strictSame(await decide([job('a', 'R7', { path: '/credit_notes' })], 'id,ref\nx,R7'), [record]);
-});
-
 t.test('an export decides only the kind of call that the person chooses', async (t) => {
   for (const more of [{ path: '/refunds' }, { path: '/orders?operation=update' }, { upstream: 'other' }]) {
     const jobs = [...two, job('c', 'R1', more), job('d', 'R2', more)];
     const file = 'id,ref\nx,R7\ny,R1';
-    t.strictSame(await decide(jobs, file), ['?', '?', '?', '?']);
     t.strictSame(await decide(jobs, file, { by: `${byRef.by}, for POST /orders at shop` }), [record, '', '?', '?']);
   }
 });
 
-t.test('an earlier record of the same customer is no answer', async (t) => {
-  const [ordering_key, metadata] = ['cus_1', { customer: 'cus_1' }];
-  for (const [more, file, by] of [
-    [{ ordering_key }, 'id,customer\nx,cus_1', 'customer'],
-    [{ ordering_key, metadata }, 'id,customer\nx,cus_1'],
-    [{ metadata }, 'id,customer,Created at\nx,cus_1,2026-04-04'],
-    [{ metadata }, 'id,customer\nx,cus_1\ny,cus_2\nz,cus_2'],
+t.test('a weak matching gets a warning', async (t) => {
+  const metadata = { ref: 'cus_1' };
+  for (const [more, file, doubt, by] of [
+    [{ metadata, ordering_key: 'cus_1' }, 'id,ref\nx,cus_1', /also the ordering key/],
+    [{ metadata }, 'id,ref,Created at\nx,cus_1,2026-04-04', /older than its call/],
+    [{ metadata }, 'id,ref\nx,cus_1\ny,cus_2\nz,cus_2', /Several records/],
+    [{ metadata }, 'id,no\nx,cus_1', /another name/, 'no = .ref'],
+    [{ metadata, ...of('s1') }, 'id,ref,shop\nx,cus_1,s2', /do not name the accounts/],
+    [{ metadata: { ref: 17 } }, 'id,ref\nx,17', /by chance/],
   ]) {
-    t.strictSame(await decide([job('a', '', more)], file, { by }), ['?'], file);
+    t.match(await doubtOf([job('a', '', more)], file, by), new RegExp(doubt));
   }
-});
-
-t.test('a column that can fit by chance is not used unasked', async (t) => {
-  for (const toFields of [
-    (row) => ({ metadata: { row } }),
-    (id) => ({ metadata: { id } }),
-    (n) => ({ idempotency_key: `${n}` }),
-  ]) {
-    const jobs = [17, 18, 19].map((n) => job(`j${n}`, '', toFields(n)));
-    t.strictSame(await decide(jobs, 'id,name\n17,x\n18,y\n20,z'), ['?', '?', '?']);
-  }
-  t.strictSame(await decide(two, 'id,no\nx,R7'), ['?', '?']);
-  t.strictSame(await decide(two, 'id,no\nx,R7', { by: 'no' }), ['{"id":"x","no":"R7"}', '']);
-  t.strictSame(await decide(two, 'id,note\nx,key-a'), ['{"id":"x","note":"key-a"}', '']);
-  t.strictSame(await decide(two, 'id,ref,note\nx,R7,key-b'), ['?', '?'], 'two columns disagree');
-  t.strictSame(await decide([job('a', 'R7', of('s1'))], 'id,ref,shop\nx,R7,s2'), ['?'], 'another account');
+  t.equal(await doubtOf(two, 'id,ref\nx,R7'), null);
 });
 
 t.test('a missing request id proves nothing, because a job can have several', async (t) => {
   const jobs = ['a', 'b'].map((id) => job(id, '', { last_call: { request_id: `req_${id}` } }));
-  t.strictSame(await decide(jobs, '[{"by":"req_a"}]'), ['{"by":"req_a"}', '?']);
+  t.strictSame(await decide(jobs, '[{"by":"req_a"}]', { by: 'by = request_id' }), ['{"by":"req_a"}', '?']);
 });
 
 t.test('a record answers a call only if nothing else fits', async (t) => {
@@ -248,7 +229,7 @@ t.test('an export is read as people save it', async (t) => {
   await t.rejects(read(western), /line 3 is not UTF-8.*--encoding/);
   t.strictSame(await read(western, { encoding: 'windows-1252' }), await read(clean));
   const nested = '{"id":9007199254740993,"metadata":{"ref":"R7"},"lines":[{"n":1}]}';
-  t.strictSame(await decide(two, `[${nested}]`), [nested, '']);
+  t.strictSame(await decide(two, `[${nested}]`, { by: 'metadata.ref = .ref' }), [nested, '']);
 });
 
 t.test('a file that cannot be used says why', async (t) => {
@@ -301,7 +282,7 @@ t.test('a second export keeps the answers and the doubts of the first, and the l
 });
 
 t.test('an export says nothing about a later call', async (t) => {
-  const evidence = { ...addFile(noEvidence, two, await read('id,ref\nx,R7')), isComplete: true };
+  const evidence = { ...chooseBy(await give(two, 'id,ref\nx,R7')), isComplete: true };
   const heldAgain = { ...two[1], last_call: { ended_at: '2026-05-04T13:00:00.000Z' } };
   t.strictSame(
     [two[1], heldAgain, job('c', 'R9')].map((each) => answerFor(evidence, each)),
@@ -309,7 +290,7 @@ t.test('an export says nothing about a later call', async (t) => {
   );
   const after = async (file) => {
     const next = addFile(evidence, [two[0], heldAgain], await read(file));
-    return answerFor({ ...next, isComplete: true }, heldAgain);
+    return answerFor({ ...chooseBy(next), isComplete: true }, heldAgain);
   };
   t.equal(await after('id,ref\ny,R8'), '{"id":"y","ref":"R8"}', 'a further page has its record');
   t.equal(await after('id,ref\ny,R1'), '?', 'the first page is older than the call');

@@ -1,6 +1,7 @@
 /** The first step of the first run: which API, and with which token. It stores the definitions, so the service checks them. */
 import { type Signal, useSignal } from '@preact/signals';
 import type { Preset } from '../../library/generated/api-types.ts';
+import { credentialsOfHeader } from './credentials.tsx';
 import { checkName } from './definitions.ts';
 import { Field } from './field.tsx';
 import { Form, type FormState, forget, InvalidInput } from './form.tsx';
@@ -9,7 +10,9 @@ import { textOf } from './members.ts';
 import type { Definition } from './merge.ts';
 import {
   caveatsOf,
+  hasSameOrigin,
   mainUpstream,
+  otherAddressesOf,
   planOfAddress,
   planOfPreset,
   resendsWithoutKeys,
@@ -17,7 +20,7 @@ import {
   takesToken,
   withToken,
 } from './plan.ts';
-import { mainName, type Stored, storePlan } from './store-plan.ts';
+import { type Stored, storePlan } from './store-plan.ts';
 
 interface ApiStepProps {
   readonly form: FormState;
@@ -37,8 +40,10 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
   const isBasic = tokenHeader?.[1].startsWith('Basic ') === true;
   const tokenField = isBasic ? '/credentials/password' : '/credentials/value';
   const hasKeys = typed('/keys') !== '';
-  const isCorrection = stored.value.preset?.name === preset?.name && mainName(stored.value) === name;
-  const keepsToken = isCorrection && stored.value.upstreams.get(name)?.credentials != null;
+  const [earlier] = stored.value.preset?.name === preset?.name ? stored.value.upstreams.values() : [];
+  const isCorrection = earlier?.name === name;
+  const keepsToken = isCorrection && earlier.credentials != null;
+  const otherAddresses = preset === undefined ? [] : otherAddressesOf(preset, address);
 
   // The name of the header is stored with the token, and cannot change alone.
   const hasNewHeader = useSignal(false);
@@ -46,22 +51,20 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
   const credentials = (): Definition | undefined => {
     const token = typed(tokenField);
     if (token === '') {
-      if (keepsToken && hasNewHeader.value) {
-        throw new InvalidInput({ pointer: tokenField, message: 'Enter the token again for the other header.' });
-      }
-      if (keepsToken && originOf(address) !== originOf(stored.value.upstreams.get(name)!.base_url as string)) {
-        throw new InvalidInput({ pointer: tokenField, message: 'Enter the token again for the other address.' });
-      }
+      const askAgain = (other: string) =>
+        new InvalidInput({ pointer: tokenField, message: `Enter the token again for the other ${other}.` });
+      const isSameHost = earlier?.credentials != null && hasSameOrigin(address, earlier.base_url as string);
+      if (keepsToken && hasNewHeader.value) throw askAgain('header');
+      if (keepsToken && !isSameHost) throw askAgain('address');
+      if (!keepsToken && isSameHost) throw askAgain('name');
       if (preset === undefined || keepsToken) return undefined;
       throw new InvalidInput({ pointer: tokenField, message: 'is required' });
     }
     if (isBasic) return { type: 'basic', username: typed('/credentials/username'), password: token };
-    if (tokenHeader !== undefined) {
-      return { type: 'header', name: tokenHeader[0], value: withToken(tokenHeader[1], token) };
-    }
+    if (tokenHeader !== undefined) return credentialsOfHeader(tokenHeader[0], withToken(tokenHeader[1], token));
     const header = typed('/credentials/name') || 'authorization';
     const needsScheme = header.toLowerCase() === 'authorization' && !token.includes(' ');
-    return { type: 'header', name: header, value: needsScheme ? `Bearer ${token}` : token };
+    return credentialsOfHeader(header, needsScheme ? `Bearer ${token}` : token);
   };
 
   const run = async () => {
@@ -120,6 +123,7 @@ export function ApiStep({ form, presets, stored, next }: ApiStepProps) {
         label="Address"
         initial={presetAddress}
         placeholder="https://api.example.com"
+        hint={otherAddresses.length > 0 ? `The token also goes to ${otherAddresses.join(' and ')}.` : undefined}
       />
       <Field
         form={form}
@@ -192,10 +196,6 @@ export function Notes({ title, notes }: { readonly title: string; readonly notes
       </ul>
     </div>
   );
-}
-
-function originOf(address: string): string {
-  return new URL(address).origin;
 }
 
 /** `example` for `https://api.example.com`. */

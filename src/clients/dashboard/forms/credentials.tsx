@@ -10,7 +10,7 @@ type Type = CredentialsState['type'];
 
 const pointer = '/credentials';
 const keep = '';
-const change = 'change';
+export const change = 'change';
 const remove = 'remove';
 const unchanged = 'as stored';
 
@@ -51,7 +51,7 @@ const tokenRequest: readonly Member[] = [
 const types: Record<Type, { readonly title: string; readonly members: readonly Member[] }> = {
   bearer: {
     title: 'Bearer token',
-    members: [{ member: 'token', label: 'Token', kind: 'secret', hint: 'Without the word “Bearer”.' }],
+    members: [{ member: 'token', label: 'Token', kind: 'secret', hint: 'Sluice puts “Bearer” before it.' }],
   },
   header: {
     title: 'Token in a header',
@@ -184,8 +184,8 @@ export function CredentialFields({ form, stored, canPatch }: CredentialProps) {
 export function typedCredentials(
   { typed: { value: typed } }: FormState,
   stored: CredentialsState | null = null,
+  choice: string = typed[pointer] ?? keep,
 ): Definition | null | undefined {
-  const choice = typed[pointer] ?? keep;
   if (choice === keep) return undefined;
   if (choice === remove) return null;
   const type = choice === change ? stored?.type : choice;
@@ -195,9 +195,21 @@ export function typedCredentials(
     if (text === '' && (choice === change || type !== 'basic')) return [];
     // A user name or a password may be empty, or end in a space.
     if (type === 'basic') return [[member.member, text]];
+    if (type === 'bearer') return [[member.member, withoutBearer(text)]];
     return [[member.member, member.member === 'prefix' ? text.trimStart() : memberOf(member, text, name)]];
   });
   return { ...(choice !== change && { type }), ...Object.fromEntries(members) };
+}
+
+/** A response never shows a header's value. So “Bearer” goes into the type, and a new token gets that word too. */
+export function credentialsOfHeader(name: string, value: string): Definition {
+  const token = withoutBearer(value);
+  const isBearer = name.toLowerCase() === 'authorization' && token !== value;
+  return isBearer ? { type: 'bearer', token } : { type: 'header', name, value };
+}
+
+function withoutBearer(text: string): string {
+  return text.trim().replace(/^bearer\s+/i, '');
 }
 
 function membersOf(choice: string | undefined, stored: CredentialsState | null): readonly Member[] {

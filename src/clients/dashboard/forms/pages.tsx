@@ -1,7 +1,7 @@
 /**
  * Chooses among the pages with forms. They load together, on demand.
  * Users share these addresses, so they must stay: `#/new/upstream`, `#/new/limit`, `#/limits/NAME?edit`, and `#/upstreams/NAME`
- * with `?edit`, `?troubled`, `?account=NAME` (empty: a new account) or `?account=NAME&renew`.
+ * with `?edit`, `?troubled`, `?renew`, `?account=NAME` (empty: a new account) or `?account=NAME&renew`.
  */
 import type { Route } from '../route.ts';
 import { Account } from './accounts.tsx';
@@ -19,7 +19,8 @@ export function FormPage({ page, id, query }: Route) {
   if (page === 'new' && id === 'limit') return <NewLimit upstream={query.upstream} />;
   if (page === 'limits' && id) return <EditLimit name={id} />;
   if (page !== 'upstreams' || !id) return <p class="empty">There is no such page.</p>;
-  if (query.account && 'renew' in query) return <Renew upstream={id} name={query.account} />;
-  if (query.account !== undefined) return <Account upstream={id} name={query.account} />;
-  return <Upstream name={id} view={'edit' in query ? 'edit' : 'troubled' in query ? 'troubled' : 'activity'} />;
+  const { account } = query;
+  const view = 'edit' in query || 'renew' in query ? 'edit' : 'troubled' in query ? 'troubled' : 'activity';
+  const whole = account === undefined ? <Upstream name={id} view={view} /> : <Account upstream={id} name={account} />;
+  return 'renew' in query && account !== '' ? <Renew upstream={id} account={account} settings={whole} /> : whole;
 }

@@ -73,7 +73,8 @@ export function caveatsOf({ caveats }: Preset): string[] {
 
 /** Without `resends`, a POST whose answer is lost is held, unless the API has idempotency keys. */
 export function planOfPreset(preset: Preset, choices: Choices, resends: boolean): Plan {
-  const [mainName, main] = mainUpstream(preset);
+  const [mainName] = mainUpstream(preset);
+  const otherAddresses = otherAddressesOf(preset, choices.address);
   const renamed = (name: string) => {
     if (choices.name === mainName) return name;
     return name.startsWith(mainName) ? choices.name + name.slice(mainName.length) : `${choices.name}-${name}`;
@@ -83,7 +84,7 @@ export function planOfPreset(preset: Preset, choices: Choices, resends: boolean)
     const own = { base_url: choices.address, allow_private_addresses: choices.allowPrivate };
     const definition = {
       ...upstream,
-      ...(upstream.base_url === main.base_url ? own : {}),
+      ...(otherAddresses.includes(upstream.base_url as string) ? {} : own),
       ...(resendsWithoutKeys(upstream) && !resends ? { resend_paths: [] } : {}),
       headers: { ...Object.fromEntries(plain), ...choices.headers },
       credentials: choices.credentials,
@@ -95,6 +96,16 @@ export function planOfPreset(preset: Preset, choices: Choices, resends: boolean)
       [renamed(name), { ...limit, upstreams: (limit.upstreams as string[]).map(renamed) }] as const,
   );
   return { upstreams: new Map(upstreams), limits: new Map(limits) };
+}
+
+/** Stripe takes uploads at a second host. If the user chooses another host, such as a proxy, all calls go there. */
+export function otherAddressesOf({ definitions }: Preset, address: string): string[] {
+  const [main, ...others] = new Set(Object.values(definitions.upstreams).map((each) => each!.base_url as string));
+  return hasSameOrigin(address, main!) ? others : [];
+}
+
+export function hasSameOrigin(address: string, other: string): boolean {
+  return URL.canParse(address) && new URL(address).origin === new URL(other).origin;
 }
 
 function headersOf(upstream: Definition): Array<[string, string]> {

@@ -1,29 +1,53 @@
-/** New secrets for an account that is refused. The rest of its credentials stays, and saving lets its jobs continue. */
-import type { Account as AccountData, CredentialsState } from '../../library/generated/api-types.ts';
+/** New secrets for an API or an account. The rest of the credentials stays, and saving lets the jobs continue. */
+import type { ComponentChildren } from 'preact';
+import type { CredentialsState } from '../../library/generated/api-types.ts';
 import { call } from '../api.ts';
 import { Loaded, said } from '../notice.tsx';
 import { PauseButton } from '../pages/limits.tsx';
 import { usePolled } from '../poll.ts';
 import { link } from '../route.ts';
-import { Account } from './accounts.tsx';
-import { Grant, secretsOf } from './credentials.tsx';
-import { accountsOf, pathOf } from './definitions.ts';
+import { change, Grant, secretsOf, typedCredentials } from './credentials.tsx';
+import { accountsOf, pathOf, upstreams } from './definitions.ts';
 import { open } from './editor.tsx';
 import { Field } from './field.tsx';
 import { Form, InvalidInput, useForm } from './form.tsx';
-import { memberOf } from './members.ts';
 
 interface RenewProps {
   readonly upstream: string;
-  readonly name: string;
+  /** undefined: the credentials of the API itself. */
+  readonly account: string | undefined;
+  /** Shown instead if no credentials are stored. */
+  readonly settings: ComponentChildren;
 }
 
-export function Renew({ upstream, name }: RenewProps) {
+export function Renew({ upstream, account, settings }: RenewProps) {
+  const form = useForm();
+  const name = account ?? upstream;
+  const path = pathOf(account === undefined ? upstreams : accountsOf(upstream), name);
+  const save = async (stored: CredentialsState) => {
+    if (!Object.values(form.typed.value).some((text) => text?.trim())) {
+      throw new InvalidInput({
+        pointer: `/credentials/${secretsOf(stored)[0]!.member}`,
+        message: 'Enter the new value.',
+      });
+    }
+    await call('PATCH', path, { body: { credentials: typedCredentials(form, stored, change) } });
+    await open(link('upstreams', upstream));
+    said.value = { text: `Saved ${name}. Sluice tries its jobs again.`, failed: false };
+  };
+  const others = ({ refused_at }: CredentialsState) => (
+    <>
+      {refused_at === null && <PauseButton closed kind="upstreams" name={upstream} partitionKey={account ?? null} />}
+      <a class="button" href={link('upstreams', upstream, account === undefined ? { edit: '' } : { account })}>
+        All settings
+      </a>
+    </>
+  );
   return (
-    <Loaded from={usePolled<AccountData>(pathOf(accountsOf(upstream), name))}>
+    <Loaded from={usePolled<{ credentials: CredentialsState | null }>(path)}>
       {({ credentials }) =>
         credentials === null ? (
-          <Account upstream={upstream} name={name} />
+          settings
         ) : (
           <>
             <p class="crumb">
@@ -34,44 +58,26 @@ export function Renew({ upstream, name }: RenewProps) {
               <p>
                 <Grant of={credentials} none="" />
               </p>
-              <Secrets upstream={upstream} name={name} stored={credentials} />
+              <Form
+                form={form}
+                submit="Save and continue"
+                run={() => save(credentials)}
+                otherButtons={others(credentials)}
+              >
+                {secretsOf(credentials).map(({ member, ...look }, index) => (
+                  <Field
+                    key={member}
+                    form={form}
+                    name={`/credentials/${member}`}
+                    {...look}
+                    {...(index > 0 && { placeholder: 'as stored' })}
+                  />
+                ))}
+              </Form>
             </section>
           </>
         )
       }
     </Loaded>
-  );
-}
-
-function Secrets({ upstream, name, stored }: RenewProps & { readonly stored: CredentialsState }) {
-  const form = useForm();
-  const secrets = secretsOf(stored).map((secret) => ({ secret, pointer: `/credentials/${secret.member}` }));
-  const save = async () => {
-    const typed = secrets.flatMap(({ secret, pointer }) => {
-      const text = form.typed.value[pointer] ?? '';
-      // A password may end in a space.
-      return text.trim() === ''
-        ? []
-        : [[secret.member, stored.type === 'basic' ? text : memberOf(secret, text, pointer)]];
-    });
-    if (typed.length === 0) throw new InvalidInput({ pointer: secrets[0]!.pointer, message: 'Enter the new value.' });
-    await call('PATCH', pathOf(accountsOf(upstream), name), { body: { credentials: Object.fromEntries(typed) } });
-    await open(link('upstreams', upstream));
-    said.value = { text: `Saved ${name}. Sluice tries its jobs again.`, failed: false };
-  };
-  const others = (
-    <>
-      {stored.refused_at === null && <PauseButton closed kind="upstreams" name={upstream} partitionKey={name} />}
-      <a class="button" href={link('upstreams', upstream, { account: name })}>
-        All settings
-      </a>
-    </>
-  );
-  return (
-    <Form form={form} submit="Save and continue" run={save} otherButtons={others}>
-      {secrets.map(({ secret: { member, ...look }, pointer }, index) => (
-        <Field key={member} form={form} name={pointer} {...look} {...(index > 0 && { placeholder: 'as stored' })} />
-      ))}
-    </Form>
   );
 }

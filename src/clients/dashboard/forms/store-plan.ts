@@ -4,11 +4,11 @@
  */
 
 import type { Signal } from '@preact/signals';
-import type { Preset, Upstream } from '../../library/generated/api-types.ts';
+import type { Preset, RateLimit, Upstream } from '../../library/generated/api-types.ts';
 import { ignoreNotFound } from '../../library/not-found.ts';
 import { shownTenant } from '../access.ts';
 import { call } from '../api.ts';
-import { namesIn } from '../read-page.ts';
+import { namesIn, readAll } from '../read-page.ts';
 import { pathOf, rateLimits, type Saved, upstreams } from './definitions.ts';
 import { InvalidInput } from './form.tsx';
 import type { Definition } from './merge.ts';
@@ -40,6 +40,12 @@ export async function storePlan(
     const taken = names.find((name) => plan[kind].has(name) && !stored.value[kind].has(name));
     if (taken === undefined) continue;
     const message = `${kind === 'limits' ? 'A limit' : 'An upstream'} “${taken}” exists already. Choose another name, or change it and its quota under APIs and Limits.`;
+    throw new InvalidInput({ pointer: '/name', message });
+  }
+  // A deleted API leaves its limits, and they would bind beside the new quota.
+  for await (const limit of readAll<RateLimit>(rateLimits)) {
+    if (!limit.upstreams.some((name) => plan.upstreams.has(name) && !stored.value.upstreams.has(name))) continue;
+    const message = `The limit “${limit.name}” still covers an earlier API of this name. Choose another name, or change or delete that limit under Limits.`;
     throw new InvalidInput({ pointer: '/name', message });
   }
   const kept = new Map<string, Definition>();

@@ -137,7 +137,7 @@ export function Cure({ problem, condition }: FoundProps) {
 }
 
 /** undefined: the problem has no cure, or a request cures it. */
-function curePage({ cure, upstream, partition_key, limit }: OverviewProblem): string | undefined {
+function curePage({ kind, cure, upstream, partition_key, limit }: OverviewProblem): string | undefined {
   if (cure === null) return undefined;
   switch (cure.action) {
     case 'request':
@@ -147,7 +147,7 @@ function curePage({ cure, upstream, partition_key, limit }: OverviewProblem): st
     case 'accounts':
       return link('upstreams', upstream, { troubled: '' });
     case 'upstream_settings':
-      return link('upstreams', upstream, { edit: '' });
+      return link('upstreams', upstream, kind === 'stopped' ? { renew: '' } : { edit: '' });
     case 'limit_settings':
       return link('limits', limit, { partition_key });
     case 'held_jobs':

@@ -14,8 +14,16 @@ export interface Route {
 
 export const route = signal(parse(location.hash));
 
-addEventListener('hashchange', () => {
-  route.value = parse(location.hash);
+/** The open page has a form with changes that are not saved. */
+export const hasUnsaved = signal(false);
+
+addEventListener('hashchange', ({ oldURL }) => {
+  if (hasUnsaved.value && !confirm('Leave this page, and lose your changes?')) history.pushState(null, '', oldURL);
+  else route.value = parse(location.hash);
+});
+
+addEventListener('beforeunload', (event) => {
+  if (hasUnsaved.value) event.preventDefault();
 });
 
 /** Undefined parameters are left out. */

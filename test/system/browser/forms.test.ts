@@ -37,6 +37,9 @@ const { url } = await startService(thisFile, {
 });
 const { page, press, sees, inspect, errors } = await openBrowser(thisFile, { width: 360, height: 780 });
 
+// Some tests leave a form without saving it.
+page.on('dialog', (dialog) => (dialog.type() === 'alert' ? t.fail('markup has run') : dialog.accept()));
+
 const field = (label: string) => page.getByLabel(label, { exact: true });
 
 const authorizations = () => api.log.requests.map(({ headers }) => headers.authorization);
@@ -117,7 +120,7 @@ t.test('the first run leads by keyboard past a wrong token to the answer of a te
   t.equal(await page.locator('.result').getByText('Run a table').getAttribute('href'), '#/run?upstream=api');
   t.match(
     await ask('GET', '/admin/upstreams/api'),
-    strictly({ idempotency_header: null, pace: 'even', credentials: { type: 'header' } }),
+    strictly({ idempotency_header: null, pace: 'even', credentials: { type: 'bearer' } }),
   );
   t.match((await ask('GET', '/admin/rate-limits')).items, strictly([{ limit: 100, per: 60, upstreams: ['api'] }]));
 });
@@ -209,7 +212,7 @@ t.test('after a reload in its second step, the first run goes on with the same A
   t.hasStrict(await ask('GET', '/admin/rate-limits/reloaded'), { limit: 100, upstreams: ['reloaded'] });
   t.hasStrict(await ask('GET', '/admin/upstreams/reloaded'), {
     base_url: 'https://reloaded.test/v2',
-    credentials: { type: 'header' },
+    credentials: { type: 'bearer' },
   });
 });
 
@@ -272,6 +275,7 @@ t.test('a form shows what it has saved, and keeps what is typed during a slow sa
     t.same([await field(first[0]).inputValue(), await field(second[0]).inputValue()], [first[1], second[1]], address);
     t.match(await page.getByRole('status').textContent(), containing('Your later changes are not saved yet.'));
     await page.unrouteAll({ behavior: 'ignoreErrors' });
+    if (second[0] === 'Tenant') await page.getByLabel(/^Shut out default/).check();
     await field(second[0]).press('Enter');
     await sees(/^Saved \w+\.$/);
   }

@@ -67,6 +67,7 @@ t.test('the form of an API shows its tenants, and admits all only on request', a
   await client.putUpstream('crm', api.url);
   const names = field('Allowed tenants');
   const save = async () => {
+    for (const box of await page.getByLabel(/^Shut out/).all()) await box.check();
     await button('Save').click();
     await sees('Saved crm.');
     await page.reload();

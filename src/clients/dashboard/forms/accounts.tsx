@@ -12,6 +12,7 @@ import { accountsOf, checkName, exists, pathOf } from './definitions.ts';
 import { Create, Delete, Edit, type Kind } from './editor.tsx';
 import { Field } from './field.tsx';
 import { Form, InvalidInput, useForm } from './form.tsx';
+import { confirmLostTenants } from './members.ts';
 
 const inherited = 'as the API';
 
@@ -28,7 +29,13 @@ function kindOf(upstream: string): Kind {
         placeholder: inherited,
         hint: 'On another host than the API’s, the account needs credentials of its own.',
       },
-      { member: 'tenant', label: 'Tenant', placeholder: 'default', hint: 'Only its items may use the account.' },
+      {
+        member: 'tenant',
+        label: 'Tenant',
+        placeholder: 'default',
+        hint: 'Only its items may use the account.',
+        confirm: confirmLostTenants,
+      },
     ],
     hasCredentials: true,
     canPatch: true,

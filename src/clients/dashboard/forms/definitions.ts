@@ -2,7 +2,6 @@
 import { ignoreNotFound } from '../../library/not-found.ts';
 import { call } from '../api.ts';
 import { InvalidInput } from './form.tsx';
-import { type Definition, merge } from './merge.ts';
 
 export const upstreams = '/admin/upstreams';
 export const rateLimits = '/admin/rate-limits';
@@ -28,19 +27,4 @@ export async function exists(path: string): Promise<boolean> {
 export interface Saved {
   readonly updated_at: string;
   readonly warnings?: readonly string[];
-}
-
-/**
- * Stores the differences between `shown` and `edited`. A PUT replaces the whole definition, so this reads the rest first.
- * A change by another user between that read and the PUT is lost.
- * @param credentials undefined: the stored ones stay
- */
-export async function saveEdits(
-  path: string,
-  shown: Definition,
-  edited: Definition,
-  credentials: unknown,
-): Promise<Saved> {
-  const merged = merge(shown, edited, await call('GET', path)) as Definition;
-  return call<Saved>('PUT', path, { body: { ...merged, credentials } });
 }

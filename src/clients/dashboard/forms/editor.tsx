@@ -3,20 +3,21 @@
  * on top of the newest version. The form follows the service until the user types, and then stays as it is.
  */
 import { type ComponentChildren, Fragment } from 'preact';
-import { useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { systemClock } from '../../../system/clock.ts';
 import type { CredentialsState } from '../../library/generated/api-types.ts';
 import { Action } from '../action.tsx';
 import { call } from '../api.ts';
 import { said } from '../notice.tsx';
 import { refresh } from '../poll.ts';
+import { hasUnsaved } from '../route.ts';
 import { withWarnings } from '../warnings.ts';
 import { CredentialFields, typedCredentials } from './credentials.tsx';
-import { checkName, exists, pathOf, type Saved, saveEdits } from './definitions.ts';
+import { checkName, exists, pathOf, type Saved } from './definitions.ts';
 import { Field } from './field.tsx';
-import { Form, type FormState, forgetSaved, InvalidInput, otherMembers, useForm } from './form.tsx';
+import { Form, type FormState, forget, forgetSaved, InvalidInput, otherMembers, useForm } from './form.tsx';
 import { type Member, memberOf, objectIn, textOf, valueAt, withValue } from './members.ts';
-import { type Definition, mergePatch } from './merge.ts';
+import { type Definition, findConflict, merge, mergePatch } from './merge.ts';
 
 export interface Kind {
   /** `upstream` */
@@ -30,10 +31,12 @@ export interface Kind {
   readonly canPatch?: boolean;
   /** The patches that restore the default of a removed member, where null would turn its feature off. */
   readonly resets?: Definition;
+  /** The defaults of members that would keep their stored value if a request omitted them. */
+  readonly defaults?: Definition;
   /** Says what the JSON can hold. */
   readonly othersHint: string;
-  /** Throws InvalidInput for a new definition that the service accepts, but that would have no effect. */
-  readonly checkNew?: (definition: Definition) => void;
+  /** Throws InvalidInput for a definition that the service accepts, but that would not do what the form shows. */
+  readonly check?: (definition: Definition) => void;
   /** The address of its page. */
   readonly link: (name: string) => string;
 }
@@ -52,7 +55,6 @@ export function Create({ kind, initial }: { readonly kind: Kind; readonly initia
     const name = (form.typed.value[pointer] ?? '').trim();
     checkName(name, pointer);
     const body = { ...edited(kind, initial, form), credentials: typedCredentials(form) };
-    kind.checkNew?.(body);
     const path = pathOf(kind.collection, name);
     if (await exists(path)) {
       throw new InvalidInput({ pointer, message: `The ${kind.word} “${name}” exists already.` });
@@ -83,14 +85,25 @@ export function Edit({ kind, name, stored }: { readonly kind: Kind; readonly nam
     const path = pathOf(kind.collection, name);
     const definition = edited(kind, shown.current, form);
     const credentials = typedCredentials(form, credentialsOf(shown.current));
+    // A change by another user between this read and the write is lost.
+    const latest = await call<Saved & Definition>('GET', path);
+    const conflict = findConflict(shown.current, definition, latest);
+    if (conflict !== undefined) {
+      newest.current = latest;
+      shown.current = { ...shown.current, [conflict]: latest[conflict] };
+      forget(form, `/${conflict}`);
+      const message = `has been changed to ${JSON.stringify(latest[conflict] ?? [])} meanwhile, so nothing was saved. Make your change in that list.`;
+      throw new InvalidInput({ pointer: `/${conflict}`, message });
+    }
     // Only a PUT replaces credentials whole: a patch would keep stored values that the page cannot see.
+    const isPatch = kind.canPatch && credentials?.type === undefined;
     const resets = membersOf(kind.resets ?? {}, (member) => definition[member] === undefined);
-    const { warnings = [], ...saved } =
-      kind.canPatch && credentials?.type === undefined
-        ? await call<Saved>('PATCH', path, {
-            body: { ...mergePatch(shown.current, definition), ...resets, credentials },
-          })
-        : await saveEdits(path, shown.current, definition, credentials);
+    const body = isPatch
+      ? { ...mergePatch(shown.current, definition), ...resets }
+      : (merge(shown.current, definition, latest) as Definition);
+    const { warnings = [], ...saved } = await call<Saved>(isPatch ? 'PATCH' : 'PUT', path, {
+      body: { ...body, credentials },
+    });
     newest.current = saved;
     shown.current = withoutUnasked(kind, saved);
     forgetSaved(form, sent);
@@ -134,18 +147,25 @@ export function Delete({ kind, name, next, children }: DeleteProps) {
 
 function Fields({ kind, shown, form }: { readonly kind: Kind; readonly shown: Definition; readonly form: FormState }) {
   const current = withFields(kind, shown, form);
+  useLayoutEffect(() => {
+    hasUnsaved.value = Object.keys(form.typed.value).length > 0;
+    return () => {
+      hasUnsaved.value = false;
+    };
+  }, [form.typed.value]);
   return (
     <>
       {kind.members
         .filter(({ when }) => when?.(current) ?? true)
-        .map(({ member, ...look }) => (
-          <Fragment key={member}>
-            <Field form={form} name={`/${member}`} initial={textOf(valueAt(shown, member))} {...look} />
-            {look.removal !== undefined && isRemoved(member, shown, current) && (
-              <Field form={form} name={removalOf(member)} kind="tick" label={look.removal} />
-            )}
-          </Fragment>
-        ))}
+        .map(({ member, ...look }) => {
+          const label = confirmationOf({ member, ...look }, shown, current);
+          return (
+            <Fragment key={member}>
+              <Field form={form} name={`/${member}`} initial={textOf(valueAt(shown, member))} {...look} />
+              {label && <Field form={form} name={label} kind="tick" label={label} />}
+            </Fragment>
+          );
+        })}
       {kind.hasCredentials && (
         <CredentialFields form={form} stored={credentialsOf(shown)} canPatch={kind.canPatch ?? false} />
       )}
@@ -171,10 +191,13 @@ function edited(kind: Kind, shown: Definition, form: FormState): Definition {
     ({ member, isAsked, when }) => isAsked && when?.(definition) && valueAt(definition, member) === undefined,
   );
   if (open !== undefined) throw new InvalidInput({ pointer: `/${open.member}`, message: 'is required' });
-  for (const { member, removal } of kind.members) {
-    if (removal === undefined || !isRemoved(member, shown, definition) || form.typed.value[removalOf(member)]) continue;
-    throw new InvalidInput({ pointer: `/${member}`, message: 'Enter a number, or confirm the removal below.' });
+  for (const each of kind.members) {
+    const label = confirmationOf(each, shown, definition);
+    if (!label || form.typed.value[label]) continue;
+    const message = `${each.kind === 'number' ? 'Enter a number' : 'Correct this'}, or confirm the removal below.`;
+    throw new InvalidInput({ pointer: `/${each.member}`, message });
   }
+  kind.check?.(definition);
   const text = form.typed.value[otherMembers];
   if (text === undefined) return definition;
   const others = objectIn(text, otherMembers);
@@ -186,18 +209,19 @@ function edited(kind: Kind, shown: Definition, form: FormState): Definition {
   if (misplaced !== undefined) {
     throw new InvalidInput({ pointer: otherMembers, message: `Remove ${misplaced}: it is not set in this JSON.` });
   }
-  let whole = { ...membersOf(definition, (member) => !isOther(kind, member)), ...others };
+  let whole = { ...membersOf(definition, (member) => !isOther(kind, member)), ...kind.defaults, ...others };
   for (const member of innerMembers(kind)) whole = withValue(whole, member, valueAt(definition, member));
   return whole;
 }
 
-function isRemoved(member: string, shown: Definition, edited: Definition): boolean {
-  return valueAt(shown, member) != null && valueAt(edited, member) == null;
-}
-
-/** The name of the box that confirms a removal. */
-function removalOf(member: string): string {
-  return `remove ${member}`;
+/** The label is also the name of the box, so a tick does not cover a later, other change. A new definition needs none. */
+function confirmationOf(
+  { member, confirm }: Member,
+  shown: Definition,
+  edited: Definition,
+): string | false | undefined {
+  const stored = valueAt(shown, member);
+  return 'updated_at' in shown && stored != null && confirm?.(stored, valueAt(edited, member));
 }
 
 function withoutUnasked({ members }: Kind, stored: Definition): Definition {
@@ -246,8 +270,9 @@ function membersOf(definition: Definition, test: (member: string) => boolean): D
   return Object.fromEntries(Object.entries(definition).filter(([member]) => test(member)));
 }
 
-/** Resolves after the other page has opened, because opening a page clears the result of the last action. */
+/** Leaves a form whose work is done. Resolves after the other page has opened, because opening a page clears the result of the last action. */
 export async function open(address: string): Promise<void> {
+  hasUnsaved.value = false;
   if (location.hash === address) return;
   await new Promise((resolve) => {
     addEventListener('hashchange', resolve, { once: true });

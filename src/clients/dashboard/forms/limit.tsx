@@ -25,7 +25,8 @@ function kindOf(upstreamNames: readonly string[]): Kind {
         nullable: true,
         placeholder: 'no limit',
         hint: 'Or units of cost, such as tokens. 0 pauses.',
-        removal: 'Remove this quota, so that calls start as fast as other limits allow',
+        confirm: (_, edited) =>
+          edited === null && 'Remove this quota, so that calls start as fast as other limits allow',
       },
       { member: 'per', label: 'Per seconds', kind: 'number', when: (limit) => !isCalendar(limit) },
       {
@@ -60,7 +61,8 @@ function kindOf(upstreamNames: readonly string[]): Kind {
         kind: 'number',
         nullable: true,
         placeholder: 'no limit',
-        removal: 'Remove this bound, so that as many calls run at a time as other limits allow',
+        confirm: (_, edited) =>
+          edited === null && 'Remove this bound, so that as many calls run at a time as other limits allow',
       },
       { member: 'by_partition', label: 'Count each account or partition key separately', kind: 'tick' },
       {
@@ -73,9 +75,14 @@ function kindOf(upstreamNames: readonly string[]): Kind {
     ],
     hasCredentials: false,
     othersHint: 'For example queues, live_reserve, counts_throttles, cost_from and settle_from.',
-    checkNew: ({ limit, max_in_flight }) => {
+    check: (definition) => {
+      const { limit, per, max_in_flight, updated_at } = definition;
+      // The service would keep the stored period.
+      if (limit != null && per === undefined && !isCalendar(definition))
+        throw new InvalidInput({ pointer: '/per', message: 'is required' });
       const message = 'Enter a number here or under “Calls at a time”. Otherwise, this limit limits nothing.';
-      if (limit == null && max_in_flight == null) throw new InvalidInput({ pointer: '/limit', message });
+      if (updated_at === undefined && limit == null && max_in_flight == null)
+        throw new InvalidInput({ pointer: '/limit', message });
     },
     link: (name) => link('limits', name),
   };

@@ -1,5 +1,6 @@
 /** Converts between the members of a definition and the texts of their fields. */
 
+import { defaultTenant } from '../../../system/access.ts';
 import { isObject } from '../../../system/json/members.ts';
 import type { FieldLook } from './field.tsx';
 import { InvalidInput } from './form.tsx';
@@ -10,14 +11,22 @@ export interface Member extends FieldLook {
   readonly member: string;
   /** An empty field means null. Otherwise, it omits the member. */
   readonly nullable?: boolean;
-  /** The label of a box that the user must tick before an emptied field removes a stored value. */
-  readonly removal?: string;
+  /** The label of a box that the user must tick before this change of a stored value is saved. false: it needs none. */
+  readonly confirm?: (stored: unknown, edited: unknown) => string | false;
   /** Whether the definition has this member, given its other members. Default: always. */
   readonly when?: (definition: Definition) => boolean;
   /** Once `when` holds, the user must give a value. One that is stored from before is a default that no one has chosen. */
   readonly isAsked?: boolean;
   /** A choice with the options `true` and `false`. */
   readonly isBoolean?: boolean;
+}
+
+/** The `confirm` of a tenant, or of a list of tenants. */
+export function confirmLostTenants(stored: unknown, edited: unknown = defaultTenant): string | false {
+  const kept = [edited].flat();
+  const lost = [stored].flat().filter((name) => !kept.includes(name) && !kept.includes('*'));
+  const names = lost.includes('*') ? 'all other tenants' : lost.join(' and ');
+  return lost.length > 0 && `Shut out ${names}, whose waiting jobs are then held`;
 }
 
 export function valueAt(definition: Definition, member: string): unknown {
@@ -50,22 +59,22 @@ export function memberOf({ kind, nullable, isBoolean }: Member, typed: string, p
   if (kind === 'list') return [...new Set(text.match(/[^\s,]+/g))];
   if (text === '') return nullable ? null : undefined;
   if (isBoolean) return text === 'true';
-  if (kind === 'json' || kind === 'secret_json') return objectIn(text, pointer);
+  if (kind === 'json' || kind === 'secret_json') return objectIn(text, pointer, kind === 'secret_json');
   return kind === 'number' ? Number(text) : text;
 }
 
 /** Throws InvalidInput. An empty text is an empty object. */
-export function objectIn(text: string, pointer: string): Definition {
-  const value = text.trim() === '' ? {} : jsonIn(text, pointer);
+export function objectIn(text: string, pointer: string, isSecret = false): Definition {
+  const value = text.trim() === '' ? {} : jsonIn(text, pointer, isSecret);
   if (isObject(value)) return value;
   throw new InvalidInput({ pointer, message: 'must be a JSON object: { … }' });
 }
 
-/** Throws InvalidInput. */
-export function jsonIn(text: string, pointer: string): unknown {
+/** Throws InvalidInput. The parser's message quotes the text, so a secret's error goes without it. */
+export function jsonIn(text: string, pointer: string, isSecret = false): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    throw new InvalidInput({ pointer, message: `is not valid JSON: ${(error as Error).message}` });
+    throw new InvalidInput({ pointer, message: `is not valid JSON${isSecret ? '' : `: ${(error as Error).message}`}` });
   }
 }

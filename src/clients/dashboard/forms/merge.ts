@@ -14,6 +14,14 @@ export function merge(shown: unknown, edited: unknown, newest: unknown): unknown
   return Object.fromEntries(members.filter(([, value]) => value !== undefined));
 }
 
+/** A list that both the user and another person have changed. A save replaces a list whole, and would undo the other change. */
+export function findConflict(shown: Definition, edited: Definition, newest: Definition): string | undefined {
+  return Object.keys(edited).find((name) => {
+    const versions = new Set([shown, edited, newest].map((each) => JSON.stringify(each[name])));
+    return Array.isArray(edited[name]) && versions.size === 3;
+  });
+}
+
 /** The JSON merge patch (RFC 7396) that names only what differs between `shown` and `edited`. */
 export function mergePatch(shown: Definition, edited: Definition): Definition {
   const members = Object.keys({ ...shown, ...edited }).flatMap((name) => {

@@ -9,6 +9,7 @@ import { Create, Delete, Edit, type Kind } from './editor.tsx';
 import { evenPaceHint } from './even-pace.ts';
 import { useForm } from './form.tsx';
 import { keyLifeLook } from './key-life.ts';
+import { confirmLostTenants } from './members.ts';
 import { TestCall } from './test-call.tsx';
 
 const kind: Kind = {
@@ -53,6 +54,7 @@ const kind: Kind = {
       label: 'Allowed tenants',
       kind: 'list',
       placeholder: 'no tenant',
+      confirm: confirmLostTenants,
       hint: 'Names in lower case, separated by spaces or commas. Only they may call the API with its credentials, and * stands for every tenant. The waiting jobs of other tenants are held when their turn comes.',
     },
     {
@@ -101,6 +103,7 @@ const kind: Kind = {
   hasCredentials: true,
   canPatch: true,
   resets: { outage: { failures: null, within_s: null, max_s: null, probe_path: null } },
+  defaults: { account_secrets: [] },
   othersHint:
     'For example headers, retry, rules and lookups. Headers are shown as written, so put tokens into the credentials.',
   link: (name) => link('upstreams', name),
@@ -142,7 +145,12 @@ export function UpstreamSettings({ upstream }: { readonly upstream: UpstreamData
           <dl class="facts">
             <dt>Stored credentials</dt>
             <dd>
-              <Grant of={credentials} none="none" />
+              <Grant of={credentials} none="none" />{' '}
+              {credentials !== null && (
+                <a class="button" href={link('upstreams', name, { renew: '' })}>
+                  Renew
+                </a>
+              )}
             </dd>
           </dl>
           <Edit kind={kind} name={name} stored={upstream} />

@@ -5,16 +5,24 @@
 
 import { systemClock } from '../../../system/clock.ts';
 import { SluiceError } from '../../library/errors.ts';
-import type { BatchAnswer, Explanation, Job } from '../../library/generated/api-types.ts';
+import type { BatchAnswer, CredentialsState, Explanation, Job } from '../../library/generated/api-types.ts';
+import { ignoreNotFound } from '../../library/not-found.ts';
 import { call, clockAheadMs } from '../api.ts';
-import { pathOf, upstreams } from './definitions.ts';
+import { accountsOf, pathOf, upstreams } from './definitions.ts';
 import { InvalidInput } from './form.tsx';
 
 export interface TestResult {
   readonly job: Job;
-  /** What the job waited for when it was cancelled. */
-  readonly waits: Explanation['waiting_on'];
+  /** What kept the job waiting the longest, if it was cancelled. */
+  readonly wait?: string | undefined;
   readonly advice?: string | undefined;
+  /** The credentials go into the body, and the call has none. */
+  readonly lacksKey: boolean;
+}
+
+interface TestRequest {
+  readonly body?: unknown;
+  readonly partition_key?: string;
 }
 
 interface TestOptions {
@@ -28,11 +36,14 @@ const longestWaitMs = 10_000;
 /** Later than the longest wait, so that the page can still ask what the job waits for. */
 const expiresAfterMs = 15_000;
 const everyMs = 200;
+/** The call passes the waiting jobs of its lane. */
+const topPriority = 32_767;
 const needsPerson = ['stopped', 'upstream_paused', 'queue_paused'];
 
 /** Throws InvalidInput if the service rejects the item. */
-export async function sendTestCall(upstream: string, request: object, options: TestOptions): Promise<TestResult> {
-  const path = `/v1/jobs/${await submit(upstream, request)}`;
+export async function sendTestCall(upstream: string, request: TestRequest, options: TestOptions): Promise<TestResult> {
+  const path = `/v1/jobs/${await submit(upstream, request, topPriority)}`;
+  const lacksKey = request.body === undefined && (await readCredentials(upstream, request))?.type === 'body';
   const untilMs = systemClock.monotonicMs() + longestWaitMs;
   let mayResume = options.resumes;
   for (;;) {
@@ -40,7 +51,7 @@ export async function sendTestCall(upstream: string, request: object, options: T
     if (job.ended_at !== null) {
       // The user sees the failure here, so it is no dead letter.
       if (job.state === 'failed') await call('POST', `${path}/dismiss`);
-      return { job, waits: [] };
+      return { job, lacksKey };
     }
     if (job.state !== 'running') {
       const { waiting_on: waits, advice } = await call<Explanation>('GET', `${path}/explain`);
@@ -53,26 +64,38 @@ export async function sendTestCall(upstream: string, request: object, options: T
         mayResume = false;
       } else if (isAnswered || isOver || blocks.length > 0) {
         const cancelled = await cancel(path);
-        if (cancelled !== undefined) return { job: cancelled, waits, advice };
+        const longest = blocks[0] ?? waits.find(({ until }) => until !== null) ?? waits[0];
+        if (cancelled !== undefined) return { job: cancelled, wait: longest?.detail, advice, lacksKey };
       }
     }
     await systemClock.sleep(everyMs);
   }
 }
 
-async function submit(upstream: string, request: object): Promise<string> {
+async function submit(upstream: string, request: TestRequest, priority: number): Promise<string> {
   // `randomUUID` is missing on a page without HTTPS.
   const key = `test-${crypto.getRandomValues(new BigUint64Array(1))[0]!.toString(36)}`;
   const expiresAt = new Date(systemClock.wallMs() + clockAheadMs.value + expiresAfterMs).toISOString();
-  const item = { ...request, upstream, idempotency_key: key, max_attempts: 1, expires_at: expiresAt };
+  const item = { ...request, upstream, priority, idempotency_key: key, max_attempts: 1, expires_at: expiresAt };
   const { items } = await call<BatchAnswer>('POST', '/v1/batches', {
     body: { name: 'Test call', items: [item] },
   });
   const { job_id, errors = [] } = items[0]!;
   if (job_id != null) return job_id;
+  if (errors.some(({ code }) => code === 'priority_in_fifo_queue')) return submit(upstream, request, 0);
   throw new InvalidInput(
     ...errors.map(({ pointer, message }) => ({ pointer: pointer?.replace('/items/0', '') ?? '', message })),
   );
+}
+
+/** An account without credentials, and a partition key without an account, get the credentials of the upstream. */
+async function readCredentials(
+  upstream: string,
+  { partition_key: key }: TestRequest,
+): Promise<CredentialsState | undefined> {
+  const read = async (path: string) =>
+    (await call<{ credentials: CredentialsState | null }>('GET', path).catch(ignoreNotFound))?.credentials ?? undefined;
+  return (key && (await read(pathOf(accountsOf(upstream), key)))) || read(pathOf(upstreams, upstream));
 }
 
 function isOnlyStopped(blocks: Explanation['waiting_on']): boolean {

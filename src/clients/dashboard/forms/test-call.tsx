@@ -3,12 +3,12 @@ import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { duration, indentJson, words } from '../format.ts';
-import { link } from '../route.ts';
+import { hasUnsaved, link } from '../route.ts';
 import { State } from '../state.tsx';
 import { ActsFor } from '../tenants.tsx';
 import { Sentence } from '../time.tsx';
 import { Field } from './field.tsx';
-import { Form, type FormState } from './form.tsx';
+import { Form, type FormState, InvalidInput } from './form.tsx';
 import { jsonIn } from './members.ts';
 import { sendTestCall, type TestResult } from './send-test-call.ts';
 
@@ -32,6 +32,8 @@ export function TestCall({ form, upstream, isNew = false, otherButtons, after }:
 
   const run = async () => {
     result.value = undefined;
+    if (hasUnsaved.value)
+      throw new InvalidInput({ pointer: '', message: 'Save your changes first. The call uses the stored settings.' });
     const hasBody = method !== 'GET' && body.trim() !== '';
     const request = {
       method,
@@ -77,7 +79,7 @@ export function TestCall({ form, upstream, isNew = false, otherButtons, after }:
   );
 }
 
-function Result({ job, waits, advice }: TestResult) {
+function Result({ job, wait, advice, lacksKey }: TestResult) {
   const attempt = job.attempts.at(-1);
   const details = <a href={link('jobs', job.job_id)}>Details of the call</a>;
   if (attempt === undefined) {
@@ -87,7 +89,7 @@ function Result({ job, waits, advice }: TestResult) {
           <State is="not_sent" word="The call was not sent" />
         </h3>
         <p>
-          <Sentence text={waits.map(({ detail }) => detail).join(' ') || words(job.reason ?? job.state)} />
+          <Sentence text={wait ?? words(job.reason ?? job.state)} />
           {advice && <span class="under">{advice}</span>}
         </p>
         <p class="soft">Sluice will not send it later. {details}</p>
@@ -108,7 +110,7 @@ function Result({ job, waits, advice }: TestResult) {
       </h3>
       {!succeeded && (
         <p>
-          {adviceFor(status)} <span class="under">{error ?? message}</span>
+          {adviceFor(status, lacksKey)} <span class="under">{error ?? message}</span>
         </p>
       )}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must reach it to scroll */}
@@ -122,8 +124,10 @@ function Result({ job, waits, advice }: TestResult) {
   );
 }
 
-function adviceFor(status: number | null): string {
+function adviceFor(status: number | null, lacksKey: boolean): string {
   if (status === null) return 'Check the address.';
+  if (lacksKey && [400, 401, 403].includes(status))
+    return 'This call had no body, so it lacked the key. Resume the API if it has stopped, and send a call with a body.';
   if (status === 401 || status === 403) return 'The API refuses the credentials. Check the token and its permissions.';
   if (status === 404 || status === 405) return 'Check the method and the path.';
   if (status === 429) return 'The API is reachable, but its quota is spent for now.';

@@ -7,7 +7,7 @@ import { useUpstream } from '../../support/upstream.ts';
 import { openBrowser } from './browser.ts';
 
 export async function useOperator(t: Test) {
-  t.setTimeout(300_000);
+  t.setTimeout?.(300_000);
   const { url, client } = await useComposedService(
     t,
     {},

@@ -100,7 +100,7 @@ async function* linesOf(
   { body }: Response,
   onHeartbeat: () => void,
 ): AsyncGenerator<{ readonly line: Answer | { error: Problem }; readonly text: string }> {
-  const lines = textLines(body as AsyncIterable<Uint8Array> | null, { onEmpty: onHeartbeat });
+  const lines = textLines(body, { onEmpty: onHeartbeat });
   try {
     // Half a line is no JSON.
     for await (const text of lines) yield { line: JSON.parse(text), text };

@@ -4,6 +4,7 @@
  */
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
 import { SluiceConnectionError } from './errors.ts';
+import { piecesOf } from './ndjson.ts';
 import { Patience, type PatienceOptions } from './patience.ts';
 import { pause, waitMs } from './retries.ts';
 import type { CallOptions, Transport } from './transport.ts';
@@ -85,7 +86,7 @@ async function* connect(
     const parser = createParser({ onEvent: (message) => messages.push(message), onRetry });
     const decoder = new TextDecoder();
     try {
-      for await (const piece of (response.body ?? []) as AsyncIterable<Uint8Array>) {
+      for await (const piece of piecesOf(response.body)) {
         parser.feed(decoder.decode(piece, { stream: true }));
         for (const { event = 'message', id, data } of messages.splice(0)) {
           yield { type: event, id, data: JSON.parse(data) as unknown };

@@ -5,7 +5,7 @@
 import type { AnswerOptions } from './answers.ts';
 import { SluiceConnectionError, SluiceError } from './errors.ts';
 import type { BatchItem, BatchProgress, ListBatchItemsParams, Problem } from './generated/api-types.ts';
-import { decodeLines } from './ndjson.ts';
+import { decodeLines, piecesOf } from './ndjson.ts';
 import type { ApiRequest, CallOptions, Transport } from './transport.ts';
 
 /** Filters for items. */
@@ -60,7 +60,7 @@ export async function* answerTable(
   let isQuoted = false;
   let isInRow = true;
   try {
-    for await (const piece of body ?? []) {
+    for await (const piece of piecesOf(body)) {
       for (let at = 0; at < piece.length; at += 1) {
         if (piece[at] === quote) isQuoted = !isQuoted;
         isInRow = isQuoted || piece[at] !== lineFeed;
@@ -84,13 +84,9 @@ async function countsOf(
   return (await transport.call<BatchProgress>('GET', batchPath, { signal })).counts;
 }
 
-async function open(
-  transport: Transport,
-  path: string,
-  request: ApiRequest,
-): Promise<AsyncIterable<Uint8Array> | null> {
+async function open(transport: Transport, path: string, request: ApiRequest): Promise<Response['body']> {
   const check = (response: Response) => transport.checked('GET', path, response, request.signal);
-  return (await transport.tries('GET', path, request, check)).body as AsyncIterable<Uint8Array> | null;
+  return (await transport.tries('GET', path, request, check)).body;
 }
 
 function cutOff(path: string, count: number): SluiceConnectionError {

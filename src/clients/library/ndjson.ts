@@ -8,6 +8,8 @@ import { jsonText } from './json-text.ts';
 export type Line = StreamLineInput | string | Uint8Array;
 export type LineSource = AsyncIterable<Line> | Iterable<Line>;
 
+type Body = ReadableStream<Uint8Array> | AsyncIterable<Uint8Array> | null;
+
 /** The size of one piece, in bytes. */
 const pieceBytes = 65_536;
 /**
@@ -78,20 +80,19 @@ async function settledSoon<T>(promise: Promise<T>): Promise<T | undefined> {
 }
 
 /** The parsed lines of a body. Throws read errors, and a SyntaxError for invalid JSON. */
-export async function* decodeLines(body: AsyncIterable<Uint8Array> | null): AsyncGenerator<unknown> {
+export async function* decodeLines(body: Body): AsyncGenerator<unknown> {
   for await (const line of textLines(body)) yield JSON.parse(line);
 }
 
 /** The lines of a body, without empty ones. With `fatal`, invalid UTF-8 throws a TypeError. */
 export async function* textLines(
-  body: AsyncIterable<Uint8Array> | null,
+  body: Body,
   { fatal = false, onEmpty }: { readonly fatal?: boolean; readonly onEmpty?: () => void } = {},
 ): AsyncGenerator<string> {
-  if (body === null) return;
   const decoder = new TextDecoder('utf-8', { fatal });
   // The parts of an unfinished line. They are joined once, at its end.
   let rest: string[] = [];
-  for await (const piece of body) {
+  for await (const piece of piecesOf(body)) {
     const lines = decoder.decode(piece, { stream: true }).split('\n');
     rest.push(lines.shift()!);
     if (lines.length === 0) continue;
@@ -104,4 +105,15 @@ export async function* textLines(
   }
   const last = rest.join('') + decoder.decode();
   if (last !== '') yield last;
+}
+
+/** Safari before 27 cannot iterate over a stream, such as the body of a response. */
+export async function* piecesOf(body: Body): AsyncGenerator<Uint8Array> {
+  if (body === null || !('getReader' in body)) return yield* body ?? [];
+  const reader = body.getReader();
+  try {
+    for (let read = await reader.read(); !read.done; read = await reader.read()) yield read.value;
+  } finally {
+    await reader.cancel().catch(() => undefined);
+  }
 }

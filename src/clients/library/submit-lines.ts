@@ -225,7 +225,7 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
   }
 
   async *#read(response: Response, { upload, check }: Attempt): AsyncGenerator<LineVerdict> {
-    const lines = decodeLines(response.body as AsyncIterable<Uint8Array> | null);
+    const lines = decodeLines(response.body);
     for (let index = 0; ; index += 1) {
       let next: IteratorResult<unknown>;
       try {

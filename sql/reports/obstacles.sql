@@ -103,7 +103,8 @@ returns setof fn.finding language sql stable as $$
   select f.* from (select) one
     left join sluice.pauses p on p.kind = p_kind and p.name = p_name collate "C" and p.partition_key = coalesce(p_partition_key, '') collate "C"
    cross join lateral fn.new_finding('paused', p_kind, p_name, p_partition_key, jsonb_build_object('by', p.by, 'reason', p.reason,
-       'is_zero', p_is_zero),
+       'is_zero', p_is_zero) || coalesce((select jsonb_build_object('upstreams', r.upstreams) from sluice.rate_limits r
+                                           where p_kind = 'limit' and r.name = p_name collate "C"), '{}'),
                                  since => coalesce(p.at, p_at), variant => p_is_zero::text) f
 $$;
 

@@ -40,6 +40,7 @@ export function glanceAtUpstreams({ waiting, running, failures, unreadable = [],
   );
   const busy = new Set([...failures, ...waiting, ...running].map(({ upstream }) => upstream));
   const obstaclesOf = grouped(obstacles, 'name');
+  const pausedLimits = obstacles.filter(({ is, kind }) => is === 'paused' && kind === 'limit');
   const isCalm = (row: { state: string; condition: { cause: string | null } }) =>
     row.state === 'open' && row.condition.cause === null;
   return [...new Set([...namesOf(obstacles, 'upstream'), ...busy])]
@@ -49,7 +50,7 @@ export function glanceAtUpstreams({ waiting, running, failures, unreadable = [],
       return {
         upstream,
         ...upstreamState(its, upstream, now),
-        condition: upstreamCondition(its, upstream, now),
+        condition: upstreamCondition([...its, ...pausedLimits], upstream, now),
         stopped_accounts: stops.reduce((accounts, { partitions }) => accounts + partitions, 0),
         waiting_jobs: sum(waitingOf!(upstream)),
         running_jobs: sum(runningOf!(upstream)),

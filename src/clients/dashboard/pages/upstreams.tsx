@@ -85,7 +85,12 @@ function columnsWith(glances: ReadonlyMap<string, UpstreamGlance>): Column<Upstr
 
 export function UpstreamControl({ upstream: { name, paused, condition } }: { readonly upstream: Upstream }) {
   const canResume = paused || ['stopped', 'outage', 'cooling', 'probing'].includes(condition.state);
-  return <PauseButton kind="upstreams" name={name} closed={canResume} condition={condition} />;
+  return (
+    <>
+      <PauseButton kind="upstreams" name={name} closed={canResume} condition={condition} />
+      {canResume && !paused && <PauseButton kind="upstreams" name={name} closed={false} />}
+    </>
+  );
 }
 
 /** The pace of the whole upstream, or else the slowest one. */

@@ -104,14 +104,19 @@ export function isOfAccounts(obstacle: Obstacle): boolean {
   return obstacle.is === 'stop' ? obstacle.of_account : obstacle.is === 'no_token' && obstacle.partitions > 0;
 }
 
-/** While only the credentials of accounts fail, the upstream is open, and the cause names them. */
+/**
+ * While only the credentials of accounts fail, the upstream is open, and the cause names them. A paused rate limit
+ * shows only if the upstream itself is open, so that it hides no stop or cooldown.
+ */
 export function upstreamCondition(obstacles: readonly Obstacle[], name: string, now: Date): Condition {
   const own = obstaclesOf(obstacles, 'upstream', name);
   const ofWhole = gravest(
     own.filter((each) => !isOfAccounts(each)),
     now,
   );
-  return ofWhole !== null && ofWhole.state !== 'open' ? ofWhole : condition('open', gravest(own, now)?.cause);
+  if (ofWhole !== null && ofWhole.state !== 'open') return ofWhole;
+  const pausesAll = (each: Obstacle) => each.is === 'paused' && each.partitions === 0 && each.upstreams?.includes(name);
+  return gravest(obstacles.filter(pausesAll), now) ?? condition('open', gravest(own, now)?.cause);
 }
 
 interface WindowFacts {

@@ -113,8 +113,8 @@ interface Details {
    * or this process has failed to read it, and says `why`.
    */
   unreadable: { readonly queue: string } | { readonly why: string };
-  /** A person has paused the calls, or has set a limit to 0 (`is_zero`). */
-  paused: { readonly by: string | null; readonly reason: string | null; readonly is_zero: boolean };
+  /** A person has paused the calls, or has set a limit to 0 (`is_zero`). `upstreams`: the limit covers all their calls. */
+  paused: Readonly<{ by: string | null; reason: string | null; is_zero: boolean; upstreams?: readonly string[] }>;
   /** The API refuses the calls of a lane, as with a 401, so its jobs wait for a person. */
   stop: Refusal & {
     /** The token endpoint has refused the credentials. */

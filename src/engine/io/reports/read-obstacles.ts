@@ -74,7 +74,9 @@ export function databaseObstacles(database: Database, withinMs: number): Obstacl
 
 export async function readUpstreamObstacles(reader: Reader, names: readonly string[]): Promise<Obstacles> {
   const [row] = await reader.query<Obstacles>(
-    `${withClock} select now, ${fn}.obstacles(${fn}.troubled_lanes($1, '{}', null, now), null, now) as obstacles from clock`,
+    `${withClock} select now, ${fn}.obstacles(${fn}.troubled_lanes($1, '{}', null, now) || array(
+       select ${fn}.new_lane_ref(limits => array[r.name]) from sluice.rate_limits r
+        where r.upstreams && $1 and r.deleted_at is null), null, now) as obstacles from clock`,
     [names],
     'obstacles-of-upstreams',
   );

@@ -1,7 +1,8 @@
 /** Finds everything that a page shows under this name: batches, jobs, labels, ordering keys, accounts, paths, upstreams, limits and queues. */
 
-import type { BatchSummary, JobSummary, LookUpReceiptsData } from '../library/generated/api-types.ts';
+import type { BatchItem, BatchSummary, JobSummary, LookUpReceiptsData } from '../library/generated/api-types.ts';
 import { isNotFound } from '../library/not-found.ts';
+import type { Query } from '../library/transport.ts';
 import { call } from './api.ts';
 import { type DefinitionKind, definitionNames } from './definition-names.ts';
 import { shortId } from './format.ts';
@@ -94,10 +95,37 @@ async function findDefinitions(text: string, of: DefinitionKind, kind: string, a
 
 async function findRejection(key: string): Promise<Match[]> {
   const [found] = (await call<LookUpReceiptsData>('POST', '/v1/receipts/lookup', { body: { keys: [key] } })).items;
-  if (found?.state !== 'unknown_key' || found.rejection === undefined) return [];
-  const { batch_id: id, message } = found.rejection;
-  const note = `Rejected in the batch ${shortId(id)}: ${message}`;
-  return [{ kind: 'Item', name: key, address: link('batches', id, { verdict: 'rejected' }), note }];
+  if (found?.state !== 'unknown_key' || found.rejection === undefined) return findRecentRejection(key);
+  return [itemMatch(key, found.rejection.batch_id, 'rejected', found.rejection.message)];
+}
+
+/**
+ * A receipt has no rejection if its key has a job, and the edit of a row shares only the label with the row's job. No
+ * index finds such items, so this reads the latest batches that have not accepted all items.
+ */
+async function findRecentRejection(text: string): Promise<Match[]> {
+  const read = async <T>(path: string, query: Query) => (await call<Page<T>>('GET', path, { query })).items;
+  const batches = await read<BatchSummary>('/v1/batches', { limit: 100, callbacks: 'false' });
+  const lists = batches.flatMap(({ batch_id: id, counts }) =>
+    (['rejected', 'conflict'] as const).filter((verdict) => counts[verdict] > 0).map((verdict) => ({ id, verdict })),
+  );
+  for (const { id, verdict } of lists.slice(0, maxMatches)) {
+    const items = await read<BatchItem>(`/v1/batches/${id}/items`, { verdict, limit: 1_000 });
+    const item = items.find(({ idempotency_key: key, label }) =>
+      [key, label, label?.match(/: (.*)/)?.[1]].includes(text),
+    );
+    if (item === undefined) continue;
+    const filter = item.idempotency_key === text ? { idempotency_key: text } : { label: text };
+    const [newest] = await read<JobSummary>('/v1/jobs', { ...filter, limit: 1 });
+    // Ids sort by time. The job of a later batch has corrected the item.
+    return newest && newest.batch_id > id ? [] : [itemMatch(text, id, verdict, item.errors[0]?.message)];
+  }
+  return [];
+}
+
+function itemMatch(name: string, batchId: string, verdict: 'rejected' | 'conflict', message = ''): Match {
+  const note = `${verdict === 'rejected' ? 'Rejected' : 'In conflict'} in the batch ${shortId(batchId)}: ${message}`;
+  return { kind: 'Item', name, address: link('batches', batchId, { verdict }), note };
 }
 
 async function findById(id: string): Promise<Match[]> {

@@ -215,14 +215,16 @@ function Replaced({ batch: { condition, conclusion, jobs } }: { readonly batch: 
   );
 }
 
-function Download({ path, batch: { batch_id, jobs } }: { readonly path: string; readonly batch: BatchProgress }) {
+function Download({ path, batch }: { readonly path: string; readonly batch: BatchProgress }) {
+  const { batch_id, jobs, counts } = batch;
   if (jobs.succeeded + jobs.failed === 0) return null;
   return (
     <Action
       tenant={null}
       run={async () => {
         await download(`${path}/answers`, `answers-${batch_id}.ndjson`, 'application/x-ndjson');
-        return 'Saved the answers, one JSON line for each item.';
+        const refused = refusedWords(counts, count);
+        return `Saved the answers, one JSON line for each item with a job.${refused && ` These items have no line: ${refused}.`}`;
       }}
     >
       Download answers

@@ -26,6 +26,12 @@ const sampleCharacters = 1_000_000;
 const maxTitleRows = 20;
 /** A number, a date or a time. */
 const value = /^\s*[-+]?\d[\d\s.,:/TZ-]*$/;
+/** A date or a time. */
+const date = /^\s*\d+(?:[-/:]|\.\d\d?\.)\d[\d\s.:/TZ+-]*$/;
+/** A number with any grouping, and with a currency or a percent sign. */
+const amount = /^(?!\s*\d+\.\d\d?\.\d)[\s\p{Sc}+-]*\d[\d\s.,'%\p{Sc}]*$/u;
+/** `2026`, or the month `05.2026`. */
+const year = /^\s*(?:\d\d\.)?(?:19|20)\d\d\s*$/;
 const address = /^\s*(?:[^\s@]+@[^\s@.]+\.[^\s@]+|https?:\/\/\S+)\s*$/;
 
 /** The first rows that are not empty, from `--header-row` on. */
@@ -152,11 +158,24 @@ function labelledHeader(above: Row | undefined, row: Row): Row | undefined {
 
 /**
  * Whether the row and the next one both begin with a number or a date, or both have an email address or a URL in one
- * column. Numbers in later columns do not count, because `region,2024,2025` is a header.
+ * column. In later columns, a date above a date counts, and so do numbers above numbers, as in `Ada,2026-05-01,12.50`.
+ * But such cells can be names too, as in `region,2025,2024` and `model,36,38,40`.
  */
 function looksLikeData(row: Row, below: Row | undefined): boolean {
   const both = (pattern: RegExp, at: number) => pattern.test(row.cells[at]!) && pattern.test(below?.cells[at] ?? '');
-  return both(value, 0) || row.cells.some((_, at) => both(address, at));
+  if (both(value, 0) || row.cells.some((_, at) => both(address, at))) return true;
+  const isValue = (cell = '') => date.test(cell) || amount.test(cell);
+  // A word above a number is a name, and only a header leaves the cell above its row labels empty.
+  if (isBlank(row.cells[0]!) || row.cells.some((cell, at) => !isValue(cell) && isValue(below?.cells[at]))) return false;
+  const numbers = row.cells.filter((cell, at) => both(amount, at) && !year.test(cell));
+  return row.cells.some((_, at) => both(date, at)) || (numbers.length > 0 && !isScale(numbers));
+}
+
+/** Whether the numbers rise, like sizes. `3,12.50` rises too, but is rather a quantity and a price. */
+function isScale(cells: readonly string[]): boolean {
+  const numbers = cells.map((cell) => Number.parseFloat(cell.replace(/[\s\p{Sc}]/gu, '').replace(',', '.')));
+  const isLongEnough = numbers.length > 2 || (numbers.length === 2 && numbers.every(Number.isInteger));
+  return isLongEnough && numbers.every((number, at) => at === 0 || number > numbers[at - 1]!);
 }
 
 export function filled({ cells }: Row): number {

@@ -50,7 +50,7 @@ export async function* csvRecords(
       emptyLines = text === '' ? emptyLines + 1 : 0;
       if (emptyLines > maxEmptyLines)
         throw new FileError(`row ${number}: more than the limit of ${maxEmptyLines} lines in a row are empty.`);
-      yield { number: number++, cells, text, lineEnd, issue: issueOf(errors[0], cells) };
+      yield { number: number++, cells, text, lineEnd, issue: issueOf(errors[0], cells, text) };
       from = end + lineEnd.length;
     }
     buffer = buffer.slice(from);
@@ -70,7 +70,7 @@ export async function* csvRecords(
 /** @param text one record without its line end */
 export function splitRecord(text: string, delimiter: string): Pick<CsvRecord, 'cells' | 'issue'> {
   const { data, errors } = parse(text, delimiter, true)[0]!;
-  return { cells: data[0]!, issue: issueOf(errors[0], data[0]!) };
+  return { cells: data[0]!, issue: issueOf(errors[0], data[0]!, text) };
 }
 
 function parse(text: string, delimiter: string, isLast: boolean, quotes?: TableOptions['quotes']): Parsed[] {
@@ -85,7 +85,11 @@ function parse(text: string, delimiter: string, isLast: boolean, quotes?: TableO
   return results;
 }
 
-function issueOf(error: Papa.ParseError | undefined, cells: readonly string[]): Sentence | undefined {
+function issueOf(error: Papa.ParseError | undefined, cells: readonly string[], text: string): Sentence | undefined {
+  // At the end of a cell, as in `"C:\",`, the backslash is text.
+  if (error !== undefined && /\\"[^,;\t|\r\n]/.test(text)) {
+    return 'has a backslash before a quote, as MySQL writes it, but CSV doubles a quote. Replace each \\" within a cell with "".';
+  }
   if (error?.code === 'MissingQuotes') return sentence`opens a quote that is never closed. ${quoteAdvice}`;
   if (error !== undefined) return sentence`has a stray quote, or a quote that is not closed. ${quoteAdvice}`;
   return cells.length > maxColumns ? `has more than the limit of ${maxColumns} cells.` : undefined;

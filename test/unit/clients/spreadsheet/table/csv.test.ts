@@ -85,6 +85,16 @@ t.test('a faulty file is refused with its cause and its row', async (t) => {
   await t.rejects(read(plain, { headerRow: 9 }), /names an empty row/);
 });
 
+t.test('a quote behind a backslash is named, and no option is offered that would garble it', async (t) => {
+  const message = /^row 4 has a backslash before a quote.* Replace each \\" within a cell with ""\.$/;
+  for (const cell of ['"She said \\"yes\\" twice"', '"Rod 12\\""', '"Two\nlines, \\"yes\\""']) {
+    await t.rejects(read(`${plain}9,${cell}\n`), { message }, cell);
+  }
+  await t.rejects(read('id, name\n9, "She said \\"yes\\" twice"\n'), /row 2 has a backslash/);
+  await t.rejects(read('dir,name\n"C:\\","Ann" Lee\n'), /row 2 has a stray quote/);
+  t.same((await read('dir,name\n"C:\\",Ann\n'))[1], ['C:\\', 'Ann']);
+});
+
 t.test('short rows are padded, and a quote within a cell is text', async (t) => {
   t.same(await read('a,b\n1\n2,5" disk\n'), [
     ['a', 'b'],

@@ -4,7 +4,7 @@
  *
  * Real records are irregular too, so a row needs two such signs, and only three kinds of row are suspects: the first
  * and the last rows without a value, and rows with a sum of the numbers above them. All other rows are records.
- * Skipping a row on a guess could lose a real call, so the user decides.
+ * Skipping a row on a guess could lose a real call, so the user decides. broken-rows.ts finds the pieces of a record.
  */
 import { excerpt } from '../../../system/text-file/file-error.ts';
 import { sentence, wording } from '../../../system/text-file/sentence.ts';
@@ -12,6 +12,7 @@ import type { CallTable } from '../calls/call-table.ts';
 import type { CallOptions } from '../calls/calls.ts';
 import type { DecimalMark } from '../calls/number-cells.ts';
 import { isBlank, type Row } from '../table/table.ts';
+import { BrokenRows } from './broken-rows.ts';
 import { ColumnSums } from './column-sums.ts';
 import { maxListed, type Objection } from './objection.ts';
 
@@ -35,6 +36,7 @@ export class StrayRows {
   /** `kinds` has the kinds of the records' cells. */
   readonly #columns: ReadonlyArray<{ at: number; kinds: Set<Kind> }>;
   readonly #sums: ColumnSums;
+  readonly #broken: BrokenRows;
   /** The first and the latest rows. */
   readonly #edges: Shape[] = [];
   readonly #subtotals: Shape[] = [];
@@ -48,10 +50,12 @@ export class StrayRows {
     // Spreadsheets separate cells by semicolons where the comma is the decimal mark.
     const mark: DecimalMark = dialect.kind === 'csv' && dialect.delimiter === ';' ? ',' : '.';
     this.#sums = new ColumnSums(indexes, decimal ?? mark);
+    this.#broken = new BrokenRows(indexes.length, columns.length - indexes.length);
   }
 
   look(row: Row): void {
     const kinds = this.#columns.map(({ at }) => kindOf(row.cells[at]!));
+    this.#broken.look(row, this.#rows);
     const shape = { index: this.#rows++, row, kinds, sumSigns: this.#sums.add(row.cells) };
     if (this.#edges.push(shape) <= maxTopRows + maxBottomRows) return;
     const inner = this.#edges.splice(maxTopRows, 1)[0]!;
@@ -74,11 +78,16 @@ export class StrayRows {
       ...edges.filter((shape, at) => !isRecord(shape, at) && this.#isStray(shape, at > last)),
     ].sort((one, other) => one.index - other.index);
     const among = (isSent: (index: number) => boolean) => objectTo(strays.filter(({ index }) => isSent(index)));
-    return objectTo(strays).map((objection) => ({ ...objection, among, isStray: true }));
+    const lastKinds = this.#columns.at(-1)?.kinds;
+    const endsInValue = lastKinds?.has('value') === true && !lastKinds.has('words');
+    return [
+      ...objectTo(strays).map((objection): Objection => ({ ...objection, among, isStray: true })),
+      ...this.#broken.objections(new Set(strays.map(({ index }) => index)), endsInValue),
+    ];
   }
 
   #addRecord({ kinds, row }: Shape): void {
-    if (row.isShort) this.#hasShortRecord = true;
+    if (row.short) this.#hasShortRecord = true;
     this.#records += 1;
     for (let at = 0; at < kinds.length; at++) this.#columns[at]!.kinds.add(kinds[at]!);
   }
@@ -92,7 +101,7 @@ export class StrayRows {
     if (shape.sumSigns !== undefined) return gaps + labels + (isAtBottom ? shape.sumSigns : 0) >= 2;
     // Gaps alone are common in records. They count only in a footnote, and in a line of dashes.
     // A footnote with a comma has several cells, but its line is shorter than any record.
-    const isCut = isAtBottom && shape.row.isShort && !this.#hasShortRecord;
+    const isCut = isAtBottom && shape.row.short !== undefined && !this.#hasShortRecord;
     const isNote = this.#records >= 2 && (isCut || countFilled(shape) <= (isAtBottom ? 1 : 0));
     return gaps + labels >= 2 && (labels > 0 || isNote);
   }

@@ -56,7 +56,10 @@ export function namedColumns(
           ...(numeric && { numeric: named(numeric, false) }),
           ...(hidden && { hidden }),
           ...(joinsRows && { joinsRows }),
-          ...(!numeric && cells.length <= indexes.at(-1)! && { isShort: true }),
+          ...(!numeric &&
+            cells.length <= indexes.at(-1)! && {
+              short: { cells, missing: names.length - cells.length, hasLineEnd: row.lineEnd !== '' },
+            }),
           ...(errors && { errors: named(errors, false) }),
           ...(merged && { merged: named(merged, undefined) }),
           ...(formerCells && { formerCells: named(formerCells, '') }),

@@ -27,8 +27,10 @@ export interface Row {
   readonly hidden?: true;
   /** In CSV: a quoted cell spans lines that each look like a row, and no option says that this is meant. */
   readonly joinsRows?: true;
-  /** In CSV: the line ends before the last named column. */
-  readonly isShort?: true;
+  /** In CSV, before the columns are named: empty in a last line that has no line end. */
+  readonly lineEnd?: string;
+  /** In CSV: the line ends before the last named column. It has these `cells`, and the header has `missing` more. */
+  readonly short?: { readonly cells: readonly string[]; readonly missing: number; readonly hasLineEnd: boolean };
   /** In a workbook: which cells are error values, such as `#N/A`. Absent if none is. */
   readonly errors?: readonly boolean[];
   /** In a workbook: for each empty cell in merged cells, the value that they show. Absent if the row has no such cell. */

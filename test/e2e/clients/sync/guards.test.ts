@@ -45,6 +45,7 @@ t.test('an option that settles an objection needs no --yes', async (t) => {
   await night(odd, 0, ['POST pot', 'PUT mug'], {}, { flags: ['--stray-rows', 'send'] });
   await night(odd, 0, []);
   await refused(write('sku,price,note\nNo.,Euro,Text\npot,ask,ask\nmug,10,1\n'), /row 2: .*second header/);
+  await refused(write('sku,price,note\npot,9,1\nmug,1'), /row 3: only a part of a row.*--stray-rows send/);
 });
 
 t.test('another spelling of a known key is refused, unless the file has both or --spelling is new', async (t) => {

@@ -51,7 +51,7 @@ t.test('records with gaps, words or a chance sum raise none', async (t) => {
     'name,email,city\nCy,,\nAda,ada@example.com,Rome\nBo,bo@example.com,Oslo\n',
     'name,email,city\nAda,ada@example.com,Rome\nCy,,\n',
     'name,email,city\nAda,ada@example.com,Rome\nBo,,\nCy,cy@example.com,Oslo\nDi,,\n',
-    `id,name,n\n${many}A note\n61,Last,7\n`,
+    `id,name,n\n${many}A note,,\n61,Last,7\n`,
   ]) {
     t.same(await rowsIn(file), [], file.slice(-40));
   }

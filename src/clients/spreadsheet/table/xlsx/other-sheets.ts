@@ -35,15 +35,32 @@ export async function refuseWrongSheet(sheet: Sheet, found: Header<Row>, options
   ]);
 }
 
-/** Throws a FileError if no template names a column, and a wider sheet follows a narrow one. */
-export async function refuseCover(sheet: Sheet, { row }: Header<Row>, options: TableOptions): Promise<void> {
-  if (options.wanted?.length !== 0 || options.sheet !== undefined || filled(row) > maxCoverColumns) return;
-  for await (const { name, other } of otherHeaders(sheet, options)) {
-    if (filled(other.row) <= filled(row)) continue;
-    throw new FileError(
-      sentence`the sheet ${excerpt(sheet.name)} may be a cover, because ${excerpt(name)} has more columns.${sheetAdvice([sheet, ...sheet.others])}`,
+/** Throws a FileError if no template names a column, and the sheet lists the others, or is narrow before a wider one. */
+export async function refuseCover(
+  sheet: Sheet,
+  row: Row,
+  sample: readonly Row[],
+  options: TableOptions,
+): Promise<void> {
+  if (options.wanted?.length !== 0 || options.sheet !== undefined) return;
+  const cover = (reason: string) =>
+    new FileError(
+      sentence`the sheet ${excerpt(sheet.name)} may be a cover, because ${reason}.${sheetAdvice([sheet, ...sheet.others])}`,
     );
+  const below = sample.filter(({ number }) => number > row.number);
+  if (listsOthers(sheet, below)) throw cover(`the cells below row ${row.number} list the other sheets`);
+  if (filled(row) > maxCoverColumns) return;
+  for await (const { name, other } of otherHeaders(sheet, options)) {
+    if (filled(other.row) > filled(row)) throw cover(`${excerpt(name)} has more columns`);
   }
+}
+
+/** Whether a column names each other sheet once, as in an export from Apple's Numbers. One name would be chance. */
+function listsOthers({ others }: Sheet, rows: readonly Row[]): boolean {
+  const toList = (names: readonly string[]) => names.map(columnKey).filter(Boolean).sort().join('\n');
+  const sheets = toList(others.map(({ name }) => name));
+  const columns = new Set(rows.flatMap(({ cells }) => [...cells.keys()]));
+  return others.length > 1 && [...columns].some((at) => toList(rows.map(({ cells }) => cells[at] ?? '')) === sheets);
 }
 
 async function* otherHeaders(

@@ -66,7 +66,7 @@ async function headerOf(sheet: Sheet, tables: readonly ExcelTable[], options: Ta
     throw new FileError(sentence`the sheet ${excerpt(sheet.name)} is empty.${sheetAdvice(sheet.others)}`);
   }
   if (found !== undefined) await refuseWrongSheet(sheet, found, options);
-  if (found !== undefined) await refuseCover(sheet, found, options);
+  if (found !== undefined) await refuseCover(sheet, found.row, sample, options);
   // If two rows could be the header, and the user has formatted a table that begins in one of them, that row wins.
   const declared = sample
     .filter((row) => row === found?.row || row === found?.rival)

@@ -101,3 +101,23 @@ t.test('a narrow first sheet before a wider one needs --sheet, unless a template
   const [Three, Four] = [textRow('a', 'b', 'c') + textRow('1'), textRow('a', 'b', 'c', 'd')];
   t.equal(await refusal(await workbook({ Three, Four }), post), 'accepted');
 });
+
+t.test('a first sheet that lists the other sheets needs --sheet, however wide it is', async (t) => {
+  const rows = (...lines: string[]) => lines.map((line) => textRow(...line.split(','))).join('');
+  const head = 'Numbers Sheet Name,Numbers Table Name,Excel Worksheet Name';
+  const Data = rows('id,name', '1,Ada');
+  const Summary = rows(head, 'People', ',Table 1,People', 'Shop', ',Orders,Shop - Orders');
+  const file = await workbook({ Summary, People: Data, 'Shop - Orders': Data });
+  t.match(await refusal(file, post), /"Summary" may be a cover.* below row 1 .*--sheet: "Summary", "People"/);
+  await t.rejects(readExport(new Blob([file])), /may be a cover/);
+  t.same((await plan(file, { ...post, sheet: 'People' })).bodies, ['{"id":"1","name":"Ada"}']);
+  t.equal(await refusal(await workbook({ Summary, People: Data }), post), 'accepted', 'one name is chance');
+  for (const regions of [
+    ['North', 'East'],
+    ['North', 'South', 'North'],
+    ['North', 'South', 'East', 'West'],
+  ]) {
+    const Sales = rows('id,region,n', ...regions.map((region, at) => `${at},${region},7`));
+    t.equal(await refusal(await workbook({ Sales, North: Data, South: Data }), post), 'accepted', regions.join());
+  }
+});

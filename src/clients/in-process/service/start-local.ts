@@ -92,7 +92,9 @@ export async function startLocal(
         await secrets.store();
         await applyPlan(deps, plan);
         if (await noticeRestore(deps.database, false)) {
-          say('the database was restored from a backup, so its unfinished calls count as lost; rows that it lacks are sent again');
+          say(
+            'the database was restored from a backup, so its unfinished calls count as lost; rows that it lacks are sent again',
+          );
           await resumeService(deps, 'check', true);
         }
       },

@@ -60,7 +60,9 @@ export function fileOptions(command: Command): Command {
     .addOption(new Option('--decimal <mark>', 'decimal mark of {column:number}').choices(Object.keys(decimalMarks)))
     .option('--sheet <name>', 'sheet of a workbook, by name or number (default: the first)')
     .addOption(new Option('--rows <which>', 'whether to send rows that a filter hides').choices(['visible', 'all']))
-    .addOption(new Option('--stray-rows <what>', 'send rows that look like a footer or a sum').choices(['send']))
+    .addOption(
+      new Option('--stray-rows <what>', 'send rows that look like a footer, a sum or a piece').choices(['send']),
+    )
     .option('--delimiter <character>', 'separator of cells, or "tab" (default: from the content)')
     .addOption(
       new Option('--quotes <kind>', 'csv: quotes enclose cells; text: they are ordinary characters').choices([

@@ -150,6 +150,17 @@ t.test('an edited list does not undo the change of a colleague', async (t) => {
   t.strictSame(await tenantsOf('shared'), ['hr', 'sales']);
 });
 
+t.test('a list in the JSON shows the change of a colleague, so that a second save keeps it', async (t) => {
+  await client.putUpstream('listed', api.url, { resend_paths: ['/a', '/b'] });
+  await open('upstreams/listed?edit');
+  await page.getByText('More settings').first().click();
+  const json = field('Other fields, as JSON').first();
+  await json.fill((await json.inputValue()).replace('"/b"', '"/b", "/c"'));
+  await client.call('PATCH', '/admin/upstreams/listed', { body: { resend_paths: ['/a'] } });
+  t.match(await send('Save'), containing('changed'));
+  t.notMatch(await json.inputValue(), '/b');
+});
+
 t.test('a test call without a body does not blame a key that goes into the body', async (t) => {
   await client.putUpstream('wiki', api.url, { credentials: { type: 'body', fields: { api_key: 'right-key' } } });
   await open('upstreams/wiki?edit');

@@ -91,7 +91,7 @@ export function Edit({ kind, name, stored }: { readonly kind: Kind; readonly nam
     if (conflict !== undefined) {
       newest.current = latest;
       shown.current = { ...shown.current, [conflict]: latest[conflict] };
-      forget(form, `/${conflict}`);
+      forget(form, String(sent[otherMembers]).includes(`"${conflict}"`) ? otherMembers : `/${conflict}`);
       const message = `has been changed to ${JSON.stringify(latest[conflict] ?? [])} meanwhile, so nothing was saved. Make your change in that list.`;
       throw new InvalidInput({ pointer: `/${conflict}`, message });
     }

@@ -6,7 +6,6 @@ import type { JobSummary, RunRecord } from '../../library/generated/api-types.ts
 import { type Answers, undecided } from './answer.ts';
 import { listFields, type Matching, match } from './matchings.ts';
 import { readOwnList } from './own-list.ts';
-import { findAbsent } from './pair.ts';
 import type { ApiRecord } from './read-export.ts';
 import { isSentFile } from './sent-file.ts';
 import type { HeldJob } from './table-row.ts';
@@ -18,7 +17,7 @@ export interface Evidence {
   readonly lateIds: ReadonlySet<string>;
   /** Of all exports so far. Empty for the page's own list. */
   readonly records: readonly ApiRecord[];
-  /** The other jobs of their batches. */
+  /** All jobs of their batches. */
   readonly others: readonly HeldJob[];
   /** As the person has chosen them. Empty: not yet. */
   readonly field: string;
@@ -47,7 +46,7 @@ export function addFile(
   held: readonly HeldJob[],
   added: readonly ApiRecord[],
   runs: readonly RunRecord[] = [],
-  ofBatches: readonly HeldJob[] = [],
+  others: readonly HeldJob[] = [],
 ): Evidence {
   const current = new Map(held.map((job) => [job.job_id, job]));
   const answers = readOwnList(held, added);
@@ -68,7 +67,6 @@ export function addFile(
   const lateIds = new Set(isFirst ? [] : [...earlier.lateIds, ...unseen]);
   // Pages can overlap.
   const records = [...new Map([...earlier.records, ...added].map((record) => [record.json, record])).values()];
-  const others = ofBatches.filter(({ job_id }) => !jobs.has(job_id));
   // A choice stays only for a further page, because another file can have another meaning.
   return choose({ ...noEvidence, jobs, lateIds, records, others }, isFirst ? noEvidence : earlier);
 }
@@ -87,10 +85,8 @@ export function choose(evidence: Evidence, { field, column }: Pick<Evidence, 'fi
   const calls = column === '' ? undefined : listFields([...evidence.jobs.values()]).get(field);
   const chosen = calls && match(calls, evidence.others, evidence.records, column);
   const answers: Record<string, string> = {};
-  if (chosen !== undefined) {
-    for (const [{ job }, record] of chosen.pairs) answers[job.job_id] = record.json;
-    for (const { job } of findAbsent(chosen, chosen.pairs)) answers[job.job_id] = '';
-  }
+  for (const [{ job }, record] of chosen?.pairs ?? []) answers[job.job_id] = record.json;
+  for (const { job } of chosen?.absent ?? []) answers[job.job_id] = '';
   return { ...evidence, field, column, chosen, answers, isComplete: false };
 }
 

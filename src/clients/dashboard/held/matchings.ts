@@ -6,16 +6,19 @@
 import type { JobSummary } from '../../library/generated/api-types.ts';
 import { firstCallAt, kindOfCreate, listValues } from './calls.ts';
 import { simplify } from './near-match.ts';
-import { type Call, type Comparison, groupRecords, type Pairs, pairCalls, withoutShared } from './pair.ts';
+import { type Call, type Comparison, findAbsent, groupRecords, type Pairs, pairCalls, withoutShared } from './pair.ts';
 import type { ApiRecord } from './read-export.ts';
 import type { HeldJob } from './table-row.ts';
 
 export interface Matching extends Comparison {
   readonly pairs: Pairs;
+  readonly absent: readonly Call[];
   /** null: nothing speaks against it. */
   readonly doubt: string | null;
 }
 
+/** Many APIs change a record with a POST that has its id in the body, such as `/contacts/batch/update`. */
+const verbOfChange = /update|upsert|(?<!cr)edit|modify|patch|save|merge|cancel|close|delete|remove/i;
 /** An export may give a date without its time or its time zone. */
 const dateSlackMs = 2 * 86_400_000;
 
@@ -40,10 +43,14 @@ export function match(
 ): Matching {
   const { field } = all[0]!;
   const accountColumn = findAccountColumn(all, records, column);
-  const rivals = others.map((other) => ({ job: other, field, value: listValues(other).get(field) ?? '' }));
+  const ids = new Set(all.flatMap(({ job }) => [job.job_id, job.batch_id]));
+  const mates = others.filter((other) => ids.has(other.batch_id) && !ids.has(other.job_id));
+  const rivals = mates.map((job) => ({ job, field, value: listValues(job).get(field) ?? '' }));
   const comparison = { calls: withoutShared(all, rivals, accountColumn), records, field, column, accountColumn };
   const pairs = pairCalls(comparison);
-  return { ...comparison, pairs, doubt: findDoubt(comparison, pairs) };
+  // Without a pair, the field may be the wrong one, which proves no absence.
+  const absent = pairs.size > 0 || hasSameName(field, column) ? findAbsent(comparison, pairs) : [];
+  return { ...comparison, pairs, absent, doubt: findDoubt(comparison, pairs) };
 }
 
 function findDoubt(comparison: Comparison, pairs: Pairs): string | null {
@@ -52,6 +59,7 @@ function findDoubt(comparison: Comparison, pairs: Pairs): string | null {
   const isKey = field === 'idempotency_key' || field === 'request_id';
   if (paired.length === 0) return 'No call has a record by this column.';
   if ([...pairs].some(([{ job }, record]) => isOlder(record, job))) return 'A record is older than its call.';
+  if (verbOfChange.test(paired[0]!.job.path)) return 'The path shows that these calls may change existing records.';
   if (isKey && hasSameName(field, column)) return null;
   if (paired.some(({ job, value }) => value === job.ordering_key)) {
     return 'A value is also the ordering key of its call, so an earlier call may have made the record.';

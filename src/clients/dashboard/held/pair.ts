@@ -30,10 +30,9 @@ export type Pairs = ReadonlyMap<Call, ApiRecord>;
 /** Leaves out each call whose value another call has too, because the record with that value may be the other's. */
 export function withoutShared(calls: readonly Call[], rivals: readonly Call[], accountColumn?: string): Call[] {
   const keyOf = (job: JobSummary, value: string) => toKey(value, accountColumn && (job.partition_key ?? ''));
-  const taken = new Set(rivals.map(({ job, value }) => keyOf(job, simplify(value))));
-  return [...Map.groupBy(calls, ({ job, value }) => keyOf(job, value)).values()]
-    .flatMap((same) => (same.length === 1 ? same : []))
-    .filter(({ job, value }) => !taken.has(keyOf(job, simplify(value))));
+  const twins = [...Map.groupBy(calls, ({ job, value }) => keyOf(job, value)).values()].filter((same) => same[1]);
+  const taken = new Set([...rivals, ...twins.flat()].map(({ job, value }) => keyOf(job, simplify(value))));
+  return calls.filter(({ job, value }) => !taken.has(keyOf(job, simplify(value))));
 }
 
 export function pairCalls(comparison: Comparison): Pairs {

@@ -155,7 +155,7 @@ function MatchedBy({ evidence, change }: Omit<Props, 'jobs'>) {
       </div>
       <p class="soft" aria-live="polite">
         Read {counted(records.length, 'record')}. Choose a field in which each call has its own, unique value, and the
-        column in which the API has stored it. A call that only changes a record cannot be matched.{' '}
+        column in which the API has stored it. Do not match a call that changes an existing record.{' '}
         <strong>
           {chosen && `${count(chosen.pairs.size)} of ${counted(jobs.size, 'call')} match.`} {chosen?.doubt}
         </strong>

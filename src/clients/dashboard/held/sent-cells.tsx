@@ -27,18 +27,21 @@ export async function readCells(jobs: readonly JobSummary[]): Promise<{ held: He
     const rows = its.filter(isRow);
     const [list, filter] = rows.length > 0 ? [`/v1/batches/${batch_id}/items`, {}] : ['/v1/jobs', { batch_id }];
     const listed = (await Array.fromAsync(readAll<HeldJob>(list, filter))).filter(({ job_id }) => job_id !== null);
-    for (const job of listed) byId.set(job.job_id, { ...job, ...byId.get(job.job_id) });
+    for (const job of listed) byId.set(job.job_id, { ...job, batch_id, ...byId.get(job.job_id) });
     // A duplicate has the job of an earlier batch. An id begins with its time, and no key begins with `~`.
     const [oldest] = listed.map(({ job_id }) => job_id.replace('-', '').slice(0, 12)).sort();
     const since = { key_prefix: '~', others_since: new Date(Number(`0x${oldest}`)).toISOString() };
     for (const { upstream, partition_key } of new Map(rows.map((row) => [row.partition_key, row])).values()) {
       const query = { ...since, upstream, partition_key: partition_key ?? undefined };
-      for await (const { job_id, path, body_json } of readAll<ListedCall>('/v1/calls', query)) {
-        const job = byId.get(job_id);
-        if (job) byId.set(job_id, { ...job, partition_key, cells: listCells(JSON.parse(body_json ?? '{}'), path) });
+      const paths = new Set<string | null>(rows.map(({ path }) => path));
+      for await (const { body_json, ...call } of readAll<ListedCall & HeldJob>('/v1/calls', query)) {
+        // A later table can repeat a held row as a duplicate, so its calls to the same path count too.
+        const isRival = paths.has(call.path) && call.state === 'succeeded';
+        const job = byId.get(call.job_id) ?? (isRival && { ...call, batch_id });
+        const cells = job && listCells(JSON.parse(body_json ?? '{}'), call.path);
+        if (cells) byId.set(job.job_id, { ...job, partition_key, cells });
       }
     }
   }
-  const held = jobs.map((job) => ({ ...byId.get(job.job_id), ...job }));
-  return { held, others: [...byId.values()] };
+  return { held: jobs.map((job) => ({ ...byId.get(job.job_id), ...job })), others: [...byId.values()] };
 }

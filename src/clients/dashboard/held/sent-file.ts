@@ -22,7 +22,7 @@ export function isSentFile(jobs: readonly HeldJob[], file: readonly ApiRecord[],
   const hasSource = (job: HeldJob) => {
     const keys = isRow(job) ? listKeyCells(job).map(([, text]) => text) : [job.idempotency_key];
     const sought = (keys.length > 0 ? keys : [...(job.cells?.values() ?? [''])]).map(simplify);
-    return rows.some(({ record, values }) => sought.every((each) => values.has(each)) && isSourceOf(job, record, runs));
+    return rows.some(({ record, values }) => sought.some((each) => values.has(each)) && isSourceOf(job, record, runs));
   };
   return [...Map.groupBy(jobs, ({ batch_id }) => batch_id).values()].some((batch) =>
     batch.slice(0, 100).every(hasSource),

@@ -31,7 +31,7 @@ const date = /^\s*\d+(?:[-/:]|\.\d\d?\.)\d[\d\s.:/TZ+-]*$/;
 /** A number with any grouping, and with a currency or a percent sign. */
 const amount = /^(?!\s*\d+\.\d\d?\.\d)[\s\p{Sc}+-]*\d[\d\s.,'%\p{Sc}]*$/u;
 /** `2026`, or the month `05.2026`. */
-const year = /^\s*(?:\d\d\.)?(?:19|20)\d\d\s*$/;
+const year = /^\s*(?:\d\d?\.)?(?:1[789]|20)\d\d\s*$/;
 const address = /^\s*(?:[^\s@]+@[^\s@.]+\.[^\s@]+|https?:\/\/\S+)\s*$/;
 
 /** The first rows that are not empty, from `--header-row` on. */
@@ -168,14 +168,18 @@ function looksLikeData(row: Row, below: Row | undefined): boolean {
   // A word above a number is a name, and only a header leaves the cell above its row labels empty.
   if (isBlank(row.cells[0]!) || row.cells.some((cell, at) => !isValue(cell) && isValue(below?.cells[at]))) return false;
   const numbers = row.cells.filter((cell, at) => both(amount, at) && !year.test(cell));
-  return row.cells.some((_, at) => both(date, at)) || (numbers.length > 0 && !isScale(numbers));
+  const hasDates = row.cells.some(
+    (cell, at) => both(date, at) && cell.includes(':') === below!.cells[at]!.includes(':'),
+  );
+  return hasDates || (numbers.length > 0 && !isScale(numbers));
 }
 
-/** Whether the numbers rise, like sizes. `3,12.50` rises too, but is rather a quantity and a price. */
+/** Whether the numbers rise, like sizes, or count down, like ratings. `3,12.50` rises too, but is rather a quantity and a price. */
 function isScale(cells: readonly string[]): boolean {
   const numbers = cells.map((cell) => Number.parseFloat(cell.replace(/[\s\p{Sc}]/gu, '').replace(',', '.')));
   const isLongEnough = numbers.length > 2 || (numbers.length === 2 && numbers.every(Number.isInteger));
-  return isLongEnough && numbers.every((number, at) => at === 0 || number > numbers[at - 1]!);
+  const steps = numbers.slice(1).map((number, at) => number - numbers[at]!);
+  return isLongEnough && (steps.every((step) => step > 0) || (steps.length > 1 && steps.every((step) => step === -1)));
 }
 
 export function filled({ cells }: Row): number {

@@ -99,6 +99,19 @@ t.test('a person can match by any cell that a row has sent, if no other row has 
   t.strictSame(await decide(inQuery, 'id,ref\nx,R7', { by: 'ref = query.ref' }), [record, '']);
 });
 
+t.test('a field that matches nothing proves no absence, unless the column has its name', async (t) => {
+  const rows = await rowsOf('email\nada@example.com\n', {});
+  t.strictSame(await decide(rows, 'id,email\nx,ada@example.com', { by: 'email = label' }), ['?']);
+});
+
+t.test('a held row of another kind has a claim to its value too, but only in the same batch', async (t) => {
+  const jobs = [job('a', 'R7'), job('b', 'R7', { path: '/refunds' })];
+  t.strictSame(await decide(jobs, 'id,ref\nx,R7', { others: jobs }), ['?', '?']);
+  const others = [jobs[0], { ...jobs[1], batch_id: 'other' }];
+  t.strictSame(await decide(others, 'id,ref\nx,R7', { others }), [record, '?']);
+  t.strictSame(await decide([job('a', '007'), job('b', '007'), job('c', '7')], 'id,ref\nx,7'), ['?', '?', '?']);
+});
+
 t.test('the file that was sent is no export, unless it lacks a call or has something new', async (t) => {
   const table = 'ref,due,token\nR7,2027-01-31,abc\n008,2027-02-01,def\n';
   const rows = await rowsOf(table, { keyColumn: 'ref' });
@@ -107,7 +120,11 @@ t.test('the file that was sent is no export, unless it lacks a call or has somet
     await t.rejects(decide(rows, file), /file that was sent/, String(file));
   }
   await t.rejects(decide([...rows, { ...rows[0], ...job('c', ''), batch_id: 'other' }], table), /file that was sent/);
-  await t.rejects(decide(await rowsOf(table, {}), table), /file that was sent/, 'without a key column');
+  await t.rejects(
+    decide(await rowsOf(table, { path: '/orders?notify=no' }), table),
+    /file that was sent/,
+    'without a key column',
+  );
   const renamed = await rowsOf(table, { keyColumn: 'ref', body: '{"no":"{ref}","on":"{due}"}' });
   await t.rejects(decide(renamed, table), /file that was sent/);
   const item = '{"idempotency_key":"key-a","path":"/orders","body":{"n":1},"metadata":{"ref":"R7"}}';
@@ -160,6 +177,7 @@ t.test('a weak matching gets a warning', async (t) => {
     [{ metadata }, 'id,ref\nx,cus_1\ny,cus_2\nz,cus_2', /Several records/],
     [{ metadata }, 'id,no\nx,cus_1', /another name/, 'no = .ref'],
     [{ metadata, ...of('s1') }, 'id,ref,shop\nx,cus_1,s2', /do not name the accounts/],
+    [{ metadata, path: '/orders/batchUpdate' }, 'id,ref\nx,cus_1', /may change/],
     [{ metadata: { ref: 17 } }, 'id,ref\nx,17', /by chance/],
   ]) {
     t.match(await doubtOf([job('a', '', more)], file, by), new RegExp(doubt));

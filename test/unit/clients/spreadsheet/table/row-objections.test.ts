@@ -38,6 +38,8 @@ t.test('dates and numbers in later columns show a missing header, unless they ca
     'sku,2026-01,2026-02,2026-03',
     'sku,1/22/20,1/23/20,1/24/20',
     'model,36,38,40',
+    'city,1890,1900,1910',
+    'stars,3,2,1',
     'dose,0.5,1,2',
     'share,10%,50%,90%',
     'region,2025,2024,2023',
@@ -46,7 +48,8 @@ t.test('dates and numbers in later columns show a missing header, unless they ca
   ]) {
     t.equal(await refusal(`${header}\nmug,5,7,9\n`, whole), 'accepted', header);
   }
-  for (const header of ['sku;2026-01;2026-02', 'sku;12.2025;01.2026', 'sku;31.12.2025;01.01.2026']) {
+  t.equal(await refusal('name,2026-01-05\nAda,09:00-17:00\n', whole), 'accepted', 'a time below a date');
+  for (const header of ['sku;2026-01;2026-02', 'sku;12.2025;1.2026', 'sku;31.12.2025;01.01.2026']) {
     t.equal(await refusal(`${header}\nmug;1.234,50;1 234\npot;7;9\n`, whole), 'accepted', header);
   }
 });

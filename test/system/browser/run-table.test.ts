@@ -429,6 +429,8 @@ t.test('a person without a terminal runs a table', async (t) => {
       await click('Send 5 calls');
       await other.getByText('The last row before the gap is row 3.').waitFor();
       const short = (await all(client.listBatches({ search: file.name })))[0]!.batch_id;
+      // The preview counts a row that still waits as a call.
+      await eventually('the stored rows', async () => (await client.getBatch(short)).jobs.succeeded === 4);
 
       await click('Preview the calls');
       await click('Send 1 call');

@@ -23,6 +23,9 @@ export interface MemberCounts {
 interface Count {
   /** The member's index in `pointers()`. */
   readonly place: number;
+  readonly pointer: string;
+  /** The members inside it, by name. */
+  readonly inner: Map<string, Count>;
   filled: number;
   dated: number;
   /** The last row that was counted, so that a list with several elements counts only once. */
@@ -49,10 +52,19 @@ export class Members {
   /** Counts the update body of one row. */
   look(body: string): void {
     this.#rows += 1;
-    for (const [pointer, value] of membersIn(JSON.parse(body))) {
-      const count = this.#countOf(pointer);
-      const isFilled = typeof value === 'string' ? value.trim() !== '' : typeof value !== 'object';
-      if (count === undefined || !isFilled || count.lastRow === this.#rows) continue;
+    this.#count(JSON.parse(body), this.#countOf('')!);
+  }
+
+  #count(value: unknown, count: Count): void {
+    if (typeof value === 'object') {
+      for (const [index, inner] of Object.entries(value ?? {})) {
+        const name = Array.isArray(value) ? '*' : index;
+        const its = count.inner.get(name) ?? this.#countOf(pointerTo(count.pointer, name));
+        if (its === undefined) continue;
+        count.inner.set(name, its);
+        this.#count(inner, its);
+      }
+    } else if (count.lastRow !== this.#rows && (typeof value !== 'string' || value.trim() !== '')) {
       count.lastRow = this.#rows;
       count.filled += 1;
       if (isIsoDateOrTime(value)) count.dated += 1;
@@ -112,7 +124,14 @@ export class Members {
 
   #countOf(pointer: string): Count | undefined {
     if (!this.#counts.has(pointer) && this.#counts.size < maxMembers)
-      this.#counts.set(pointer, { place: this.#counts.size, filled: 0, dated: 0, lastRow: 0 });
+      this.#counts.set(pointer, {
+        place: this.#counts.size,
+        pointer,
+        inner: new Map(),
+        filled: 0,
+        dated: 0,
+        lastRow: 0,
+      });
     return this.#counts.get(pointer);
   }
 }

@@ -7,6 +7,8 @@ import { sayOnce } from '../commands/follow-batch.ts';
 import type { ProgressView } from '../commands/progress-view.ts';
 import { UsageError } from '../commands/run-client-command.ts';
 import type { SluiceClient } from '../library/index.ts';
+import type { CallTable } from '../spreadsheet/calls/call-table.ts';
+import type { Calls } from '../spreadsheet/calls/calls.ts';
 import { Deadline } from './deadline.ts';
 import { isTooMany, refuseTrialWithoutList, refuseUnfitLane, refuseWrongStart, stopAtObjections } from './guards.ts';
 import { Journal, type Service } from './journal.ts';
@@ -20,7 +22,7 @@ import { Reads } from './reads.ts';
 import { Requests } from './requests.ts';
 import { Rounds } from './rounds.ts';
 import { Sightings } from './sightings.ts';
-import { indexWithoutCase, objectionsOfFile, openSource, readRows } from './source.ts';
+import { type IsSettled, indexWithoutCase, objectionsOfFile, openSource, RowReader } from './source.ts';
 import { newState, readState, type State } from './state-file.ts';
 import { Tally } from './tally.ts';
 import { readTarget, refuseOtherTarget, type Target } from './target.ts';
@@ -60,7 +62,13 @@ export async function openRun(
   const paging = pagingOf(options);
   const requests = new Requests(options, templates);
   const stored = await readState(options.state);
-  const input = await openSource(file, { ...options, knownKeys: stored?.records }, templates, view.say, signal);
+  const knownKeys = stored?.records;
+  let reader!: RowReader;
+  const watch = (unit: Calls['unit'], table?: CallTable) => {
+    reader = new RowReader({ unit, ...(table && { table }) }, unchangedRows(knownKeys, options, templates), requests);
+    return reader.look;
+  };
+  const input = await openSource(file, { ...options, knownKeys, watch }, templates, view.say, signal);
   const isFirstRun = stored === undefined || stored.trial !== undefined;
   // An objection says that the file looks wrong, and stops the run unless it has `--yes`. A first run with `--list`
   // shows these together with the objections to the list, so that the user sees all of them before adding `--yes`.
@@ -82,8 +90,16 @@ export async function openRun(
   if (stored !== undefined) await journal.catchUp(stored.target);
   const jobs = new OpenJobs(service, ledger, requests, options.goneStatus);
   await jobs.read();
-  // 4. Read the rows, and build the objects that the run shares (parts.ts).
-  const source = await readRows(input, unchangedRows(state, options, templates), requests, signal);
+  if (stored !== undefined && state.batch > stored.batch) {
+    // These batches have changed records, which the first reading may have taken for unchanged.
+    const look = watch(input.unit, input.table);
+    for await (const [number, item] of input.numberedItems!()) {
+      signal.throwIfAborted();
+      look(number, item);
+    }
+  }
+  // 4. Build the objects that the run shares (parts.ts).
+  const source = reader.finish();
   const known = ledger.countKnown();
   const deadline = new Deadline(options.maxWait);
   const reads = new Reads(service, options, target, templates, deadline);
@@ -125,11 +141,11 @@ function pagingOf({ list, next, listItems, listKey, unchecked }: SyncOptions): P
 
 /** Says which rows surely need no call in this run. */
 function unchangedRows(
-  { records }: State,
+  records: State['records'] | undefined,
   { adopt, resend, list }: SyncOptions,
   { deletesByKey }: Templates,
-): (key: string, hash: string) => boolean {
-  if (adopt !== undefined || list !== undefined || resend) return () => false;
+): IsSettled {
+  if (records === undefined || adopt !== undefined || list !== undefined || resend) return () => false;
   // The delete of a key can hit the record of another that differs only in letter case.
   const keysLike = indexWithoutCase(() => (deletesByKey ? records.keys() : []));
   return (key, hash) => {

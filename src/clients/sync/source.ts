@@ -6,7 +6,7 @@
 
 import { quoted } from '../../system/errors.ts';
 import { exactCanonicalJson } from '../../system/json/canonical-json.ts';
-import type { CallOptions, Calls } from '../spreadsheet/calls/calls.ts';
+import type { CallOptions, Calls, RowItem } from '../spreadsheet/calls/calls.ts';
 import { digestOf } from '../spreadsheet/calls/digest.ts';
 import { Problems, RowProblem } from '../spreadsheet/calls/problems.ts';
 import { templatesIn } from '../spreadsheet/calls/request-template.ts';
@@ -35,16 +35,19 @@ export interface Source {
   keysLike(key: string): readonly string[];
 }
 
+/** Whether a row needs no call in this run. */
+export type IsSettled = (key: string, hash: string) => boolean;
+
 /** Hex digits: 80 bits. */
 const hashLength = 20;
 
 /**
  * Checks the whole file, and throws a UsageError if it is invalid. It reads the rows as if each were a POST that
- * creates a record. `readRows` then derives the updates from these calls.
+ * creates a record. `RowReader` derives the updates from these calls.
  */
 export async function openSource(
   file: string,
-  options: SyncOptions & Pick<CallOptions, 'knownKeys'>,
+  options: SyncOptions & Pick<CallOptions, 'knownKeys' | 'watch'>,
   { texts, updateBody, isId }: Templates,
   say: (line: string) => void,
   signal: AbortSignal,
@@ -74,38 +77,45 @@ export function objectionsOfFile({ objections }: Calls, options: SyncOptions): s
   return objections.map((objection) => objectionLine(objection) + (leavesRowsOut(objection) ? deletion : ''));
 }
 
-/** Throws a FileError. @param isSettled whether a row needs no call in this run */
-export async function readRows(
-  calls: Calls,
-  isSettled: (key: string, hash: string) => boolean,
-  requests: Requests,
-  signal: AbortSignal,
-): Promise<Source> {
-  const rows = new Map<string, Row>();
-  const problems = new Problems();
-  const members = new Members(shapeOf(calls, requests.templates));
-  for await (const [number, { keyCell, parts }] of calls.numberedItems!()) {
-    signal.throwIfAborted();
+/** Compares the rows with the state, one by one. */
+export class RowReader {
+  readonly #rows = new Map<string, Row>();
+  readonly #problems = new Problems();
+  readonly #members: Members;
+  readonly #unit: Calls['unit'];
+  readonly #isSettled: IsSettled;
+  readonly #requests: Requests;
+
+  constructor({ unit, table }: Pick<Calls, 'unit' | 'table'>, isSettled: IsSettled, requests: Requests) {
+    this.#members = new Members(shapeOf(table, requests.templates));
+    this.#unit = unit;
+    this.#isSettled = isSettled;
+    this.#requests = requests;
+  }
+
+  readonly look = (number: number, { keyCell, parts }: RowItem): void => {
     const key = keyCell!;
     try {
-      const request = requests.requestOf(parts);
-      const body = requests.updateBodyOf(request);
-      members.look(body);
+      const request = this.#requests.requestOf(parts);
+      const body = this.#requests.updateBodyOf(request);
+      this.#members.look(body);
       const hash = hashOf(request.headers + (body === parts.body ? parts.canonicalBody : exactCanonicalJson(body)));
-      if (isSettled(key, hash)) {
-        rows.set(key, { number, hash });
-        continue;
-      }
-      rows.set(key, { number, hash, request });
-      const problem = keyProblem(key, requests);
-      if (problem !== undefined) problems.add(`${calls.unit} ${number}: ${problem}`);
+      const isSettled = this.#isSettled(key, hash);
+      this.#rows.set(key, isSettled ? { number, hash } : { number, hash, request });
+      const problem = isSettled ? undefined : keyProblem(key, this.#requests);
+      if (problem !== undefined) this.#problems.add(`${this.#unit} ${number}: ${problem}`);
     } catch (error) {
       if (!(error instanceof RowProblem)) throw error;
-      problems.add(`${calls.unit} ${number}, column ${quoted(error.column ?? '')}: ${error.message}`);
+      this.#problems.add(`${this.#unit} ${number}, column ${quoted(error.column ?? '')}: ${error.message}`);
     }
+  };
+
+  /** Throws a FileError. */
+  finish(): Source {
+    this.#problems.throwIfAny();
+    const rows = this.#rows;
+    return { unit: this.#unit, rows, members: this.#members, keysLike: indexWithoutCase(() => rows.keys()) };
   }
-  problems.throwIfAny();
-  return { unit: calls.unit, rows, members, keysLike: indexWithoutCase(() => rows.keys()) };
 }
 
 /** Few runs need the index, so it is built on demand. */
@@ -124,7 +134,7 @@ function hashOf(text: string): string {
 }
 
 /** An update's body with all members that its template or the table names. */
-function shapeOf({ table }: Calls, { texts }: Templates): unknown {
+function shapeOf(table: Calls['table'], { texts }: Templates): unknown {
   if (texts.update !== undefined) return JSON.parse(texts.update);
   return Object.fromEntries(
     (table?.columns ?? []).filter((name) => !table!.unsent?.has(name)).map((name) => [name, '']),

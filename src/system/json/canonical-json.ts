@@ -29,6 +29,8 @@ export function canonicalWithMember(value: unknown, known: string, form: string 
 
 /** The canonical form of a well-formed text. It differs from `canonicalJson` only where a double would lose digits. */
 export function exactCanonicalJson(text: string): string {
+  // A double keeps any 15 digits, and a short text cannot nest too deeply.
+  if (text.length <= 2_000 && !/[\d.]{16}|\d[eE]/.test(text)) return canonicalJson(JSON.parse(text));
   const reader = new JsonReader(text);
   const read = (): string => {
     const first = reader.peek();

@@ -71,6 +71,8 @@ export interface CallOptions extends Reading {
    * them, because a correction would make them new records.
    */
   readonly knownKeys?: ReadonlyMap<string, unknown> | undefined;
+  /** Returns a function that sees each row while the file is checked. @param table undefined: the rows are JSON */
+  readonly watch?: ((unit: Calls['unit'], table?: CallTable) => (number: number, item: RowItem) => void) | undefined;
   /** true: equal POSTs become one call. false: the command cannot merge them, so no message offers it. */
   readonly mergeEqual?: boolean | undefined;
   /** Whether the hidden rows of a workbook make calls. Default: all rows do, and hidden rows raise an objection. */

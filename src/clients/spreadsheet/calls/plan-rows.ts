@@ -47,6 +47,7 @@ export async function planRows(
   const checks = requestChecks(maker, options, unit === 'row');
   const conflicting = new ConflictingRows(maker, options);
   const order = new RecordOrder(maker, options);
+  const look = options.watch?.(unit, source.table);
   const shortKeys = new TextList();
   // `DELETE /members?email={email}` could delete all members if the cell is empty. `wholeFilter` has the placeholders
   // of such a query, and `unfiltered` collects the rows in which all of them are empty.
@@ -88,6 +89,7 @@ export async function planRows(
       const item = maker.itemOf(row, marks);
       digest.add(`${item.text}\n`);
       if (item.keyCell !== undefined) shortKeys.push(item.keyCell.slice(0, shortKeyLength));
+      look?.(row.number, item);
       conflicting.look(item);
       checks.look(row.number, item);
       if (wholeFilter?.every((cell) => row.cell(cell).text.trim() === '')) unfiltered.add(numbers.length - 1);

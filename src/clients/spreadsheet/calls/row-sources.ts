@@ -29,6 +29,7 @@ export interface SourceRow {
 
 export interface RowSource {
   readonly unit: 'row' | 'line';
+  readonly table?: CallTable;
   rows(): AsyncIterable<SourceRow>;
 }
 
@@ -88,6 +89,7 @@ export function tableRows(
   }
   return {
     unit: 'row',
+    table,
     async *rows() {
       for await (const row of table.rows()) yield sourceRow(row, reading);
     },

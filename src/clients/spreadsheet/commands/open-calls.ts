@@ -32,7 +32,7 @@ export type OpenOptions = FileOptions &
     CallOptions,
     'scope' | 'partitionKey' | 'method' | 'updates' | 'path' | 'defaultPath' | 'format' | 'add' | 'hasAllColumns'
   > &
-  Pick<CallOptions, 'otherTemplates' | 'knownKeys'>;
+  Pick<CallOptions, 'otherTemplates' | 'knownKeys' | 'watch'>;
 
 const decimalMarks: Readonly<Record<string, CallOptions['decimal']>> = { point: '.', comma: ',', '.': '.', ',': ',' };
 

@@ -54,8 +54,8 @@ export function requestChecks(maker: RowItems, options: CallOptions, isTable: bo
     },
     {
       isOff: keyColumn !== undefined || comparedMethod(method, options.updates) !== 'POST',
-      // The regular expression is a quick first test: a character outside printable ASCII, or a JSON escape for one.
-      find: (item) => /[^ -~]|\\[ub]/.test(item.text) && findCell(item, maker, outsideUrl, hasHiddenCharacter),
+      // The regular expression is a quick first test: an invisible character, or a JSON escape that may be one.
+      find: (item) => /[\p{DI}\p{Cc}]|\\[ub]/u.test(item.text) && findCell(item, maker, outsideUrl, hasHiddenCharacter),
       cause: 'a POST counts as new if any character differs, and a cell has an invisible one',
       remedy: 'Type the cell anew, unless the row was already sent with that character',
     },

@@ -39,6 +39,22 @@ t.test('property: the exact spelling has the value of the number, and is the usu
   );
 });
 
+t.test('property: a short text has the same canonical form as a long one, which is read token by token', async () => {
+  const shortNumber = fc.stringMatching(/^-?(0|[1-9]\d{0,16})(\.0{0,9}\d{1,8})?$/, { size: 'medium' });
+  await fc.assert(
+    fc.property(
+      fc.oneof(
+        shortNumber,
+        writtenJson.map(({ spaced }) => spaced),
+      ),
+      (text) => {
+        assert.equal(exactCanonicalJson(text), exactCanonicalJson(text.padEnd(10_000)));
+      },
+    ),
+    { numRuns: 3_000 },
+  );
+});
+
 t.test('property: only white space is removed, and only lost digits change the canonical form', async () => {
   await fc.assert(
     fc.property(writtenJson, ({ compact, spaced }) => {

@@ -23,7 +23,7 @@ begin
     from unnest(p_jobs, p_orders, p_ready) u (job_id, order_id, is_ready);
   update sluice.ordering_keys k set head = u.job_id
     from unnest(p_jobs, p_orders, p_ready) u (job_id, order_id, is_ready)
-   where u.is_ready and k.id = any (array[u.order_id]);
+   where u.is_ready and k.id = any (array[u.order_id]) and k.head is distinct from u.job_id;
   -- One by one, because an item can replace an earlier item of its batch.
   for i in 1 .. cardinality(p_replaces) loop
     continue when p_replaces[i] is null;
@@ -41,17 +41,20 @@ begin
     select u.order_id from unnest(p_orders, p_ready) u (order_id, is_ready) where not u.is_ready)));
 end $$;
 
--- For each of these locked keys, whether a new job can start at once and inherits nothing. null counts as a busy key.
+-- For each of these locked keys, whether its new job (p_jobs) can start at once and inherits nothing. null: it cannot.
 -- It is volatile, so that it sees what was committed while its statement waited for the locks.
-create function fn.are_idle(p_orders uuid[]) returns boolean[] language plpgsql set sluice.plan = 'lookups' as $$
+create function fn.are_idle(p_orders uuid[], p_jobs uuid[]) returns boolean[] language plpgsql
+set sluice.plan = 'lookups' as $$
 declare
   is_retrying boolean := exists (select from sluice.bulk_retries r where r.until > fn.at_us(fn.clock_us()));
 begin
   return array(
     select not is_retrying and (
-             select (select j.pack_cap from sluice.jobs j where j.id = k.head) is null and not u.is_in_use
-               from sluice.ordering_keys k cross join fn.use_of(k) u where k.id = o.id) is true
-      from unnest(p_orders) o (id));
+             select k.head = o.job_id  -- the key is new
+                 or (select j.pack_cap from sluice.jobs j where j.id = k.head) is null
+                    and not (select * from fn.use_of(k))
+               from sluice.ordering_keys k where k.id = o.id and o.job_id is not null) is true
+      from unnest(p_orders, p_jobs) o (id, job_id));
 end $$;
 
 create function fn.jobs_with_keys(p_tenant text, p_keys text[]) returns uuid[] language plpgsql stable as $$

@@ -75,11 +75,11 @@ begin
       or exists (select from sluice.attempts a where a.job_id = p_job and fn.may_have_acted(a));
 end $$;
 
--- Whether an ordered job may have taken effect after the earlier jobs of its key. A call that was only assumed after a
--- restore counts only for the key's head: a job behind the head was called only if the head was too.
-create function fn.overtakes(p_job uuid, p_order uuid) returns boolean language plpgsql stable as $$
+-- Whether a call of an ordered job may have taken effect after the earlier jobs of its key. A call that was only
+-- assumed after a restore counts only for the key's head: a job behind the head was called only if the head was too.
+create function fn.has_call_in_order(p_job uuid, p_order uuid) returns boolean language plpgsql stable as $$
 begin
-  return (select d.state = 'succeeded' from sluice.done_jobs d where d.job_id = p_job) is true or exists (
+  return exists (
     select from sluice.attempts a
      where a.job_id = p_job and fn.may_have_acted(a)
        and (a.code is distinct from 'restored'

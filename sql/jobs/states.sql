@@ -94,20 +94,36 @@ begin
   return (select hashtextextended(j.tenant, hashtextextended(j.upstream, 0)) from sluice.jobs j where j.id = p_job);
 end $$;
 
--- These jobs no longer block their ordering keys. The row in `order_checks` will release the next job of each key
--- (sql/order/checks.sql). The caller has locked the rows of their states, and has written their attempts.
+-- These jobs no longer block their ordering keys. A row in `order_checks` will release the next job of each key
+-- (sql/order/checks.sql). A key without further jobs needs no check, if its lock shows that no submission adds one.
+-- The caller has locked the rows of their states, and has written their attempts.
 create function fn.leave_order(p_jobs uuid[]) returns void language plpgsql strict
-set sluice.plan = 'indexes generic' as $$
+set sluice.plan = 'lookups generic' as $$
 declare
   v_now timestamptz := fn.at_us(fn.clock_us());
+  ended record;
 begin
+  -- `effect` is the last of these jobs that may have taken effect. An earlier job of its key must not be sent again,
+  -- because it would arrive out of order (sql/order/overtaken.sql).
   with closed as (
     update sluice.ordered_jobs o set is_open = false where o.job_id = any (p_jobs) returning o.*)
-  -- `effect_position` is the last of these jobs that may have taken effect. An earlier job of its key must not be sent
-  -- again, because it would arrive out of order (sql/order/overtaken.sql).
+  select array_agg(x.order_id) as orders, array_agg(x.effect) as effects,
+         array_agg((select true from sluice.ordering_keys k where k.id = x.order_id for update skip locked)) as locks
+    into ended
+    from (select c.order_id, max(c.position) filter (
+                   where (select d.state from sluice.done_jobs d where d.job_id = c.job_id) = 'succeeded'
+                      or fn.has_call_in_order(c.job_id, c.order_id)) as effect
+            from closed c group by c.order_id) x;
+  -- A separate statement, so that it sees the jobs that were committed before the lock.
+  with key as materialized (
+    select u.*, u.is_locked is true and (select true from sluice.ordered_jobs o where o.order_id = u.id and o.is_open
+                                          order by o.position desc limit 1) is null as is_idle
+      from unnest(ended.orders, ended.effects, ended.locks) u (id, effect, is_locked)),
+  idle as (
+    update sluice.ordering_keys k set effect_position = x.effect
+      from key x where k.id = any (array[x.id]) and x.is_idle and k.effect_position < x.effect)
   insert into sluice.order_checks (order_id, id, effect_position, due_at)
-  select c.order_id, fn.ascending_id(), max(c.position) filter (where fn.overtakes(c.job_id, c.order_id)), v_now
-    from closed c group by c.order_id;
+  select x.id, fn.ascending_id(), x.effect, v_now from key x where not x.is_idle;
 end $$;
 
 -- An id that begins with the time. While another session keeps a snapshot open, vacuum cannot remove the deleted rows

@@ -157,11 +157,14 @@ create function fn.use_of(k sluice.ordering_keys) returns table (is_in_use boole
 $$;
 
 -- Creates the missing keys, and locks all in one pass: `do update … where false` locks a row without writing it.
-create function fn.lock_orders(p_orders uuid[]) returns void language plpgsql as $$
+-- p_heads: the head of each key, if the key is new.
+create function fn.lock_orders(p_orders uuid[], p_heads uuid[] default '{}') returns void language plpgsql as $$
 begin
   if p_orders = '{}' then return; end if;
   perform fn.share_definitions();  -- comes before the keys in the lock order
-  insert into sluice.ordering_keys (id) select distinct u.id from unnest(p_orders) u (id) order by u.id
+  insert into sluice.ordering_keys (id, head)
+  select distinct on (u.id) u.id, u.head from unnest(p_orders, p_heads) u (id, head) where u.id is not null
+   order by u.id
       on conflict (id) do update set head = null where false;
 end $$;
 

@@ -21,7 +21,7 @@ begin
    where l.state in ('ready', 'scheduled', 'held');
   if v_jobs is null then return; end if;
   -- Records the effects of the former heads, and asks the next claim to advance the keys.
-  perform fn.leave_order(v_jobs);
+  perform fn.leave_order(v_jobs), fn.ask_for_checks(fn.orders_of(v_jobs));
   update sluice.ordered_jobs o set is_open = true, not_before = null where o.job_id = any (v_jobs);
   update sluice.ordering_keys k set head = null from unnest(v_jobs) u (id) cross join lateral fn.ordered_job(u.id) o
    where k.id = any (array[o.order_id]) and k.head = o.job_id;

@@ -76,17 +76,18 @@ export function lockOrders(
   client: PipelinedClient,
   tenant: string,
   items: readonly SubmittedItem[],
+  jobIds: readonly string[],
 ): LockedOrders | null {
   if (!items.some(({ job }) => job?.orderingKey)) return null;
   const ids = items.map(({ job, issues }) => (job?.orderingKey && issues.length === 0 ? orderId(tenant, job) : null));
   const replaced = replacedKeys(items);
   const byId = Map.groupBy(ids, (id) => id);
-  const onlyOnce = ids.map((id) => (replaced.length === 0 && byId.get(id)!.length === 1 ? id : null));
+  const heads = ids.map((id, at) => (replaced.length === 0 && byId.get(id)!.length === 1 ? jobIds[at]! : null));
   const alone = client
     .query<{ idle: boolean[] }>(
-      `select ${fn}.are_idle($4::uuid[]) as idle
-         from ${fn}.lock_orders($2::uuid[] || case when $3::text[] <> '{}' then ${fn}.orders_of(${fn}.jobs_with_keys($1, $3)) end)`,
-      [tenant, column(ids.filter((id) => id !== null)), replaced, column(onlyOnce)],
+      `select ${fn}.are_idle($2::uuid[], $4::uuid[]) as idle
+         from ${fn}.lock_orders($2::uuid[] || case when $3::text[] <> '{}' then ${fn}.orders_of(${fn}.jobs_with_keys($1, $3)) end, $4)`,
+      [tenant, column(ids), replaced, column(heads)],
       'lock-orders',
     )
     .then(([keys]) => keys!.idle.map((isIdle, at) => isIdle && !items[at]!.job!.runAt));

@@ -67,13 +67,13 @@ export async function storeItems(
 
   // 1. Check each item against its queue and its upstream.
   const checked = await checkAgainstDefinitions(intake, toStore, indexes);
+  const jobIds = ascendingIds(indexes.length);
 
   // Exceptions: items with `ordering_key` or `replaces`. An item that cannot replace its job gets an error.
-  const orders = lockOrders(client, tenant, checked.items);
+  const orders = lockOrders(client, tenant, checked.items, jobIds);
   const replacing = await lockReplaced(client, tenant, checked.items, indexes);
   const { items, replaces } = replacing;
 
-  const jobIds = ascendingIds(items.length);
   const encode = (decided: DecidedKeys): EncodedRows => {
     const rows = toRows(items, places, jobIds, decided);
     return encodeRows(toStore, rows, summarize(batches, items, rows));

@@ -10,7 +10,7 @@ language plpgsql set sluice.plan = 'lookups' as $$
 declare
   k_error constant text := 'the database was restored from a backup, which may lack a call of this job';
   v_now timestamptz := fn.at_us(fn.clock_us());
-  locked uuid[];
+  risky uuid[];
   parked fn.waiting_job[];
   taken fn.waiting_job[];
   job fn.waiting_job;
@@ -21,10 +21,10 @@ begin
   perform from sluice.origin for update;  -- the pause cannot end during this step
   if not fn.is_restored() then return; end if;
   perform fn.share_definitions();
-  locked := array(select j.id from fn.risky_repeats(p_jobs) j
-                   where (fn.lock_job(j.id)).state in ('ready', 'scheduled'));
-  parked := fn.take_parked(locked);
-  taken := parked || fn.take_ready(locked);
+  risky := array(select j.id from fn.risky_repeats(p_jobs) j);
+  parked := fn.take_parked(array(
+    select p.job_id from sluice.parked_jobs p where p.job_id = any (risky) and p.state <> 'held' for update));
+  taken := parked || fn.take_ready(risky);
   for nth in 1 .. cardinality(taken) loop
     job := taken[nth];
     select * into v_job from sluice.jobs j where j.id = job.job_id;
@@ -79,12 +79,14 @@ $$;
 create function fn.is_covered_by_key(j sluice.jobs, p_first_sent timestamptz, p_now timestamptz) returns boolean
 language plpgsql stable as $$
 declare
-  v_upstream jsonb := fn.upstream_of_job(j.id);
-  is_fifo boolean := (select g.fifo from sluice.lane_groups g where g.queue = j.queue and g.upstream = j.upstream);
+  v_upstream jsonb := (select u.definition from sluice.upstreams u where u.name = j.upstream collate "C");
 begin
-  return (v_upstream ->> 'idempotency_header' is not null and v_upstream ->> 'on_unknown' is distinct from 'hold'
-    and j.sealed_pack is null and fn.pack_entry_of(j, fn.pack_entries(v_upstream, is_fifo)) is null
-    and not fn.has_moved(j.upstream, j.lane_id, p_first_sent)
+  if v_upstream ->> 'idempotency_header' is null or v_upstream ->> 'on_unknown' = 'hold' then return false; end if;
+  if v_upstream ? 'packs' and fn.pack_entry_of(j, fn.pack_entries_of((
+    select g from sluice.lane_groups g where g.queue = j.queue and g.upstream = j.upstream))) is not null then
+    return false;
+  end if;
+  return (j.sealed_pack is null and not fn.has_moved(j.upstream, j.lane_id, p_first_sent)
     and fn.age_ms(fn.key_age_start(j.id, p_first_sent, j.key_age_from), p_now)
         <= (v_upstream ->> 'key_ttl_s')::float8 * 1000) is true;
 end $$;

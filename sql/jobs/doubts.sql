@@ -112,8 +112,8 @@ end $$;
 create function fn.is_safe_under_new_key(p_job uuid, p_doubt text) returns boolean language plpgsql stable as $$
 declare
   job sluice.jobs := (select j from sluice.jobs j where j.id = p_job);
-  v_upstream jsonb := fn.upstream_of_job(p_job);
-  is_repeatable boolean := fn.has_repeatable_entry(p_job) is true;
+  v_upstream jsonb := (select u.definition from sluice.upstreams u where u.name = job.upstream collate "C");
+  is_repeatable boolean := (v_upstream ? 'packs' and fn.has_repeatable_entry(p_job)) is true;
 begin
   -- An unknown outcome is never safe if the upstream's `on_unknown` or one of its rules says to hold the job, if the
   -- API has accepted the work for later, or if the call was a bulk call that must not be repeated.

@@ -6,7 +6,7 @@
 -- The entry. Changes nothing once the pause has ended. A job that gets here twice keeps its one attempt.
 -- p_began: the earliest time of a lost call. p_trusts_keys: false if the APIs may ignore idempotency keys.
 create function fn.assume_lost_calls(p_jobs uuid[], p_began timestamptz, p_trusts_keys boolean) returns void
-language plpgsql set sluice.plan = 'lookups' as $$
+language plpgsql set sluice.plan = 'lookups generic' as $$
 declare
   k_error constant text := 'the database was restored from a backup, which may lack a call of this job';
   v_now timestamptz := fn.at_us(fn.clock_us());

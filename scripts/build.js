@@ -96,7 +96,7 @@ function prepareModules(source) {
     setup({ onLoad }) {
       onLoad({ filter: /\.ts$/ }, ({ path }) => {
         const builtPath = `${builtName(relative(source, path).replaceAll('\\', '/'))}.js`;
-        const text = dissolveDoor(readFileSync(path, 'utf8'), path);
+        const text = readFileSync(path, 'utf8');
         return {
           loader: 'ts',
           contents: text.replaceAll('import.meta.url', `new URL('./${builtPath}', import.meta.url).href`),
@@ -104,22 +104,6 @@ function prepareModules(source) {
       });
     },
   };
-}
-
-/**
- * Replaces an import of the file tools' door by imports of the modules that it names. esbuild would give each importer all of
- * them, so `sync` would load all that `run` needs.
- */
-function dissolveDoor(text, importer) {
-  return text.replace(/^import \{([^}]+)\} from '(.+\/in-process)\/index\.ts';/gm, (statement, names, folder) => {
-    const door = readFileSync(join(dirname(importer), folder, 'index.ts'), 'utf8');
-    const imports = names.match(/(?<!type )\b(?!type )\w+/g).map((name) => {
-      const [, path] = new RegExp(`^export \\{[^}]*\\b${name}\\b[^}]*\\} from '(.+)'`, 'm').exec(door);
-      return `import { ${name} } from '${folder}/${path}';`;
-    });
-    // The source maps need the same number of lines.
-    return imports.join('') + statement.replace(/./g, '');
-  });
 }
 
 /** Returns the packages that the pages contain. */

@@ -39,7 +39,7 @@ function importsOf(path: string, code: string): string[] {
 const src = sourcesUnder('src');
 const bySource = new Map(src.map((source) => [source.path, source]));
 
-const belowTheDoor = ['clients/spreadsheet', 'clients/commands', 'clients/library'];
+const lowerClients = ['clients/spreadsheet', 'clients/commands', 'clients/library'];
 
 /** What each part may import besides itself and `system`. Each imports only later ones, so they form no circle. */
 const allowed: Readonly<Record<string, readonly string[]>> = {
@@ -50,9 +50,9 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   'testing/practice-api': [],
   // Runs in a browser, and is a client like any other.
   'clients/dashboard': ['clients/spreadsheet', 'clients/library'],
-  'clients/sync': ['clients/spreadsheet/commands', 'clients/in-process', ...belowTheDoor],
-  'clients/spreadsheet/commands': ['clients/in-process', ...belowTheDoor],
-  'clients/in-process': [...belowTheDoor, 'compose', 'config', 'features', 'engine', 'db'],
+  'clients/sync': ['clients/spreadsheet/commands', 'clients/in-process', ...lowerClients, 'engine'],
+  'clients/spreadsheet/commands': ['clients/in-process', ...lowerClients, 'config', 'features'],
+  'clients/in-process': [...lowerClients, 'compose', 'config', 'features', 'engine', 'db'],
   'clients/spreadsheet': ['clients/library'],
   'clients/commands': ['clients/library', 'config', 'engine'],
   // What a user's program imports: of the service it knows the OpenAPI document, and no code.
@@ -100,24 +100,21 @@ t.test('imports go down only', async (t) => {
   }
 });
 
-t.test('the file tools reach the code of the service through one door', async (t) => {
-  const door = 'src/clients/in-process/index.ts';
-  const isBehindTheDoor = (path: string) => path !== door && ![...belowTheDoor, 'system'].includes(partOf(path));
-  const isFileTool = (path: string) => /^src\/clients\/(spreadsheet|sync)\//.test(path);
-  const bypasses = src
-    .filter(({ path }) => isFileTool(path))
-    .flatMap(({ path, imports }) =>
-      imports.filter((each) => !isFileTool(each) && isBehindTheDoor(each)).map((each) => `${path} imports ${each}`),
-    );
-  t.strictSame(bypasses, []);
-  t.equal(
-    bySource
-      .get(door)
-      ?.code.replace(/^export (type )?\{[^}]+\} from '.+';$/gm, '')
-      .trim(),
-    '',
-    'the door only names its exports, so that the build can dissolve it',
-  );
+t.test('the file tools import only these modules of the service', async (t) => {
+  const imported = src
+    .filter(({ path }) => /^src\/clients\/(spreadsheet|sync)\//.test(path))
+    .flatMap(({ imports }) => imports.filter((each) => !/^src\/(clients|system)\//.test(each)));
+  t.strictSame([...new Set(imported)].sort(), [
+    'src/config.ts',
+    'src/engine/decisions/credentials/redact-secrets.ts',
+    'src/engine/decisions/outcome/duration.ts',
+    'src/engine/decisions/outcome/lookups/further-page.ts',
+    'src/engine/decisions/outcome/redirect.ts',
+    'src/engine/decisions/outcome/suspects/suspect-page.ts',
+    'src/engine/decisions/outcome/suspects/suspect-signs.ts',
+    'src/features/failures/judge-jobs.ts',
+    'src/features/failures/max-groups.ts',
+  ]);
 });
 
 /** The folders of the engine, from the bottom. */

@@ -4,7 +4,8 @@
  * 500 becomes `failing`, and a job in a paused queue becomes `blocked`. It is pure; `open-jobs.ts` reads the jobs.
  */
 
-import { findPage, mayFollowEffect } from '../in-process/index.ts';
+import { mayFollowEffect } from '../../engine/decisions/outcome/redirect.ts';
+import { findPage } from '../../engine/decisions/outcome/suspects/suspect-page.ts';
 import type { AnswerText, BatchProgress, Job, JobSummary } from '../library/index.ts';
 import { needsPerson } from '../library/stops.ts';
 import type { Action, OpenJob } from './record.ts';

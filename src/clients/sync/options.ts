@@ -1,8 +1,8 @@
 /** The options of `sluice sync`. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { durationMs } from '../../engine/decisions/outcome/duration.ts';
 import { integerOption } from '../../system/integer-option.ts';
 import { clientCommand, type ServiceOptions } from '../commands/run-client-command.ts';
-import { durationMs } from '../in-process/index.ts';
 import { type FileOptions, fileOptions } from '../spreadsheet/commands/open-calls.ts';
 import { type AddedColumn, addedColumn } from '../spreadsheet/result/added-cells.ts';
 import { type GoneStatus, goneStatuses } from './response.ts';

@@ -24,7 +24,7 @@ t.test('the program contains no code of a package', async (t) => {
   );
 });
 
-t.test('a command loads only its part of the code behind the door of the file tools', async (t) => {
+t.test('a file tool loads only the code of the service that it needs', async (t) => {
   const sourcesOf = (file: string): string[] => JSON.parse(read(builtFile(`${file}.map`))).sources;
   const loadedBy = (command: string) => {
     const files = new Set(

@@ -10,7 +10,7 @@
 
 import { notSentWords } from '../../../system/text-file/not-sent.ts';
 import { type Sentence, sentence } from '../../../system/text-file/sentence.ts';
-import { keyedItems } from '../../in-process/index.ts';
+import { keyedItems } from '../../in-process/items.ts';
 import type { Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { Digest } from '../calls/digest.ts';

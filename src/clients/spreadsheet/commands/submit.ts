@@ -17,7 +17,7 @@ import {
   type ServiceOptions,
   UsageError,
 } from '../../commands/run-client-command.ts';
-import { invalidItems } from '../../in-process/index.ts';
+import { invalidItems } from '../../in-process/items.ts';
 import type { LineDefaults } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { prepareCalls } from '../calls/prepare-calls.ts';

@@ -7,8 +7,8 @@
  * synced file. It is pure.
  */
 
+import { findSigns } from '../../../engine/decisions/outcome/suspects/suspect-signs.ts';
 import { namesOf, parseJson, valueAt } from '../../../system/json/json-pointer.ts';
-import { findSigns } from '../../in-process/index.ts';
 import type { AnswerText } from '../../library/index.ts';
 import type { AddedColumn } from '../../spreadsheet/result/added-cells.ts';
 import { columnKey } from '../../spreadsheet/table/table.ts';

@@ -7,12 +7,12 @@
  * `readList` is the entry, and `readOnce` has the loop over the pages. The functions after it mostly word its errors.
  */
 
+import { namesFurtherPage, placeOfPage } from '../../../engine/decisions/outcome/lookups/further-page.ts';
 import { counted } from '../../../system/counted.ts';
 import { quoted } from '../../../system/errors.ts';
 import { valueAt } from '../../../system/json/json-pointer.ts';
 import { shortMessage } from '../../commands/failure-lines.ts';
 import type { ProgressView } from '../../commands/progress-view.ts';
-import { namesFurtherPage, placeOfPage } from '../../in-process/index.ts';
 import type { AnswerText } from '../../library/index.ts';
 import { digestOf } from '../../spreadsheet/calls/digest.ts';
 import { RowProblem } from '../../spreadsheet/calls/problems.ts';

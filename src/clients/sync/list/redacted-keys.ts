@@ -4,7 +4,7 @@
  * user `sync-robot@example.org` with ten stars before `@example.org`, and would create that user again. This search
  * finds the record by the text around the stars and by their number. It is pure.
  */
-import { blot } from '../../in-process/index.ts';
+import { blot } from '../../../engine/decisions/credentials/redact-secrets.ts';
 
 /** Only its length counts: JSON needs at most six bytes for one character. */
 const escaped = '\\u0000';

@@ -8,7 +8,7 @@ import { createReadStream } from 'node:fs';
 import { parseJson } from '../../../../system/json/json-pointer.ts';
 import { addOption, sentence } from '../../../../system/text-file/sentence.ts';
 import { UsageError } from '../../../commands/run-client-command.ts';
-import { keyedItems } from '../../../in-process/index.ts';
+import { keyedItems } from '../../../in-process/items.ts';
 import type { SluiceClient } from '../../../library/index.ts';
 import { textLines } from '../../../library/ndjson.ts';
 import { unlessGone } from '../../expected-errors.ts';

@@ -7,8 +7,8 @@
  * are.
  */
 
+import type { Judged } from '../../../../features/failures/judge-jobs.ts';
 import { counted } from '../../../../system/counted.ts';
-import type { Judged } from '../../../in-process/index.ts';
 import { type GatherOptions, gatherCalls } from '../../submission/known-calls.ts';
 import { inLookups } from '../../submission/receipts.ts';
 import type { OwnKeys, Submission } from '../../submission/submission.ts';

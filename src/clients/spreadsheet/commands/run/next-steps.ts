@@ -6,10 +6,12 @@
  * Advice must never lead to a second effect of a call, or to the same refusal again.
  */
 
+import { maxGroups } from '../../../../features/failures/max-groups.ts';
 import { signsOfEffect } from '../../../../system/effect-question.ts';
 import { storedPhrases } from '../../../../system/stored-phrases.ts';
 import { areHeldForPolls, areHeldOvertaken, needsOtherCommand } from '../../../commands/failure-lines.ts';
-import { errorAdvice, type FirstFailures, maxGroups } from '../../../in-process/index.ts';
+import { errorAdvice } from '../../../in-process/error-advice.ts';
+import type { FirstFailures } from '../../../in-process/service/first-calls.ts';
 import { advisedRetry, allowsPlainRetry, needsConsent, retryOfAll } from '../../../library/advice/advised-retry.ts';
 import type { BatchProgress, FailureGroup } from '../../../library/index.ts';
 import { hasRows } from '../../submission/submission.ts';

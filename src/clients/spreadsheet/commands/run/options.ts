@@ -1,7 +1,7 @@
 /** The options of `sluice run`, and the rules for combining them. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { clientCommand, type ServiceOptions, UsageError } from '../../../commands/run-client-command.ts';
-import { type LocalFlags, localOptions } from '../../../in-process/index.ts';
+import { type LocalFlags, localOptions } from '../../../in-process/plan/options.ts';
 import { type AddedColumn, addedColumn } from '../../result/added-cells.ts';
 import { numbersIn, type RowChoice } from '../../submission/held-lists.ts';
 import { columnsOption, type FileOptions, fileOptions, wholeNumber } from '../open-calls.ts';

@@ -9,7 +9,7 @@
  * for files in the batch formats of OpenAI and Anthropic.
  */
 
-import { keyedItems } from '../../../in-process/index.ts';
+import { keyedItems } from '../../../in-process/items.ts';
 import type { Receipt } from '../../../library/index.ts';
 import type { Calls } from '../../calls/calls.ts';
 import { HashIndex, hashOf } from '../../submission/hash-index.ts';

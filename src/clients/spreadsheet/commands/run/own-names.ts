@@ -3,7 +3,7 @@
  * and rate limits, which the user has never seen. `run-<digest>` becomes the address of the API, `run-<digest>-60s`
  * becomes `--rate`, and `run-<digest>-in-flight` becomes `--concurrency`. Advice that needs a service is removed.
  */
-import { withoutServiceAdvice } from '../../../in-process/index.ts';
+import { withoutServiceAdvice } from '../../../in-process/error-advice.ts';
 import type { RunOptions } from './options.ts';
 import type { Target } from './target.ts';
 

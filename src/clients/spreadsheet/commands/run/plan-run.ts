@@ -11,7 +11,7 @@ import { textOf } from '../../../../system/text-file/sentence.ts';
 import { sayOnce } from '../../../commands/follow-batch.ts';
 import type { ProgressView } from '../../../commands/progress-view.ts';
 import { UsageError } from '../../../commands/run-client-command.ts';
-import { keyedItems } from '../../../in-process/index.ts';
+import { keyedItems } from '../../../in-process/items.ts';
 import { type LineDefaults, SluiceError } from '../../../library/index.ts';
 import { patiently } from '../../../library/patience.ts';
 import type { Calls } from '../../calls/calls.ts';

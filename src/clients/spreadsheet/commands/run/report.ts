@@ -12,7 +12,7 @@ import { abandonedNote, endOf, exitCodeOf } from '../../../commands/follow-batch
 import { isUnsuccessful } from '../../../commands/problem-lines.ts';
 import { ruleOption } from '../../../commands/rule-advice.ts';
 import { exitCodes } from '../../../commands/run-client-command.ts';
-import type { FirstFailures } from '../../../in-process/index.ts';
+import type { FirstFailures } from '../../../in-process/service/first-calls.ts';
 import type { BatchProgress, SuspectGroup } from '../../../library/index.ts';
 import { keyWords } from '../../submission/held-lists.ts';
 import { holdsUnsentRows } from '../../submission/plan-summary.ts';

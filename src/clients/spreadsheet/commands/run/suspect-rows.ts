@@ -3,7 +3,7 @@
  * The service groups these suspect successes by cause, but names only one job of each group. So this reads the answers
  * of the batch, and finds the group of each, for a line such as "In rows 3, 4, 9".
  */
-import { findSuspectGroup } from '../../../in-process/index.ts';
+import { findSuspectGroup } from '../../../in-process/suspect-group.ts';
 import type { SuspectGroup } from '../../../library/index.ts';
 import type { Run } from './send-calls.ts';
 

@@ -4,18 +4,15 @@
  * itself. A `Target` hides this difference: it describes the requests, forecasts their time, and opens a client.
  */
 
+import { loadClientConfig } from '../../../../config.ts';
 import { systemClock } from '../../../../system/clock.ts';
 import type { ProgressView } from '../../../commands/progress-view.ts';
 import { openClient, UsageError } from '../../../commands/run-client-command.ts';
-import {
-  forecastLocal,
-  invalidItems,
-  type Local,
-  loadClientConfig,
-  openLocal,
-  planLocal,
-  readLocal,
-} from '../../../in-process/index.ts';
+import { invalidItems } from '../../../in-process/items.ts';
+import { forecastLocal } from '../../../in-process/plan/forecast.ts';
+import { planLocal } from '../../../in-process/plan/plan.ts';
+import { openLocal, readLocal } from '../../../in-process/service/open-local.ts';
+import type { Local } from '../../../in-process/service/start-local.ts';
 import { type LineDefaults, SluiceClient, SluiceConnectionError } from '../../../library/index.ts';
 import { usualPatienceMs } from '../../../library/patience.ts';
 import type { Calls } from '../../calls/calls.ts';

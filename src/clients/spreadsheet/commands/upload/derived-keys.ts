@@ -5,7 +5,7 @@
  * end, by the count of lines. So the command computes the same keys itself, and keeps a hash of 8 bytes for each line.
  */
 
-import { derivedItem } from '../../../in-process/index.ts';
+import { derivedItem } from '../../../in-process/items.ts';
 import type { BatchItem, LineDefaults, Lines, LineVerdict } from '../../../library/index.ts';
 import { encodeLines, type LineSource } from '../../../library/ndjson.ts';
 import { withRoomFor } from '../../calls/packed-lists.ts';

@@ -29,22 +29,34 @@ export async function replayPlan(
     const storedItems = client.batchItems(batchId!, {}, { signal });
     for await (const item of own.items()) {
       const stored = item.index < counts.total ? (await storedItems.next()).value : undefined;
-      const line = stored ? storedLine(item, stored, plan.lineOf(item)) : plan.lineOf(item);
-      yield stored?.job_id && plan.unorderedJobs.get(hashOf(stored.job_id)) !== undefined ? withoutOrder(line) : line;
+      yield stored === undefined ? plan.lineOf(item) : storedLine(item, stored, plan);
     }
   }
   // If the batch has all rows, nothing is sent, so the user has nothing to confirm.
   return { lines, objections: counts.total < calls.total ? plan.objections : [] };
 }
 
-/** Rebuilds the line from which the service has made the stored item. */
-function storedLine({ text, key }: KeyedItem, stored: BatchItem, planned: string): string {
-  const { idempotency_key: storedKey, job_id, verdict } = stored;
-  if (key === null || storedKey === null) return planned;
-  if (plannedEntry(storedKey)) return withKey(text, storedKey, { replaces: storedKey });
-  // A row that names its earlier job has a member that the stored item does not show.
-  if (verdict !== 'accepted' && JSON.parse(planned).idempotency_key === storedKey) return planned;
-  if (storedKey === key) return text;
-  const namesJob = job_id !== null && withoutSuffixes(storedKey) !== key;
-  return withKey(text, storedKey, namesJob ? { duplicate_of: job_id } : {});
+/** The line from which the service has made the stored item. */
+function storedLine(item: KeyedItem, stored: BatchItem, plan: FilePlan): string {
+  const planned = plan.lineOf(item);
+  const line = needsRebuild(stored, planned) ? rebuildLine(item, stored) : planned;
+  const isUnordered = stored.job_id !== null && plan.unorderedJobs.get(hashOf(stored.job_id)) !== undefined;
+  return isUnordered ? withoutOrder(line) : line;
+}
+
+/**
+ * An item that was not accepted does not show whether its line has named an earlier job. So the planned line stays if it
+ * has the same key.
+ */
+function needsRebuild({ idempotency_key: key, verdict }: BatchItem, planned: string): boolean {
+  return key !== null && (verdict === 'accepted' || JSON.parse(planned).idempotency_key !== key);
+}
+
+/** The row under its stored key, with the reference that such a key had in the plan (`lineOf` in plan-submission.ts). */
+function rebuildLine(row: KeyedItem, stored: BatchItem): string {
+  const key = stored.idempotency_key!;
+  const wasKeptBack = plannedEntry(key) !== undefined;
+  const isKeyOfOtherRequest = withoutSuffixes(key) !== row.key;
+  const earlierJob = isKeyOfOtherRequest && stored.job_id !== null ? { duplicate_of: stored.job_id } : {};
+  return withKey(row.text, key, wasKeptBack ? { replaces: key } : earlierJob);
 }

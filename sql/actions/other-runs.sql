@@ -1,6 +1,6 @@
 -- Keeps a local `sluice run` from sending the jobs that earlier runs have left in its database
--- (src/clients/in-process/service/earlier-runs.ts). Suppose that a person interrupts the run of a.csv, and then
--- runs b.csv with the same database. The worker of that run must not send the rest of a.csv.
+-- (src/clients/in-process/service/start-local.ts). Suppose that a person interrupts the run of a.csv, and then runs
+-- b.csv with the same database. The worker of that run must not send the rest of a.csv.
 --
 -- So those jobs are postponed by a hundred years. When a run submits them again, the hundred years are subtracted, and
 -- each job still has its position, its counts of attempts and its Retry-After. No worker leases jobs while they are

@@ -4,9 +4,8 @@
  * It checks that the service has received each line (`verdict-check.ts`).
  */
 import { systemClock } from '../../system/clock.ts';
-import { lookUpBatch, tryDryRun } from './batch-lookups.ts';
 import { SluiceConnectionError, SluiceError } from './errors.ts';
-import type { BatchProgress, Problem } from './generated/api-types.ts';
+import type { BatchInput, BatchProgress, BatchSummary, DryRunAnswer, Problem } from './generated/api-types.ts';
 import { callbackParameters, checkOptions, type SubmitLinesOptions } from './line-options.ts';
 import { mayBeOrdered } from './line-order.ts';
 import { orderWarning, SluiceLostLinesError } from './lost-lines.ts';
@@ -14,7 +13,7 @@ import { decodeLines, type LineSource } from './ndjson.ts';
 import type { Outage } from './patience.ts';
 import { headerKey } from './request-key.ts';
 import { pause, waitMs } from './retries.ts';
-import { type CallOptions, passingStatuses, type Transport } from './transport.ts';
+import { type ApiRequest, type CallOptions, passingStatuses, type Transport } from './transport.ts';
 import { Upload } from './upload.ts';
 import { type Gap, type LineVerdict, type SourceKind, VerdictCheck } from './verdict-check.ts';
 
@@ -35,6 +34,12 @@ interface Attempt {
   /** Infinity: the response has not begun. */
   acceptedAtMs: number;
 }
+
+/** `refused`: the service works, but is too old for the question, or the API key lacks the scope. */
+type Unanswered = 'refused' | 'failed';
+
+/** A person who has pressed Ctrl-C waits for the answer. */
+const lookupMs = 5_000;
 
 /**
  * The verdicts as they arrive. Nothing is sent before you iterate or call `end()`. If you stop iterating, the stream ends and the
@@ -280,4 +285,54 @@ export class LineSubmission implements AsyncIterable<LineVerdict> {
 
 function waitOf({ code, retryAfterMs }: SluiceError): number | undefined {
   return code === 'stream_in_progress' ? Math.max(retryAfterMs ?? 0, inProgressWaitMs) : retryAfterMs;
+}
+
+/** The batch of a submission, by its id or else by its key. undefined: there is none. */
+async function lookUpBatch(
+  transport: Transport,
+  { batchId, idempotencyKey }: { readonly batchId: string | undefined; readonly idempotencyKey: string },
+  signal: AbortSignal | undefined,
+): Promise<Pick<BatchSummary, 'batch_id' | 'counts'> | Unanswered | undefined> {
+  if (batchId !== undefined)
+    return ask<BatchProgress>(transport, 'GET', `/v1/batches/${batchId}`, { signal }, 'counts');
+  const query = { idempotency_key: idempotencyKey };
+  const page = await ask<{ items: BatchSummary[] }>(transport, 'GET', '/v1/batches', { query, signal }, 'items');
+  return typeof page === 'string' ? page : page.items[0];
+}
+
+/** undefined: the service has not answered. */
+async function tryDryRun(
+  transport: Transport,
+  batch: BatchInput,
+  signal: AbortSignal | undefined,
+): Promise<DryRunAnswer | undefined> {
+  const request = { query: { dry_run: true }, body: batch, signal };
+  const answer = await ask<DryRunAnswer>(transport, 'POST', '/v1/batches', request, 'items');
+  return typeof answer === 'string' ? undefined : answer;
+}
+
+/**
+ * Asks the service a short question after an upload has broken. Suppose that a proxy cuts an upload of 100,000 lines.
+ * The client reads the batch, sees that 60,000 lines are stored, and so knows that another attempt is worthwhile. If
+ * lines were lost, a dry run shows whether their order matters. Each question is sent once, has five seconds, and
+ * returns its failure instead of throwing it.
+ * @param member a member that the service's response has
+ */
+async function ask<T extends object>(
+  transport: Transport,
+  method: 'GET' | 'POST',
+  path: string,
+  { signal, ...question }: ApiRequest,
+  member: keyof T & string,
+): Promise<T | Unanswered> {
+  const stop = new AbortController();
+  void systemClock.sleep(lookupMs, stop.signal).then(() => stop.abort());
+  try {
+    const request = { ...question, repeatable: false, signal: AbortSignal.any([stop.signal, signal ?? []].flat()) };
+    return await transport.call<T>(method, path, { ...request, member });
+  } catch (error) {
+    return error instanceof SluiceError && error.status < 500 && error.code !== 'not_sluice' ? 'refused' : 'failed';
+  } finally {
+    stop.abort();
+  }
 }

@@ -17,13 +17,15 @@ import { CommandError, exitCodes, failureOf, UsageError } from '../commands/run-
 import type { SluiceClient } from '../library/index.ts';
 import { type Adoption, adopt, closeAdoptedJobs, describeAdoption, findReconfirmed, readAdoption } from './adopt.ts';
 import { refuseManyDeletes, refuseOtherKeys, refuseRespelledKeys, stopAtObjections } from './guards.ts';
-import { findObjections } from './objections.ts';
+import { LagPauses } from './lag-pauses.ts';
+import type { List } from './list/list.ts';
+import { redactedObjections } from './list/redacted-objection.ts';
+import { findValueObjections } from './list/value-objections.ts';
 import type { SyncOptions } from './options.ts';
 import { filterOfState, readOtherStates, refuseRecreation } from './other-states.ts';
 import { planOf, type Report, resultOf } from './report.ts';
 import { openRun, type Run } from './run.ts';
-import { findDoubled, findSentIds, playTrial, reviewTrial, type TrialStop } from './trial.ts';
-import { verify } from './verify.ts';
+import { findDoubled, findSentIds, playTrial, readAgain, reviewTrial, type TrialStop } from './trial.ts';
 import { BatchWatch } from './watch-batches.ts';
 
 /** @param clock for the pauses that let a list catch up */
@@ -157,5 +159,48 @@ async function send(run: Run, clock: Clock): Promise<TrialStop | undefined> {
     if (failure?.exitCode !== exitCodes.usage || state.batch === firstBatch) throw error;
     const code = error instanceof UsageError ? 'state_not_written' : failure.code;
     throw new CommandError({ ...failure, exitCode: exitCodes.notAll, code });
+  }
+}
+
+/**
+ * Collects the reasons to suspect that a sync would do harm, although its input is valid. For example, the column
+ * `phone` was filled in all 500 rows last night and is empty in every row tonight, so the updates would erase each
+ * number. Each such objection is one line that also names its remedy. Without `--yes`, any objection stops the run
+ * before its first write.
+ *
+ * Call it after `--list` has fetched the API's records, and before the run changes anything.
+ */
+function findObjections(run: Run, adoption: Adoption | undefined): string[] {
+  const { options, state, parts, list, isFirstRun } = run;
+  // A first run creates duplicates if the fetched list is incomplete or has redacted keys. Without `--path`, the API
+  // upserts, so there can be no duplicates.
+  const mayDouble = isFirstRun && list !== undefined && options.path !== undefined;
+  return [
+    ...run.deferredObjections,
+    ...(state.filled === undefined
+      ? []
+      : parts.source.members.objectionsSince(state.filled, list ? 'run_with_list' : 'run')),
+    ...findValueObjections(run, adoption),
+    ...(mayDouble ? list.objectionsOfLength((key) => Boolean(adoption?.ids.get(key))) : []),
+    ...(mayDouble ? redactedObjections(list.matches, parts, adoption) : []),
+  ];
+}
+
+/**
+ * Checks that the calls of `sluice sync --list` have had their effect, by fetching the API's records again. An API may
+ * answer an update with 200 and still list the old price. Its list may only lag, so the sync waits and fetches again,
+ * at most twice, before it reports that record. If a fetch leads to further calls, another fetch follows them.
+ * @param play sends the calls that the last fetch has made necessary, and says whether it has made or awaited a call
+ */
+async function verify(run: Run, list: List, play: () => Promise<boolean>, clock: Clock): Promise<void> {
+  const { rounds, deadline } = run;
+  // A mark is a key's problem in the list. Only a new mark can be due to lag, so the marks from before are noted here.
+  // `vanished` and `differs` always count as new, because they come from a fetch right after a call.
+  const earlierMarks = new Map([...rounds.marks].filter(([, mark]) => mark !== 'vanished' && mark !== 'differs'));
+  const pauses = new LagPauses(run, clock);
+  while ((await readAgain(run, list)) && !deadline.hasPassed()) {
+    if (await play()) continue;
+    const mayLag = [...rounds.marks].some(([key, mark]) => earlierMarks.get(key) !== mark);
+    if (!mayLag || !(await pauses.wait())) return;
   }
 }

@@ -1,19 +1,30 @@
 /** The first run: an API, its quota and one test call. The user can go back to each step, and finds it as it was. */
 import { useSignal } from '@preact/signals';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { GetPresetsData } from '../../library/generated/api-types.ts';
+import type { GetPresetsData, Preset } from '../../library/generated/api-types.ts';
+import { ignoreNotFound } from '../../library/not-found.ts';
 import { call, type Request } from '../api.ts';
 import { Loaded } from '../notice.tsx';
 import { usePolled } from '../poll.ts';
 import { link } from '../route.ts';
 import { ApiStep, Notes } from './api-step.tsx';
-import { useForm } from './form.tsx';
+import { pathOf, rateLimits, upstreams } from './definitions.ts';
+import { type FormState, useForm } from './form.tsx';
+import type { Definition } from './merge.ts';
 import { QuotaStep } from './quota-step.tsx';
 import { mainName, type Stored } from './store-plan.ts';
 import { TestCall } from './test-call.tsx';
-import { noteFinished, noteUnfinished, readUnfinished } from './unfinished-run.ts';
 
 const steps = ['Choose the API', 'Give its quota', 'Send a test call'];
+
+type Typed = FormState['typed']['value'];
+
+interface Note {
+  readonly upstreams: readonly string[];
+  readonly limits: readonly string[];
+  readonly preset: string | undefined;
+  readonly typed: Typed;
+}
 
 export function FirstRun() {
   const step = useSignal(0);
@@ -102,4 +113,46 @@ export function FirstRun() {
       </section>
     </>
   );
+}
+
+/**
+ * Lets the first run go on after a reload. Its first step stores the API, and its second step the quota. In between, the entry of
+ * the browser's history notes the names of the stored definitions, and what was typed. It notes no token and no header.
+ */
+function noteUnfinished(stored: Stored, typed: Typed): void {
+  const isSecret = (field: string) => /^\/(headers\/|credentials\/(?!name$))/.test(field);
+  const firstRun: Note = {
+    upstreams: [...stored.upstreams.keys()],
+    limits: [...stored.limits.keys()],
+    preset: stored.preset?.name,
+    typed: Object.fromEntries(Object.entries(typed).filter(([field]) => !isSecret(field))),
+  };
+  history.replaceState({ firstRun }, '');
+}
+
+function noteFinished(): void {
+  history.replaceState(null, '');
+}
+
+/** undefined: no run is unfinished, or one of its definitions has been deleted. */
+async function readUnfinished(
+  presets: readonly Preset[],
+): Promise<{ readonly stored: Stored; readonly typed: Typed } | undefined> {
+  const note: Note | undefined = history.state?.firstRun;
+  if (note === undefined) return undefined;
+  try {
+    const stored = {
+      upstreams: await readEach(upstreams, note.upstreams),
+      limits: await readEach(rateLimits, note.limits),
+      preset: presets.find(({ name }) => name === note.preset),
+    };
+    return { stored, typed: note.typed };
+  } catch (error) {
+    return ignoreNotFound(error);
+  }
+}
+
+async function readEach(collection: string, names: readonly string[]): Promise<Map<string, Definition>> {
+  const read = async (name: string) => [name, await call<Definition>('GET', pathOf(collection, name))] as const;
+  return new Map(await Promise.all(names.map(read)));
 }

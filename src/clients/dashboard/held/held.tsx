@@ -18,12 +18,12 @@ import { putReceipt, requireOwnKey } from '../pages/held-calls.tsx';
 import { canRetry } from '../pages/job-actions.ts';
 import { callOf } from '../pages/label.tsx';
 import { usePolled } from '../poll.ts';
+import { Problem } from '../problem.tsx';
 import { readAll } from '../read-page.ts';
 import { link, type Route } from '../route.ts';
 import { type Column, Table } from '../table.tsx';
 import { At } from '../time.tsx';
 import { type Answer, readAnswer, undecided } from './answer.ts';
-import { HeldBeforeCall } from './before-call.tsx';
 import { firstCallAt } from './calls.ts';
 import { type Evidence, whyUndecided } from './evidence.ts';
 import { listAsCsv } from './own-list.ts';
@@ -40,6 +40,14 @@ interface Row {
   readonly text: string;
   readonly answer: Answer;
 }
+
+/** By the reason of a job that is held before its call. */
+const causes: Record<string, readonly [cause: string, remedy: string]> = {
+  tenant_not_allowed: ['does not allow this tenant', 'An operator must add it to the API’s Allowed tenants.'],
+  unknown_account: ['does not know their account', 'Add the account.'],
+  missing_secret: ['needs a secret that is missing', 'An operator must give it to the workers.'],
+  unfit_body: ['has credentials that their bodies cannot take', 'An operator must give it other credentials.'],
+};
 
 export function Held({ filter }: { readonly filter: Route['query'] }) {
   const { state = 'held' } = filter;
@@ -297,4 +305,23 @@ function columnsFor(fill: Fill, evidence: Evidence): Column<Row>[] {
       'sentence long',
     ],
   ];
+}
+
+/** Jobs that Sluice has held before their call, by cause. No record of the API can decide them. */
+function HeldBeforeCall({ jobs }: { readonly jobs: readonly JobSummary[] }) {
+  const cards = [...new Set(jobs.map(({ upstream }) => upstream))].flatMap((upstream) =>
+    Object.entries(causes).map(([reason, [cause, remedy]]) => {
+      const { length } = jobs.filter((job) => job.upstream === upstream && job.reason === reason);
+      if (length === 0) return null;
+      const title = `${counted(length, 'held job')}: ${upstream} ${cause}`;
+      return (
+        <Problem key={title} state="held" title={title} action={null}>
+          <p>
+            {remedy} Then retry <a href={link('jobs', null, { upstream, state: 'held', reason })}>these jobs</a>.
+          </p>
+        </Problem>
+      );
+    }),
+  );
+  return <>{cards}</>;
 }

@@ -1,19 +1,25 @@
 /** Jobs that fit a filter, newest first: where a person investigates, and where the search and the figures of other pages lead. */
 import { useEffect, useState } from 'preact/hooks';
 import { jobStates } from '../../../system/job-values.ts';
-import type { JobSummary } from '../../library/generated/api-types.ts';
+import type { BatchProgress, JobSummary, Overview } from '../../library/generated/api-types.ts';
 import { may } from '../access.ts';
+import { call } from '../api.ts';
 import { Filters, useNames } from '../filters.tsx';
+import { shortCount } from '../format.ts';
 import { List } from '../list.tsx';
 import { InOtherTenants } from '../other-tenants.tsx';
 import { namedPeriods, PeriodFilter } from '../period-filter.tsx';
+import { usePolled } from '../poll.ts';
 import { readPage } from '../read-page.ts';
 import { link, type Route } from '../route.ts';
+import { State, unsuccessful } from '../state.tsx';
 import { hasSeveralTenants } from '../tenants.tsx';
+import { JobsAction } from './bulk-actions.tsx';
 import { isActionable } from './job-actions.ts';
 import { headlineOf, jobColumns } from './job-columns.tsx';
-import { JobCounts } from './job-counts.tsx';
-import { FilterActions, SelectionActions } from './list-actions.tsx';
+import { MatchingAction } from './matching-action.tsx';
+
+const unfinished = ['scheduled', 'ready', 'running', 'held'];
 
 export function Jobs({ filter }: { readonly filter: Route['query'] }) {
   return (
@@ -111,5 +117,84 @@ function SelectableJobs({ filter }: { readonly filter: Route['query'] }) {
         }
       />
     </>
+  );
+}
+
+/**
+ * The jobs of the service or of one batch by state, as links to their lists. No other filter has counts. A list shows
+ * one tenant, so the counts of the service fit it only if there is no other tenant.
+ */
+function JobCounts({ filter: { batch_id, state: _, ...others } }: { readonly filter: Route['query'] }) {
+  const ofService = may('admin') && !hasSeveralTenants.value ? '/admin/overview' : undefined;
+  const path = batch_id === undefined ? ofService : `/v1/batches/${encodeURIComponent(batch_id)}`;
+  const isCounted = Object.keys(others).length === 0;
+  const jobs = usePolled<Overview | BatchProgress>(isCounted ? path : undefined).data?.jobs;
+  if (!isCounted || jobs === undefined) return null;
+  return (
+    <dl class="figures">
+      {jobStates
+        .filter((state) => jobs[state] > 0)
+        .map((state) => (
+          <div key={state}>
+            <dt>
+              <State is={state} />
+            </dt>
+            <dd>
+              <a href={link(batch_id === undefined ? 'jobs' : 'batches', batch_id, { state })}>
+                {shortCount(jobs[state])}
+              </a>
+            </dd>
+          </div>
+        ))}
+    </dl>
+  );
+}
+
+/**
+ * The buttons above the list of jobs. They name no number, because only their dialogs know how many jobs can be
+ * changed.
+ */
+function FilterActions({ filter }: { readonly filter: Route['query'] }) {
+  const { state, upstream, partition_key, pack_id } = filter;
+  const failures = { state: pack_id === undefined ? 'failed' : 'held', ...filter };
+  const isFiltered = Object.keys(filter).length > 0;
+  if (!may('submit') && !may('erase')) return null;
+  return (
+    <div class="buttons">
+      {may('submit') && state === 'held' && (
+        <a class="button main" href={link('held', null, { upstream, partition_key })}>
+          Decide the held calls
+        </a>
+      )}
+      {may('submit') && unsuccessful.includes(failures.state) && (
+        <>
+          <MatchingAction verb="retry" filter={failures} />
+          <MatchingAction verb="dismiss" filter={failures} />
+        </>
+      )}
+      {may('submit') && isFiltered && (state === undefined || unfinished.includes(state)) && (
+        <MatchingAction verb="cancel" filter={filter} />
+      )}
+      {may('erase') && isFiltered && state !== 'running' && <MatchingAction verb="erase" filter={filter} />}
+    </div>
+  );
+}
+
+function SelectionActions({ ids, clear }: { readonly ids: readonly string[]; readonly clear: () => void }) {
+  // A job may have changed since it was selected.
+  const read = async () =>
+    (await Promise.all(ids.map((id) => call<JobSummary>('GET', `/v1/jobs/${id}`)))).filter(isActionable);
+  return (
+    <div class="buttons">
+      <JobsAction verb="retry" read={read} after={clear}>
+        Retry the selected jobs
+      </JobsAction>
+      <JobsAction verb="dismiss" read={read} after={clear}>
+        Dismiss the selected jobs
+      </JobsAction>
+      <button type="button" onClick={clear}>
+        Clear the selection
+      </button>
+    </div>
   );
 }

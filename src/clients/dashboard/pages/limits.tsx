@@ -1,20 +1,24 @@
 /** Rate limits and queues, each with its state, and the control that pauses or resumes work. */
 
+import { useEffect, useState } from 'preact/hooks';
 import { parentLimit } from '../../../system/job-limit.ts';
-import type { Condition, Queue, RateWindow } from '../../library/generated/api-types.ts';
+import type { Condition, Queue, RateLimit, RateWindow } from '../../library/generated/api-types.ts';
 import { shownTenant } from '../access.ts';
 import { Action, type ActionProps } from '../action.tsx';
 import { call } from '../api.ts';
 import { SmallChart } from '../chart.tsx';
 import { count, duration, shortCount } from '../format.ts';
 import { List } from '../list.tsx';
+import { refreshes } from '../poll.ts';
 import { link } from '../route.ts';
 import { State, StateOf } from '../state.tsx';
 import type { Column } from '../table.tsx';
 import { hasSeveralTenants } from '../tenants.tsx';
 import { Ago, Sentence } from '../time.tsx';
 import { type Warned, withWarnings } from '../warnings.ts';
-import { BucketRate } from './bucket-rate.tsx';
+
+/** The partitions of a limit share one request. */
+const pendingLimits = new Map<string, Promise<RateLimit | undefined>>();
 
 export function Limits() {
   return (
@@ -178,4 +182,23 @@ export function PauseButton({ kind, name, closed, partitionKey, condition, objec
       {`${closed ? 'Resume' : 'Pause'} ${object ?? ''}`.trim()}
     </Action>
   );
+}
+
+/** The stated rate of a token bucket. A window has only the bucket's size, so the rate comes from the definition. */
+function BucketRate({ window: { limit, capacity, per } }: { readonly window: RateWindow }) {
+  const [rule, setRule] = useState<RateLimit>();
+  useEffect(() => {
+    if (parentLimit(limit) === limit) void readLimit(limit).then(setRule);
+  }, [limit, capacity, per, refreshes.value]);
+  return <>at once{rule?.limit != null && `, then ${count(rule.limit)} per ${duration(rule.per! * 1000)}`}</>;
+}
+
+function readLimit(name: string): Promise<RateLimit | undefined> {
+  const reading =
+    pendingLimits.get(name) ??
+    call<RateLimit>('GET', `/admin/rate-limits/${encodeURIComponent(name)}`)
+      .catch(() => undefined)
+      .finally(() => pendingLimits.delete(name));
+  pendingLimits.set(name, reading);
+  return reading;
 }

@@ -2,6 +2,8 @@
  * The first page: is anything wrong, what can be done, and what happened lately. A problem stands once, on its card, so the tables
  * show states without their causes. Only a fresh answer of the service can say that all is well.
  */
+
+import { defaultTenant } from '../../../system/access.ts';
 import type {
   ListBatchesData,
   ListUpstreamsData,
@@ -15,12 +17,11 @@ import { usePolled } from '../poll.ts';
 import { readPage } from '../read-page.ts';
 import { link } from '../route.ts';
 import { Shape } from '../state.tsx';
-import { Table } from '../table.tsx';
-import { hasSeveralTenants } from '../tenants.tsx';
+import { type Column, Table } from '../table.tsx';
+import { forTenant, hasSeveralTenants } from '../tenants.tsx';
 import { batchColumns, NoBatch } from './batches.tsx';
 import { upstreamColumns, windowColumns } from './glance.tsx';
 import { Problems } from './problems.tsx';
-import { WaitingTenants } from './waiting-tenants.tsx';
 
 const headlines = {
   ok: ['tick', 'ok', 'All is well'],
@@ -29,6 +30,14 @@ const headlines = {
   action: ['triangle', 'bad', 'Action is needed'],
   late: ['clock', 'calm', 'Waiting for an answer from Sluice …'],
 } as const;
+
+type Tenant = OverviewData['tenants'][number];
+
+const tenantColumns: Column<Tenant>[] = [
+  ['Tenant', ({ name }) => <a href={forTenant(name, link('batches'))}>{name}</a>],
+  ['Waiting', countOf('ready'), 'number'],
+  ['Scheduled', countOf('scheduled'), 'number'],
+];
 
 export function Overview() {
   const { data, error, isLate } = usePolled<OverviewData>('/admin/overview');
@@ -159,6 +168,23 @@ function LatestBatches() {
           />
         )}
       </Loaded>
+    </section>
+  );
+}
+
+function countOf(state: 'ready' | 'scheduled') {
+  return ({ name, [state]: jobs }: Tenant) =>
+    jobs === 0 ? '0' : <a href={forTenant(name, link('jobs', null, { state }))}>{shortCount(jobs)}</a>;
+}
+
+/** The tenants with the most waiting jobs, so that an operator finds one that floods the service. */
+function WaitingTenants({ tenants }: OverviewData) {
+  if (tenants.every(({ name }) => name === defaultTenant)) return null;
+  const title = 'Tenants with the most waiting jobs';
+  return (
+    <section>
+      <h2>{title}</h2>
+      <Table caption={title} columns={tenantColumns} items={tenants} keyOf={({ name }) => name} empty={null} />
     </section>
   );
 }

@@ -1,7 +1,9 @@
 /** Runs a table: one call for each row of a file, as `sluice run --upstream` makes it. */
 import { useEffect } from 'preact/hooks';
+import type { ListBatchesData, ListUpstreamsData } from '../../library/generated/api-types.ts';
 import { may } from '../access.ts';
 import { Loaded } from '../notice.tsx';
+import { type Polled, usePolled } from '../poll.ts';
 import { link } from '../route.ts';
 import { Choice, Folded, Suggested, Text, Tick } from './controls.tsx';
 import { change, check, file, glance, isSending, preview, sent, settings } from './draft.ts';
@@ -9,7 +11,6 @@ import { FileStep } from './file-step.tsx';
 import { choices } from './option-words.ts';
 import { SendStep, SentStep } from './send-step.tsx';
 import { Status } from './status.tsx';
-import { useUpstreamNames } from './upstream-names.ts';
 
 const methods = ['POST', 'GET', 'PUT', 'PATCH', 'DELETE'];
 const marks = [
@@ -18,6 +19,8 @@ const marks = [
   [',', 'comma: 1.234,5'],
 ] as const;
 const empties = [['', 'Ask for a PUT or PATCH'], ...choices.empty] as const;
+
+const latestBatches = 25;
 
 export function Run({ upstream }: { readonly upstream: string | undefined }) {
   const upstreams = useUpstreamNames();
@@ -184,4 +187,15 @@ function CallStep({ upstreams }: { readonly upstreams: readonly string[] }) {
       </form>
     </section>
   );
+}
+
+/**
+ * The upstreams that the page offers. Only the scope `admin` lists them; other keys get the names in their tenant's
+ * latest batches.
+ */
+function useUpstreamNames(): Polled<readonly string[]> {
+  const [path, limit] = may('admin') ? ['/admin/upstreams', 1_000] : ['/v1/batches', latestBatches];
+  const { data, ...rest } = usePolled<ListUpstreamsData | ListBatchesData>(path, { limit });
+  const names = data?.items.flatMap((item) => ('batch_id' in item ? item.upstreams : [item.name]));
+  return { ...rest, ...(names && { data: [...new Set(names)] }) };
 }

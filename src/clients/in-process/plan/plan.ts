@@ -16,7 +16,7 @@ import {
   type Upstream,
   upstreamSchema,
 } from '../../../engine/model/definitions/definitions.ts';
-import type { RunSettings } from '../../../engine/model/definitions/run-settings.ts';
+import type { QuerySecret, RunSettings } from '../../../engine/model/definitions/run-settings.ts';
 import {
   findPreset,
   forPacks,
@@ -27,12 +27,12 @@ import {
 } from '../../../features/definitions/presets.ts';
 import { quoted } from '../../../system/errors.ts';
 import { didYouMean } from '../../../system/near-name.ts';
+import { secretMark, secretPattern } from '../../../system/request/request-rules.ts';
 import { sha256 } from '../../../system/sha256.ts';
 import { UsageError } from '../../commands/run-client-command.ts';
 import { type LocalFlags, maxInFlight, type PresetLimit, type Rate } from './options.ts';
 import { checkExpected, joinRules, readPacks, readRules } from './rule-options.ts';
 import { type Header, hideSecrets, keyHeader, type SecretVersion, variablesIn, versionOf } from './secret-headers.ts';
-import { hideQuerySecrets } from './secret-query.ts';
 import { variableReader } from './variables.ts';
 
 export interface LocalRequest extends LocalFlags {
@@ -71,6 +71,12 @@ const missingPaceWarning =
   'warning: --pace even spreads no call, because no limit has a period of a minute or less. If the API refuses bursts, add --rate N/min with the calls that it accepts in a minute';
 const usualConcurrency = 32;
 const calendarSeconds = { hour: 3_600, day: 86_400, month: 2_678_400 };
+
+interface SecretQuery {
+  /** The template, with a mark for each `${NAME}`. */
+  readonly path: string;
+  readonly secrets: readonly QuerySecret[];
+}
 
 /** Throws a UsageError. */
 export function planLocal(request: LocalRequest, environment: Environment = inheritedEnvironment()): LocalPlan {
@@ -238,4 +244,34 @@ function limitsOf(
 function isReplaced({ limit, per, calendar, cost_from, settle_from }: RateLimit, rates: readonly Rate[]): boolean {
   if (limit === null || cost_from !== null || settle_from !== null) return false;
   return rates.some((rate) => rate.per === (calendar ? calendarSeconds[calendar] : per));
+}
+
+/**
+ * Keeps the secrets in the URL of a run out of its database. The path of each call is stored, and is part of the call's
+ * idempotency key. So `/search?key=${API_KEY}&q={name}` becomes `/search?key=$(secret1)&q={name}`. The value stays in
+ * memory, and the worker fills it in when it sends a call.
+ *
+ * Throws a UsageError, which never repeats a value.
+ */
+function hideQuerySecrets(template: string, readVariable: (name: string) => string): SecretQuery {
+  const values: string[] = [];
+  // Empties each `{column}`, so that a `?`, `&` or `=` in a column's name is not taken for a part of the URL.
+  const shapeOf = (text: string) => text.replace(/(?<!\$)\{[^{}]*\}/g, '{}');
+  const path = template.replace(secretPattern, (_whole, name: string, at: number) => {
+    if (!shapeOf(template.slice(0, at)).includes('?')) {
+      throw new UsageError(`\${${name}} cannot be part of the path. Put a secret into the query or into a --header`);
+    }
+    return secretMark(values.push(readVariable(name)));
+  });
+  if (path.includes('${'))
+    throw new UsageError(`the URL has \${ that does not begin a \${NAME}. Write a dollar sign as %24`);
+  const shape = shapeOf(path);
+  const pairs = shape.slice(shape.indexOf('?') + 1).split('&');
+  const secrets = values.map((value, at) => {
+    const parameter = pairs.find((pair) => pair.includes(secretMark(at + 1)))!.split('=')[0]!;
+    if (parameter.includes('{'))
+      throw new UsageError('a parameter with a secret cannot have a placeholder in its name');
+    return { parameter, value };
+  });
+  return { path, secrets };
 }

@@ -5,12 +5,17 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setFlagsFromString } from 'node:v8';
+import { eq } from 'drizzle-orm';
 import { Agent } from 'undici';
 import { type Embedding, startService } from '../../../compose.ts';
 import { type Config, ConfigError, loadConfig } from '../../../config.ts';
+import type { Database } from '../../../db/database.ts';
+import { fn } from '../../../db/functions.ts';
+import { inSeconds, orm } from '../../../db/orm.ts';
+import { batches, batchStreams, workers } from '../../../db/schema.ts';
 import { noticeRestore } from '../../../engine/io/definitions/restored.ts';
 import { readWindows, type StoredWindow } from '../../../engine/io/windows/read-rate-windows.ts';
-import type { Chores } from '../../../engine/worker/maintenance.ts';
+import { type Chores, reap } from '../../../engine/worker/maintenance.ts';
 import { droppedOutcomes } from '../../../engine/worker/settler.ts';
 import type { DefinitionDependencies } from '../../../features/definitions/manage-definitions.ts';
 import { resumeService } from '../../../features/definitions/resume.ts';
@@ -22,7 +27,6 @@ import { UsageError } from '../../commands/run-client-command.ts';
 import { SluiceClient } from '../../library/index.ts';
 import type { LocalPlan } from '../plan/plan.ts';
 import { applyPlan } from './apply-plan.ts';
-import { forgetConnectionErrors, keepOnlyJobsOf, takeOver } from './earlier-runs.ts';
 import { type EarlierSecrets, readEarlierSecrets } from './earlier-secrets.ts';
 import { FirstCalls } from './first-calls.ts';
 import { hasLocalDatabase, openLocalDatabase, openToRead } from './local-database.ts';
@@ -58,6 +62,8 @@ export interface Local {
 const applies = /^(SLUICE_DATA_DIR|PG[A-Z_]+|(https?|no)_proxy)$/i;
 
 const noChores: Chores = () => [];
+
+const jobsAtOnce = 10_000;
 
 /** Throws a UsageError or a ConfigError, or the reason of `signal`. */
 export async function startLocal(
@@ -175,4 +181,37 @@ function plainLogger(level: string, say: LocalOptions['say']): Logger {
       said.add(msg);
     },
   });
+}
+
+/**
+ * Expires the leases of killed runs on their jobs and uploads, without the usual wait. Only one run can use the
+ * database at a time, so all earlier processes have ended. A call that was in flight is then sent again, or held for
+ * the user to decide, as the settings of its run say.
+ */
+async function takeOver({ database, clock }: DefinitionDependencies): Promise<void> {
+  await orm(database)
+    .update(workers)
+    .set({ leaseExpiresAt: inSeconds(-1) });
+  await orm(database)
+    .update(batchStreams)
+    .set({ heldUntil: inSeconds(-1) });
+  while ((await reap({ database, clock, mayIgnoreKeys: true })) > 0);
+}
+
+/** Forgets the connection errors of earlier runs, because this process may have other certificates or proxies. */
+async function forgetConnectionErrors(database: Database): Promise<void> {
+  await database.query(`select ${fn}.forget_connection_errors()`, []);
+}
+
+/**
+ * Makes the worker send only the jobs of this batch. It postpones all other jobs, and then brings back the earlier jobs
+ * that this batch has submitted again. See sql/actions/other-runs.sql.
+ */
+async function keepOnlyJobsOf(database: Database, batchId: string): Promise<void> {
+  const postpone = `select ${fn}.postpone_other_jobs($1, $2) as jobs`;
+  while ((await database.query<{ jobs: number }>(postpone, [batchId, jobsAtOnce]))[0]!.jobs > 0);
+  const [batch] = await orm(database).select({ total: batches.total }).from(batches).where(eq(batches.id, batchId));
+  for (let from = 0; from < batch!.total; from += jobsAtOnce) {
+    await database.query(`select ${fn}.bring_back_jobs($1, $2, $3)`, [batchId, from, from + jobsAtOnce]);
+  }
 }

@@ -98,7 +98,7 @@ export async function runFile(
   const out = options.out!;
   const calls = isWhole ? input : callsOfPipe(input);
   const output = await openOutput(out, calls, options.add ?? [], view.say, isInPlace);
-  // The note is a small file beside the output, which lets an interrupted `--again` continue (again-note.ts).
+  // The note is a small file beside the output, which lets an interrupted `--again` continue.
   const note = await noteOf(out, input.sha256, target, defaults);
   let connection: Connection | undefined;
   try {

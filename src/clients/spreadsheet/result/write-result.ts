@@ -4,10 +4,11 @@
  * updated in place. The input may then be the only record of a call, so a cell gives way only to a newer value. For
  * example, a failed call does not blank the `new_id` that an earlier run has written.
  */
+
+import { option, type Sentence, sentence } from '../../../system/text-file/sentence.ts';
 import type { Row, Table } from '../table/table.ts';
 import { writeTable } from '../table/write-table.ts';
 import { type AddedColumn, addedCells, columnNames, usualColumns } from './added-cells.ts';
-import { EmptyColumns } from './empty-columns.ts';
 import type { Entry, EntryText } from './entries.ts';
 import { type ResultInput, stateIn, updatedColumns } from './own-columns.ts';
 
@@ -53,4 +54,41 @@ function updated(shown: readonly string[], fresh: readonly string[], entry: Entr
   if (entry.job_id === null && entry.reason !== 'done' && method === 'POST' && mayHaveEffect) return null;
   if (entry.state === 'succeeded' && entry.complete) return [...fresh];
   return fresh.map((cell, at) => (at >= usualColumns.length && cell === '' ? shown[at]! : cell));
+}
+
+/**
+ * `--add new_id=/id` adds a column to the output of a run, with the `id` of each row's answer. If such a column stays
+ * empty in every row although calls have succeeded, the JSON pointer is probably wrong. This finds these columns, and
+ * tells the user which members the first answer has.
+ */
+class EmptyColumns {
+  readonly #added: readonly AddedColumn[];
+  readonly #filled = new Set<number>();
+  #example: Entry | undefined;
+
+  constructor(added: readonly AddedColumn[]) {
+    this.#added = added;
+  }
+
+  /** @param cells one for each added column */
+  look(answer: Entry, cells: readonly string[]): void {
+    if (answer.state === 'succeeded') this.#example ??= answer;
+    for (const [at, cell] of cells.entries()) if (cell !== '') this.#filled.add(at);
+  }
+
+  /**
+   * One warning for each empty column. It lists only the names of an answer's members, because values may be secrets.
+   */
+  lines(shortened: (names: string) => string): Sentence[] {
+    if (this.#example === undefined) return [];
+    const { body, headers } = this.#example;
+    const members = typeof body === 'object' && body !== null ? Object.keys(body).map((name) => `/${name}`) : [];
+    return this.#added
+      .filter((_, at) => !this.#filled.has(at))
+      .map((column) => {
+        const names = 'path' in column ? members : Object.keys(headers).map((name) => `header:${name}`);
+        const found = names.length === 0 ? '' : ` The first answer has ${shortened(names.join(', '))}.`;
+        return sentence`The column "${column.name}" is empty in every row.${found} A run with another ${option('--add')} sends nothing twice.`;
+      });
+  }
 }

@@ -10,12 +10,11 @@
  */
 import { quoted } from '../../../system/errors.ts';
 import { FileError } from '../../../system/text-file/file-error.ts';
-import { addOption, option, type Sentence, sentence } from '../../../system/text-file/sentence.ts';
+import { addOption, option, type Sentence, sentence, wording } from '../../../system/text-file/sentence.ts';
 import type { Lines } from '../../library/index.ts';
 import type { Calls } from '../calls/calls.ts';
 import { withoutOrder } from '../calls/record-order.ts';
 import type { Objection } from '../objections/objection.ts';
-import { behindNotes } from './behind-calls.ts';
 import type { StoredCall } from './call-list.ts';
 import { noSteps, type Steps } from './carry-out.ts';
 import { type Comparison, compareRows, type PlannedRow, type PlanOptions } from './compare-rows.ts';
@@ -61,6 +60,9 @@ export interface FilePlan extends Plan {
   /** Only the rows that will be sent, for examples and for the expected time. */
   sending(): Calls;
 }
+
+/** After an outage, every row can wait behind a held or failing call. */
+const maxNamed = 100;
 
 /**
  * The entry. Throws a FileError if the table was sent with another key column.
@@ -201,4 +203,30 @@ function otherKeyColumn({ submission: { calls }, known }: Comparison): FileError
     sentence`row ${calls.numberOf(index)} was sent before, ${how}. Do the same now, so that no row is sent twice`,
     sentence`Nothing was sent. To send all rows anew, ${addOption('--again')}`,
   ]);
+}
+
+/**
+ * Names the rows that wait behind a held or failing call to their record. A stock update is accepted, but the price
+ * update before it is held until a person decides, or gets a 500 for a day. Only the user knows whether that price is
+ * still wanted, so the note has the command that cancels its call.
+ */
+function behindNotes({ submission: { client, calls }, known, rowAt }: Comparison): Sentence[] {
+  const { rows, stuckCalls } = known;
+  const notes: Sentence[] = [];
+  let count = 0;
+  for (let index = 0; index < rows.count && stuckCalls.size > 0; index++) {
+    const stuck = stuckCalls.get(rows.orders[index]!);
+    if (stuck === undefined) continue;
+    const { call, decision } = rowAt(index);
+    const waits = decision.action === 'send' || (call?.state === 'waiting' && call.name!.jobId !== stuck.job_id);
+    if (!waits || count++ >= maxNamed) continue;
+    const key = `'${stuck.idempotency_key}'${client!.tenant === undefined ? '' : ` --tenant ${client!.tenant}`}`;
+    const why = stuck.isHeld ? 'is held' : 'is failing';
+    const commands = `For its next step: sluice explain ${key}. If it is no longer wanted: sluice jobs cancel --idempotency-key ${key}`;
+    const step = wording(commands, `Decide or cancel the job ${stuck.job_id}`);
+    notes.push(
+      sentence`${calls.unit} ${calls.numberOf(index)} waits behind an earlier call to its URL, which ${why}. ${step}`,
+    );
+  }
+  return count > maxNamed ? [...notes, `${count - maxNamed} more ${calls.unit}s wait behind such calls`] : notes;
 }

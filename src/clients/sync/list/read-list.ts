@@ -27,7 +27,6 @@ import { toListed } from './listed-record.ts';
 import type { ListedRecord } from './match-keys.ts';
 import { hasOnlySuspectRecords, type Identifiers, idIn, keyPointerIn, type Page, readPage } from './page.ts';
 import { nextPath, type Paging, pagingAdvice, pathOfPageZero } from './paging.ts';
-import { type StatedTotal, StatedTotals } from './stated-total.ts';
 
 export interface Listing {
   /** By id, or by a digest of the record if it has no id. */
@@ -62,6 +61,15 @@ const maxShownMembers = 30;
 const silentCut =
   'Many servers cut a list without any sign, such as at 100 records, and the sync would create the others again. So look the paging up in the documentation of the API.';
 const noPaging = 'Only if the API never cuts its list, see --next in sluice sync --help.';
+
+interface StatedTotal {
+  readonly pointer: string;
+  readonly count: number;
+}
+
+/** Names are compared in lower case, and with only their letters. */
+const namesTotal =
+  /^(?:(?:odata|records?|items?)?count|total(?:count|results|items|records|elements|entries|rows|size)?)$/;
 
 /** Throws a ListError. */
 export async function readList(reader: ListReader): Promise<Listing> {
@@ -256,4 +264,33 @@ function repeatedPage(): ListError {
 
 function repeatedRecord(): ListError {
   return new ListError('time', 'a record has come twice, so others may be hidden. In --list, ask for an order by id.');
+}
+
+/**
+ * Finds the total that an API states in the pages of its list, such as the 7 in `{"total":7,"data":[…]}`. If
+ * `sluice sync --list` has fetched only four records, the paging is probably wrong, and a first run stops before it
+ * creates the other three again.
+ */
+class StatedTotals {
+  /** The total at each JSON pointer. If pages disagree, the lowest counts, because records can be deleted meanwhile. */
+  readonly #counts = new Map<string, number>();
+
+  /**
+   * Notes each member, at any depth, that has a name like `total` and a whole number.
+   * @param beside a page without its records
+   */
+  note(beside: unknown, parent = ''): void {
+    for (const [name, value] of isObject(beside) ? Object.entries(beside) : []) {
+      const pointer = pointerTo(parent, name);
+      this.note(value, pointer);
+      if (typeof value === 'object') continue;
+      if (!namesTotal.test(name.toLowerCase().replace(/[^a-z]/g, '')) || !/^\d+$/.test(String(value))) continue;
+      this.#counts.set(pointer, Math.min(Number(value), this.#counts.get(pointer) ?? Number.POSITIVE_INFINITY));
+    }
+  }
+
+  /** In `{"count":4,"total":7}`, `count` covers only one page. So the highest number is taken as the total. */
+  highest(): StatedTotal | undefined {
+    return [...this.#counts].map(([pointer, count]) => ({ pointer, count })).sort((a, b) => b.count - a.count)[0];
+  }
 }

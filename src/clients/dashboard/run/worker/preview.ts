@@ -4,24 +4,32 @@ import { largestFileBytes } from '../../../../system/file-limit.ts';
 import { blobBytes } from '../../../../system/text-file/bytes.ts';
 import { FileError } from '../../../../system/text-file/file-error.ts';
 import { notSentWords } from '../../../../system/text-file/not-sent.ts';
-import { textOf } from '../../../../system/text-file/sentence.ts';
+import { option, sentence, textOf } from '../../../../system/text-file/sentence.ts';
 import type { Calls } from '../../../spreadsheet/calls/calls.ts';
 import { planCalls } from '../../../spreadsheet/calls/plan-calls.ts';
 import { prepareCalls } from '../../../spreadsheet/calls/prepare-calls.ts';
 import type { Objection } from '../../../spreadsheet/objections/objection.ts';
 import { openFile } from '../../../spreadsheet/open-file.ts';
-import { callsWithout, firstRequestLines } from '../../../spreadsheet/submission/dry-run.ts';
+import { refusedEntry } from '../../../spreadsheet/result/entries.ts';
+import { callsWithout, type Forecast, firstRequestLines, forecastOf } from '../../../spreadsheet/submission/dry-run.ts';
 import { planSubmission } from '../../../spreadsheet/submission/plan-submission.ts';
 import { type PlanSummary, planLine } from '../../../spreadsheet/submission/plan-summary.ts';
+import { Rejections } from '../../../spreadsheet/submission/rejections.ts';
 import { nameOfBatch } from '../../../spreadsheet/submission/submission.ts';
 import type { Row, Table } from '../../../spreadsheet/table/table.ts';
 import type { Glance, Preview, Upload } from '../tasks.ts';
-import { forecast } from './forecast.ts';
 import { compareOptions, lineDefaults, planOptions, tableOptions } from './options.ts';
 import type { Context } from './steps.ts';
 
 const [shownRows, shownCharacters] = [5, 200];
 const noTable = 'This file is JSON, and the page runs tables. Use "sluice run" for it.';
+
+/** These errors concern every row, and a control settles them. */
+const optionOfError = new Map([
+  ['unknown_upstream', option('--upstream')],
+  ['tenant_not_allowed', option('--upstream')],
+  ['unknown_account', option('--partition-key')],
+]);
 
 export async function glance({ file, settings }: Upload): Promise<Glance> {
   const opened = await openFile(bytesOf(file), { ...tableOptions(settings), fileName: file.name });
@@ -98,4 +106,38 @@ async function glanceAt(table: Table): Promise<Glance> {
     if (rows.push({ number, cells: cut }) === shownRows) break;
   }
   return { columns: table.columns, headerRow: table.headerRow, dialect: table.dialect, rows };
+}
+
+/**
+ * Asks the service how long the calls of a plan take, and whether it would refuse some. It stores nothing.
+ *
+ * Throws a FileError if the service does not know the upstream or the account, or the upstream excludes the tenant.
+ */
+async function forecast(
+  sending: Calls,
+  { settings }: Upload,
+  { client, step }: Context,
+): Promise<Forecast & { readonly notes: readonly string[] }> {
+  if (sending.total === 0) return { notes: [] };
+  step('Asking for the expected time');
+  const defaults = lineDefaults(settings);
+  const found = await forecastOf(sending, client, defaults, new Rejections(sending));
+  const first = found.rejected?.indexOf(1) ?? -1;
+  if (first === -1) return { ...found, notes: [] };
+  const item = await itemAt(sending, first);
+  const { items } = await client.dryRun(`{"defaults":${JSON.stringify(defaults)},"items":[${item}]}`);
+  const { reason, message } = refusedEntry(items[0]!).answer;
+  const control = optionOfError.get(reason ?? '');
+  if (control !== undefined) throw new FileError(sentence`${control}: ${items[0]!.errors![0]!.message}`);
+  const count = `${found.mayRejectMore ? 'at least ' : ''}${found.rejected!.reduce((sum, each) => sum + each, 0)}`;
+  return {
+    ...found,
+    notes: [`Sluice will refuse ${count} of these calls. The first is row ${sending.numberOf(first)}: ${message}`],
+  };
+}
+
+async function itemAt(calls: Calls, wanted: number): Promise<string | undefined> {
+  let index = 0;
+  for await (const item of calls.items()) if (index++ === wanted) return item;
+  return undefined;
 }

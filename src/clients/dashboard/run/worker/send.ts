@@ -1,11 +1,19 @@
 /** Submits the rows of a table as one batch, and stores the file with it. The same file and settings continue the same batch. */
 
+import { systemClock } from '../../../../system/clock.ts';
 import { blobBytes } from '../../../../system/text-file/bytes.ts';
 import { FileError } from '../../../../system/text-file/file-error.ts';
 import { plannedEntry } from '../../../../system/text-file/not-sent.ts';
-import { type LineSubmission, SluiceError, SluiceLostLinesError } from '../../../library/index.ts';
+import {
+  type BatchSummary,
+  type LineSubmission,
+  type SluiceClient,
+  SluiceError,
+  SluiceLostLinesError,
+} from '../../../library/index.ts';
 import type { Calls } from '../../../spreadsheet/calls/calls.ts';
 import { digestOf, digestOfAll } from '../../../spreadsheet/calls/digest.ts';
+import { unlessForbidden } from '../../../spreadsheet/expected-errors.ts';
 import { refusedEntry } from '../../../spreadsheet/result/entries.ts';
 import { recordOf } from '../../../spreadsheet/result/run-record.ts';
 import { carryOut } from '../../../spreadsheet/submission/carry-out.ts';
@@ -17,11 +25,12 @@ import { answersName } from './download.ts';
 import { lineDefaults, linesOf, tableOptions } from './options.ts';
 import { checkRows, compare } from './preview.ts';
 import type { Context } from './steps.ts';
-import { hasEndedShort, lookForBatch, lostRowsError } from './waiting-stream.ts';
 
 const shownRefusals = 5;
 /** A stream that a closed page has left holds its batch for 10 seconds. */
 const patienceMs = 30_000;
+
+const [firstWaitMs, longestWaitMs] = [250, 2_000];
 
 export async function send(upload: Order<'send'>['input'], context: Context): Promise<Sent> {
   const { client, signal, step } = context;
@@ -138,4 +147,40 @@ function storeFile(
       method: calls.result.method as typeof settings.method,
     }),
   });
+}
+
+/**
+ * The response of a stream may begin only after its last line. So this asks for the batch until it is found, and the
+ * submission calls `onBatch` during the upload.
+ */
+async function lookForBatch(submission: LineSubmission, signal: AbortSignal): Promise<void> {
+  for (let ms = firstWaitMs; ; ms = Math.min(2 * ms, longestWaitMs)) {
+    await systemClock.sleep(ms, signal);
+    if (signal.aborted || (await submission.findBatch()) !== undefined) return;
+  }
+}
+
+/** Whether the batch of this key has ended without all rows. It cannot get the others. */
+async function hasEndedShort(client: SluiceClient, key: string, rows: number): Promise<boolean> {
+  const page = await client
+    .call<{ items: BatchSummary[] }>('GET', '/v1/batches', { query: { idempotency_key: key } })
+    .catch(unlessForbidden);
+  return page?.items.some(({ status, counts }) => status !== 'incomplete' && counts.total < rows) ?? false;
+}
+
+function lostRowsError(lost: SluiceLostLinesError, { numberOf }: Calls): FileError {
+  const { lastGoodIndex, isOrdered } = lost;
+  const [place, calls] =
+    lastGoodIndex < 0
+      ? ['The gap begins in the first row', 'the first call']
+      : [`The last row before the gap is row ${numberOf(lastGoodIndex)}`, 'the calls of that row and the next'];
+  const order = 'If the upstream uses a FIFO queue, a missing row would arrive after later ones. Check those first.';
+  return new FileError(
+    [
+      'Rows were lost on the way to Sluice. A proxy has probably dropped a part of the upload.',
+      `${place}. Check ${calls}, because a cut can join the halves of two rows.`,
+      ...(isOrdered ? [order] : []),
+    ],
+    { cause: lost },
+  );
 }

@@ -2,21 +2,20 @@
  * Chooses the idempotency key of each line of JSON, so that a file can be sent to a second API. Suppose that a line
  * with the key `ord-1` went to the upstream `sandbox`, and the same file now goes to `live`. Keys are unique in a
  * tenant, so the service would refuse the line as a conflict. It therefore gets the key `ord-1~to-<digest of "live">`.
- * If the two upstreams are *aliases*, which lead to the same account of the same API (aliases.ts), the key stays,
- * because a second call could be a second payment.
+ * If the two upstreams lead to the same account of the same API, the key stays, because a second call could be a second
+ * payment.
  *
  * `ownKeysChooser` is the entry, and `withSuffixes` handles the case above. `withFormerKeys` is a separate case, only
  * for files in the batch formats of OpenAI and Anthropic.
  */
 
 import { keyedItems } from '../../../in-process/items.ts';
-import type { Receipt } from '../../../library/index.ts';
+import { type Receipt, type SluiceClient, SluiceError } from '../../../library/index.ts';
 import type { Calls } from '../../calls/calls.ts';
 import { HashIndex, hashOf } from '../../submission/hash-index.ts';
 import { type KeyedItem, keyFor } from '../../submission/item-keys.ts';
 import { inLookups, receiptsOf } from '../../submission/receipts.ts';
 import type { OwnKeys, Submission } from '../../submission/submission.ts';
-import { aliasesOf } from './aliases.ts';
 
 /** The returned function can be called for several parts of one input. It remembers what it has learned about earlier jobs. */
 export function ownKeysChooser(target: Omit<Submission, 'calls'>): (calls: Calls) => Promise<OwnKeys> {
@@ -179,4 +178,17 @@ function jobTest(
     const result = results.get(hash);
     return result === undefined ? undefined : result === 1;
   };
+}
+
+/**
+ * The other upstreams that lead to the same account of the same API. undefined: the upstream is deleted, or the API key
+ * may not read or use it.
+ */
+async function aliasesOf(client: SluiceClient, name: string, signal: AbortSignal): Promise<string[] | undefined> {
+  try {
+    return await client.upstreamAliases(name, { signal });
+  } catch (error) {
+    if (error instanceof SluiceError && [403, 404].includes(error.status)) return undefined;
+    throw error;
+  }
 }

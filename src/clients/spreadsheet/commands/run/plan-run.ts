@@ -7,6 +7,10 @@
  * and returns the first requests and the expected time.
  */
 
+import { readFile, rm } from 'node:fs/promises';
+import type { Judged } from '../../../../features/failures/judge-jobs.ts';
+import { counted } from '../../../../system/counted.ts';
+import { sha256 } from '../../../../system/sha256.ts';
 import { textOf } from '../../../../system/text-file/sentence.ts';
 import { sayOnce } from '../../../commands/follow-batch.ts';
 import type { ProgressView } from '../../../commands/progress-view.ts';
@@ -19,17 +23,18 @@ import { prepareCalls } from '../../calls/prepare-calls.ts';
 import { membersOf } from '../../json/json-object.ts';
 import type { PlanOptions } from '../../submission/compare-rows.ts';
 import { dryRunLines } from '../../submission/dry-run.ts';
+import { type GatherOptions, gatherCalls } from '../../submission/known-calls.ts';
 import { type Plan, planSubmission } from '../../submission/plan-submission.ts';
 import { planLine } from '../../submission/plan-summary.ts';
-import { hasRows, type OwnKeys } from '../../submission/submission.ts';
+import { inLookups } from '../../submission/receipts.ts';
+import { hasRows, type OwnKeys, type Submission } from '../../submission/submission.ts';
 import { batchName } from '../submission-options.ts';
-import { type AgainNote, againNote } from './again-note.ts';
 import { succeededRows, unknownLines } from './earlier-output.ts';
-import { earlierJobs, judgedLines } from './judge-earlier.ts';
 import { confirmObjections, renewKeys } from './objections.ts';
 import { isLocal, type RunOptions } from './options.ts';
 import type { Output } from './output.ts';
 import { ownKeysChooser } from './own-keys.ts';
+import { isPlainFile, replaceFile } from './replace-file.ts';
 import type { Connection, Target } from './target.ts';
 
 export interface Planning {
@@ -42,6 +47,13 @@ export interface Planning {
   readonly signal: AbortSignal;
 }
 
+interface AgainNote {
+  /** undefined: no unfinished run has these calls. */
+  read(): Promise<Uint32Array | undefined>;
+  write(repeats: Uint32Array): Promise<void>;
+  remove(): Promise<void>;
+}
+
 /** The options with which the file is read: the user's, and what `target` has worked out about the API's address. */
 export function readOptions(options: RunOptions, { scope, method, path, itemHeaders: header }: Target) {
   return { ...options, scope, method, path, defaultPath: options.to === undefined ? undefined : '/', header };
@@ -49,7 +61,7 @@ export function readOptions(options: RunOptions, { scope, method, path, itemHead
 
 /**
  * Only for `--again`, which sends each row anew: the file beside `--out` that lets such a run continue after an
- * interruption (again-note.ts).
+ * interruption.
  */
 export function noteOf(out: string, sha256: string | null, { scope }: Target, defaults: LineDefaults) {
   return againNote(out, JSON.stringify([sha256, scope, defaults]));
@@ -192,4 +204,57 @@ async function confirm(
   const counts = hasRows(calls) ? [planLine(plan.summary, packedCalls)] : [];
   for (const line of [...(calls.result?.notes ?? []), ...counts, ...plan.notes]) view.say(textOf(line));
   await confirmObjections(plan.objections, options, view.say, signal);
+}
+
+/**
+ * Lets an interrupted `sluice run --again` continue. That option sends each row anew, under a key with the next number,
+ * such as `…~again-1`. Suppose that the user presses Ctrl-C after 400 of 1,000 rows, and repeats the command. It must
+ * send the other 600, and must not send the first 400 a third time as `…~again-2`.
+ *
+ * So a small file beside the output, such as result.csv.sluice-again, has the number of each row's new key. It exists
+ * only while the run is unfinished.
+ * @param calls identifies the calls and their upstream
+ */
+async function againNote(out: string, calls: string): Promise<AgainNote> {
+  const path = `${(await isPlainFile(out)) ? out : ''}.sluice-again`;
+  const head = Buffer.from(sha256(calls));
+  const read = async () => {
+    const bytes = await readFile(path).catch(() => undefined);
+    if (bytes === undefined || !head.equals(bytes.subarray(0, head.length))) return undefined;
+    return new Uint32Array(new Uint8Array(bytes.subarray(head.length)).buffer);
+  };
+  return {
+    read,
+    write: (repeats) => replaceFile(path, [head, new Uint8Array(repeats.buffer)]),
+    async remove() {
+      if ((await read()) !== undefined) await rm(path, { force: true });
+    },
+  };
+}
+
+/**
+ * Returns the newest job of each row, in groups. For an edited row, it adds the job that the row would replace.
+ * `--rule` and `--expect` are applied to the stored answers of these jobs. Suppose that an API answered 200 with an
+ * error in the body, so yesterday's run counted those rows as succeeded. Today the user adds a rule that fails such a
+ * response. The rows then become failed without a new call, and `--retry` can send them again.
+ *
+ * This comes before the plan of the run, which depends on the states of the rows. The calls of other files stay as they
+ * are.
+ */
+async function* earlierJobs(submission: Submission, own: OwnKeys, options: GatherOptions): AsyncGenerator<string[]> {
+  const known = await gatherCalls(submission, own, { ...options, namesAll: true });
+  for await (const indexes of inLookups(known.rows.first.keys())) {
+    yield [...new Set(indexes.flatMap((index) => known.callOf(index)?.name?.jobId ?? []))];
+  }
+}
+
+/** Empty: nothing has changed. */
+function judgedLines({ succeeded, failed, held, unclear }: Judged): string[] {
+  const changes = Object.entries({ failed, held, succeeded }).filter(([, count]) => count > 0);
+  const words = changes.map(([state, count]) => `${counted(count, 'call')} now ${state}`).join(', ');
+  const why = 'a rule needs a body that is cut, or a header that is not kept';
+  return [
+    ...(changes.length > 0 ? [`The answers of earlier runs were judged again: ${words}.`] : []),
+    ...(unclear > 0 ? [`${counted(unclear, 'earlier answer')} could not be judged again: ${why}.`] : []),
+  ];
 }

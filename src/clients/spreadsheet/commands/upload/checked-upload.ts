@@ -5,19 +5,29 @@
  *
  * `verdicts()` is the entry, and passes on only the verdicts that belong to their lines. At a gap, it throws an error
  * that names the last good line and says how to send the missing ones. If the gap is from an earlier command, it starts
- * a new batch where that is safe (earlier-batch.ts).
+ * a new batch where that is safe (`obstacleOf`).
  */
 import type { ProgressView } from '../../../commands/progress-view.ts';
 import { CommandError, exitCodes } from '../../../commands/run-client-command.ts';
-import type { LineSubmission, Lines, LineVerdict, SubmitLinesOptions } from '../../../library/index.ts';
-import { SluiceError, SluiceLostLinesError } from '../../../library/index.ts';
+import {
+  type LineSubmission,
+  type Lines,
+  type LineVerdict,
+  type SluiceClient,
+  SluiceError,
+  SluiceLostLinesError,
+  type SubmitLinesOptions,
+} from '../../../library/index.ts';
+import { mayBeOrdered } from '../../../library/line-order.ts';
+import { encodeLines } from '../../../library/ndjson.ts';
+import { SentLines } from '../../../library/sent-lines.ts';
+import { withoutOrder } from '../../calls/record-order.ts';
 import { unlessUnreadable } from '../../expected-errors.ts';
+import { receiptsOf } from '../../submission/receipts.ts';
 import type { Submission } from '../../submission/submission.ts';
 import type { LineOptions } from '../submission-options.ts';
 import { DerivedKeys } from './derived-keys.ts';
-import { obstacleOf } from './earlier-batch.ts';
 import { checkLine, type Gap, gapLines, type Numbering, nextKey, orderLines, wayOn, whereOf } from './gap-words.ts';
-import { mayFileBeOrdered } from './may-be-ordered.ts';
 
 /** What to upload, and how. */
 export interface UploadOrder extends Omit<Submission, 'calls'> {
@@ -44,6 +54,9 @@ interface Seen {
   /** The connection broke during this command, and the upload was resumed. */
   hasReconnected?: boolean;
 }
+
+/** Why a person must decide about a new batch. */
+type Obstacle = 'cancelled' | 'forgotten' | 'ordered' | 'unreadable';
 
 export class CheckedUpload {
   readonly derivedKeys: DerivedKeys;
@@ -214,4 +227,65 @@ export class CheckedUpload {
     this.#submission = this.#open(key);
     onRestart();
   }
+}
+
+/**
+ * Decides whether a command may start a new batch by itself, when the batch of its file lacks lines. Suppose that a
+ * proxy dropped 20 of 1,000 lines yesterday. Today the same command finds that batch, which cannot take the missing
+ * lines. A new batch can: the 980 stored lines are duplicates in it, and only the 20 make calls.
+ *
+ * A person must decide if the old batch was cancelled, if the missing lines would arrive out of order, or if the
+ * service has forgotten the keys, so that the 980 calls would be repeated. The same holds if the API key may not read
+ * the batch.
+ */
+async function obstacleOf(
+  client: SluiceClient,
+  { batchId, isOrdered }: Gap & { readonly batchId: string },
+  idempotencyKey: string,
+  signal: AbortSignal,
+): Promise<Obstacle | undefined> {
+  const hasForgotten = await hasForgottenKeys(client, batchId, signal).catch(unlessUnreadable);
+  const batch = await client.getBatch(batchId, { signal }).catch(unlessUnreadable);
+  if (hasForgotten === undefined || batch === undefined) return 'unreadable';
+  const obstacle = hasForgotten ? 'forgotten' : batch.status === 'cancelled' ? 'cancelled' : isOrdered && 'ordered';
+  if (!obstacle) return undefined;
+  // If the next batch exists, the person has decided already.
+  const next = await client.submitLines([], { idempotencyKey: nextKey(idempotencyKey) }).findBatch({ signal });
+  return next === undefined ? obstacle : undefined;
+}
+
+/**
+ * The service forgets the oldest idempotency keys first, so this looks up only the first accepted item. It also looks
+ * up the first duplicate, whose job can be much older than the batch.
+ */
+async function hasForgottenKeys(client: SluiceClient, batchId: string, signal: AbortSignal): Promise<boolean> {
+  const keys: string[] = [];
+  for (const verdict of ['accepted', 'duplicate'] as const) {
+    const { value: oldest } = await client.batchItems(batchId, { verdict }, { signal }).next();
+    if (oldest !== undefined) keys.push(oldest.idempotency_key!);
+  }
+  return (await receiptsOf(client, keys, signal)).includes(undefined);
+}
+
+/**
+ * Finds out whether any line of a file has an ordering key or goes to a FIFO queue. The commands ask this after a proxy
+ * has dropped lines from an upload, because lines that are sent afterwards would arrive out of order. The client's
+ * error knows only the lines that it had sent until then, so this reads the whole file.
+ */
+async function mayFileBeOrdered(
+  { client, defaults, signal }: Omit<Submission, 'calls'>,
+  source: Lines,
+): Promise<boolean> {
+  const lines = new SentLines();
+  // The ordering key of a table's row orders it only among the calls of other files.
+  async function* ownLines() {
+    for await (const line of typeof source === 'function' ? source() : source)
+      yield typeof line === 'string' ? withoutOrder(line) : line;
+  }
+  for await (const piece of encodeLines(ownLines())) {
+    signal.throwIfAborted();
+    lines.add(piece);
+  }
+  lines.end();
+  return mayBeOrdered(lines, defaults, (batch) => client.dryRun(batch, { signal }).catch(unlessUnreadable));
 }

@@ -189,7 +189,7 @@ function revokeDelete({ action }: Call, job: OpenJob, { hash, isIrreplaceable }:
 /**
  * An update keeps failing, and its row has changed since. The old value may be the cause, and the retries can last for
  * a day, so the job is cancelled. The next round reads the job again before it sends the new call: a last retry may
- * have left the job in doubt (its effect is unknown), and Sluice would not send the replacement of such a job.
+ * have left the job in doubt, and Sluice would not send the replacement of such a job.
  */
 function revokeUpdate({ call }: Changing, job: OpenJob, at: Situation): Step | undefined {
   return isOutdatedUpdate(call, job, at.hash, at.run.deletes) ? { do: 'close', before: wantedChange(at)! } : undefined;
@@ -208,7 +208,7 @@ export function isOutdatedUpdate(call: Call, job: OpenJob, hash: string | undefi
 /** Only a create that has surely had no effect is repeated. */
 function afterCreate(call: Call, job: OpenJob, at: Situation): Step {
   if (job.is === 'deleted') return { do: 'store', record: { is: 'forgotten' } };
-  // `suspect`: a 2xx whose body looks like an error. In doubt: no response shows whether the call took effect.
+  // `suspect`: a 2xx whose body looks like an error.
   if (job.is === 'suspect' || job.isInDoubt) return needsAdoption('in_doubt', at);
   if (job.is === 'succeeded') {
     const { id } = job;

@@ -3,8 +3,8 @@
  * `200 rows: 3 to create, 5 to update, 0 to delete, 192 unchanged`. After them, it is the result, such as
  * `3 created, 4 updated, 0 deleted, 192 unchanged, 1 not confirmed`, with the exit code.
  *
- * `planOf` and `resultOf` both count the next *step* of each record (next-step.ts): make a call, do `nothing`, `read`
- * the record to see whether it still exists, or `report` a problem. `list` is what the API has, if `--list` is given.
+ * `planOf` and `resultOf` both count the next step of each record (next-step.ts): make a call, do `nothing`, `read` the
+ * record to see whether it still exists, or `report` a problem. `list` is what the API has, if `--list` is given.
  */
 
 import { counted } from '../../system/counted.ts';

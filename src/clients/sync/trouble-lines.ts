@@ -3,8 +3,8 @@
  * advice from `troubles.ts`. Records with the same cause share a line, such as
  * `"mug" (row 2), "jug" (row 5): 422 Price is missing. Correct its row. …` With `--json`, each record is one object.
  *
- * `describeTrouble` builds that object, and `troubleLines` turns the objects into lines. A record's *key* is its value
- * in the file's key column. The *list* is what the API has returned for `--list`.
+ * `describeTrouble` builds that object, and `troubleLines` turns the objects into lines. They name a record by its
+ * value in the file's key column.
  */
 
 import { quoted } from '../../system/errors.ts';

@@ -2,7 +2,7 @@
  * Estimates how long a run without a service will take, for `--dry-run`. It counts the calls of the file, and takes
  * into account what earlier runs have used of each rate limit. A dry run must neither create a database nor store its
  * limits. So this file passes them straight to the estimate that the service uses for a batch (eta.ts), and describes
- * the calls as one lane: one line of jobs that all wait for the same limits.
+ * the calls as one lane.
  */
 
 import { type CountedCalls, countCalls, type PackRules } from '../../../engine/decisions/items/count-calls.ts';

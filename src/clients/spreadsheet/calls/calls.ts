@@ -16,10 +16,7 @@ import type { Template, Values } from './template.ts';
 export const emptyModes = ['omit', 'null', 'keep'] as const;
 export type EmptyMode = (typeof emptyModes)[number];
 
-/**
- * Mostly the options of the command line. Some settle an *objection*: a warning that the user must confirm before
- * anything is sent.
- */
+/** Mostly the options of the command line. Some settle an objection. */
 export interface CallOptions extends Reading {
   /**
    * The upstream's name, or the origin of its URL. It is part of each idempotency key that Sluice makes for the file.
@@ -30,10 +27,7 @@ export interface CallOptions extends Reading {
   readonly method?: string | undefined;
   /** Whether the POSTs update records. */
   readonly updates?: boolean | undefined;
-  /**
-   * For rows, a template. For *batch lines* (the batch format of OpenAI or a similar provider), it replaces their
-   * `url`.
-   */
+  /** For rows, a template. For lines in the batch format of OpenAI or a similar provider, it replaces their `url`. */
   readonly path?: string | undefined;
   /** Like `path`, but it never replaces a `url`. */
   readonly defaultPath?: string | undefined;
@@ -56,8 +50,8 @@ export interface CallOptions extends Reading {
   /** `send`: a row that is shaped like a footer, a sum or a second header raises no objection. */
   readonly strayRows?: 'send' | undefined;
   /**
-   * Only if the input is a *result*, the table that an earlier run has written. It has `'=A1` for `=A1`, so that a
-   * spreadsheet sees no formula. Default: the apostrophe is sent, and raises an objection.
+   * Only if the input is a result. A result has `'=A1` for `=A1`, so that a spreadsheet sees no formula. Default: the
+   * apostrophe is sent, and raises an objection.
    */
   readonly apostrophes?: 'remove' | 'keep' | undefined;
   /**

@@ -1,8 +1,7 @@
 /**
  * Checks all rows of a file before any is sent, and returns them as calls. Each row must make a request that the
- * service accepts, and no two rows may make the same POST. Rows that are valid but probably wrong raise objections:
- * warnings that the user must confirm. The file may be large, so the returned calls read it again whenever they are
- * used.
+ * service accepts, and no two rows may make the same POST. Rows that are valid but probably wrong raise objections. The
+ * file may be large, so the returned calls read it again whenever they are used.
  */
 
 import { quoted } from '../../../system/errors.ts';

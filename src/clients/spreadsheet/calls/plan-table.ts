@@ -1,9 +1,9 @@
 /**
- * Turns a CSV file or a sheet into calls, one for each row. It also collects objections: warnings about rows that are
- * probably wrong, such as a hidden row or a cell with `#N/A`.
+ * Turns a CSV file or a sheet into calls, one for each row. It also collects objections, such as to a hidden row or to
+ * a cell with `#N/A`.
  *
- * The table may be the output of an earlier run (a "result"), with the added columns `state`, `status` and `message`.
- * These columns are not sent. `prepareCalls` later asks the service which run wrote them.
+ * The table may be the result of an earlier run, with the added columns `state`, `status` and `message`. These columns
+ * are not sent. `prepareCalls` later asks the service which run wrote them.
  */
 
 import { FileError } from '../../../system/text-file/file-error.ts';

@@ -1,8 +1,8 @@
 /**
  * Reads the input of a command from a pipe, as in `producer | sluice submit -`. A pipe can be read only once, and may
  * never end. So `openPipe` looks only at the first line, and then passes all bytes on unchanged. If that line is an
- * *item*, the JSON of one call such as `{"method":"POST","path":"/orders"}`, the caller can upload the lines while they
- * arrive. It must read any other input, such as CSV, to its end first.
+ * item, such as `{"method":"POST","path":"/orders"}`, the caller can upload the lines while they arrive. It must read
+ * any other input, such as CSV, to its end first.
  */
 import { isUtf8 } from 'node:buffer';
 import { createReadStream } from 'node:fs';

@@ -2,7 +2,7 @@
  * Compares a table with its earlier calls, before `sluice submit` uploads it. Suppose that three nightly files set a
  * price to 10, 8 and 10. A row's idempotency key comes from its request, so the third write would be dropped as a
  * duplicate of the first, and the API would keep 8. For PUT, PATCH and DELETE, `planSubmission` therefore gives such a
- * row a new key. POSTs keep their keys, but can raise an objection: a warning that the user must confirm.
+ * row a new key. POSTs keep their keys, but can raise an objection.
  *
  * Unlike `sluice run`, `submit` replaces no call, because it cannot tell an outdated write from one that adds. The
  * ordering key of the record, or a FIFO queue, keeps the retry of the 10 from landing after the 8.

@@ -110,8 +110,8 @@ async function submit(file: string, options: SubmitOptions): Promise<void> {
 }
 
 /**
- * Compares the file with the earlier calls, and shows the warnings about its rows ("objections"), such as a cell with
- * `#N/A`. Throws a UsageError if an objection stops the command.
+ * Compares the file with the earlier calls, and shows the objections to its rows, such as to a cell with `#N/A`. Throws
+ * a UsageError if an objection stops the command.
  */
 async function checkFile(
   name: string | undefined,

@@ -1,8 +1,8 @@
 /**
- * An objection is a warning about rows that make valid calls, but probably not the calls that the user means. For
- * example, rows 4 and 9 have `#N/A` as their price, and would send that text to the API. An objection names its rows,
- * its cause and a remedy, and is printed as one line before anything is sent. Most objections stop `sluice run` until
- * the user confirms them or gives `--yes`.
+ * Rows can make valid calls that are probably not the calls that the user means. For example, rows 4 and 9 have `#N/A`
+ * as their price, and would send that text to the API. An objection names its rows, its cause and a remedy, and is
+ * printed as one line before anything is sent. Most objections stop `sluice run` until the user confirms them or gives
+ * `--yes`.
  */
 import { type Sentence, sentence, textOf } from '../../../system/text-file/sentence.ts';
 

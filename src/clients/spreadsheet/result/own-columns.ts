@@ -1,8 +1,8 @@
 /**
- * Recognises the columns that Sluice itself has added to a table, when the output of a run (a "result") is used as
- * input. In `name,email,state,status,message,new_id`, these are the adjacent `state`, `status` and `message`, and
- * `new_id` if `--add` names it. The `state` cells must be empty or states of Sluice, so a column with `Texas` stays the
- * user's. Together, these columns are a *group*. A table that went to several paths has one group for each.
+ * Recognises the columns that Sluice itself has added to a table, when the result of a run is used as input. In
+ * `name,email,state,status,message,new_id`, these are the adjacent `state`, `status` and `message`, and `new_id` if
+ * `--add` names it. The `state` cells must be empty or states of Sluice, so a column with `Texas` stays the user's.
+ * Together, these columns are a *group*. A table that went to several paths has one group for each.
  *
  * No call sends any of these columns, whichever run wrote them. So a row has the same idempotency key in each result as
  * in the original table, and is not sent twice.

@@ -1,5 +1,5 @@
 /**
- * `sluice run` writes its results into a copy of the table, as a *group* of columns: `state`, `status`, `message`, and
+ * `sluice run` writes its results into a copy of the table, as a group of columns: `state`, `status`, `message`, and
  * any values from the answers (`--add`). That copy can be the input of another run, which adds its own group.
  *
  * `originOf` decides which run wrote the last group, if the service has no record of that run. The evidence is the jobs

@@ -1,7 +1,7 @@
 /**
- * Handles an input table that an earlier run has written (a "result"), with the added columns `state`, `status` and
- * `message`. Suppose that `done.csv` came from `POST /customers`. This file asks the service which run wrote it, and
- * adjusts the calls:
+ * Handles an input table that is the result of an earlier run, with the added columns `state`, `status` and `message`.
+ * Suppose that `done.csv` came from `POST /customers`. This file asks the service which run wrote it, and adjusts the
+ * calls:
  * - If this run is also `POST /customers`, the states count, and the output updates the same columns. A column that the
  *   earlier `--add` has filled, such as `new_id`, is left out of the bodies.
  * - If this run is `POST /invoices`, the states are about another call, and the output gets new columns.
@@ -82,7 +82,7 @@ export async function settleResult(calls: Calls, search: ResultSearch): Promise<
   const origin = seen === 'unknown' && usesAnswer && !dispute ? 'other' : seen;
 
   // Decide about the unnamed columns. Those that an earlier `--add` of the same call has filled are left out of the
-  // bodies. A column of unclear origin stays in them, and the run raises an *objection* to it.
+  // bodies. A column of unclear origin stays in them, and the run raises an objection to it.
   const addedEarlier = own.unnamed.map(nameOf).filter((name) => origin === 'same' && found?.fillerOf?.(name) === 'add');
   const unnamed = items.sendsWholeRow ? own.unnamed.filter((at) => !isIn(items.placeholders, at)) : [];
   const leftOut = unnamed.map(nameOf).filter((name) => addedEarlier.includes(name));
@@ -196,9 +196,7 @@ async function findOrigin(
   return { origin, fillerOf: (column) => fillerOf(columns.indexOf(column), column, jobs) };
 }
 
-/**
- * Asks the service for the state of the job (its *receipt*) under the idempotency key of each of the first 500 rows.
- */
+/** Asks the service for the receipt of the idempotency key of each of the first 500 rows. */
 async function firstReceipts(client: SluiceClient, table: CallTable, items: RowItems, signal: AbortSignal | undefined) {
   const keys = (await firstOf(keysOf(table, items), lookedUpRows)).map(({ key }) => key);
   return keys.length === 0 ? [] : client.lookUpReceipts(keys, { signal });

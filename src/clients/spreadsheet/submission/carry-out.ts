@@ -14,7 +14,7 @@ export interface Steps {
   readonly retried: Set<'failed' | 'expired' | 'cancelled' | 'held'>;
   /**
    * The indexes of single items that are retried if they are held. For example, the service holds an edited row if the
-   * call that it replaces is in doubt, that is, may have taken effect.
+   * call that it replaces is in doubt.
    */
   readonly released: Set<number>;
   /**

@@ -60,7 +60,7 @@ export type Comparison = Awaited<ReturnType<typeof compareRows>>;
  */
 export async function compareRows(submission: PlannedSubmission, own: OwnKeys, given: PlanOptions) {
   const { client, calls } = submission;
-  // A row is *held* if its call may have taken effect. The user decides with `--held-done` or `--retry-held`.
+  // The user decides about a held row with `--held-done` or `--retry-held`.
   const historyOf = numbersIn(given.heldDone, given.retryHeld);
   const known = await gatherCalls(submission, own, { ...given, historyOf });
   const listObjections = await heldListObjections(submission, known, given);

@@ -1,6 +1,6 @@
 /**
- * Checks the row numbers that a user gives to `--held-done` and `--retry-held`. A row is held if its call may have
- * taken effect. After a look at the API, the user says `--held-done 5` (it did) or `--retry-held 6` (send it again).
+ * Checks the row numbers that a user gives to `--held-done` and `--retry-held`. After a look at the API, the user says
+ * `--held-done 5` (the call took effect) or `--retry-held 6` (send it again).
  *
  * A user who types ids instead of row numbers shifts every decision to another row, and could repeat a POST. So if any
  * entry names no row that is or was held, the run ignores both lists, and shows the numbers of the held rows.
@@ -39,7 +39,7 @@ export function numbersIn(...choices: ReadonlyArray<RowChoice | undefined>): Set
 }
 
 /**
- * Returns one objection (a warning that the user must confirm) if any entry is wrong.
+ * Returns one objection if any entry is wrong.
  * @param known must have the `history` of the listed rows, that is, all their earlier calls
  */
 export async function heldListObjections(

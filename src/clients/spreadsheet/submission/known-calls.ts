@@ -62,7 +62,7 @@ async function compareHeaders(submission: Submission, own: OwnKeys, found: RowCa
   for await (const group of inLookups(own.items())) await markOtherHeaders(submission, distinct(group, found), found);
 }
 
-/** Asks for the *receipt* of each key, which is the service's record of the call with that key. */
+/** Asks for the receipt of each key. */
 async function askByKey(submission: Submission, own: OwnKeys, found: RowCalls): Promise<void> {
   for await (const group of inLookups(own.items())) {
     const items = distinct(group, found);
@@ -94,7 +94,7 @@ async function markOtherHeaders(submission: Submission, items: KeyedItem[], foun
 
 /**
  * A sent row looks new if a cell is respelled (`101.0` for `101`), if the table has gained or lost a column, or if
- * `--key-column` names another column. So this compares the rows with the calls whose key no row has (*strays*).
+ * `--key-column` names another column. So this compares the rows with the calls whose key no row has.
  */
 async function matchChangedTable({ calls: file }: Submission, own: OwnKeys, found: RowCalls, clues: Clues) {
   const isUnsent = (index: number) => {

@@ -179,7 +179,7 @@ function noteClues(listed: ListedCall, key: RowKey, call: StoredCall, found: Fou
   clues.equalPosts.addOther(listed, call);
   if (clues.strays.areSought) clues.strays.add(listed, key, call);
   if (found.is !== 'stray') return;
-  // The call is a *stray*: this table may have made it, but no row fits.
+  // This table may have made the call, but no row fits.
   const hasLostKeyCell = rows.hasKeyColumn && key.keyCell !== 0;
   if (hasLostKeyCell && rows.method === 'POST' && !hadNoEffect(call)) clues.respelled.add(listed, key.keyCell);
   clues.hasStrayPosts ||= rows.comparedAs === 'POST' && mayHaveActed(call) && !call.isDeleted;

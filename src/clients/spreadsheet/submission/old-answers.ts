@@ -2,7 +2,7 @@
  * Warns of rows that are not sent because an earlier run has made the same call, where the user may expect a new call.
  * If row 5 of `february.csv` equals a row of `january.csv`, the run prints
  * `row 5: answered by the run of "january.csv" on 2026-01-05 09:00 UTC`. If the row is a POST, and a later run has
- * written to its URL, the API may have other values by now. That raises an objection, which the user must confirm.
+ * written to its URL, the API may have other values by now. That raises an objection.
  */
 import { quoted } from '../../../system/errors.ts';
 import { option, sentence } from '../../../system/text-file/sentence.ts';

@@ -1,7 +1,7 @@
 /**
  * Finds the calls that another request has overwritten. Yesterday's row `7,gold` made a `PUT /customers/7`. If another
  * file has since written to that URL, the row counts as changed, although it is still `7,gold`. It also notes the
- * *open* calls, which have not ended, and so can still overwrite a row.
+ * calls that have not ended, and so can still overwrite a row.
  */
 import type { ListedCall } from '../../library/index.ts';
 import { overlap } from './body-members.ts';

@@ -1,7 +1,6 @@
 /**
- * Before a table is sent, its rows are compared with the calls of earlier runs (the *known* calls). The result is a
- * plan of what to send and what to skip (plan-submission.ts). This file collects what the user must hear about that
- * plan:
+ * Before a table is sent, its rows are compared with the known calls of earlier runs. The result is a plan of what to
+ * send and what to skip (plan-submission.ts). This file collects what the user must hear about that plan:
  * - `notesOfPlan` only informs, as in "rows 2, 3 are sent again".
  * - `objectionsToPlan` asks the user before the command goes on. For example, a row shows `succeeded` and would be
  *   skipped, but it is the only row without a known call, so it may be a new row that began as a copy of another.
@@ -47,7 +46,7 @@ const maxCells = 5;
 
 export async function notesOfPlan(comparison: Comparison, { summary, oldAnswers, conflicts }: Counts) {
   const { submission, own, options, known } = comparison;
-  // A held row waits for the user's decision, because its earlier call may have taken effect. Name its key.
+  // The user must check the call of a held row, so name its key.
   const heldKeys = holdsUnsentRows(summary) ? keyWords(submission.calls, summary.held.rows) : [];
   return [
     ...otherNotes(options, conflicts),

@@ -2,7 +2,7 @@
  * With `--list '/products?page={page}'`, `sluice sync` fetches all records of the API and compares them with the file.
  * One fetch of all pages is a "reading". This class keeps the last reading, and turns it into facts about the rows'
  * keys. For example:
- * - The API lists `mug` with the id 17, which the state file lacks. The state takes ("adopts") that id.
+ * - The API lists `mug` with the id 17, which the state file lacks. The state adopts that id.
  * - The API lists `jug` with another price than its row has. The record is noted as needing an update.
  * - The API lists `cup` twice. The key gets the "mark" `twice`, which keeps its calls back and is reported.
  *

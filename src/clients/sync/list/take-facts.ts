@@ -1,7 +1,7 @@
 /**
  * Updates what `sluice sync` knows about each key, after `--list` has fetched the API's records and `match-keys.ts` has
  * paired them with the keys. It sends nothing; `nextStep` chooses the calls from these facts:
- * - The API has `mug` under an id that the state file lacks. The state takes ("adopts") the id, so no POST is needed.
+ * - The API has `mug` under an id that the state file lacks. The state adopts the id, so no POST is needed.
  * - The API has other values for `jug` than its row. The entry becomes `stale`, so the record gets an update.
  * - The API has `cup` twice, or lacks it. The key gets a "mark" that names this problem.
  *

@@ -1,6 +1,6 @@
 /**
- * Shows objections before anything is sent. An objection is a warning that rows are probably wrong, such as hidden rows
- * in a workbook. The command goes on only if the user confirms at the terminal, or has given `--yes`.
+ * Shows objections, such as to hidden rows in a workbook, before anything is sent. The command goes on only if the user
+ * confirms at the terminal, or has given `--yes`.
  */
 
 import { ask, isTerminal } from '../../../../system/terminal.ts';

@@ -118,7 +118,7 @@ export function checkOptions(options: RunOptions): void {
   if (issues.length > 0) throw new UsageError(issues);
 }
 
-/** A row is held if its call may have taken effect. The user says that it has, or that it has not, but never both. */
+/** The user says that the call of a held row has taken effect, or that it has not, but never both. */
 function heldIssues({ heldDone, retryHeld }: RunOptions): string[] {
   if (!heldDone || !retryHeld) return [];
   if (heldDone === true || retryHeld === true) {

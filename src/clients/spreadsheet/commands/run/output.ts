@@ -1,7 +1,7 @@
 /**
  * Writes the file that `sluice run --out` names. `openOutput` is the entry, and chooses one of two forms:
  * - For a table, it is a copy of the input with the added columns `state`, `status` and `message`, and is written once
- *   at the end. This copy is called a *result*. A user can correct it and run it again, even with itself as `--out`.
+ *   at the end. A user can correct this result and run it again, even with itself as `--out`.
  * - For lines of JSON, each answer is appended as it arrives.
  */
 

@@ -45,7 +45,7 @@ export function ownKeysChooser(target: Omit<Submission, 'calls'>): (calls: Calls
 }
 
 type Items = () => AsyncIterable<KeyedItem>;
-/** Tests the job behind a receipt, which is the service's record of a used key. undefined: the job is deleted. */
+/** Tests the job behind a receipt. undefined: the job is deleted. */
 type JobTest = (receipt: Receipt) => Promise<boolean | undefined>;
 
 /**

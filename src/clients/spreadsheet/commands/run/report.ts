@@ -66,7 +66,7 @@ export async function reportOf(run: Run, outcome: Outcome, api: string): Promise
     return { exitCode: exitCodes.notAll, result: [...abandonedNote(batch), newBatch, written, ...last] };
   }
   // Some rows lack an answer, or the user has pressed Ctrl-C. Give the causes and the next steps. After Ctrl-C, only
-  // *held* jobs need their causes. They wait for a person, usually because their call may have taken effect.
+  // held jobs need their causes, because they wait for a person.
   const needsCauses = !signal.aborted || batch.jobs.held > 0;
   const groups = needsCauses ? await run.client.batchFailures(batch.batch_id, { signal: uninterrupted }) : [];
   const { hints, retry, held } = nextSteps(run, outcome, groups);

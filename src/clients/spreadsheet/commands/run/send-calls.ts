@@ -118,8 +118,7 @@ export async function sendCalls(run: Run): Promise<Outcome> {
 
 /** Carries out what the plan has decided about the jobs of earlier runs, such as their retries. */
 async function retry({ client, local, plan, options, view, signal }: Run, batchId: string): Promise<void> {
-  // A held job waits for a person, because its call may have taken effect. Show the notes about retrying such jobs,
-  // unless the user has already said which calls took effect (`doneKeys`).
+  // Show the notes about retrying held jobs, unless the user has already said which calls took effect (`doneKeys`).
   if (options.retryHeld === true && plan.steps.doneKeys.length === 0) {
     const notes = await beforeRetry(client, batchId, {
       filter: { state: 'held' },

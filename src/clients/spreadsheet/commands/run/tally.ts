@@ -1,7 +1,7 @@
 /**
  * Makes the last line of `sluice run`, such as "This run sent 8 calls; 192 answers came from earlier runs." A batch
  * also has the jobs of earlier runs, so a job counts as sent only if it has more attempts than the plan saw before this
- * run. The attempts come from the job's receipt, the service's record for an idempotency key.
+ * run. The attempts come from the job's receipt.
  */
 
 import { counted } from '../../../../system/counted.ts';

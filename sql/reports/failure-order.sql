@@ -5,14 +5,13 @@
 -- arrive after a later job.
 --
 -- An *order* is a sequence of jobs that run one at a time. It has either the jobs with one ordering key, or the jobs of
--- a FIFO queue with one upstream, tenant and partition key (a *lane*). No job is in both kinds.
+-- one FIFO lane. No job is in both kinds.
 
--- The entry: the p_max largest groups (failures.sql), each with the facts of fn.order_of_groups and fn.earlier_doubts.
--- `jobId` is its example: the job that the advice is about, unless a later one of `doubts` is less safe to retry.
+-- The p_max largest groups (failures.sql). `jobId` is a group's example: the job that the advice is about, unless a
+-- later one of `doubts` is less safe to retry. `facts` decide how to retry the group (`Group` in
+-- src/features/advice/read-facts.ts).
 create function fn.largest_failure_groups(p_tenant text, p_batch uuid, p_max int, p_jobs uuid[]) returns table (
-  cause text, jobs int, "jobId" uuid, "newestId" uuid, "firstAt" timestamptz, "lastAt" timestamptz,
-  "isOvertaken" boolean, "inDoubt" int, doubts uuid[], kinds json, "hasFifo" boolean,
-  "firstId" uuid, head uuid, passed uuid, "followsOutsider" boolean, earlier uuid[], "orderedIds" uuid[])
+  cause text, jobs int, "jobId" uuid, "newestId" uuid, "firstAt" timestamptz, "lastAt" timestamptz, facts json)
 language plpgsql stable set sluice.plan = 'indexes no_sorts' as $$
 begin
   return query
@@ -22,10 +21,12 @@ begin
        where not ((g.key).is_overtaken or (g.key).is_cancelled_alone or (g.key).is_repeated)),
     order_of_group as materialized (select o.* from to_retry r, fn.order_of_groups(r.jobs, r.groups) o)
     select fn.cause_text(g.key), g.jobs, coalesce(g.doubts[1], o.first_in_order, g.oldest_id), g.newest_id,
-           g.first_at, g.last_at, (g.key).is_overtaken,
-           g.in_doubt, g.doubts, g.kinds, g.has_fifo, coalesce(o.first_in_order, g.oldest_id),
-           o.head, o.passed, o.follows_outsider is true, coalesce(fn.earlier_doubts(g.ordered_ids), '{}'),
-           case when p_jobs is not null then g.ordered_ids end
+           g.first_at, g.last_at,
+           json_build_object(
+             'inDoubt', g.in_doubt, 'doubts', g.doubts, 'kinds', g.kinds, 'isOvertaken', (g.key).is_overtaken,
+             'hasFifo', g.has_fifo, 'orderedIds', case when p_jobs is not null then g.ordered_ids end,
+             'firstId', coalesce(o.first_in_order, g.oldest_id), 'head', o.head, 'passed', o.passed,
+             'followsOutsider', o.follows_outsider is true, 'earlier', coalesce(fn.earlier_doubts(g.ordered_ids), '{}'))
       from each_group g left join order_of_group o on o.group_id = g.oldest_id
      order by g.jobs desc, g.last_at desc limit p_max;
 end $$;
@@ -53,8 +54,7 @@ create function fn.fifo_queues() returns setof text language sql stable as $$
 $$;
 
 -- The failed jobs that come before these jobs in their ordering keys, and whose calls may have taken effect. A retry of
--- these jobs would *overtake* them, that is, be sent although they are unresolved. An overtaken job is left out,
--- because its retry is refused.
+-- these jobs would overtake them while they are unresolved. An overtaken job is left out, because its retry is refused.
 create function fn.earlier_doubts(p_jobs uuid[]) returns uuid[] language plpgsql stable strict
 set sluice.plan = 'lookups' as $$
 begin

@@ -177,14 +177,15 @@ export interface DescribedGroup extends Example, Pick<Group, 'jobs'> {
 export const maxCauses = 20;
 
 /** The groups of these jobs of one tenant, in the order of their acceptance. At most one more than `maxCauses`. */
-export function readGroupsOf(database: Database, jobIds: readonly string[]): Promise<Array<Group & DescribedGroup>> {
-  return database.query(
+export async function readGroupsOf(database: Database, jobIds: readonly string[]): Promise<(Group & DescribedGroup)[]> {
+  const rows = await database.query<DescribedGroup & { facts: Group }>(
     `select g.*, e.* from ${fn}.largest_failure_groups(
        (select j.tenant from sluice.jobs j where j.id = ($1::uuid[])[1]) collate "default", null, $2, $1) g,
        ${fn}.failure_example(g."jobId", g."newestId") e
-      order by "firstId"`,
+      order by (g.facts ->> 'firstId')::uuid`,
     [jobIds, maxCauses + 1],
   );
+  return rows.map(({ facts, ...group }) => ({ ...group, ...facts }));
 }
 
 /** @param states those in which the batch has jobs */

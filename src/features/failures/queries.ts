@@ -54,13 +54,13 @@ export interface SuspectGroup extends Suspect {
 }
 
 /** The largest groups first. @param batchId null: all dead letters of the tenant, or its held ones and `onlyFailed` */
-export function readFailureGroups(
+export async function readFailureGroups(
   database: Database,
   tenant: string,
   batchId: string | null,
   onlyHeld = false,
 ): Promise<FailureGroup[]> {
-  return database.query<FailureGroup>(
+  const rows = await database.query<Omit<FailureGroup, keyof Group> & { facts: Group }>(
     `select g.*, e.*, ${fn}.plain_refusal(g."jobId") as response
        from ${fn}.largest_failure_groups($1, $2, $3,
               case when $4 then array(select job_id from ${fn}.failures() where state = 'held') end) g,
@@ -68,6 +68,7 @@ export function readFailureGroups(
       order by g.jobs desc, g."lastAt" desc`,
     [tenant, batchId, maxGroups, onlyHeld],
   );
+  return rows.map(({ facts, ...group }) => ({ ...group, ...facts }));
 }
 
 /** The largest groups first, without those that were declared harmless. @param batchId null: of all batches of the tenant */

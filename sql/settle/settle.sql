@@ -1,9 +1,8 @@
--- The "settle": the transaction in which a worker (src/engine/io/settle) writes the outcomes of many calls. For
--- example, a job with a 200 ends, and a job with a 500 is scheduled for a retry. A row leaves running_jobs only if job,
--- worker and epoch (the number of the lease) match, and moves to exactly one other table. A job that goes back keeps
--- its position in its *lane*: the waiting jobs of one queue, upstream, tenant and account.
+-- In a settle, a worker (src/engine/io/settle) writes the outcomes of many calls in one transaction. For example, a job
+-- with a 200 ends, and a job with a 500 is scheduled for a retry. A row leaves running_jobs only if job, worker and
+-- epoch match, and moves to exactly one other table. A job that goes back keeps its position in its lane.
 --
--- An outcome such as a 429 or a 401 affects other jobs too. The "controller" (src/engine/decisions/targets) decides
+-- An outcome such as a 429 or a 401 affects other jobs too. The *controller* (src/engine/decisions/targets) decides
 -- how. If its decision (p_changes) is needed but missing, fn.settle only returns the `state` to decide on.
 
 -- The entry of this file. Records each outcome, and moves its job to the next state. p_request: SettleRequest
@@ -11,20 +10,7 @@
 -- - `ids`: the jobs that this worker still had leased.
 -- - `state`: set if nothing was written, because the controller must decide first, or has decided on an outdated state.
 -- - `needs_claim`: a waiting job may now be able to start, such as the next job of an ordering key.
--- - `standstills`: the lanes whose calls keep missing their *permit*, the short time in which a leased call must leave.
---
--- A plain success needs only the four numbered steps. Each `if` handles an exception, which a first reading can skip:
--- - The controller must decide first (target-state.sql), or has decided, as on a cooldown (target-changes.sql).
--- - Evenly spaced calls have succeeded, and are counted without the controller (steady-pace.sql).
--- - The API has accepted an *operation*: work that ends after its response (../jobs/operations.sql,
---   late-acceptances.sql).
--- - The worker has lost the lease, or sends an outcome again (late-outcomes.sql).
--- - A response may quote an erased job (../erasure/later-writes.sql).
--- - A job of an ordering key has ended, so the next job may start (../order/checks.sql).
--- - A job has failed or recovered. Retries may use only a part of a rate limit, the *budget for repeats*
---   (../windows/repeats.sql), and may have to let other jobs pass (../lanes/retry-debt.sql).
--- - A call was not sent in time (missed-permits.sql).
--- - Another worker settles for a dead one (`onlyExpired`), or a response has a long body (p_bodies).
+-- - `standstills`: the lanes whose calls keep missing their permits (missed-permits.sql).
 create function fn.settle(
   p_request jsonb, outcomes fn.outcome[], p_bodies bytea[], p_changes jsonb,
   out ids json, out state text, out needs_claim boolean, out standstills jsonb
@@ -32,32 +18,19 @@ create function fn.settle(
 set sluice.plan = 'lookups generic' as $$
 declare
   v_worker uuid := p_request ->> 'workerId';
-  -- The upstreams of jobs that will be sent again, although their call may have worked. They are locked below, so that
-  -- a change of an upstream's address waits for this settle.
-  v_returning text[] := translate(p_request ->> 'returning', '[]', '{}');
   v_now timestamptz;
   ended fn.ended[];
   settled uuid[];
-  late_jobs uuid[];
   pack_mates uuid[];  -- only for an operation of a bulk call: its other jobs, which the response may quote
   polling_lanes bigint[];
-  steady sluice.targets[];  -- only for evenly spaced calls: the rows that count their successes
+  controller record;
   summary record;
 begin
   -- 1. Take the shared lock, for which the cancel of a batch waits (src/engine/io/jobs/cancel-jobs.ts).
   perform fn.share_settles();
-
-  -- Exceptions: the controller, a dead worker, operations. A plain success goes on at step 2.
-  if p_changes is not null or v_returning <> '{}' then perform fn.lock_for_changes(p_changes, v_returning); end if;
-  if p_changes is null and p_request ? 'paced' then
-    steady := fn.try_count_steady(v_worker, p_request -> 'paced');
-  end if;
-  if fn.needs_decision(p_request, p_changes, steady is not null) then
-    state := fn.read_state(
-      v_worker, array(select o.job_id from unnest(outcomes) o),
-      translate(p_request ->> 'refused', '[]', '{}')::uuid[], (p_request ->> 'isSlow')::boolean);
-    return;
-  end if;
+  controller := fn.consult_controller(v_worker, p_request, outcomes, p_changes);
+  state := controller.state;
+  if state is not null then return; end if;
   ids := '[]';
   if (p_request ->> 'onlyExpired')::boolean then
     if fn.lock_renewed_worker(v_worker) then return; end if;
@@ -70,38 +43,47 @@ begin
 
   -- 2. Record each call, and move its job to the next state (end-leases.sql).
   ended := fn.end_leases(v_worker, outcomes, v_now);
-  -- Store what the controller has decided: attempts that jobs get back, OAuth tokens to replace, and lanes to stop.
-  if (p_changes -> 'refunds') || (p_changes -> 'tokens') <> '[]' then
-    perform fn.store_verdicts(p_changes, v_now);
-  end if;
-  if p_changes -> 'stops' <> '[]' then perform fn.store_stops(p_changes); end if;
+  if p_changes is not null then perform fn.store_job_changes(p_changes, v_now); end if;
 
   -- 3. Correct the rate windows, and wake the lanes that may go on.
   summary := fn.settle_side_effects(ended, v_now);
   settled := summary.jobs;
   if polling_lanes is not null then perform fn.wake_rivals(polling_lanes); end if;
-  if steady is not null then perform fn.store_steady(steady, v_now); end if;
-  if p_changes is not null then
-    perform fn.store_targets(p_changes);  -- such as the cooldown after a 429
-    if (p_changes ->> 'overwrites')::boolean then perform fn.erase_outdated_evidence(p_changes); end if;
-  end if;
+  if controller.steady is not null then perform fn.store_steady(controller.steady, v_now); end if;
+  if p_changes is not null then perform fn.store_target_changes(p_changes); end if;
 
-  -- Exceptions: lost leases, long bodies, erased jobs, ordering keys, repeats and missed permits.
-  if cardinality(settled) < cardinality(outcomes) then
-    late_jobs := array(select o.job_id from unnest(outcomes) o where o.job_id <> all (settled));
-    settled := settled || fn.keep_late_outcomes(v_worker, outcomes, settled);
+  -- 4. Store what else the responses have brought, and decide when the next jobs may start.
+  if cardinality(settled) < cardinality(outcomes) or cardinality(p_bodies) > 0 or pack_mates is not null then
+    settled := fn.store_late_and_long(v_worker, outcomes, p_bodies, settled, pack_mates);
   end if;
-  if cardinality(p_bodies) > 0 then perform fn.store_bodies(v_worker, outcomes, p_bodies); end if;
-  if late_jobs || pack_mates is not null then perform fn.erase_late_outcomes(late_jobs || pack_mates); end if;
   needs_claim := fn.check_new_orders(v_now);
   if summary.has_repeats or summary.has_recovered then perform fn.note_repeats(ended, v_now); end if;
   if summary.has_recovered then needs_claim := fn.release_repeats(ended, v_now) or needs_claim; end if;
   if summary.changes_debts then perform fn.note_retry_debts(ended, v_now); end if;
   if summary.has_missed then perform fn.give_back_starts(ended), fn.return_turns(ended); end if;
   if summary.has_missed or summary.had_missed then standstills := fn.count_missed_permits(ended, v_now); end if;
-
-  -- 4. Return the settled jobs.
   ids := to_json(settled);
+end $$;
+
+-- Takes the locks for the controller's changes, and returns the `state` (target-state.sql) if the controller must
+-- decide first. `steady`: the rows that count the successes of evenly spaced calls without it (steady-pace.sql).
+create function fn.consult_controller(
+  p_worker uuid, p_request jsonb, p_outcomes fn.outcome[], p_changes jsonb, out state text, out steady sluice.targets[]
+) language plpgsql as $$
+declare
+  -- The upstreams of jobs that will be sent again, although their call may have worked. They are locked, so that a
+  -- change of an upstream's address waits for this settle.
+  v_returning text[] := translate(p_request ->> 'returning', '[]', '{}');
+begin
+  if p_changes is not null or v_returning <> '{}' then perform fn.lock_for_changes(p_changes, v_returning); end if;
+  if p_changes is null and p_request ? 'paced' then
+    steady := fn.try_count_steady(p_worker, p_request -> 'paced');
+  end if;
+  if fn.needs_decision(p_request, p_changes, steady is not null) then
+    state := fn.read_state(
+      p_worker, array(select o.job_id from unnest(p_outcomes) o),
+      translate(p_request ->> 'refused', '[]', '{}')::uuid[], (p_request ->> 'isSlow')::boolean);
+  end if;
 end $$;
 
 -- Whether the controller must decide first, or again. `overwrites`: after repeated conflicts, its changes are stored
@@ -122,6 +104,39 @@ create function fn.lock_renewed_worker(p_worker uuid) returns boolean language p
 begin
   perform 1 from sluice.workers w where w.id = p_worker for update;
   return exists (select 1 from sluice.workers w where w.id = p_worker and w.lease_expires_at > fn.at_us(fn.clock_us()));
+end $$;
+
+-- Stores what the controller has decided for jobs: attempts that they get back, OAuth tokens to replace, and stops.
+create function fn.store_job_changes(p_changes jsonb, p_now timestamptz) returns void language plpgsql as $$
+begin
+  if (p_changes -> 'refunds') || (p_changes -> 'tokens') <> '[]' then
+    perform fn.store_verdicts(p_changes, p_now);
+  end if;
+  if p_changes -> 'stops' <> '[]' then perform fn.store_stops(p_changes); end if;
+end $$;
+
+-- Stores what the controller has decided for targets, such as the cooldown after a 429.
+create function fn.store_target_changes(p_changes jsonb) returns void language plpgsql as $$
+begin
+  perform fn.store_targets(p_changes);
+  if (p_changes ->> 'overwrites')::boolean then perform fn.erase_outdated_evidence(p_changes); end if;
+end $$;
+
+-- Stores the outcomes that came after their lease had ended (late-outcomes.sql), and the long bodies. It then erases
+-- those that quote an erased job (../erasure/later-writes.sql). Returns p_settled, and the jobs of an earlier settle.
+create function fn.store_late_and_long(
+  p_worker uuid, p_outcomes fn.outcome[], p_bodies bytea[], p_settled uuid[], p_pack_mates uuid[]
+) returns uuid[] language plpgsql as $$
+declare
+  late_jobs uuid[];
+begin
+  if cardinality(p_settled) < cardinality(p_outcomes) then
+    late_jobs := array(select o.job_id from unnest(p_outcomes) o where o.job_id <> all (p_settled));
+    p_settled := p_settled || fn.keep_late_outcomes(p_worker, p_outcomes, p_settled);
+  end if;
+  if cardinality(p_bodies) > 0 then perform fn.store_bodies(p_worker, p_outcomes, p_bodies); end if;
+  if late_jobs || p_pack_mates is not null then perform fn.erase_late_outcomes(late_jobs || p_pack_mates); end if;
+  return p_settled;
 end $$;
 
 -- Unpacks the outcomes that a worker sends. Most calls end alike, so only the fields that always differ come as arrays
@@ -263,8 +278,8 @@ begin
    where x.id = any (array[c.id]);
 end $$;
 
--- A pack is a bulk call for several jobs. Stores whether they must be repeated together (`sealed_pack`) or in smaller
--- packs (`pack_cap`), and deletes new packs whose call was never made.
+-- Stores whether the jobs of a pack must be repeated together (`sealed_pack`) or in smaller packs (`pack_cap`), and
+-- deletes new packs whose call was never made.
 create function fn.settle_packs(p_ended fn.ended[]) returns void language plpgsql as $$
 begin
   update sluice.jobs j

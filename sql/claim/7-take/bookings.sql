@@ -28,6 +28,12 @@ language sql immutable as $$
   select b.is_possible and (p_picked < a.bookings or p_gate.starts_at is not null)
 $$;
 
+-- A booked job is charged for the time of its own start.
+create function fn.charge_booking(room fn.room, p_price fn.price) returns fn.locked_window[]
+language sql immutable as $$
+  select fn.charge(room.windows, (room.booking).start_us, p_price.costs, 1)
+$$;
+
 -- When this job can start, after the previous booking p_last. The start must come before the horizon, the end of a
 -- fixed window and the job's expiry. p_picked: how many jobs the claim has already taken from this account's queue.
 create function fn.next_booking(

@@ -10,6 +10,16 @@
 -- Packs are formed at the claim, so a new entry also applies to a backlog. A waiting job belongs to a pack only if that
 -- pack was split, or must be repeated unchanged (sealed-packs.sql).
 
+-- The pack that p_job leads, with the price of the whole call: its sealed pack, or else a new one. PostgreSQL inlines
+-- this.
+create function fn.pack_led_by(
+  p_job fn.candidate, p_search fn.search, p_price fn.price, p_gate fn.gate, a fn.allowance, room fn.room,
+  p_taken bigint[], p_now_us bigint
+) returns fn.pack language sql as $$
+  select fn.ending_long_claim(
+    coalesce(p_search.sealed, fn.form_pack(p_job, p_price, p_gate, a, room, p_taken, room.booking, p_now_us)), a)
+$$;
+
 -- Makes a pack of a job that fn.take has admitted. If the job must go alone, the result has no id, but only the job's
 -- price and bytes. p_gate.choice says what the call may be: `payload` is `jobs`, except in a call that tests the API.
 -- p_room, less the costs of the calls that are already picked (p_taken), is the quota that is left at the call's start
@@ -59,8 +69,8 @@ begin
   return pack;
 end $$;
 
--- fn.take passes each pack through this. Claimed calls must leave soon, and filling a pack is slow. So if the claim has
--- taken over 25 ms, this ends it: the pack reports that it has used all bytes that the claim may return.
+-- Claimed calls must leave soon, and filling a pack is slow. So if the claim has taken over 25 ms, this ends it: the
+-- pack reports that it has used all bytes that the claim may return.
 create function fn.ending_long_claim(pack fn.pack, p_allowance fn.allowance) returns fn.pack language plpgsql as $$
 begin
   if pack.has_searched and fn.is_long_claim() then

@@ -1,6 +1,5 @@
--- Step 7 of a *claim*, the transaction in which a worker leases jobs: the rate limits admit calls. fn.take goes through
--- the ready jobs of one lane in order. It picks jobs while the counter (*window*) of each rate limit has room for the
--- next job's cost, which is usually 1. It then adds these costs to the windows.
+-- Step 7 of a claim: the rate limits admit calls. fn.take goes through the ready jobs of one lane in order. It picks
+-- jobs while each window has room for the next job's cost, which is usually 1. It then adds these costs to the windows.
 --
 -- With 98 of 100 calls used, two jobs go. The third waits, and so do all jobs behind it. A job that costs more than a
 -- whole window fails at once. The claim has locked the windows, so no other replica can use the same room.
@@ -18,19 +17,13 @@ begin
 end $$;
 
 -- p_gate: how many calls may start, and when. p_allowance: the most jobs and bytes that this lane may take.
---
--- A plain job needs only the three numbered parts of the loop. Each exception has its own file:
---   bookings.sql       room returns very soon, so a job is picked now, but starts and is charged at that later time
---   lane-share.sql     the lane has had its fair share, so it stops although there is room
---   probes.sql         the first call after a cooldown passes over the job that was refused
---   packs.sql          a picked job takes others along in one bulk call
---   other-tickets.sql  a live call of another worker is next, so room is left for it
 create function fn.take(
   p_lane sluice.lanes, p_gate fn.gate, p_windows fn.locked_window[], p_allowance fn.allowance, p_now_us bigint
 ) returns fn.lane_result language plpgsql as $$
 declare
   room fn.room := fn.room_of_lane(p_gate, p_windows, p_allowance);
   search fn.search := fn.search_jobs(p_lane, p_gate.choice, room, p_allowance, fn.at_us(p_now_us));
+  has_packs boolean := p_allowance.pack_entries is not null;
   picks fn.picked_job[] := '{}';
   taken bigint[] := array_fill(0, array[cardinality(p_windows)]);
   bytes bigint := 0;
@@ -61,7 +54,7 @@ begin
 
     -- 2. Stop at the first job that does not fit.
     fits := not fn.must_book(room, p_gate) and fn.windows_admit(room.free, taken, price.costs);
-    if not fits and p_gate.horizon_us is not null then  -- a later start is allowed (bookings.sql)
+    if not fits and p_gate.horizon_us is not null then
       room := fn.find_later_start(room, p_gate, job, price.costs, taken, cardinality(picks), p_now_us);
       fits := fn.keeps_booking(room.booking, p_gate, p_allowance, cardinality(picks));
     end if;
@@ -69,21 +62,13 @@ begin
       and fn.is_within_share(room, p_allowance, cardinality(picks), taken, virtual_cost, bytes, price.costs, job.bytes);
     exit when fits is not true;
 
-    -- Only at a bulk endpoint: the job takes others along (a *pack*), and the whole call is priced.
-    if p_allowance.pack_entries is not null then
-      pack := coalesce(
-        search.sealed, fn.form_pack(job, price, p_gate, p_allowance, room, taken, room.booking, p_now_us));
-      pack := fn.ending_long_claim(pack, p_allowance);
-      price := pack.price;
-      pick := fn.pick_of(room, p_gate, price, pack);
-    end if;
-    -- A job that starts later (is *booked*) gets its own start time, and is charged for that time.
-    if room.is_booking then
-      pick := fn.pick_of(room, p_gate, price, pack);
-      room.windows := fn.charge(room.windows, (room.booking).start_us, price.costs, 1);
-    end if;
-
     -- 3. Pick the job, and count its cost.
+    if has_packs then
+      pack := fn.pack_led_by(job, search, price, p_gate, p_allowance, room, taken, p_now_us);
+      price := pack.price;
+    end if;
+    if has_packs or room.is_booking then pick := fn.pick_of(room, p_gate, price, pack); end if;
+    if room.is_booking then room.windows := fn.charge_booking(room, price); end if;
     pick.at := job.at;
     picks := picks || pick;
     for nth in 1 .. cardinality(taken) loop
@@ -95,9 +80,7 @@ begin
   end loop;
   -- Charge the windows in memory; fn.close_contest stores them. Booked jobs were charged in the loop.
   if not room.is_booking then room.windows := fn.charge_starts_now(room.windows, taken, cardinality(picks)); end if;
-  -- A claim may return only so many bytes of request bodies. If the next body does not fit, report all bytes as used.
-  -- Otherwise the claim would come back and take that job after all, because a lane's first job may have any size.
-  if fits is not true and bytes > 0 and bytes + job.bytes > p_allowance.bytes then bytes := p_allowance.bytes; end if;
+  if fits is not true then bytes := fn.bytes_to_report(bytes, job, p_allowance); end if;
   return fn.new_lane_result(
     picks => picks, costs => taken, windows => room.windows, virtual_cost => virtual_cost, bytes => bytes,
     next_costs => case when fits is not true then price.costs end, can_book => (room.booking).is_for_next_visit,
@@ -126,4 +109,11 @@ $$;
 create function fn.charge_starts_now(p_windows fn.locked_window[], p_costs bigint[], p_jobs int)
 returns fn.locked_window[] language sql immutable as $$
   select case when p_jobs = 0 then p_windows else fn.charge(p_windows, null, p_costs, p_jobs) end
+$$;
+
+-- A claim may return only so many bytes of request bodies. If the body of p_next does not fit, all bytes count as used.
+-- Otherwise the claim would come back and take that job after all, because a lane's first job may have any size.
+create function fn.bytes_to_report(p_bytes bigint, p_next fn.candidate, a fn.allowance) returns bigint
+language sql immutable as $$
+  select case when p_bytes > 0 and p_bytes + p_next.bytes > a.bytes then a.bytes else p_bytes end
 $$;
